@@ -1,5 +1,6 @@
 //! Turns results into text, JSON, HTML, JUnit XML, GitHub annotations and shell commands.
 
+pub(crate) mod actions;
 pub(crate) mod color;
 pub(crate) mod findings;
 pub(crate) mod github;
@@ -12,6 +13,7 @@ pub(crate) mod output_file;
 pub(crate) mod progress;
 pub(crate) mod prompt;
 pub(crate) mod replacement_notices;
+pub(crate) mod server_lists;
 pub(crate) mod shell;
 pub(crate) mod stray_files;
 pub(crate) mod text;

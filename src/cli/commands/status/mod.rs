@@ -15,13 +15,15 @@ use std::thread;
 
 pub(crate) use ci_reports::{print_for_github, write_reports};
 pub(crate) use json::json;
+use steps::{run, step};
 use text::{page, said};
 
-use crate::cli::commands::verify::steps::{Purpose, Step, run, step};
 use crate::cli::failure::Verdict;
+use crate::cli::render::actions::RenderedStep;
 use crate::cli::render::text::path_word;
 use crate::host::Conductor;
 use crate::host::threads::map_concurrently;
+use crate::report::one_line;
 use crate::status::{Limits, Live, Local, Place, Silence};
 
 /// What is said of a cluster.
@@ -31,7 +33,7 @@ pub(crate) struct Answer {
     name: String,
     pub(crate) text: String,
     pub(crate) verdict: Verdict,
-    step: Option<Step>,
+    step: Option<RenderedStep>,
     /// None where nobody was asked.
     pub(crate) live: Option<Live>,
 }
@@ -88,7 +90,7 @@ pub(crate) fn elsewhere(url: &Place, limits: Limits) -> Result<Answer, Silence> 
 pub(crate) fn text(answers: &[Answer], has_steps: bool) -> String {
     let one = |answer: &Answer| {
         let name = if answers.len() > 1 {
-            format!("{}:\n", answer.name)
+            format!("{}:\n", one_line(&answer.name))
         } else {
             String::new()
         };
@@ -235,7 +237,7 @@ fn out_of_reach(it: &Conductor) -> Answer {
     )
 }
 
-fn step_alone(name: String, step: Step, verdict: Verdict) -> Answer {
+fn step_alone(name: String, step: RenderedStep, verdict: Verdict) -> Answer {
     Answer {
         name,
         text: said(&step),
@@ -251,7 +253,7 @@ fn of_live(name: String, live: Live, apart: Option<u32>) -> Answer {
     let mut steps = steps::all(&live);
     if let Some(pid) = apart
         && let Some(step) = steps.first_mut()
-        && step.purpose() == Purpose::SendRpc
+        && step.sends_rpc
     {
         *step = run(
             "It is in another network. Open a shell there, and look again:",

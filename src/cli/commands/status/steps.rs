@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use super::text::{few, span};
 use crate::cli::args::values;
-use crate::cli::commands::verify::advice::{read, what_to_do};
-use crate::cli::commands::verify::place::Known;
-use crate::cli::commands::verify::steps::{ALONE, Purpose, Step, run, step};
+use crate::cli::render::actions::{Instruction, RenderedPlan, RenderedStep, VerifyCommand};
 use crate::cli::render::shell::{curl, give_back};
 use crate::cli::render::text::{path_word, word};
 use crate::durable::{parent, temp_dir};
 use crate::host::{Stage, tell};
+use crate::remediation::{Action, Diagnosis, Inspection, Invocation, plan_repair};
 use crate::report::{Finding, FindingId, Severity};
 use crate::status::{Limits, Live, Local, Member, Place, Silence, info};
 use crate::verify::verify;
@@ -22,9 +21,14 @@ use crate::verify::verify;
 /// For systemd, which may hang.
 const LIMIT: Duration = Duration::from_secs(1);
 
+/// What must be true before a sequencer is started. Another site whose blocks do not arrive cannot
+/// be detected from this host.
+const NO_OTHER_SEQUENCER: &str =
+    "no other sequencer makes blocks for this chain (another site, a handover)";
+
 /// The steps that are known.
-pub(crate) fn all(live: &Live) -> Vec<Step> {
-    let mut steps: Vec<Step> = live.here.iter().filter_map(|it| rescue(live, it)).collect();
+pub(crate) fn all(live: &Live) -> Vec<RenderedStep> {
+    let mut steps: Vec<RenderedStep> = live.here.iter().filter_map(|it| rescue(live, it)).collect();
     let awake: Vec<&Member> = live
         .answers()
         .filter(|it| it.is("conductor_paused") != Some(true))
@@ -44,9 +48,21 @@ pub(crate) fn all(live: &Live) -> Vec<Step> {
     steps
 }
 
+/// Returns a step without a command.
+pub(super) fn step(text: impl Into<String>) -> RenderedStep {
+    RenderedStep::new(Instruction::new(text))
+}
+
+/// Returns a step with a shell command.
+pub(super) fn run(text: impl Into<String>, command: impl Into<String>) -> RenderedStep {
+    RenderedStep::new(Instruction::with_command(text, command))
+}
+
 /// Returns a step whose command sends RPC calls.
-fn send(text: impl Into<String>, command: String) -> Step {
-    run(text, command).with_purpose(Purpose::SendRpc)
+fn send(text: impl Into<String>, command: String) -> RenderedStep {
+    let mut step = run(text, command);
+    step.sends_rpc = true;
+    step
 }
 
 fn call(members: &[&Member], method: &str) -> String {
@@ -62,20 +78,22 @@ fn call(members: &[&Member], method: &str) -> String {
 
 /// Whatever can start a sequencer has a condition, unless the leader is seen to sequence. `why`
 /// comes before it.
-fn alone(live: &Live, why: &str, mut step: Step) -> Step {
+fn alone(live: &Live, why: &str, mut step: RenderedStep) -> RenderedStep {
     if live.goes_on != Some(true) || live.sequences != Some(true) {
         step.text
             .get_mut(..1)
             .into_iter()
             .for_each(str::make_ascii_lowercase);
-        step = step.under(ALONE).after(&format!("If {ALONE}, "));
+        step = step
+            .with_condition(NO_OTHER_SEQUENCER)
+            .with_prefix(&format!("If {NO_OTHER_SEQUENCER}, "));
     }
-    step.after(why)
+    step.with_prefix(why)
 }
 
 /// Whether the files of an op-conductor could be read; an error with what to do if it can't work on
 /// them.
-pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Step>> {
+pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<RenderedStep>> {
     let (id, Some(own)) = (&local.it.id, local.it.dir.as_deref()) else {
         return Ok(false);
     };
@@ -112,19 +130,25 @@ pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Step
         return Ok(true);
     }
     let leader = live.and_then(|live| live.leader_apart(&report));
-    let advice = what_to_do(
-        &report,
-        &read(&report),
-        &Known {
-            dirs: &dirs,
-            user: user.as_ref(),
-            leader,
-            ..Known::default()
+    let invocation = Invocation {
+        state_dirs: &dirs,
+        user: user.as_ref(),
+        leader_rpc: leader,
+        ..Invocation::default()
+    };
+    let plan = plan_repair(&report, &Diagnosis::new(&report), &invocation);
+    let rendered = RenderedPlan::new(
+        &plan,
+        &VerifyCommand {
+            state_dirs: &dirs,
+            ..VerifyCommand::default()
         },
     );
-    let why = format!("The files of {id}: {} ", advice.situation);
-    Err(Box::new(match advice.steps.as_slice() {
-        [only, last] if last.purpose() == Purpose::VerifyAgain => only.clone().after(&why),
+    let why = format!("The files of {id}: {} ", rendered.situation);
+    Err(Box::new(match plan.steps.as_slice() {
+        [_, last] if last.action == Action::Inspect(Inspection::VerifyAgain) => {
+            rendered.steps[0].clone().with_prefix(&why)
+        }
         _ => run(
             why + "The steps:",
             format!("op-conductor-init verify {}", path_word(&dirs[0])),
@@ -133,7 +157,7 @@ pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Step
 }
 
 /// Puts deleted databases back. A frozen server confirms nothing more, so the copies are whole.
-fn rescue(live: &Live, local: &Local) -> Option<Step> {
+fn rescue(live: &Live, local: &Local) -> Option<RenderedStep> {
     let it = &local.it;
     let (dir, pid, first) = (it.dir.as_ref()?, it.pid?, it.deleted().next()?);
     let text = format!(
@@ -246,7 +270,7 @@ fn restart(pid: u32) -> (&'static str, Option<String>) {
 }
 
 /// Who doesn't run. Only a refused connection proves it.
-fn start(live: &Live) -> Vec<Step> {
+fn start(live: &Live) -> Vec<RenderedStep> {
     let runs = |id: &str| {
         live.here
             .iter()
@@ -293,7 +317,7 @@ fn start(live: &Live) -> Vec<Step> {
             _ => None,
         }
     };
-    let mut steps: Vec<Step> = live.here.iter().filter_map(of_here).collect();
+    let mut steps: Vec<RenderedStep> = live.here.iter().filter_map(of_here).collect();
     let gone = live
         .voters()
         .filter(|it| it.is_down && live.at(it.id()).is_none());
@@ -312,7 +336,7 @@ fn start(live: &Live) -> Vec<Step> {
                 Some(dir) => {
                     let plan = format!("op-conductor-init recover plan {}", path_word(dir));
                     run(start.text + " Are their disks lost? Then:", plan)
-                        .under("their disks are lost")
+                        .with_condition("their disks are lost")
                 }
                 None => start,
             },
@@ -323,7 +347,7 @@ fn start(live: &Live) -> Vec<Step> {
 
 /// Raft's newest block and the clients' are apart: a leader that is told to go on from another
 /// block doesn't sequence.
-fn common_block(live: &Live, awake: &[&Member]) -> Option<Step> {
+fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
     // The leader itself, if it is here.
     let leader = live.leader.as_deref().and_then(|leader| live.at(leader));
     let (it, newest) = leader
@@ -394,7 +418,7 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<Step> {
 }
 
 /// Who runs, and couldn't lead.
-fn lead(live: &Live) -> Vec<Step> {
+fn lead(live: &Live) -> Vec<RenderedStep> {
     let mut steps = Vec::new();
     let paused: Vec<&Member> = live
         .answers()
@@ -473,7 +497,7 @@ fn why(live: &Live, it: &Member) -> String {
 }
 
 /// Where more is known. Silence is no reason to restart anything, and never who leads.
-pub(crate) fn hint(live: &Live) -> Step {
+pub(crate) fn hint(live: &Live) -> RenderedStep {
     let hidden = live
         .here
         .iter()

@@ -23,7 +23,8 @@ const LIMITS: Limits = Limits {
     files: LONG,
 };
 
-/// Servers at addresses of their own, which answer as op-conductor does, and note what they are asked.
+/// Servers at addresses of their own, which answer as op-conductor does, and note what they are
+/// asked.
 struct World {
     proc: TempDir,
     network: String,
@@ -237,13 +238,14 @@ fn reply(mut stream: TcpStream, state: &Mutex<State>, server: usize, network: &s
     _ = stream.write_all((head + &body).as_bytes());
 }
 
-/// At most 15 lines of 80 columns, and a shell takes the command. Only a command for many servers may need more lines.
+/// At most 15 lines of 80 columns, and a shell takes the command. Only a command for many servers
+/// may need more lines.
 fn assert_fits(answer: &Answer) {
     let text = &answer.text;
     let command = answer
         .step
         .as_ref()
-        .map(|step| step.command(2))
+        .map(|step| step.command_lines(2))
         .unwrap_or_default();
     let has_many_servers = answer
         .live

@@ -1,6 +1,6 @@
-//! What is said of a cluster that runs. Silence is never called more than that.
+//! The status of a running cluster as text. An unreachable server is never reported as down.
 
-use crate::cli::commands::verify::steps::Step;
+use crate::cli::render::actions::RenderedStep;
 use crate::cli::render::shell::COLUMNS;
 use crate::cli::render::text::filled;
 use crate::report::one_line;
@@ -16,7 +16,7 @@ const BEHIND: u64 = 2;
 const ID: usize = 40;
 
 /// An answer with the first of the steps. The servers get the lines that are left.
-pub(crate) fn page(live: &Live, steps: &[Step]) -> String {
+pub(crate) fn page(live: &Live, steps: &[RenderedStep]) -> String {
     let top: String = [headline(live), reserve(live)]
         .iter()
         .filter(|it| !it.is_empty())
@@ -41,8 +41,8 @@ pub(crate) fn page(live: &Live, steps: &[Step]) -> String {
 }
 
 /// A step with its command.
-pub(crate) fn said(step: &Step) -> String {
-    wrapped(&step.text) + &step.command(2)
+pub(crate) fn said(step: &RenderedStep) -> String {
+    wrapped(&step.text) + &step.command_lines(2)
 }
 
 /// Sentences in lines; the names in them are one line each, whatever they hold.

@@ -1,54 +1,60 @@
 //! The startup forecast as text: what happens when op-conductor starts on the checked state.
 
+use crate::cli::render::server_lists::join_with_or;
 use crate::cli::render::text::{count, filled, listed};
-use crate::report::shortened;
-use crate::verify::{Lead, Needed, OneLost, Outlook, Sequence};
+use crate::report::{one_line, shortened};
+use crate::verify::{Lead, Needed, OneLost, OnlyOn, Outlook, Sequence};
 
 /// Maximum number of servers that one line names. The others are counted.
-const MAX_NAMED: usize = 3;
+const MAX_NAMED_SERVERS: usize = 3;
 /// Maximum length of an address in a line.
 const MAX_ADDRESS_LEN: usize = 40;
 
-pub(crate) fn text(outlook: &Outlook) -> String {
-    let lines = lines(outlook)
-        .map(|(label, text)| filled(&format!("  {:<13}", format!("{label}:")), 15, &text));
-    format!("Startup forecast:\n{}", lines.concat())
+/// Renders the forecast as a section of the text report.
+pub(super) fn forecast_text(forecast: &Outlook) -> String {
+    let mut text = "Startup forecast:\n".to_owned();
+    for (label, prediction) in forecast_lines(forecast) {
+        let label = format!("{label}:");
+        text += &filled(&format!("  {label:<13}"), 15, &prediction);
+    }
+    text
 }
 
-/// Returns a label and a forecast for each stage of a start.
-pub(crate) fn lines(outlook: &Outlook) -> [(&'static str, String); 5] {
+/// Returns a label and a prediction for each stage of a start.
+pub(crate) fn forecast_lines(forecast: &Outlook) -> [(&'static str, String); 5] {
     [
-        ("Startup", startup(outlook)),
-        ("Addresses", addresses(outlook)),
-        ("Election", election(outlook)),
-        ("Sequencing", sequencing(outlook)),
-        ("Failover", failover(outlook)),
+        ("Startup", describe_startup(forecast)),
+        ("Addresses", describe_addresses(forecast)),
+        ("Election", describe_election(forecast)),
+        ("Sequencing", describe_sequencing(forecast)),
+        ("Failover", describe_failover(forecast)),
     ]
 }
 
 /// Lists the first few ids, as in `a, b, c and 7 more`.
-fn first_few(ids: &[String]) -> String {
-    match ids.len().saturating_sub(MAX_NAMED) {
+fn list_abridged(ids: &[String]) -> String {
+    match ids.len().saturating_sub(MAX_NAMED_SERVERS) {
         0 => listed(ids),
-        more => format!("{} and {more} more", listed(&ids[..MAX_NAMED])),
+        more => format!("{} and {more} more", listed(&ids[..MAX_NAMED_SERVERS])),
     }
 }
 
 /// Lists alternatives, as in `a, b or c`.
-fn one_of(ids: &[String]) -> String {
+fn list_alternatives(ids: &[String]) -> String {
     match ids {
-        [others @ .., last] if !others.is_empty() && ids.len() <= MAX_NAMED => {
-            format!("{} or {last}", listed(others))
+        [others @ .., last] if !others.is_empty() && ids.len() <= MAX_NAMED_SERVERS => {
+            format!("{} or {}", listed(others), one_line(last))
         }
-        ids => first_few(ids),
+        ids => list_abridged(ids),
     }
 }
 
-fn startup(outlook: &Outlook) -> String {
-    let capabilities = &outlook.capabilities;
+/// Names the servers that fail to start or are unsafe to start, or counts those that can start.
+fn describe_startup(forecast: &Outlook) -> String {
+    let capabilities = &forecast.capabilities;
     let mut failing = Vec::new();
     let mut unsafe_to_start = Vec::new();
-    for server in &outlook.start {
+    for server in &forecast.start {
         let id = &server.id;
         if let Some(obstacle) = &server.obstacle {
             failing.push(format!("{id} ({obstacle})"));
@@ -63,74 +69,77 @@ fn startup(outlook: &Outlook) -> String {
     if !failing.is_empty() {
         problems.push(format!(
             "op-conductor fails to start on {}",
-            first_few(&failing)
+            list_abridged(&failing)
         ));
     }
     if !unsafe_to_start.is_empty() {
         problems.push(format!(
             "it is unsafe to start {}",
-            first_few(&unsafe_to_start)
+            list_abridged(&unsafe_to_start)
         ));
     }
     if problems.is_empty() {
         return format!(
             "{} can start",
-            count(outlook.start.len() as u64, "server", "servers")
+            count(forecast.start.len() as u64, "server", "servers")
         );
     }
     problems.join(", and ")
 }
 
-fn addresses(outlook: &Outlook) -> String {
-    match outlook.reach.as_slice() {
-        [] if outlook.one_lost.voters == 0 => {
+/// Names the members that the other servers cannot reach.
+fn describe_addresses(forecast: &Outlook) -> String {
+    match forecast.reach.as_slice() {
+        [] if forecast.one_lost.voters == 0 => {
             "unknown, because no list of members could be read".to_owned()
         }
         [] => "all addresses are well-formed (no connection was attempted)".to_owned(),
         [member] => {
-            let address = shortened(&member.address, MAX_ADDRESS_LEN);
+            let address = one_line(&shortened(&member.address, MAX_ADDRESS_LEN));
+            let id = one_line(&member.id);
             match &member.twin {
-                Some(twin) => format!(
-                    "{twin} and {} share {address}, so only one of them is reachable",
-                    member.id
+                Some(other_id) => format!(
+                    "{} and {id} share {address}, so only one of them is reachable",
+                    one_line(other_id)
                 ),
-                None => format!("the other servers cannot reach {} at {address}", member.id),
+                None => format!("the other servers cannot reach {id} at {address}"),
             }
         }
         members => {
             let ids: Vec<String> = members
                 .iter()
-                .map(|member| member.ids().collect::<Vec<_>>().join(" or "))
+                .map(|member| join_with_or(member.ids()))
                 .collect();
-            format!("{} are unreachable at their addresses", first_few(&ids))
+            format!("{} are unreachable at their addresses", list_abridged(&ids))
         }
     }
 }
 
-fn election(outlook: &Outlook) -> String {
-    match &outlook.lead {
-        Lead::Nobody if outlook.one_lost.voters == 0 => "unknown".to_owned(),
+/// Names the servers that can win the next election.
+fn describe_election(forecast: &Outlook) -> String {
+    match &forecast.lead {
+        Lead::Nobody if forecast.one_lost.voters == 0 => "unknown".to_owned(),
         Lead::One(ids) => match ids.as_slice() {
-            [only] => format!("only {only} can win the next election"),
-            ids => format!("{} can win the next election", one_of(ids)),
+            [only] => format!("only {} can win the next election", one_line(only)),
+            ids => format!("{} can win the next election", list_alternatives(ids)),
         },
         Lead::Turns(ids) => {
             format!(
                 "no leader is stable, because each leader reaches itself at the address of {}",
-                one_of(ids)
+                list_alternatives(ids)
             )
         }
-        Lead::Votes(needed) => needed_votes(needed),
+        Lead::Votes(needed) => describe_needed_votes(needed),
         Lead::Elsewhere(ids) => format!(
             "no checked server can win the next election, only {}",
-            one_of(ids)
+            list_alternatives(ids)
         ),
         Lead::Nobody => "no server can win an election".to_owned(),
     }
 }
 
 /// Describes the votes that the best candidate needs from servers that were not checked.
-fn needed_votes(needed: &[Needed]) -> String {
+fn describe_needed_votes(needed: &[Needed]) -> String {
     let Some(Needed {
         candidate,
         voters,
@@ -141,16 +150,20 @@ fn needed_votes(needed: &[Needed]) -> String {
         return "no server can win an election".to_owned();
     };
     let votes = match *count {
-        1 => format!("the vote of {}", one_of(voters)),
-        count if count == voters.len() => format!("the votes of {}", first_few(voters)),
-        count => format!("{count} votes from {}", first_few(voters)),
+        1 => format!("the vote of {}", list_alternatives(voters)),
+        count if count == voters.len() => format!("the votes of {}", list_abridged(voters)),
+        count => format!("{count} votes from {}", list_abridged(voters)),
     };
-    format!("{candidate} can win only with {votes} (not checked)")
+    format!(
+        "{} can win only with {votes} (not checked)",
+        one_line(candidate)
+    )
 }
 
-fn sequencing(outlook: &Outlook) -> String {
-    match &outlook.sequence {
-        Sequence::On { head } if let Some(lowest) = outlook.lowest => {
+/// Describes whether the next leader starts sequencing, and from which block.
+fn describe_sequencing(forecast: &Outlook) -> String {
+    match &forecast.sequence {
+        Sequence::On { head } if let Some(lowest) = forecast.lowest => {
             format!("continues from block {} or block {}, depending on the leader", head.number, lowest.number)
         }
         Sequence::On { head } => format!(
@@ -175,54 +188,77 @@ fn sequencing(outlook: &Outlook) -> String {
     }
 }
 
-/// Says which servers can sequence, when the execution clients leave at most one.
-fn sequencers(outlook: &Outlook) -> String {
-    let able: Vec<_> = outlook
+/// Describes which servers can sequence, when the execution clients leave at most one.
+fn describe_available_sequencers(forecast: &Outlook) -> String {
+    let able: Vec<_> = forecast
         .start
         .iter()
-        .filter(|server| outlook.capabilities.can_sequence(&server.id))
+        .filter(|server| forecast.capabilities.can_sequence(&server.id))
         .collect();
     match able.as_slice() {
-        [only] => format!("only {} can sequence", only.id),
+        [only] => format!("only {} can sequence", one_line(&only.id)),
         _ => "too few execution clients are at the unsafe head".to_owned(),
     }
 }
 
 /// Describes what happens if one more server fails.
-fn failover(outlook: &Outlook) -> String {
+fn describe_failover(forecast: &Outlook) -> String {
     let OneLost {
         spare,
         quorum,
         voters,
-        first,
-        only_on,
         ..
-    } = &outlook.one_lost;
-    if let Some(holder) = only_on {
-        if holder.first == holder.last {
-            return format!("if {} fails, entry {} is lost", holder.id, holder.first);
-        }
+    } = forecast.one_lost;
+    if let Some(entries) = &forecast.one_lost.only_on {
+        return describe_unreplicated_entries(entries);
+    }
+    if voters > 1 && matches!(forecast.lead, Lead::Nobody | Lead::Turns(_)) {
+        return "not possible, because the cluster cannot keep a leader".to_owned();
+    }
+    if spare == 0 && forecast.is_limited_by_clients() {
         return format!(
-            "if {} fails, entries {} to {} are lost",
-            holder.id, holder.first, holder.last
+            "not possible, because {}",
+            describe_available_sequencers(forecast)
         );
     }
-    let has_leader = !matches!(outlook.lead, Lead::Nobody | Lead::Turns(_));
-    match (first, spare) {
-        _ if !has_leader && *voters > 1 => "not possible, because the cluster cannot keep a leader".to_owned(),
-        (_, 0) if outlook.is_limited_by_clients() => format!("not possible, because {}", sequencers(outlook)),
-        // Without a spare voter, the loss of any other server is just as bad. An unchecked leader may be the spare one.
-        (Some(first), _) if *spare > 0 || matches!(outlook.lead, Lead::Elsewhere(_)) => {
-            format!("not possible until {first} has won an election")
+    // Without a spare voter, the loss of any other server is just as bad as that of the initial
+    // leader. If that leader was not checked, it may be the spare voter.
+    if let Some(initial_leader) = &forecast.one_lost.first
+        && (spare > 0 || matches!(forecast.lead, Lead::Elsewhere(_)))
+    {
+        return format!(
+            "not possible until {} has won an election",
+            one_line(initial_leader)
+        );
+    }
+
+    match voters {
+        0 => "unknown".to_owned(),
+        // There is no server to transfer leadership to (op-conductor, conductor/service.go,
+        // transferLeader).
+        1 => "not possible with one voter. If op-node loses its only peer, op-conductor stops \
+              sequencing permanently, so run op-node without op-conductor instead"
+            .to_owned(),
+        _ if forecast.is_of_one => {
+            format!("not checked (a new leader requires {quorum} of {voters} voters)")
         }
-        _ if *voters == 0 => "unknown".to_owned(),
-        // There is no server to transfer leadership to. (op-conductor conductor/service.go transferLeader)
-        _ if *voters == 1 => {
-            "not possible with one voter. If op-node loses its only peer, op-conductor stops sequencing permanently, so run op-node without op-conductor instead".to_owned()
+        _ if spare == 0 => {
+            format!("not possible, because a new leader requires {quorum} of {voters} voters")
         }
-        _ if outlook.is_of_one => format!("not checked (a new leader requires {quorum} of {voters} voters)"),
-        (_, 0) => format!("not possible, because a new leader requires {quorum} of {voters} voters"),
-        (_, _) => "if one server fails, the others continue".to_owned(),
+        _ => "if one server fails, the others continue".to_owned(),
+    }
+}
+
+/// Describes the entries that are lost if the server that holds them fails.
+fn describe_unreplicated_entries(entries: &OnlyOn) -> String {
+    let id = one_line(&entries.id);
+    if entries.first == entries.last {
+        format!("if {id} fails, entry {} is lost", entries.first)
+    } else {
+        format!(
+            "if {id} fails, entries {} to {} are lost",
+            entries.first, entries.last
+        )
     }
 }
 
@@ -233,7 +269,7 @@ mod tests {
     #[test]
     fn long_list_of_alternatives_is_abridged() {
         let ids: Vec<String> = (1..=5).map(|number| format!("n{number}")).collect();
-        let lists = [1, 2, 3, 5].map(|count| one_of(&ids[..count]));
+        let lists = [1, 2, 3, 5].map(|count| list_alternatives(&ids[..count]));
         assert_eq!(
             lists,
             ["n1", "n1 or n2", "n1, n2 or n3", "n1, n2, n3 and 2 more"]

@@ -4,10 +4,9 @@ use std::fmt::Write;
 
 use super::summary::{Headline, ServerRow, ServerStatus, server_rows};
 use super::text::MAX_ROWS;
-use crate::cli::render::html::{
-    escape, table, {self},
-};
+use crate::cli::render::html::{self, escape, table};
 use crate::cli::render::text::{ResultWord, count};
+use crate::report::one_line;
 use crate::state::Node;
 use crate::verify::{Course, Report};
 
@@ -24,11 +23,12 @@ enum LogState {
 }
 
 impl LogState {
-    fn new(node: &Node, course: &Course, newest_index: u64) -> LogState {
+    /// Compares the log of `node` with the newest log, which ends at `newest_index`.
+    fn new(node: &Node, history: &Course, newest_index: u64) -> LogState {
         let Some((last, _)) = node.known_last() else {
             return LogState::Unreadable;
         };
-        match course.shared {
+        match history.shared {
             None => LogState::OtherCluster,
             Some(_) if node.is_planned() => LogState::Unused,
             Some(shared) => LogState::from_indexes(last.0, shared.0, newest_index),
@@ -67,7 +67,7 @@ impl LogState {
 }
 
 /// Renders the page. `next_steps` and `full_report` are plain text.
-pub(crate) fn page(
+pub(super) fn render_page(
     headline: &Headline,
     report: &Report,
     next_steps: &str,
@@ -113,23 +113,25 @@ pub(crate) fn page(
     html::page("verify", word, &body)
 }
 
+/// Renders a colored label. `text` is not escaped.
 fn badge(class: &str, text: &str) -> String {
     format!("<span class=\"badge {class}\">{text}</span>")
 }
 
 /// Returns the last index of the newest log in the cluster.
 fn newest_index(report: &Report) -> u64 {
-    let of_cluster = report
+    let cluster_logs = report
         .nodes
         .iter()
         .zip(&report.courses)
-        .filter(|(_, course)| course.shared.is_some());
-    let newest = of_cluster
+        .filter(|(_, history)| history.shared.is_some());
+    let newest = cluster_logs
         .filter_map(|(node, _)| node.known_last())
         .max_by_key(|(index, term)| (*term, *index));
     newest.map_or(0, |(index, _)| index.0)
 }
 
+/// Returns the HTML cells of one server's row.
 fn row_cells(row: &ServerRow<'_>, report: &Report, newest_index: u64) -> [String; 5] {
     let class = match row.status {
         ServerStatus::Ok => "passed",
@@ -139,44 +141,47 @@ fn row_cells(row: &ServerRow<'_>, report: &Report, newest_index: u64) -> [String
     };
     let mut log = "-".to_owned();
     let mut terms = Vec::new();
-    if let Some((node, course)) = report
+    if let Some((node, history)) = report
         .nodes
         .iter()
         .zip(&report.courses)
         .find(|(node, _)| node.id == row.id)
     {
-        let state = LogState::new(node, course, newest_index);
+        let state = LogState::new(node, history, newest_index);
         log = badge(state.css_class(), &state.describe());
-        for span in &course.terms {
+        for span in &history.terms {
             terms.push(format!(
                 "term {}: index {} to {}",
                 span.term, span.first, span.last
             ));
         }
     }
-    let mut address = row.member.as_ref().map_or_else(
-        || "not a member".to_owned(),
-        |member| member.address.clone(),
-    );
-    if let Some(member) = report
-        .outlook
-        .reach
-        .iter()
-        .find(|member| member.ids().any(|id| id == row.id))
-    {
-        address += if member.twin.is_some() {
-            " (shared with another member)"
-        } else {
-            " (unreachable)"
-        };
-    }
     [
-        escape(&row.id),
+        escape(&one_line(&row.id)),
         badge(class, row.status.as_str()),
         log,
         terms.join("<br>"),
-        escape(&address),
+        escape(&address_text(row, report)),
     ]
+}
+
+/// Returns the address of a server, with a remark if the other servers cannot reach it there.
+fn address_text(row: &ServerRow<'_>, report: &Report) -> String {
+    let address = row
+        .member
+        .as_ref()
+        .map_or("not a member", |member| &member.address);
+    let unreachable = report
+        .outlook
+        .reach
+        .iter()
+        .find(|member| member.ids().any(|id| id == row.id));
+    let remark = match unreachable {
+        Some(member) if member.twin.is_some() => " (shared with another member)",
+        Some(_) => " (unreachable)",
+        None => "",
+    };
+    format!("{}{remark}", one_line(address))
 }
 
 #[cfg(test)]

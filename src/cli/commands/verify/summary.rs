@@ -1,27 +1,41 @@
-//! The result of `verify` in short: the result word, the first line, the status of each server, and the quorum.
+//! The result of `verify` in short: the result word, the first line, the status of each server, and
+//! the quorum.
 
 use std::collections::{HashMap, HashSet};
 
-use super::place::{joined, who};
 use crate::cli::failure::Verdict;
+use crate::cli::render::actions::origin_name;
+use crate::cli::render::server_lists::ids_with_verb;
 use crate::cli::render::text::{ResultWord, count, paragraph};
 use crate::raft::Server;
+use crate::remediation::StateOrigin;
 use crate::report::{Category, Finding, FindingId, Severity, one_line};
 use crate::state::{Node, is_damage};
 use crate::verify::{Advice, Report, Sequence};
 
 /// What the op-conductors that use the checked directories report about their cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LiveState {
+pub(super) enum LiveState {
     /// No op-conductor is running, or none reports a problem.
     NoKnownProblem,
     NeedsAttention,
     Halted,
 }
 
+impl LiveState {
+    /// Describes the problem of the running cluster, if it has one.
+    fn problem(self) -> Option<&'static str> {
+        match self {
+            LiveState::NoKnownProblem => None,
+            LiveState::NeedsAttention => Some("the running cluster needs attention"),
+            LiveState::Halted => Some("the chain is halted"),
+        }
+    }
+}
+
 /// The status of one server. A later variant takes precedence over an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ServerStatus {
+pub(super) enum ServerStatus {
     Ok,
     Warning,
     NotChecked,
@@ -34,7 +48,7 @@ pub(crate) enum ServerStatus {
 }
 
 impl ServerStatus {
-    pub(crate) fn as_str(self) -> &'static str {
+    pub(super) fn as_str(self) -> &'static str {
         match self {
             ServerStatus::Ok => "ok",
             ServerStatus::Warning => "warning",
@@ -47,10 +61,11 @@ impl ServerStatus {
         }
     }
 
-    pub(crate) fn is_error(self) -> bool {
+    pub(super) fn is_error(self) -> bool {
         self >= ServerStatus::Error
     }
 
+    /// Returns the status that a server has because of this finding alone.
     fn from_finding(finding: &Finding) -> ServerStatus {
         const MISSING: [FindingId; 3] = [
             FindingId::DatabaseMissing,
@@ -72,7 +87,7 @@ impl ServerStatus {
 }
 
 /// A server that was checked, is a member of the cluster, or both.
-pub(crate) struct ServerRow<'a> {
+pub(super) struct ServerRow<'a> {
     pub id: String,
     pub status: ServerStatus,
     /// The server's state, if it was checked.
@@ -82,7 +97,7 @@ pub(crate) struct ServerRow<'a> {
 }
 
 /// Returns a row for each server that was checked and for each other member, sorted by id.
-pub(crate) fn server_rows(report: &Report) -> Vec<ServerRow<'_>> {
+pub(super) fn server_rows(report: &Report) -> Vec<ServerRow<'_>> {
     let mut statuses: HashMap<&str, ServerStatus> = HashMap::new();
     for finding in &report.findings {
         if let Some(id) = &finding.place.node {
@@ -92,7 +107,7 @@ pub(crate) fn server_rows(report: &Report) -> Vec<ServerRow<'_>> {
     }
     let members = report
         .members()
-        .map(|at| at.configuration)
+        .map(|members| members.configuration)
         .unwrap_or_default();
     let mut rows = Vec::new();
     for node in &report.nodes {
@@ -129,7 +144,8 @@ pub(crate) fn server_rows(report: &Report) -> Vec<ServerRow<'_>> {
     rows
 }
 
-/// Returns the result word for a report of state files, given the verdict that decides the exit status.
+/// Returns the result word for a report of state files, given the verdict that decides the exit
+/// status.
 ///
 /// One server's directory is a complete check of that server. Several directories are a check of
 /// the cluster, which is incomplete if a member is absent.
@@ -147,6 +163,7 @@ pub(crate) fn result_word(report: &Report, verdict: Verdict) -> ResultWord {
     }
 }
 
+/// Returns whether the report has any warning or error.
 fn has_problems(report: &Report) -> bool {
     report
         .findings
@@ -155,45 +172,44 @@ fn has_problems(report: &Report) -> bool {
 }
 
 /// The first line of the output.
-pub(crate) struct Headline {
+pub(super) struct Headline {
     pub word: ResultWord,
     pub summary: String,
 }
 
 impl Headline {
-    pub(crate) fn new(
+    /// Summarizes a report. If the files pass, a problem of the running cluster takes precedence.
+    pub(super) fn new(
         report: &Report,
         advice: &Advice,
         verdict: Verdict,
         live: LiveState,
     ) -> Headline {
-        let rows = server_rows(report);
-        let checked = format!(
-            "{} checked",
-            count(report.nodes.len() as u64, "server", "servers")
-        );
         let word = result_word(report, verdict);
-        if word != ResultWord::Failed && live != LiveState::NoKnownProblem {
-            let problem = if live == LiveState::Halted {
-                "the chain is halted"
-            } else {
-                "the running cluster needs attention"
-            };
+        if word != ResultWord::Failed
+            && let Some(problem) = live.problem()
+        {
             return Headline {
                 word: ResultWord::Warning,
                 summary: format!("{problem}. The state files have no errors."),
             };
         }
+
+        let rows = server_rows(report);
+        let checked = format!(
+            "{} checked",
+            count(report.nodes.len() as u64, "server", "servers")
+        );
         let summary = match word {
             ResultWord::Ok => format!("{checked}, no problems found"),
             ResultWord::Incomplete => {
-                let found = if has_problems(report) {
+                let problems = if has_problems(report) {
                     "warnings"
                 } else {
                     "no problems"
                 };
                 format!(
-                    "{} of {} servers checked, {found} found",
+                    "{} of {} servers checked, {problems} found",
                     report.nodes.len(),
                     rows.len()
                 )
@@ -202,12 +218,15 @@ impl Headline {
             ResultWord::Failed | ResultWord::Refused if report.counts().errors == 0 => {
                 format!("{checked}, warnings found (--fail-on warning)")
             }
-            ResultWord::Failed | ResultWord::Refused => error_summary(&rows, advice, &checked),
+            ResultWord::Failed | ResultWord::Refused => {
+                error_summary(&rows, &checked) + quorum_suffix(advice)
+            }
         };
         Headline { word, summary }
     }
 }
 
+/// Returns the main reason for the result WARNING.
 fn warning_summary(report: &Report) -> &'static str {
     if !report.nodes.is_empty() && report.outlook.sequence == Sequence::NoHead {
         "No unsafe head is stored."
@@ -218,19 +237,36 @@ fn warning_summary(report: &Report) -> &'static str {
     }
 }
 
-fn error_summary(rows: &[ServerRow<'_>], advice: &Advice, checked: &str) -> String {
-    let failed: Vec<&ServerRow<'_>> = rows.iter().filter(|row| row.status.is_error()).collect();
-    let quorum = match advice {
-        Advice::AddAgain { .. } => " The quorum is intact.",
+/// Returns whether the cluster has lost its quorum, and cannot be running elsewhere.
+fn needs_recovery(advice: &Advice) -> bool {
+    matches!(
+        advice,
         Advice::Recover {
             may_run_elsewhere: false,
             ..
-        } => " The cluster needs a recovery.",
-        _ => "",
-    };
+        }
+    )
+}
+
+/// Returns a sentence on the quorum with a leading space, or an empty string if it is unknown.
+fn quorum_suffix(advice: &Advice) -> &'static str {
+    if matches!(advice, Advice::AddAgain { .. }) {
+        " The quorum is intact."
+    } else if needs_recovery(advice) {
+        " The cluster needs a recovery."
+    } else {
+        ""
+    }
+}
+
+/// Summarizes the servers that have errors. They are counted if all of several members were
+/// checked, and named otherwise. `checked` is the text that counts the checked servers.
+fn error_summary(rows: &[ServerRow<'_>], checked: &str) -> String {
+    let failed: Vec<&ServerRow<'_>> = rows.iter().filter(|row| row.status.is_error()).collect();
     let Some(first) = failed.first() else {
-        return format!("{checked}, errors found.{quorum}");
+        return format!("{checked}, errors found.");
     };
+
     let is_uniform = failed.iter().all(|row| row.status == first.status);
     let (singular, plural) = match first.status {
         ServerStatus::Corrupt if is_uniform => ("is corrupt", "are corrupt"),
@@ -250,25 +286,21 @@ fn error_summary(rows: &[ServerRow<'_>], advice: &Advice, checked: &str) -> Stri
         || rows.len() == 1
     {
         let ids: Vec<&str> = failed.iter().map(|row| row.id.as_str()).collect();
-        return format!("{}.{quorum}", who(&ids, singular, plural));
+        return format!("{}.", ids_with_verb(&ids, singular, plural));
     }
     let problem = if failed.len() == 1 { singular } else { plural };
-    format!(
-        "{} of {} servers {problem}.{quorum}",
-        failed.len(),
-        rows.len()
-    )
+    format!("{} of {} servers {problem}.", failed.len(), rows.len())
 }
 
 /// Renders the quorum and the fault tolerance.
-pub(crate) fn quorum_text(report: &Report, advice: &Advice) -> String {
-    let outlook = &report.outlook;
+pub(super) fn quorum_text(report: &Report, advice: &Advice) -> String {
+    let forecast = &report.outlook;
     let members = report
         .members()
-        .map(|at| at.configuration)
+        .map(|members| members.configuration)
         .unwrap_or_default();
-    let required = outlook.one_lost.quorum;
-    let voters = outlook.one_lost.voters;
+    let required = forecast.one_lost.quorum;
+    let voters = forecast.one_lost.voters;
     if voters == 0 {
         return paragraph("Quorum: unknown, because no list of voters could be read");
     }
@@ -277,41 +309,36 @@ pub(crate) fn quorum_text(report: &Report, advice: &Advice) -> String {
         .voters()
         .filter(|voter| !checked.contains(voter.id.as_str()))
         .count();
-    if outlook.is_of_one && unchecked > 0 {
+    if forecast.is_of_one && unchecked > 0 {
         let quorum = format!("Quorum: not checked ({required} of {voters} voters required)");
         return paragraph(&quorum) + &unused_state_text(report);
     }
 
-    let usable = outlook.capabilities.voting_count(&members);
-    if usable >= required
-        && matches!(
-            advice,
-            Advice::Recover {
-                may_run_elsewhere: false,
-                ..
-            }
-        )
-    {
+    let usable = forecast.capabilities.voting_count(&members);
+    if usable >= required && needs_recovery(advice) {
         return paragraph(&format!(
-            "Quorum: {usable} of {voters} voters can start, {required} required, but starting them can lose committed entries"
+            "Quorum: {usable} of {voters} voters can start, {required} required, but starting them \
+             can lose committed entries"
         ));
     }
-    let not_checked = if unchecked > 0 {
-        format!(", {unchecked} not checked")
-    } else {
-        String::new()
-    };
-    let quorum =
-        format!("Quorum: {usable} of {voters} voters usable{not_checked}, {required} required.");
-    let spare = outlook.one_lost.spare;
     if unchecked > 0 {
-        return paragraph(&quorum)
-            + &paragraph(&format!(
-                "Fault tolerance: {spare}, counting only the checked servers"
-            ));
+        let spare = forecast.one_lost.spare;
+        let quorum = format!(
+            "Quorum: {usable} of {voters} voters usable, {unchecked} not checked, {required} required."
+        );
+        let tolerance = format!("Fault tolerance: {spare}, counting only the checked servers");
+        return paragraph(&quorum) + &paragraph(&tolerance);
     }
-    match &outlook.one_lost.first {
-        Some(first) if spare > 0 => {
+    let quorum = format!("Quorum: {usable} of {voters} voters usable, {required} required.");
+    with_fault_tolerance(&quorum, report)
+}
+
+/// Renders the `quorum` sentence and the fault tolerance of a cluster whose voters were all
+/// checked.
+fn with_fault_tolerance(quorum: &str, report: &Report) -> String {
+    let spare = report.outlook.one_lost.spare;
+    match &report.outlook.one_lost.first {
+        Some(required_leader) if spare > 0 => {
             let election = if report.nodes.iter().all(Node::is_planned) {
                 "first"
             } else {
@@ -319,9 +346,9 @@ pub(crate) fn quorum_text(report: &Report, advice: &Advice) -> String {
             };
             let tolerance = format!(
                 "Fault tolerance: {spare} after the {election} election, which requires {}",
-                one_line(first)
+                one_line(required_leader)
             );
-            paragraph(&quorum) + &paragraph(&tolerance)
+            paragraph(quorum) + &paragraph(&tolerance)
         }
         _ => paragraph(&format!("{quorum} Fault tolerance: {spare}")),
     }
@@ -332,16 +359,12 @@ fn unused_state_text(report: &Report) -> String {
     let Some(node) = report.nodes.iter().find(|node| node.is_planned()) else {
         return String::new();
     };
-    let origin = if node.is_recovered() {
-        "recovery plan"
-    } else {
-        "`generate` command"
-    };
+    let origin = origin_name(StateOrigin::from_unused_node(node));
     let mut text = format!(
         "This state has not been used yet. Start it only with servers that began from the same {origin}."
     );
     if let Some(first) = &report.outlook.one_lost.first {
-        text += &format!(" The first election requires server {}.", joined(&[first]));
+        text += &format!(" The first election requires server {}.", one_line(first));
     }
     paragraph(&text)
 }

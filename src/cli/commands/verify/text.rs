@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::forecast;
-use super::steps::Detail;
+use super::forecast::forecast_text;
 use super::summary::{Headline, ServerRow, quorum_text, server_rows};
+use crate::cli::render::actions::Detail;
 use crate::cli::render::findings::{findings_text, most_severe};
 use crate::cli::render::output::set_quiet_summary;
 use crate::cli::render::text::{
@@ -30,15 +30,15 @@ const ROOT_CAUSES: [FindingId; 4] = [
     FindingId::DatabaseCopiedAsText,
 ];
 /// Maximum number of servers that are listed. A corrupt configuration can have thousands.
-pub(crate) const MAX_ROWS: usize = 100;
+pub(super) const MAX_ROWS: usize = 100;
 
 /// Everything that the text report shows above the next steps.
-pub(crate) struct TextReport<'a> {
+pub(super) struct TextReport<'a> {
     pub headline: &'a Headline,
     /// The directories or the backup that were checked.
     pub path: &'a Path,
     /// The process that has the databases open.
-    pub holder: Option<&'a Writer>,
+    pub lock_holder: Option<&'a Writer>,
     pub report: &'a Report,
     pub advice: &'a Advice,
     pub volumes: &'a [VolumeForecast],
@@ -47,48 +47,62 @@ pub(crate) struct TextReport<'a> {
 }
 
 impl TextReport<'_> {
-    pub(crate) fn render(&self, detail: Detail) -> String {
+    /// Renders the sections of the report, separated by empty lines.
+    pub(super) fn render(&self, detail: Detail) -> String {
         let report = self.report;
         let rows = server_rows(report);
-        let mut sections = vec![self.header(), servers_table(&rows), self.findings(detail)];
-        if detail == Detail::Verbose && !report.nodes.is_empty() {
+        let has_servers = !report.nodes.is_empty();
+
+        let mut sections = vec![
+            self.header_section(),
+            servers_table(&rows),
+            self.findings_section(detail),
+        ];
+        if detail == Detail::Verbose && has_servers {
             let members = report
                 .members()
-                .map(|at| at.configuration)
+                .map(|members| members.configuration)
                 .unwrap_or_default();
-            sections.extend(
-                rows.iter()
-                    .take(MAX_ROWS)
-                    .map(|row| server_details(row, &members)),
-            );
+            for row in rows.iter().take(MAX_ROWS) {
+                sections.push(server_details(row, &members));
+            }
             sections.push(configuration_source(report));
-            sections.push(forecast::text(&report.outlook));
+            sections.push(forecast_text(&report.outlook));
         }
-        let mut environment = report
-            .release
-            .map(|release| release_check(report, release))
-            .unwrap_or_default();
-        environment.extend(self.volumes.iter().map(volume_text));
-        sections.push(environment);
-        if !report.nodes.is_empty() {
+        sections.push(self.environment_section());
+        if has_servers {
             sections.push(quorum_text(report, self.advice));
         }
         join_sections(sections)
     }
 
-    fn header(&self) -> String {
+    /// Renders the result line, the checked path, and the process that is using it.
+    fn header_section(&self) -> String {
         let mut text = result_line(self.headline.word, &self.headline.summary);
-        text += &format!("Path: {}\n", self.path.display());
-        if let Some(holder) = self.holder {
+        text += &format!("Path: {}\n", one_line(&self.path.to_string_lossy()));
+        if let Some(holder) = self.lock_holder {
+            let dir = parent(&holder.store.path).to_string_lossy();
             text += &format!(
-                "{} is in use by {holder}.\n",
-                parent(&holder.store.path).display()
+                "{} is in use by {}.\n",
+                one_line(&dir),
+                one_line(&holder.to_string())
             );
         }
         text
     }
 
-    fn findings(&self, detail: Detail) -> String {
+    /// Renders the results of `--for` and `--preflight`.
+    fn environment_section(&self) -> String {
+        let mut text = String::new();
+        if let Some(release) = self.report.release {
+            text += &release_text(self.report, release);
+        }
+        text.extend(self.volumes.iter().map(volume_text));
+        text
+    }
+
+    /// Renders the findings, and refers to the explanation of the most severe one.
+    fn findings_section(&self, detail: Detail) -> String {
         let findings = &self.report.findings;
         let mut text = match detail {
             Detail::Normal => abridged_findings(findings, &advised_servers(self.report)),
@@ -114,7 +128,7 @@ impl TextReport<'_> {
 }
 
 /// Joins the sections that are not empty, with one empty line between them.
-pub(crate) fn join_sections(sections: impl IntoIterator<Item = String>) -> String {
+pub(super) fn join_sections(sections: impl IntoIterator<Item = String>) -> String {
     let sections: Vec<String> = sections
         .into_iter()
         .filter(|section| !section.is_empty())
@@ -124,7 +138,7 @@ pub(crate) fn join_sections(sections: impl IntoIterator<Item = String>) -> Strin
 }
 
 /// Chooses what `--quiet` prints if the check fails: the result line and the most severe findings.
-pub(crate) fn summarize_for_quiet(report: &Report, headline: &Headline) {
+pub(super) fn summarize_for_quiet(report: &Report, headline: &Headline) {
     let worst = most_severe(&report.findings);
     if !worst.is_empty() {
         let findings = abridged_findings(&worst, &BTreeSet::new());
@@ -136,7 +150,7 @@ pub(crate) fn summarize_for_quiet(report: &Report, headline: &Headline) {
 }
 
 /// Renders whether the release of `--for` can read the state.
-fn release_check(report: &Report, release: Release) -> String {
+fn release_text(report: &Report, release: Release) -> String {
     let versions: Vec<String> = release.reads.iter().map(ToString::to_string).collect();
     let databases = match report.stores_are_read() {
         Some(true) => "This release can read the databases",
@@ -152,6 +166,7 @@ fn release_check(report: &Report, release: Release) -> String {
     ))
 }
 
+/// Renders the free space of a volume, and how long it lasts.
 fn volume_text(forecast: &VolumeForecast) -> String {
     let file_system = forecast
         .volume
@@ -181,6 +196,7 @@ fn growth_text(growth: Growth, free: u64) -> String {
     text
 }
 
+/// Renders the table of servers, or nothing if there are none.
 fn servers_table(rows: &[ServerRow<'_>]) -> String {
     if rows.is_empty() {
         return String::new();
@@ -194,11 +210,13 @@ fn servers_table(rows: &[ServerRow<'_>]) -> String {
         "UNSAFE HEAD",
     ];
     let has_members = rows.iter().any(|row| row.member.is_some());
+    // Without any list of members, it is unknown whether a server is one.
+    let non_member_label = if has_members { "not a member" } else { "-" };
     let mut text = narrow_table(
         &header,
         rows.iter()
             .take(MAX_ROWS)
-            .map(|row| table_cells(row, has_members)),
+            .map(|row| table_cells(row, non_member_label)),
     );
     if rows.len() > MAX_ROWS {
         text += &format!("and {} more\n", rows.len() - MAX_ROWS);
@@ -206,11 +224,11 @@ fn servers_table(rows: &[ServerRow<'_>]) -> String {
     text
 }
 
-fn table_cells(row: &ServerRow<'_>, has_members: bool) -> Vec<String> {
+/// Returns the cells of one server. `non_member_label` replaces the suffrage of a non-member.
+fn table_cells(row: &ServerRow<'_>, non_member_label: &str) -> Vec<String> {
     let suffrage = match &row.member {
         Some(member) => member.suffrage.to_string().to_lowercase(),
-        None if has_members => "not a member".to_owned(),
-        None => "-".to_owned(),
+        None => non_member_label.to_owned(),
     };
     let head = match row.node {
         Some(node) if node.known_log().is_some() => node.head.map_or_else(
@@ -253,6 +271,7 @@ fn server_details(row: &ServerRow<'_>, members: &Configuration) -> String {
         .collect()
 }
 
+/// Renders the range of a server's log.
 fn log_text(node: &Node) -> String {
     let Some(log) = node.known_log() else {
         return "unknown".to_owned();
@@ -285,7 +304,7 @@ fn vote_text(node: &Node, members: &Configuration) -> String {
 
 /// Renders the log entry that the list of members comes from.
 fn configuration_source(report: &Report) -> String {
-    let Some(at) = report.members() else {
+    let Some(members) = report.members() else {
         return String::new();
     };
     let mut logged = report
@@ -298,16 +317,16 @@ fn configuration_source(report: &Report) -> String {
             ]
         })
         .flatten();
-    if logged.any(|configuration| *configuration == at) {
+    if logged.any(|configuration| *configuration == members) {
         format!(
             "The list of members comes from log entry {} (term {}).\n",
-            at.index, at.term
+            members.index, members.term
         )
     } else {
         // A snapshot does not record the term in which its configuration was appended.
         format!(
             "The list of members comes from log entry {}, as recorded in a snapshot.\n",
-            at.index
+            members.index
         )
     }
 }
@@ -318,47 +337,50 @@ fn advised_servers(report: &Report) -> BTreeSet<&str> {
 }
 
 /// Renders the first few findings of each id, and names the ones that are left out.
+///
+/// A generic hint is dropped for the `advised_servers`, because the next steps are more specific.
 fn abridged_findings(findings: &[Finding], advised_servers: &BTreeSet<&str>) -> String {
     let main = main_findings(findings);
-    let mut shown = Vec::new();
-    for group in main.chunk_by(|left, right| (left.id, left.severity) == (right.id, right.severity))
+    let mut shown: Vec<&Finding> = Vec::new();
+    for group in main.chunk_by(|left, right| left.id == right.id && left.severity == right.severity)
     {
-        for finding in group.iter().take(MAX_FINDINGS_PER_ID) {
-            shown.push(*finding);
-        }
+        shown.extend(group.iter().take(MAX_FINDINGS_PER_ID));
     }
-    let omitted: Vec<&Finding> = findings
-        .iter()
-        .filter(|finding| {
-            !is_shown_by_table(finding) && !shown.iter().any(|other| std::ptr::eq(*other, *finding))
-        })
-        .collect();
 
-    let mut diagnostics: Vec<Finding> = shown.into_iter().cloned().collect();
-    for finding in &mut diagnostics {
+    let mut printed = Vec::new();
+    for &finding in &shown {
+        let mut finding = finding.clone();
         let is_advised = finding
             .place
             .node
             .as_deref()
             .is_some_and(|id| advised_servers.contains(id));
-        if is_advised && has_generic_fix(finding) {
+        if is_advised && has_generic_fix(&finding) {
             finding.hint = None;
         }
+        printed.push(finding);
     }
-    let mut text = findings_text(&diagnostics);
-    if !omitted.is_empty() {
-        let ids: BTreeSet<&str> = omitted.iter().map(|finding| finding.id).collect();
-        let more = count(omitted.len() as u64, "related finding", "related findings");
-        text += &filled(
-            "",
-            2,
-            &format!(
-                "Add --verbose to see {more} ({}).",
-                listed(&Vec::from_iter(ids))
-            ),
-        );
+    findings_text(&printed) + &omitted_findings_note(findings, &shown)
+}
+
+/// Renders a line that counts the `findings` that are neither `shown` nor covered by the table.
+fn omitted_findings_note(findings: &[Finding], shown: &[&Finding]) -> String {
+    let mut omitted_count = 0;
+    let mut omitted_ids = BTreeSet::new();
+    for finding in findings {
+        let is_shown = shown.iter().any(|other| std::ptr::eq(*other, finding));
+        if !is_shown && !is_shown_by_table(finding) {
+            omitted_count += 1;
+            omitted_ids.insert(finding.id);
+        }
     }
-    text
+    if omitted_count == 0 {
+        return String::new();
+    }
+
+    let omitted = count(omitted_count, "related finding", "related findings");
+    let ids = listed(&Vec::from_iter(omitted_ids));
+    filled("", 2, &format!("Add --verbose to see {omitted} ({ids})."))
 }
 
 /// Returns whether the finding's fix is the general one for an unusable directory, which the next
@@ -377,22 +399,22 @@ fn is_shown_by_table(finding: &Finding) -> bool {
 /// Returns the findings that are neither shown by the table nor a consequence of corruption in the
 /// same file.
 fn main_findings(findings: &[Finding]) -> Vec<&Finding> {
-    let corrupt: BTreeSet<_> = findings
+    let corrupt_files: BTreeSet<_> = findings
         .iter()
         .filter(|finding| is_damage(finding))
-        .map(file_of)
+        .map(server_and_file)
         .collect();
-    let explained: BTreeSet<_> = findings
+    let explained_files: BTreeSet<_> = findings
         .iter()
         .filter(|finding| finding.is_any(&ROOT_CAUSES))
-        .map(file_of)
+        .map(server_and_file)
         .collect();
     let mut main = Vec::new();
     for finding in findings {
         let follows_from_pages =
-            finding.is_in(Category::RaftStore) && corrupt.contains(&file_of(finding));
+            finding.is_in(Category::RaftStore) && corrupt_files.contains(&server_and_file(finding));
         let follows_from_root_cause =
-            !finding.is_any(&ROOT_CAUSES) && explained.contains(&file_of(finding));
+            !finding.is_any(&ROOT_CAUSES) && explained_files.contains(&server_and_file(finding));
         if !follows_from_pages && !follows_from_root_cause && !is_shown_by_table(finding) {
             main.push(finding);
         }
@@ -401,6 +423,6 @@ fn main_findings(findings: &[Finding]) -> Vec<&Finding> {
 }
 
 /// Returns the server and the file that a finding is about.
-fn file_of(finding: &Finding) -> (Option<&str>, Option<&str>) {
+fn server_and_file(finding: &Finding) -> (Option<&str>, Option<&str>) {
     (finding.place.node.as_deref(), finding.place.file.as_deref())
 }

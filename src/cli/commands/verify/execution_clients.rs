@@ -1,0 +1,81 @@
+//! Reads the latest blocks of the execution clients, for comparison with the unsafe head.
+
+use crate::cli::args::unsafe_head::ClientsOptions;
+use crate::cli::failure::Failure;
+use crate::cli::render::text::listed;
+use crate::payload::Head;
+use crate::report::one_line;
+use crate::verify::{Client, Report};
+
+/// Queries the latest block of each execution client.
+pub(super) fn query_clients(options: &ClientsOptions) -> Result<Vec<Client>, Failure> {
+    let blocks = options.latest()?;
+    Ok(blocks
+        .into_iter()
+        .map(|(server, latest)| Client { server, latest })
+        .collect())
+}
+
+/// Returns the block that each client had at the moment when the state was read.
+///
+/// `before` holds the blocks from just before that moment. On a running chain they are outdated,
+/// so if any of them does not fit the unsafe head, the clients are queried again. A client that
+/// has passed the unsafe head between the two queries counts as being at that head.
+pub(super) fn clients_at_read_time(
+    options: &ClientsOptions,
+    before: Vec<Client>,
+    report: &Report,
+) -> Result<Vec<Client>, Failure> {
+    let Some(head) = report.outlook.sequence.head() else {
+        return Ok(before);
+    };
+    if before
+        .iter()
+        .all(|client| head.sequences_on(&client.latest))
+    {
+        return Ok(before);
+    }
+
+    let mut clients = query_clients(options)?;
+    for (client, earlier) in clients.iter_mut().zip(&before) {
+        if has_passed_head(&earlier.latest, &client.latest, &head) {
+            client.latest = head;
+        }
+    }
+    Ok(clients)
+}
+
+/// Returns whether a client that moved from block `from` to block `to` was at `head` or its parent
+/// on the way.
+fn has_passed_head(from: &Head, to: &Head, head: &Head) -> bool {
+    from != to && from.number <= head.number && head.number <= to.number.saturating_add(1)
+}
+
+/// Refuses a client that is given for a server that is not a member, which is probably a typo.
+pub(super) fn refuse_unknown_servers(clients: &[Client], report: &Report) -> Result<(), Failure> {
+    let members = report
+        .members()
+        .map(|members| members.configuration)
+        .unwrap_or_default();
+    if members.servers.is_empty() {
+        return Ok(());
+    }
+    let unknown = clients
+        .iter()
+        .filter_map(|client| client.server.as_ref())
+        .find(|id| members.server(id).is_none());
+    let Some(unknown) = unknown else {
+        return Ok(());
+    };
+
+    let ids: Vec<&str> = members
+        .servers
+        .iter()
+        .map(|server| server.id.as_str())
+        .collect();
+    let error = anyhow::anyhow!(
+        "--execution-rpc: {} is not a member of the cluster",
+        one_line(unknown)
+    );
+    Err(Failure::unable(error).hint(format!("use one of these server ids: {}", listed(&ids))))
+}

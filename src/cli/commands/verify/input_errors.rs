@@ -1,0 +1,134 @@
+//! Errors and hints for paths that cannot be checked: empty, unreadable, nested or given twice.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use crate::cli::failure::Failure;
+use crate::cli::render::actions::{Detail, RenderedPlan, VerifyCommand};
+use crate::cli::render::text::listed;
+use crate::remediation::plan_for_empty_directory;
+use crate::report::one_line;
+use crate::state::{self, Node, Servers, is_empty};
+use crate::verify::Report;
+
+/// Number of directory levels below a path without state that are searched for state.
+const MAX_SEARCH_DEPTH: u32 = 3;
+
+/// Converts an error from reading the state into a failure, with a hint where one is known.
+pub(super) fn read_failure(error: state::Error) -> Failure {
+    let hint = match &error {
+        state::Error::NoState { path } if is_empty(path) => empty_directory_hint(path),
+        state::Error::NoState { path } => nested_state_hint(path),
+        state::Error::Io(error) if error.source.kind() == ErrorKind::PermissionDenied => {
+            permission_hint(&error.path)
+        }
+        _ => None,
+    };
+    Failure::unable(error).with_hint(hint)
+}
+
+/// Returns the steps that replace a server whose directory is empty.
+fn empty_directory_hint(path: &Path) -> Option<String> {
+    let plan = plan_for_empty_directory(path)?;
+    let text = RenderedPlan::new(&plan, &VerifyCommand::default()).to_text(Detail::Normal);
+    Some(text.trim_end().to_owned())
+}
+
+/// Suggests the state directories below `path`, as when volumes were copied with their mount paths.
+fn nested_state_hint(path: &Path) -> Option<String> {
+    let state_dirs = find_state_below(path, MAX_SEARCH_DEPTH);
+    if state_dirs.is_empty() {
+        return None;
+    }
+    let command = VerifyCommand {
+        state_dirs: &state_dirs,
+        ..VerifyCommand::default()
+    };
+    Some(format!(
+        "to check the state in the subdirectories, run: {}",
+        command.without_flags()
+    ))
+}
+
+/// Names the owner of `path`, or of its closest ancestor that can be inspected.
+fn permission_hint(path: &Path) -> Option<String> {
+    let uid = path
+        .ancestors()
+        .find_map(|ancestor| ancestor.metadata().ok())?
+        .uid();
+    Some(format!(
+        "run the command with sudo, or as user {uid}, who owns the files"
+    ))
+}
+
+/// Returns the sorted directories with state, at most `depth` levels below `path`. Symbolic links
+/// and unreadable directories are skipped.
+fn find_state_below(path: &Path, depth: u32) -> Vec<PathBuf> {
+    if depth == 0 {
+        return Vec::new();
+    }
+    let Ok(entries) = path.read_dir() else {
+        return Vec::new();
+    };
+    let mut subdirs: Vec<PathBuf> = entries
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|dir| dir.is_dir() && !dir.is_symlink())
+        .collect();
+    subdirs.sort();
+
+    let mut state_dirs = Vec::new();
+    for dir in subdirs {
+        if Servers::find(&dir).is_ok() {
+            state_dirs.push(dir);
+        } else {
+            state_dirs.extend(find_state_below(&dir, depth - 1));
+        }
+    }
+    state_dirs
+}
+
+/// Refuses two directories with the same server id, because it is unknown which one is current.
+pub(super) fn refuse_duplicate_servers(report: &Report) -> Result<(), Failure> {
+    let mut nodes_by_id = BTreeMap::new();
+    for node in &report.nodes {
+        if let Some(earlier) = nodes_by_id.insert(&node.id, node) {
+            let error = anyhow::anyhow!(
+                "found two directories for server {}: {} and {}",
+                one_line(&node.id),
+                one_line(&earlier.path.to_string_lossy()),
+                one_line(&node.path.to_string_lossy())
+            );
+            return Err(Failure::unable(error).hint(duplicate_server_hint(earlier, node, report)));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the hint for two directories with the same name.
+///
+/// If no member has that name, the directories are probably copies from different hosts that are
+/// all called something like `raft`.
+fn duplicate_server_hint(first: &Node, second: &Node, report: &Report) -> String {
+    let members = report
+        .members()
+        .map(|members| members.configuration)
+        .unwrap_or_default();
+    let ids: Vec<&str> = members
+        .servers
+        .iter()
+        .map(|server| server.id.as_str())
+        .collect();
+
+    let is_server_id = ids.is_empty() || ids.contains(&second.id.as_str());
+    if is_server_id || first.path.canonicalize().ok() == second.path.canonicalize().ok() {
+        "give only one directory for each server".to_owned()
+    } else {
+        format!(
+            "rename each directory to the id of its server: {}",
+            listed(&ids)
+        )
+    }
+}

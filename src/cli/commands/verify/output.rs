@@ -1,0 +1,158 @@
+//! Writes the result of a check of state files in each requested format.
+
+use std::path::PathBuf;
+
+use super::summary::{Headline, LiveState};
+use super::text::{TextReport, join_sections, summarize_for_quiet};
+use super::{Options, html};
+use crate::cli::commands::status::{self, Answer};
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::actions::{Detail, RenderedPlan};
+use crate::cli::render::github::{self, CiFormat};
+use crate::cli::render::output::{print, print_commands, print_json};
+use crate::cli::render::output_file::write_report;
+use crate::cli::render::{json, junit};
+use crate::host::Writer;
+use crate::remediation::Diagnosis;
+use crate::verify::{Report, VolumeForecast};
+
+/// Everything that a check of state files has found and concluded.
+pub(super) struct StateCheckOutcome {
+    pub verdict: Verdict,
+    /// The checked directories or backups, as the operator named them.
+    pub state_dirs: Vec<PathBuf>,
+    /// The report, without the ignored findings.
+    pub report: Report,
+    /// Number of findings that `--ignore` removed.
+    pub ignored_count: usize,
+    pub diagnosis: Diagnosis,
+    pub plan: RenderedPlan,
+    /// The process that has the databases open.
+    pub lock_holder: Option<Writer>,
+    /// The volumes, if `--preflight` was given.
+    pub volumes: Option<Vec<VolumeForecast>>,
+    /// The status of the running clusters that use the checked directories.
+    pub clusters: Vec<Answer>,
+    /// Whether the steps for the running clusters are shown instead of those for the files.
+    pub has_live_priority: bool,
+}
+
+impl StateCheckOutcome {
+    /// Returns the checked path or, if there are several, a comma-separated list of them.
+    fn displayed_path(&self) -> PathBuf {
+        if let [dir] = self.state_dirs.as_slice() {
+            return dir.clone();
+        }
+        let dirs: Vec<_> = self
+            .state_dirs
+            .iter()
+            .map(|dir| dir.to_string_lossy())
+            .collect();
+        PathBuf::from(dirs.join(", "))
+    }
+
+    /// Returns the worst state that the running clusters report.
+    fn live_state(&self) -> LiveState {
+        let is_halted = self
+            .clusters
+            .iter()
+            .filter_map(|cluster| cluster.live.as_ref())
+            .any(|live| live.goes_on == Some(false));
+        if is_halted {
+            LiveState::Halted
+        } else if self.has_live_priority {
+            LiveState::NeedsAttention
+        } else {
+            LiveState::NoKnownProblem
+        }
+    }
+
+    /// Renders the sections of the text report that precede the next steps.
+    fn files_text(&self, headline: &Headline, detail: Detail) -> String {
+        let text_report = TextReport {
+            headline,
+            path: &self.displayed_path(),
+            lock_holder: self.lock_holder.as_ref(),
+            report: &self.report,
+            advice: self.diagnosis.advice(),
+            volumes: self.volumes.as_deref().unwrap_or_default(),
+            ignored_count: self.ignored_count,
+        };
+        text_report.render(detail)
+    }
+
+    /// Renders the section on the running clusters, which is empty if there are none.
+    fn clusters_text(&self) -> String {
+        let text = status::text(&self.clusters, self.has_live_priority);
+        if text.is_empty() {
+            text
+        } else {
+            format!("Running cluster:\n{text}")
+        }
+    }
+}
+
+/// Writes the JUnit and HTML reports that were requested, and then prints the result.
+pub(super) fn write_outcome(options: &Options, outcome: &StateCheckOutcome) -> Result<(), Failure> {
+    let report = &outcome.report;
+    if let Some(file) = &options.junit {
+        junit::write(file, junit::suite(report, options.failing_severity()))?;
+    }
+
+    let headline = Headline::new(
+        report,
+        outcome.diagnosis.advice(),
+        outcome.verdict,
+        outcome.live_state(),
+    );
+    summarize_for_quiet(report, &headline);
+    if let Some(file) = &options.html {
+        let next_steps = outcome.plan.to_text(Detail::Normal);
+        let full_report = join_sections([
+            outcome.files_text(&headline, Detail::Verbose),
+            outcome.clusters_text(),
+        ]);
+        write_report(
+            "--html",
+            file,
+            &html::render_page(&headline, report, &next_steps, &full_report),
+        )?;
+    }
+    print_outcome(options, outcome, &headline)
+}
+
+/// Prints the result in the format of `--format`.
+fn print_outcome(
+    options: &Options,
+    outcome: &StateCheckOutcome,
+    headline: &Headline,
+) -> Result<(), Failure> {
+    match options.format.get() {
+        CiFormat::Text => {
+            let detail = if options.verbose {
+                Detail::Verbose
+            } else {
+                Detail::Normal
+            };
+            print(&join_sections([
+                outcome.files_text(headline, detail),
+                outcome.plan.to_text(detail),
+                outcome.clusters_text(),
+            ]))
+        }
+        CiFormat::Json => print_json(&json::verify(
+            &outcome.displayed_path(),
+            &outcome.report,
+            outcome.volumes.as_deref(),
+            outcome.ignored_count,
+            &outcome.plan,
+            &status::json(&outcome.clusters),
+            outcome.verdict,
+        )),
+        CiFormat::Github => {
+            let findings = &outcome.report.findings;
+            github::add_summary(&github::summary(headline.word, &headline.summary, findings))?;
+            print_commands(&github::annotations(findings))
+        }
+    }
+}

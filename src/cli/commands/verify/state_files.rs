@@ -1,0 +1,288 @@
+//! Checks state files: reads them, adds the checks that the flags request, and plans the repair.
+
+use std::path::{Path, PathBuf};
+
+use super::Options;
+use super::execution_clients::{clients_at_read_time, query_clients, refuse_unknown_servers};
+use super::input_errors::{read_failure, refuse_duplicate_servers};
+use super::output::{StateCheckOutcome, write_outcome};
+use super::running_cluster::query_clusters;
+use crate::cli::args::expected::Expected;
+use crate::cli::args::state_source::Source;
+use crate::cli::args::values;
+use crate::cli::commands::status::{self, Answer};
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::actions::RenderedPlan;
+use crate::cli::render::github::CiFormat;
+use crate::cli::render::output::print;
+use crate::cli::render::output_file::refuse_one_file;
+use crate::cli::render::progress::Bar;
+use crate::host::{Conductor, Processes, Writer};
+use crate::remediation::{Diagnosis, Invocation, plan_repair};
+use crate::report::{Finding, FindingId};
+use crate::verify::{Objection, Report, Site, User, VolumeForecast, verify_all};
+
+/// The results of all checks of the state files, before any running cluster is queried.
+struct CheckedState {
+    report: Report,
+    diagnosis: Diagnosis,
+    host: HostFacts,
+    /// Whether the unsafe head was compared with execution clients.
+    has_clients: bool,
+}
+
+/// What this host reveals about the checked directories.
+struct HostFacts {
+    /// The user that op-conductor runs as.
+    user: Option<User>,
+    /// The process that has the databases open.
+    lock_holder: Option<Writer>,
+    /// The volumes, if `--preflight` was given.
+    volumes: Option<Vec<VolumeForecast>>,
+}
+
+/// Checks the state in `dirs`, which the local `conductors` use, and writes all requested output.
+pub(super) fn check(
+    options: &Options,
+    dirs: &[PathBuf],
+    mut conductors: Vec<Conductor>,
+    processes: &Processes,
+) -> Result<Verdict, Failure> {
+    refuse_one_file(options.junit.as_deref(), options.html.as_deref())?;
+    let expected = options.expect.as_deref().map(Expected::read).transpose()?;
+    let clients_before = query_clients(&options.clients)?;
+    // An unpacked backup is deleted when its source is dropped, so the sources live until the end.
+    let sources = open_sources(options, dirs)?;
+
+    let mut report = read_state(options, &sources, &conductors, processes)?;
+    if let Some(expected) = &expected {
+        report.add(expected.compare(&report)?);
+    }
+    let host = check_host(options, &mut report, &sources, &conductors, processes)?;
+    let clients = clients_at_read_time(&options.clients, clients_before, &report)?;
+    refuse_unknown_servers(&clients, &report)?;
+    report.compare_clients(&clients);
+
+    // The diagnosis reads the directories, so it must come before they get their names in a backup.
+    let diagnosis = Diagnosis::new(&report);
+    for source in &sources {
+        source.name_nodes(&mut report.nodes);
+    }
+
+    // The peers of a stopped server are queried only to improve a repair. A preflight check never
+    // queries them, because the start of op-conductor waits for it.
+    if report.counts().errors == 0 || options.preflight {
+        conductors.retain(|conductor| conductor.pid.is_some());
+    }
+    let state = CheckedState {
+        report,
+        diagnosis,
+        host,
+        has_clients: !clients.is_empty(),
+    };
+    let outcome = conclude(options, state, &sources, &conductors, processes);
+    write_outcome(options, &outcome)?;
+    Ok(outcome.verdict)
+}
+
+/// Opens the directories, and unpacks those that are backups.
+fn open_sources(options: &Options, dirs: &[PathBuf]) -> Result<Vec<Source>, Failure> {
+    let sources = dirs
+        .iter()
+        .map(|dir| Source::open_to_read(dir))
+        .collect::<Result<Vec<_>, _>>()?;
+    if options.preflight && sources.iter().any(Source::is_unpacked) {
+        let error = anyhow::anyhow!(
+            "--preflight cannot be used with a backup, because op-conductor does not start from one"
+        );
+        return Err(
+            Failure::unable(error).hint("give the server's state directory, or remove --preflight")
+        );
+    }
+    Ok(sources)
+}
+
+/// Reads and verifies the state of all `sources`.
+///
+/// If the state cannot be read, the text output still shows the status of the running `conductors`.
+fn read_state(
+    options: &Options,
+    sources: &[Source],
+    conductors: &[Conductor],
+    processes: &Processes,
+) -> Result<Report, Failure> {
+    let paths: Vec<&Path> = sources.iter().map(Source::path).collect();
+    match verify_all(&paths, options.release, &Bar::bytes("verify")) {
+        Ok(report) => {
+            refuse_duplicate_servers(&report)?;
+            Ok(report)
+        }
+        Err(error) => {
+            let mut running = Vec::new();
+            if options.format.get() == CiFormat::Text {
+                running.extend(
+                    conductors
+                        .iter()
+                        .filter(|conductor| conductor.pid.is_some())
+                        .cloned(),
+                );
+            }
+            print(&status::text(&query_clusters(&running, processes), true))?;
+            Err(read_failure(error))
+        }
+    }
+}
+
+/// Adds the findings about whether op-conductor can start on this host.
+///
+/// Without `--preflight`, an obstacle is an error only if it affects one of the `conductors`,
+/// because the directories may be copies.
+fn check_host(
+    options: &Options,
+    report: &mut Report,
+    sources: &[Source],
+    conductors: &[Conductor],
+    processes: &Processes,
+) -> Result<HostFacts, Failure> {
+    let site = if options.preflight {
+        Some(Site::here(&report.nodes, options.user.clone()).map_err(Failure::unable)?)
+    } else {
+        None
+    };
+    let lock_holder = processes.holder(report.nodes.iter().map(|node| node.path.as_path()));
+    let user = options
+        .user
+        .clone()
+        .or_else(|| conductors.iter().find_map(conductor_user));
+
+    if let Some(site) = &site {
+        report.preflight(site);
+        report.add(lock_holder.iter().map(databases_in_use));
+    } else if !sources.iter().any(Source::is_unpacked) {
+        report.check_start(user.clone(), |objection| {
+            conductors
+                .iter()
+                .any(|conductor| is_affected(conductor, objection))
+        });
+    }
+    let volumes = site.map(|site| site.forecast(&report.nodes));
+    Ok(HostFacts {
+        user,
+        lock_holder,
+        volumes,
+    })
+}
+
+/// Returns the user that an op-conductor runs as, if it is known and exists on this host.
+fn conductor_user(conductor: &Conductor) -> Option<User> {
+    values::user(conductor.user.as_ref()?).ok()
+}
+
+/// Returns the preflight warning that another process holds the locks of the databases.
+fn databases_in_use(holder: &Writer) -> Finding {
+    let message = format!(
+        "{holder} has the databases open, so a second op-conductor would wait for them without \
+         logging anything"
+    );
+    Finding::warning(FindingId::DatabasesInUse, message)
+        .hint("if that process should not be running, stop it")
+}
+
+/// Returns whether an obstacle that this process found also applies to `conductor`.
+fn is_affected(conductor: &Conductor, objection: &Objection) -> bool {
+    // Beside a running op-conductor, this process may have a read-only mount of its own.
+    conductor.service.is_some() || (conductor.pid.is_some() && !objection.is_read_only())
+}
+
+/// Queries the clusters of the `conductors`, plans the repair, and decides the verdict.
+fn conclude(
+    options: &Options,
+    state: CheckedState,
+    sources: &[Source],
+    conductors: &[Conductor],
+    processes: &Processes,
+) -> StateCheckOutcome {
+    let state_dirs: Vec<PathBuf> = sources.iter().map(|source| source.name.clone()).collect();
+    let clusters = query_clusters(conductors, processes);
+    let has_live_priority = running_cluster_takes_priority(&state.report, conductors, &clusters);
+
+    // The repair is planned before `--ignore` is applied, because a hidden finding is still true.
+    let plan = if has_live_priority {
+        RenderedPlan::without_steps("The running cluster needs attention. See `live`.")
+    } else {
+        plan_state_repair(options, &state, &state_dirs, &clusters)
+    };
+
+    let mut report = state.report;
+    let ignored_count = remove_ignored_findings(options, &mut report);
+    let has_failed = report
+        .findings
+        .iter()
+        .any(|finding| finding.severity >= options.failing_severity());
+    StateCheckOutcome {
+        verdict: if has_failed {
+            Verdict::Bad
+        } else {
+            Verdict::Fine
+        },
+        state_dirs,
+        report,
+        ignored_count,
+        diagnosis: state.diagnosis,
+        plan,
+        lock_holder: state.host.lock_holder,
+        volumes: state.host.volumes,
+        clusters,
+        has_live_priority,
+    }
+}
+
+/// Returns whether the steps for the running cluster replace those for the state files.
+///
+/// That is the case if an op-conductor holds deleted databases, which must be rescued first, or if
+/// the files have no errors but a cluster needs action.
+fn running_cluster_takes_priority(
+    report: &Report,
+    conductors: &[Conductor],
+    clusters: &[Answer],
+) -> bool {
+    let has_deleted_databases = conductors
+        .iter()
+        .any(|conductor| conductor.deleted().next().is_some());
+    let needs_action = clusters
+        .iter()
+        .any(|cluster| cluster.verdict == Verdict::Bad);
+    has_deleted_databases || (needs_action && report.counts().errors == 0)
+}
+
+/// Plans and renders the steps for the state files, using a leader that one of `clusters` reports.
+fn plan_state_repair(
+    options: &Options,
+    state: &CheckedState,
+    state_dirs: &[PathBuf],
+    clusters: &[Answer],
+) -> RenderedPlan {
+    let invocation = Invocation {
+        state_dirs,
+        expected_file: options.expect.as_deref(),
+        user: state.host.user.as_ref(),
+        has_clients: state.has_clients,
+        leader_rpc: clusters
+            .iter()
+            .find_map(|cluster| cluster.live.as_ref()?.leader_apart(&state.report)),
+    };
+    let plan = plan_repair(&state.report, &state.diagnosis, &invocation);
+    RenderedPlan::new(&plan, &options.repeat_command(state_dirs))
+}
+
+/// Removes the findings that `--ignore` names, and returns their number.
+fn remove_ignored_findings(options: &Options, report: &mut Report) -> usize {
+    let total_count = report.findings.len();
+    report.findings.retain(|finding| {
+        options
+            .ignore
+            .iter()
+            .all(|ignored| ignored.id != finding.id)
+    });
+    total_count - report.findings.len()
+}

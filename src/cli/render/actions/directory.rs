@@ -1,0 +1,263 @@
+//! The wording and commands of the actions on a state directory.
+
+use std::path::Path;
+
+use super::Instruction;
+use super::arguments::{dir_or_placeholder, move_aside_command};
+use crate::cli::render::server_lists::ids_with_noun;
+use crate::cli::render::shell;
+use crate::cli::render::text::{bytes, path_word, word};
+use crate::raft::Index;
+use crate::remediation::{DirectoryAction, MoveReason, ServerDir};
+use crate::report::{FindingId, one_line};
+
+/// Renders an action on a state directory.
+pub(super) fn render(action: &DirectoryAction) -> Instruction {
+    match action {
+        DirectoryAction::MoveAside { dir, reason } => move_aside(dir, *reason),
+        DirectoryAction::MoveAsideUnlessJoining { id } => Instruction::new(format!(
+            "Unless you are adding {} to the cluster, move its directory aside, because it is not \
+             a member.",
+            one_line(id)
+        )),
+        DirectoryAction::ClearForRejoin {
+            dir,
+            is_shared,
+            running_peers,
+            has_leader,
+        } => {
+            let peers_to_check = if *has_leader {
+                &[]
+            } else {
+                running_peers.as_slice()
+            };
+            if *is_shared {
+                replace_shared_directory(dir, peers_to_check)
+            } else {
+                move_aside_for_rejoin(dir, peers_to_check)
+            }
+        }
+        DirectoryAction::RenameCopy { dir, member } => Instruction::with_command(
+            format!(
+                "Rename {} to the server id of that member, and run `verify` again.",
+                one_line(&dir.id)
+            ),
+            shell::rename(&dir.path, member.as_deref().unwrap_or("ID")),
+        ),
+        DirectoryAction::RenameAndRestart {
+            dir,
+            member,
+            unused_dir,
+        } => rename_and_restart(dir, member, unused_dir.as_ref()),
+        DirectoryAction::IgnoreOlderCopy {
+            directory,
+            newer_copy,
+        } => Instruction::new(format!(
+            "Ignore the directory {}. It is not a member, and {} is a copy that is at least as \
+             recent.",
+            one_line(directory),
+            one_line(newer_copy)
+        )),
+        DirectoryAction::IgnoreFormerIds => Instruction::new(
+            "Ignore the other directories. They contain older state that is not needed.",
+        ),
+        DirectoryAction::KeepUnsupportedStore => Instruction::new(
+            "Do not change these directories. Start them only with the op-conductor build that \
+             wrote them, because only that build can read them.",
+        ),
+        DirectoryAction::FinishReplacement { state_dir } => Instruction::with_command(
+            "Run the interrupted command again, or run the following command. Both complete the \
+             replacement first.",
+            compact_in_place_command(state_dir.as_deref()),
+        ),
+        DirectoryAction::RepeatInterruptedCommand => Instruction::new(
+            "Run the interrupted command again, with the same flags. The command completes the \
+             replacement first.",
+        ),
+        DirectoryAction::Compact { dir } => Instruction::with_command(
+            format!(
+                "Stop op-conductor on {}, and compact its databases.",
+                one_line(&dir.id)
+            ),
+            compact_in_place_command(Some(&dir.path)),
+        ),
+        DirectoryAction::CompactViaOtherVolume {
+            dir,
+            used_len,
+            file_len,
+        } => compact_via_other_volume(dir, *used_len, *file_len),
+        DirectoryAction::SwapDatabases { dir } => swap_databases(dir),
+        DirectoryAction::MoveStateUp { dir } => move_state_up(dir),
+        DirectoryAction::MoveSnapshotsAside { dir } => move_snapshots_aside(dir),
+        DirectoryAction::RestoreReplacedState {
+            dir,
+            previous,
+            block,
+        } => restore_replaced_state(dir, previous, *block),
+        DirectoryAction::CutLog { dir, index } => cut_log(dir, *index),
+    }
+}
+
+fn move_aside(dir: &ServerDir, reason: MoveReason) -> Instruction {
+    let id = one_line(&dir.id);
+    let text = match reason {
+        MoveReason::Unusable => format!("Move the directory of {id} aside."),
+        MoveReason::NotMember => {
+            format!("Move the directory of {id} aside, because it is not a member.")
+        }
+        MoveReason::CorruptNonMember => format!(
+            "Stop op-conductor on {id}, which is not a member, and move its directory aside."
+        ),
+        MoveReason::RemovedFromCluster => format!(
+            "Move the directory of server {id} aside, and do not start op-conductor on it, because \
+             the server was removed from the cluster."
+        ),
+        MoveReason::NotInPlan => {
+            format!("Move the directory of server {id} aside, and do not start op-conductor on it.")
+        }
+        MoveReason::WrongServerId => format!("Move the empty directory of {id} aside."),
+        MoveReason::VolumeElsewhere => format!("Move the local directory of {id} aside."),
+        MoveReason::JoinsKeptCluster => {
+            format!("Stop op-conductor on {id}, and move its directory aside.")
+        }
+    };
+    Instruction::with_command(text, move_aside_command(dir))
+}
+
+fn move_aside_for_rejoin(dir: &ServerDir, peers: &[String]) -> Instruction {
+    let text = format!(
+        "Stop op-conductor on server {}, and move its directory aside.",
+        one_line(&dir.id)
+    );
+    Instruction::with_command(text + &running_peers_suffix(peers), move_aside_command(dir))
+}
+
+/// Renders the step without a command, because moving the files would take them from another
+/// server.
+fn replace_shared_directory(dir: &ServerDir, peers: &[String]) -> Instruction {
+    let text = format!(
+        "Stop op-conductor on server {}, and give it an empty directory of its own.",
+        one_line(&dir.id)
+    );
+    Instruction::new(text + &running_peers_suffix(peers))
+}
+
+/// Returns a reminder that `peers` must be running, with a leading space, or an empty string.
+fn running_peers_suffix(peers: &[String]) -> String {
+    if peers.is_empty() {
+        return String::new();
+    }
+    format!(
+        " Make sure that op-conductor is running on {}.",
+        ids_with_noun(peers)
+    )
+}
+
+fn rename_and_restart(
+    dir: &ServerDir,
+    member: &str,
+    unused_dir: Option<&ServerDir>,
+) -> Instruction {
+    let mut commands = Vec::new();
+    commands.extend(unused_dir.map(move_aside_command));
+    commands.push(shell::rename(&dir.path, member));
+    Instruction::with_command(
+        format!(
+            "Stop op-conductor, rename the directory, and restart op-conductor with \
+             --raft.server.id={}.",
+            word(member)
+        ),
+        commands.join(" && "),
+    )
+}
+
+fn compact_in_place_command(state_dir: Option<&Path>) -> String {
+    format!(
+        "op-conductor-init compact --in-place --state-dir {}",
+        dir_or_placeholder(state_dir)
+    )
+}
+
+fn compact_via_other_volume(dir: &ServerDir, used_len: u64, file_len: u64) -> Instruction {
+    let text = format!(
+        "Stop op-conductor on {}, and compact its raft-log.db, which uses only {} of its {}. \
+         Replace OTHER-DISK with a directory on another volume.",
+        one_line(&dir.id),
+        bytes(used_len),
+        bytes(file_len)
+    );
+    let path = path_word(&dir.path);
+    let compact = format!("op-conductor-init compact --state-dir {path} --output-dir OTHER-DISK");
+    let copy_back = format!("cp OTHER-DISK/{}/raft-log.db {path}", word(&dir.id));
+    Instruction::with_command(text, format!("{compact} && {copy_back}"))
+}
+
+fn swap_databases(dir: &ServerDir) -> Instruction {
+    let swap = "mv raft-log.db x && mv raft-stable.db raft-log.db && mv x raft-stable.db";
+    Instruction::with_command(
+        format!(
+            "Stop op-conductor on {}, and swap the names of its two databases.",
+            one_line(&dir.id)
+        ),
+        format!("(cd {} && {swap})", path_word(&dir.path)),
+    )
+}
+
+/// Renders the move of nested state. Any Raft files at the upper level are moved aside first.
+fn move_state_up(dir: &ServerDir) -> Instruction {
+    let path = path_word(&dir.path);
+    let nested = format!("{path}/{}", word(&dir.id));
+
+    let mut commands = Vec::new();
+    commands.extend(shell::clear(&dir.path));
+    commands.push(format!("mv {nested}/* {path}"));
+    commands.push(format!("rmdir {nested}"));
+    Instruction::with_command(
+        format!(
+            "Stop op-conductor on {}, and move its state up one level.",
+            one_line(&dir.id)
+        ),
+        commands.join(" && "),
+    )
+}
+
+fn move_snapshots_aside(dir: &ServerDir) -> Instruction {
+    let path = path_word(&dir.path);
+    Instruction::with_command(
+        format!(
+            "Stop op-conductor on {}, and move its snapshots aside.",
+            one_line(&dir.id)
+        ),
+        format!("mv {path}/snapshots {path}/.snapshots-old"),
+    )
+}
+
+fn restore_replaced_state(dir: &ServerDir, previous: &Path, block: u64) -> Instruction {
+    Instruction::with_command(
+        format!(
+            "Stop op-conductor on {}, and restore its previous state, which has block {block}.",
+            one_line(&dir.id)
+        ),
+        format!(
+            "{} && mv {} {}",
+            move_aside_command(dir),
+            path_word(previous),
+            path_word(&dir.path)
+        ),
+    )
+}
+
+fn cut_log(dir: &ServerDir, index: Index) -> Instruction {
+    let text = format!(
+        "Remove entry {index} from the log of {}. No block is lost, because none follows that \
+         entry.",
+        one_line(&dir.id)
+    );
+    let command = format!(
+        "op-conductor-init log cut --state-dir {} --after {} --allow {}",
+        path_word(&dir.path),
+        index.0.saturating_sub(1),
+        FindingId::CutMayLoseEntries.code()
+    );
+    Instruction::with_command(text, command)
+}

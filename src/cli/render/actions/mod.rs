@@ -1,0 +1,211 @@
+//! Renders the typed actions of [`crate::remediation`] as text, shell commands and JSON.
+//!
+//! Each group of actions has a file with its wording and its commands. A value that only the
+//! operator knows appears in a command as an upper-case placeholder, such as `URL`.
+
+mod arguments;
+mod condition;
+mod directory;
+mod host;
+mod inspection;
+mod membership;
+mod process;
+mod recovery;
+mod sequencing;
+mod situation;
+mod step;
+
+pub(crate) use arguments::VerifyCommand;
+pub(crate) use process::origin_name;
+use serde::Serialize;
+pub(crate) use step::{Instruction, RenderedStep};
+use step::{RpcCall, condition_prefix};
+
+use super::text::{filled, paragraph};
+use crate::remediation::{Action, RepairPlan, RepairStep};
+
+/// Indentation of the continuation lines of a numbered step.
+const STEP_INDENT: usize = 5;
+/// Indentation of the command below a numbered step.
+const COMMAND_INDENT: usize = 7;
+
+/// How much a text report shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Detail {
+    Normal,
+    Verbose,
+}
+
+/// A [`RepairPlan`] in words and commands. It serializes as the `what_to_do` object of `verify`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct RenderedPlan {
+    pub situation: String,
+    pub steps: Vec<RenderedStep>,
+}
+
+impl RenderedPlan {
+    /// Renders a plan. Steps that run `verify` again are based on `verify_command`.
+    pub(crate) fn new(plan: &RepairPlan, verify_command: &VerifyCommand<'_>) -> RenderedPlan {
+        let mut situation = situation::describe(&plan.situation);
+        if plan.is_volume_full {
+            situation.insert_str(0, "The volume is full. ");
+        }
+        let steps = plan
+            .steps
+            .iter()
+            .map(|step| render_step(step, verify_command))
+            .collect();
+        RenderedPlan { situation, steps }
+    }
+
+    /// Creates a plan that only states a situation.
+    pub(crate) fn without_steps(situation: &str) -> RenderedPlan {
+        RenderedPlan {
+            situation: situation.to_owned(),
+            steps: Vec::new(),
+        }
+    }
+
+    /// Returns the situation and the numbered steps. A condition is stated once, above the steps
+    /// that it applies to.
+    ///
+    /// At normal detail, optional steps are left out. The text is empty if no step remains.
+    pub(crate) fn to_text(&self, detail: Detail) -> String {
+        let steps: Vec<&RenderedStep> = self
+            .steps
+            .iter()
+            .filter(|step| detail == Detail::Verbose || !step.is_optional)
+            .collect();
+        if steps.is_empty() {
+            return String::new();
+        }
+
+        let mut text = paragraph(&self.situation);
+        let are_all_optional = steps.iter().all(|step| step.is_optional);
+        text += if are_all_optional {
+            "\nOptional steps:\n"
+        } else {
+            "\nNext steps:\n"
+        };
+
+        let mut number = 0;
+        for group in steps.chunk_by(|left, right| left.condition() == right.condition()) {
+            match group[0].condition() {
+                Some(condition) => text += &paragraph(condition_prefix(condition).trim_end()),
+                None if number > 0 => text += "In all cases:\n",
+                None => {}
+            }
+            for step in group {
+                number += 1;
+                text += &filled(
+                    &format!("{number:>3}. "),
+                    STEP_INDENT,
+                    step.text_without_condition(),
+                );
+                text += &step.command_lines(COMMAND_INDENT);
+            }
+        }
+        text
+    }
+}
+
+/// Renders one step with its conditions.
+fn render_step(step: &RepairStep, verify_command: &VerifyCommand<'_>) -> RenderedStep {
+    let instruction = render_action(&step.action, verify_command)
+        .with_started_servers(step.action.started_servers());
+    let mut rendered = RenderedStep::new(instruction);
+    rendered.is_optional = step.is_optional;
+
+    for condition in step.conditions.iter().rev() {
+        rendered = rendered.with_condition(&condition::describe(condition));
+    }
+    // In JSON, a step can be read without its neighbours, so each one repeats its condition.
+    if let Some(condition) = rendered.condition() {
+        rendered.text = condition_prefix(condition) + rendered.text_without_condition();
+    }
+    rendered
+}
+
+fn render_action(action: &Action, verify_command: &VerifyCommand<'_>) -> Instruction {
+    match action {
+        Action::Inspect(action) => inspection::render(action, verify_command),
+        Action::Host(action) => host::render(action),
+        Action::Directory(action) => directory::render(action),
+        Action::Process(action) => process::render(action),
+        Action::Membership(action) => membership::render(action),
+        Action::Recovery(action) => recovery::render(action, verify_command),
+        Action::Sequencing(action) => sequencing::render(action),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::remediation::{Condition, Inspection, LeaderRpc, MembershipAction, Situation};
+
+    /// Renders a plan in which each action is conditional on the loss of each of `lost_servers`.
+    fn render_if_lost(lost_servers: &[&str], actions: Vec<Action>) -> RenderedPlan {
+        let conditions: Vec<Condition> = lost_servers
+            .iter()
+            .map(|id| Condition::ServersLost {
+                servers: vec![(*id).to_owned()],
+            })
+            .collect();
+        let steps = actions
+            .into_iter()
+            .map(|action| RepairStep {
+                action,
+                conditions: conditions.clone(),
+                is_optional: false,
+            })
+            .collect();
+        let plan = RepairPlan {
+            situation: Situation::NoErrors,
+            is_volume_full: false,
+            steps,
+        };
+        RenderedPlan::new(&plan, &VerifyCommand::default())
+    }
+
+    #[test]
+    fn step_under_two_conditions_keeps_its_command() {
+        let plan = render_if_lost(&["a", "b"], vec![Inspection::VerifyAgain.into()]);
+
+        let steps = serde_json::to_value(&plan.steps).unwrap();
+        let expected = json!({ "condition": "a is lost, and b is lost", "command": "op-conductor-init verify" });
+        assert_eq!(steps[0]["only_if"], expected);
+    }
+
+    /// A script that ignores conditions must find nothing to run, or it could harm a healthy
+    /// cluster.
+    #[test]
+    fn conditional_command_appears_only_with_its_condition() {
+        let remove = MembershipAction::Remove {
+            id: "c".to_owned(),
+            is_id_placeholder: false,
+            leader: LeaderRpc::Known("a:8547".to_owned()),
+        };
+        let plan = render_if_lost(&["c"], vec![Inspection::VerifyAgain.into(), remove.into()]);
+
+        let steps = serde_json::to_value(&plan.steps).unwrap();
+        assert_eq!(steps[0].get("command"), None, "{steps:#}");
+        assert_eq!(steps[1].get("rpc"), None, "{steps:#}");
+        assert_eq!(
+            steps[0]["only_if"],
+            json!({ "condition": "c is lost", "command": "op-conductor-init verify" })
+        );
+        assert_eq!(
+            steps[1]["text"],
+            "Only if c is lost: Remove server c from the cluster."
+        );
+
+        let text = plan.to_text(Detail::Normal);
+        assert_eq!(text.matches("c is lost").count(), 1, "{text}");
+        assert!(
+            text.find("c is lost") < text.find("op-conductor-init verify"),
+            "{text}"
+        );
+    }
+}

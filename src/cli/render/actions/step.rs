@@ -1,0 +1,175 @@
+//! One step in words and commands, and its JSON form.
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::cli::render::shell::{curl, folded};
+
+/// The wording of an action, and the command that carries it out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Instruction {
+    text: String,
+    operation: Operation,
+}
+
+impl Instruction {
+    /// Creates an instruction that the operator carries out manually.
+    pub(crate) fn new(text: impl Into<String>) -> Instruction {
+        Instruction {
+            text: text.into(),
+            operation: Operation::default(),
+        }
+    }
+
+    /// Creates an instruction that a shell command carries out.
+    pub(crate) fn with_command(text: impl Into<String>, command: impl Into<String>) -> Instruction {
+        let operation = Operation {
+            command: Some(command.into()),
+            ..Operation::default()
+        };
+        Instruction {
+            text: text.into(),
+            operation,
+        }
+    }
+
+    /// Creates an instruction that an RPC call to the leader carries out.
+    pub(super) fn with_rpc(text: String, call: RpcCall) -> Instruction {
+        Instruction {
+            text,
+            operation: Operation {
+                rpc: Some(call),
+                ..Operation::default()
+            },
+        }
+    }
+
+    /// Records the servers on which the instruction starts op-conductor.
+    pub(super) fn with_started_servers(mut self, ids: &[String]) -> Instruction {
+        self.operation.start = ids.to_vec();
+        self
+    }
+}
+
+/// The part of a step that a script can carry out.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
+struct Operation {
+    /// A shell command.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    command: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rpc: Option<RpcCall>,
+    /// The ids of the servers on which to start op-conductor.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    start: Vec<String>,
+}
+
+/// A call to the op-conductor of the leader.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(super) struct RpcCall {
+    pub method: &'static str,
+    pub params: Vec<Value>,
+    /// The addresses at which the leader may be. The other servers refuse the call.
+    #[serde(skip)]
+    pub addresses: Vec<String>,
+}
+
+/// A step as it is printed. It serializes as a step of the JSON output.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct RenderedStep {
+    /// The full text, including any condition.
+    pub text: String,
+    /// The unconditional operation. It is empty if the step has a condition, so that a script that
+    /// ignores conditions finds nothing to run.
+    #[serde(flatten)]
+    operation: Operation,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    only_if: Option<ConditionalOperation>,
+    /// Whether only `--verbose` and the JSON output show the step.
+    #[serde(skip)]
+    pub(super) is_optional: bool,
+    /// Whether the step's command sends RPC calls, and so must run in the cluster's network.
+    #[serde(skip)]
+    pub sends_rpc: bool,
+}
+
+/// An operation that is safe only if its condition is true.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+struct ConditionalOperation {
+    condition: String,
+    /// The step's text without the condition, for a list that states the condition only once.
+    #[serde(skip)]
+    text: String,
+    #[serde(flatten)]
+    operation: Operation,
+}
+
+impl RenderedStep {
+    /// Creates a required step without a condition.
+    pub(crate) fn new(instruction: Instruction) -> RenderedStep {
+        RenderedStep {
+            text: instruction.text,
+            sends_rpc: instruction.operation.rpc.is_some(),
+            operation: instruction.operation,
+            only_if: None,
+            is_optional: false,
+        }
+    }
+
+    /// Makes the step depend on `condition`, in addition to any condition that it already has.
+    ///
+    /// The text is unchanged, so the caller must add the condition to it.
+    pub(crate) fn with_condition(mut self, condition: &str) -> RenderedStep {
+        match &mut self.only_if {
+            Some(only_if) => only_if.condition = format!("{condition}, and {}", only_if.condition),
+            None => {
+                self.only_if = Some(ConditionalOperation {
+                    condition: condition.to_owned(),
+                    text: self.text.clone(),
+                    operation: std::mem::take(&mut self.operation),
+                });
+            }
+        }
+        self
+    }
+
+    /// Puts `prefix` in front of the text.
+    pub(crate) fn with_prefix(mut self, prefix: &str) -> RenderedStep {
+        self.text.insert_str(0, prefix);
+        self
+    }
+
+    /// Returns the step's shell command as indented lines, whether or not it has a condition.
+    ///
+    /// An RPC call is rendered as a curl command. The result is empty for a manual step.
+    pub(crate) fn command_lines(&self, indent: usize) -> String {
+        let operation = self
+            .only_if
+            .as_ref()
+            .map_or(&self.operation, |only_if| &only_if.operation);
+        if let Some(command) = &operation.command {
+            folded(command, indent)
+        } else if let Some(call) = &operation.rpc {
+            folded(&curl(&call.addresses, call.method, &call.params), indent)
+        } else {
+            String::new()
+        }
+    }
+
+    pub(super) fn text_without_condition(&self) -> &str {
+        self.only_if
+            .as_ref()
+            .map_or(&self.text, |only_if| &only_if.text)
+    }
+
+    pub(super) fn condition(&self) -> Option<&str> {
+        self.only_if
+            .as_ref()
+            .map(|only_if| only_if.condition.as_str())
+    }
+}
+
+/// Returns the words that introduce steps with this condition.
+pub(super) fn condition_prefix(condition: &str) -> String {
+    format!("Only if {condition}: ")
+}

@@ -1,0 +1,35 @@
+//! Lists of server ids as parts of a sentence. Every id is escaped.
+
+use super::text::listed;
+use crate::report::one_line;
+
+/// Maximum number of ids that are joined with "and". A longer list is abridged.
+const MAX_JOINED_IDS: usize = 20;
+
+/// Joins ids as in `a, b and c`.
+pub(crate) fn join_with_and(ids: &[impl AsRef<str>]) -> String {
+    match ids {
+        [others @ .., last] if !others.is_empty() && ids.len() <= MAX_JOINED_IDS => {
+            format!("{} and {}", listed(others), one_line(last.as_ref()))
+        }
+        _ => listed(ids),
+    }
+}
+
+/// Joins ids as in `a or b or c`.
+pub(crate) fn join_with_or(ids: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    let escaped: Vec<String> = ids.into_iter().map(|id| one_line(id.as_ref())).collect();
+    escaped.join(" or ")
+}
+
+/// Returns the ids after the noun that agrees with them: `server a`, or `servers a and b`.
+pub(crate) fn ids_with_noun(ids: &[impl AsRef<str>]) -> String {
+    let noun = if ids.len() == 1 { "server" } else { "servers" };
+    format!("{noun} {}", join_with_and(ids))
+}
+
+/// Returns the ids followed by the verb that agrees with them: `a is`, or `a and b are`.
+pub(crate) fn ids_with_verb(ids: &[impl AsRef<str>], singular: &str, plural: &str) -> String {
+    let predicate = if ids.len() == 1 { singular } else { plural };
+    format!("{} {predicate}", join_with_and(ids))
+}

@@ -1,0 +1,159 @@
+//! Plans repairs for members that are unreachable, or were never reached, at their addresses.
+
+use super::membership::{change_address, ensure_running};
+use super::recovery::{recover_healthy_servers, recovery_steps};
+use super::{
+    Condition, DirectoryAction, HostAction, Inspection, ProcessAction, RecoveryAction,
+    RepairContext, RepairPlan, RepairStep, Situation, StopReason, only_if,
+};
+use crate::raft::{Index, Server};
+use crate::verify::Unreached;
+
+/// Plans to give unreachable `members` new addresses through the leader.
+pub(super) fn plan_addresses_by_leader(
+    members: &[Unreached],
+    unchecked: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let mut on_leader = vec![ensure_running(&context.checked_ids())];
+    for member in members {
+        on_leader.extend(change_address(member, context));
+    }
+
+    let mut steps = identify_shared_addresses(members);
+    if context.report.has_local_quorum() {
+        steps.extend(on_leader);
+    } else {
+        steps.extend(context.branch_on_availability(unchecked, on_leader, || {
+            recover_with_new_addresses(members, &[], context)
+        }));
+    }
+    RepairPlan::new(Situation::UnreachableMembers(members.to_vec()), steps)
+}
+
+/// Plans to give unreachable `members` new addresses in a cluster that cannot keep a leader.
+///
+/// If the hosts have taken each other's addresses, giving them back avoids the recovery.
+pub(super) fn plan_addresses_by_recovery(
+    members: &[Unreached],
+    unchecked: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let recovery = recover_with_new_addresses(members, unchecked, context);
+
+    let mut steps = identify_shared_addresses(members);
+    if members.iter().any(|member| member.is_taken) {
+        steps.push(RepairStep::new(HostAction::RestoreAddresses));
+        steps.extend(only_if(&Condition::OldAddressesUnavailable, recovery));
+    } else {
+        steps.extend(recovery);
+    }
+    RepairPlan::new(Situation::UnreachableMembers(members.to_vec()), steps)
+}
+
+/// Returns a step for each address that two members share, to find out which one listens there.
+fn identify_shared_addresses(members: &[Unreached]) -> Vec<RepairStep> {
+    let mut steps = Vec::new();
+    for member in members {
+        if let Some(other_id) = &member.twin {
+            steps.push(RepairStep::new(Inspection::IdentifyServerAtAddress {
+                id: member.id.clone(),
+                other_id: other_id.clone(),
+                address: member.address.clone(),
+            }));
+        }
+    }
+    steps
+}
+
+/// Returns the steps of a recovery that changes the addresses of `members`.
+fn recover_with_new_addresses(
+    members: &[Unreached],
+    unchecked: &[String],
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    let mut steps = Vec::new();
+    for member in members {
+        if let Some(other_id) = &member.twin {
+            steps.push(RepairStep::new(RecoveryAction::ChooseServerToMove {
+                id: member.id.clone(),
+                other_id: other_id.clone(),
+                address: member.address.clone(),
+            }));
+        }
+    }
+    steps.extend(recover_healthy_servers(
+        StopReason::ChangeAddresses,
+        context.recovery_head(),
+        unchecked,
+        context,
+    ));
+    steps
+}
+
+/// Plans the two ways out of a membership change that may have cost the quorum: start one of the
+/// `awaited` voters, or revert the entry at `index`, which added or moved `server`.
+pub(super) fn plan_uncommitted_change(
+    index: Index,
+    server: &Server,
+    awaited: &[String],
+    cut_from: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let revert = revert_membership_change(index, cut_from, context);
+    if awaited.is_empty() {
+        let situation = Situation::UncommittedMembershipChange {
+            server: server.clone(),
+            required: vec![server.id.clone()],
+        };
+        return RepairPlan::new(situation, revert);
+    }
+
+    let start = RepairStep::new(ProcessAction::StartAwaitedVoter {
+        voters: awaited.to_vec(),
+        changed: server.clone(),
+    });
+    let mut steps = vec![start.only_if(Condition::AnyVoterAvailable {
+        voters: awaited.to_vec(),
+    })];
+    steps.extend(only_if(
+        &Condition::AddressWrongOrVotersLost {
+            voters: awaited.to_vec(),
+        },
+        revert,
+    ));
+
+    let situation = Situation::UncommittedMembershipChange {
+        server: server.clone(),
+        required: awaited.to_vec(),
+    };
+    RepairPlan::new(situation, steps)
+}
+
+/// Returns the steps that remove the configuration entry at `index` from the logs of `cut_from`.
+///
+/// That list is empty if a block follows the entry. Then only a recovery can revert the change.
+fn revert_membership_change(
+    index: Index,
+    cut_from: &[String],
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    let mut steps = vec![RepairStep::new(ProcessAction::Stop {
+        servers: context.checked_ids(),
+    })];
+    if cut_from.is_empty() {
+        steps.extend(recovery_steps(&[], context.recovery_head(), context).unwrap_or_default());
+        return steps;
+    }
+
+    for id in cut_from {
+        steps.push(RepairStep::new(DirectoryAction::CutLog {
+            dir: context.server_dir(id),
+            index,
+        }));
+    }
+    steps.push(RepairStep::new(ProcessAction::StartAfterCut {
+        servers: context.checked_ids(),
+    }));
+    steps
+}

@@ -1,0 +1,324 @@
+//! The entry point, which dispatches each kind of [`Advice`] to the function that plans its steps.
+
+use super::healthy_state::ClusterWarnings;
+use super::recovery::QuorumLoss;
+use super::{
+    Action, Condition, DirectoryAction, HostAction, Inspection, Invocation, MoveReason,
+    RecoveryAction, RepairContext, RepairPlan, RepairStep, Situation, addresses, directories,
+    healthy_state, host_problems, mixed_clusters, recovery, rejoin, unfinished_recovery,
+    unsafe_head,
+};
+use crate::report::FindingId;
+use crate::verify::{Advice, Cause, Prerequisite, Remediation, Report, VolumeFault};
+
+/// The repair that `verify` advises, and the harmless explanations to rule out before it.
+pub(crate) struct Diagnosis {
+    remediation: Remediation,
+    /// Reasons why the servers themselves may be healthy, such as an incomplete copy.
+    causes: Vec<Cause>,
+}
+
+impl Diagnosis {
+    /// Diagnoses a report. This reads the servers' directories, so their paths must still be valid.
+    pub(crate) fn new(report: &Report) -> Diagnosis {
+        let remediation = report.remediation();
+        let causes = if discards_state(&remediation.advice) {
+            report.causes()
+        } else {
+            Vec::new()
+        };
+        Diagnosis {
+            remediation,
+            causes,
+        }
+    }
+
+    pub(crate) fn advice(&self) -> &Advice {
+        &self.remediation.advice
+    }
+}
+
+/// Returns whether following the advice takes state away from a server.
+fn discards_state(advice: &Advice) -> bool {
+    matches!(
+        advice,
+        Advice::AddAgain { .. }
+            | Advice::AddAgainElsewhere { .. }
+            | Advice::AddAgainWith { .. }
+            | Advice::AddOrSave { .. }
+            | Advice::FinishRecovery { .. }
+            | Advice::MoveAway { .. }
+            | Advice::Recover { .. }
+    )
+}
+
+/// Plans all steps for a report: first the checks for harmless causes, then the repairs outside the
+/// Raft state, and last the repair of the state itself.
+pub(crate) fn plan_repair(
+    report: &Report,
+    diagnosis: &Diagnosis,
+    invocation: &Invocation<'_>,
+) -> RepairPlan {
+    let members = report
+        .members()
+        .map(|members| members.configuration)
+        .unwrap_or_default();
+    let context = RepairContext {
+        report,
+        invocation,
+        input_dirs: invocation.state_dirs,
+        nodes: &report.nodes,
+        members: &members,
+    };
+    let remediation = &diagnosis.remediation;
+    let state_repair = plan_state_repair(&remediation.advice, &context);
+
+    let mut steps = Vec::new();
+    let is_volume_full = report
+        .outlook
+        .has_volume_fault(FindingId::CopyNotWritable, VolumeFault::Full);
+    if is_volume_full {
+        steps.push(RepairStep::new(HostAction::FreeSpace).only_if(Condition::RunsOnThisVolume));
+    }
+    for cause in &diagnosis.causes {
+        steps.push(RepairStep::new(Inspection::RuleOutCause(cause.clone())));
+    }
+    for prerequisite in &remediation.prerequisites {
+        steps.extend(prerequisite_steps(prerequisite, &context));
+    }
+    steps.extend(state_repair.steps);
+    if !remediation.unresolved.is_empty() {
+        steps.push(RepairStep::new(Inspection::VerifyUnresolved {
+            codes: remediation.unresolved.clone(),
+        }));
+    }
+    RepairPlan {
+        situation: state_repair.situation,
+        is_volume_full,
+        steps,
+    }
+}
+
+/// Returns the steps for a repair outside the members' Raft state.
+fn prerequisite_steps(prerequisite: &Prerequisite, context: &RepairContext<'_>) -> Vec<RepairStep> {
+    match prerequisite {
+        Prerequisite::FixVolume => host_problems::fix_volumes(context),
+        Prerequisite::FixPermissions => host_problems::fix_permissions(context),
+        Prerequisite::ChangeRelease { readers } => {
+            vec![RepairStep::new(HostAction::SwitchRelease {
+                releases: readers.clone(),
+            })]
+        }
+        Prerequisite::MoveAway { servers } => servers
+            .iter()
+            .map(|id| directories::move_aside(id, MoveReason::CorruptNonMember, context))
+            .collect(),
+        Prerequisite::CatchUpClients { head } => {
+            vec![unsafe_head::catch_up_clients(*head, context)]
+        }
+    }
+}
+
+/// Plans the steps that carry out `advice`, without its prerequisites.
+fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan {
+    match advice {
+        // The state has no errors.
+        Advice::Nothing { newest, unseen } => {
+            healthy_state::plan_without_findings(newest.as_ref(), unseen, context)
+        }
+        Advice::ReadWarnings {
+            first,
+            rest,
+            removed,
+            strangers,
+            copied,
+            unseen,
+        } => {
+            let warnings = ClusterWarnings {
+                start_first: first,
+                start_later: rest,
+                removed,
+                non_members: strangers,
+                copied,
+                unchecked: unseen,
+            };
+            healthy_state::plan_for_warnings(&warnings, context)
+        }
+        Advice::Alone {
+            server,
+            others,
+            has_warnings,
+        } => healthy_state::plan_for_single_server(server, others, *has_warnings, context),
+        Advice::LookAtOthers { absent } => {
+            healthy_state::plan_check_remaining_servers(absent, context)
+        }
+        Advice::Compare => healthy_state::plan_match_expected(context),
+        Advice::CheckRunningCluster { server, leftovers } => single_step_plan(
+            Situation::PossibleLeftovers {
+                server: server.clone(),
+                leftovers: leftovers.clone(),
+            },
+            Inspection::CheckBlockProduction { id: server.clone() },
+        ),
+
+        // The problem is outside the state.
+        Advice::Open { servers } => host_problems::plan_unreadable_files(servers),
+        Advice::Mount { servers } => host_problems::plan_mount_volumes(servers, context),
+        Advice::Prepare => host_problems::plan_start_fixes(host_problems::fix_permissions(context)),
+        Advice::MakeRoom => host_problems::plan_start_fixes(host_problems::fix_volumes(context)),
+        Advice::BackUpAgain => host_problems::plan_new_backup(context),
+        Advice::OtherRelease { readers } => single_step_plan(
+            Situation::UnsupportedPayload,
+            HostAction::RunRelease {
+                releases: readers.clone(),
+            },
+        ),
+        Advice::Elsewhere { servers } => single_step_plan(
+            Situation::UnsupportedStore {
+                servers: servers.clone(),
+            },
+            DirectoryAction::KeepUnsupportedStore,
+        ),
+
+        // Files must be moved, renamed or rewritten.
+        Advice::Settle { by_any: true } => {
+            directories::plan_finish_replacement(DirectoryAction::FinishReplacement {
+                state_dir: context.writable_state_dir(),
+            })
+        }
+        Advice::Settle { by_any: false } => {
+            directories::plan_finish_replacement(DirectoryAction::RepeatInterruptedCommand)
+        }
+        Advice::MoveAway { servers } => directories::plan_move_non_members(servers, context),
+        Advice::Shorten { servers } => directories::plan_compaction(servers, context),
+        Advice::Exchange { servers } => directories::plan_swap_databases(servers, context),
+        Advice::Mend { finding, servers } => {
+            directories::plan_layout_fix(finding, servers, context)
+        }
+        Advice::NameById {
+            directories: copies,
+            members,
+        } => directories::plan_rename_copies(copies, members, context),
+
+        // Some servers must be removed and re-added.
+        Advice::AddAgain {
+            servers,
+            sound: intact,
+            shared,
+            ..
+        } => rejoin::plan_rejoin(servers, intact, shared, context),
+        Advice::AddAgainElsewhere {
+            servers,
+            absent,
+            damaged,
+        } => rejoin::plan_rejoin_with_unchecked(servers, absent, &[], damaged, context),
+        Advice::AddAgainWith {
+            servers,
+            absent,
+            sound: intact,
+            damaged,
+        } => rejoin::plan_rejoin_with_unchecked(servers, absent, intact, damaged, context),
+        Advice::AddOrSave {
+            servers,
+            damaged,
+            may_be_new,
+        } => {
+            let situation = if *may_be_new {
+                Situation::NoLogEntries {
+                    servers: servers.clone(),
+                }
+            } else {
+                Situation::MembersUnknown {
+                    servers: servers.clone(),
+                }
+            };
+            RepairPlan::new(
+                situation,
+                rejoin::rejoin_unknown_cluster(servers, damaged, context),
+            )
+        }
+        Advice::Separate { strangers, .. } => {
+            mixed_clusters::plan_separate_clusters(strangers, context)
+        }
+
+        // The addresses or the unsafe head are wrong.
+        Advice::GiveAddresses {
+            members,
+            by_leader: true,
+            absent,
+            ..
+        } => addresses::plan_addresses_by_leader(members, absent, context),
+        Advice::GiveAddresses {
+            members, absent, ..
+        } => addresses::plan_addresses_by_recovery(members, absent, context),
+        Advice::ResolveMembershipChange {
+            index,
+            server,
+            awaited,
+            cut_from,
+        } => addresses::plan_uncommitted_change(*index, server, awaited, cut_from, context),
+        Advice::GiveHead {
+            stored,
+            may_catch_up,
+            absent,
+        } => match *stored {
+            None => unsafe_head::plan_missing_head(absent, context),
+            Some(head) if *may_catch_up => unsafe_head::plan_lagging_clients(head, absent, context),
+            Some(head) => unsafe_head::plan_abandoned_head(head, absent, context),
+        },
+
+        // All servers need new state.
+        Advice::Generate {
+            servers,
+            leader,
+            has_head,
+        } => single_step_plan(
+            Situation::NeverCommitted,
+            RecoveryAction::Regenerate {
+                servers: servers.clone(),
+                leader: leader.clone(),
+                has_head: *has_head,
+                target: recovery::generate_target(context),
+            },
+        ),
+        Advice::RestoreAll { some, others } => {
+            mixed_clusters::plan_restore_all(some, others, context)
+        }
+        Advice::FinishRecovery { recovered, others } => {
+            unfinished_recovery::plan_finish_recovery(recovered, others, context)
+        }
+        Advice::ApplyPlan { servers, outside } => {
+            unfinished_recovery::plan_apply_expected(servers, outside, context)
+        }
+        Advice::DropPlan { servers } => single_step_plan(
+            Situation::PlanOutdated {
+                servers: servers.clone(),
+            },
+            RecoveryAction::DiscardPlan,
+        ),
+        Advice::Recover {
+            readable,
+            broken,
+            absent,
+            newest,
+            may_run_elsewhere,
+            damaged,
+            rolled_back,
+        } => {
+            let loss = QuorumLoss {
+                readable,
+                broken,
+                corrupt: damaged,
+                rolled_back,
+                unchecked: absent,
+                newest: newest.as_deref(),
+                may_run_elsewhere: *may_run_elsewhere,
+            };
+            recovery::plan_quorum_recovery(&loss, context)
+        }
+    }
+}
+
+fn single_step_plan(situation: Situation, action: impl Into<Action>) -> RepairPlan {
+    RepairPlan::new(situation, vec![RepairStep::new(action)])
+}

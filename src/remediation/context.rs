@@ -1,0 +1,184 @@
+//! The facts from which steps are planned: the report, the command line, and the servers in scope.
+
+use std::path::{Path, PathBuf};
+
+use super::{Condition, Inspection, MemberAddress, RepairStep, ServerDir, only_if};
+use crate::raft::Configuration;
+use crate::report::{Finding, FindingId};
+use crate::state::Node;
+use crate::state::dir::is_backup;
+use crate::verify::{RecoveryHead, Report, User};
+
+/// The presumed port of op-conductor's RPC server. The state does not record `--rpc.port`.
+pub(crate) const DEFAULT_RPC_PORT: u16 = 8547;
+
+/// What a `verify` command knows in addition to the state files.
+#[derive(Debug, Default)]
+pub(crate) struct Invocation<'a> {
+    /// The checked directories, as the operator named them.
+    pub state_dirs: &'a [PathBuf],
+    /// The file that the state was compared with.
+    pub expected_file: Option<&'a Path>,
+    /// The user that op-conductor runs as.
+    pub user: Option<&'a User>,
+    /// Whether the unsafe head was compared with execution clients.
+    pub has_clients: bool,
+    /// The RPC address of a leader that has responded, and whose state is elsewhere.
+    pub leader_rpc: Option<String>,
+}
+
+/// The cluster for which steps are planned.
+///
+/// The last three fields normally cover the whole report. If the report mixes several clusters,
+/// they can be narrowed to one of them.
+#[derive(Clone, Copy)]
+pub(super) struct RepairContext<'a> {
+    pub report: &'a Report,
+    pub invocation: &'a Invocation<'a>,
+    /// The directories from which a recovery would be planned.
+    pub input_dirs: &'a [PathBuf],
+    /// The checked servers of the cluster.
+    pub nodes: &'a [Node],
+    pub members: &'a Configuration,
+}
+
+impl<'a> RepairContext<'a> {
+    /// Returns the state of server `id`, if it was checked.
+    pub(super) fn node(&self, id: &str) -> Option<&'a Node> {
+        self.nodes.iter().find(|node| node.id == id)
+    }
+
+    /// Returns the ids of the checked servers.
+    pub(super) fn checked_ids(&self) -> Vec<String> {
+        self.nodes.iter().map(|node| node.id.clone()).collect()
+    }
+
+    /// Returns the checked server, if the operator named its own directory and nothing else.
+    pub(super) fn directly_named_node(&self) -> Option<&'a Node> {
+        match (self.nodes, self.invocation.state_dirs) {
+            ([node], [dir]) if *dir == node.path => Some(node),
+            _ => None,
+        }
+    }
+
+    /// Returns the directory of server `id`. For an unchecked server, this is where it would be.
+    pub(super) fn server_dir(&self, id: &str) -> ServerDir {
+        let path = if let Some(node) = self.report.nodes.iter().find(|node| node.id == id) {
+            node.path.clone()
+        } else if let Some(state_dir) = self.invocation.state_dirs.first() {
+            state_dir.join(id)
+        } else {
+            PathBuf::from(id)
+        };
+        ServerDir {
+            id: id.to_owned(),
+            path,
+        }
+    }
+
+    /// Returns the directory to which new state is written.
+    ///
+    /// There is none if several directories were checked, or a backup, which must stay unchanged.
+    pub(super) fn writable_state_dir(&self) -> Option<PathBuf> {
+        match self.invocation.state_dirs {
+            [dir] if !is_backup(dir) && !dir.is_file() => Some(dir.clone()),
+            _ => None,
+        }
+    }
+
+    /// Returns the findings of one kind.
+    pub(super) fn findings(&self, kind: FindingId) -> impl Iterator<Item = &'a Finding> + use<'a> {
+        self.report
+            .findings
+            .iter()
+            .filter(move |finding| finding.is(kind))
+    }
+
+    /// Returns whether server `id` has a finding of this kind.
+    pub(super) fn has_finding(&self, id: &str, kind: FindingId) -> bool {
+        self.findings(kind)
+            .any(|finding| finding.place.node.as_deref() == Some(id))
+    }
+
+    /// Returns whether a leader outside the checked servers has responded.
+    pub(super) fn has_leader(&self) -> bool {
+        self.invocation.leader_rpc.is_some()
+    }
+
+    /// Returns where a recovery of these servers must take its unsafe head from.
+    pub(super) fn recovery_head(&self) -> RecoveryHead {
+        self.report.recovery_head(self.nodes)
+    }
+
+    /// Returns the new address for a member whose address is unreachable, or was never reached.
+    pub(super) fn replacement_address(&self, id: &str) -> Option<MemberAddress> {
+        let forecast = &self.report.outlook;
+        if let Some(member) = forecast.reach.iter().find(|member| member.id == id) {
+            return Some(
+                member
+                    .meant
+                    .clone()
+                    .map_or(MemberAddress::NeedsReplacement, MemberAddress::Known),
+            );
+        }
+        match &forecast.pending_change {
+            Some(change) if change.server.id == id => Some(MemberAddress::NeedsReplacement),
+            _ => None,
+        }
+    }
+
+    /// Returns the steps of `plan_steps` under the condition that the `unchecked` servers are lost.
+    ///
+    /// If a leader has responded, those servers are not lost, and no steps are planned.
+    pub(super) fn if_lost(
+        &self,
+        unchecked: &[String],
+        plan_steps: impl FnOnce() -> Vec<RepairStep>,
+    ) -> Vec<RepairStep> {
+        if self.has_leader() {
+            return Vec::new();
+        }
+        only_if(
+            &Condition::ServersLost {
+                servers: unchecked.to_vec(),
+            },
+            plan_steps(),
+        )
+    }
+
+    /// Returns two alternatives: `if_available` for when the `unchecked` servers can run, and the
+    /// steps of `plan_if_lost` for when they are lost.
+    ///
+    /// If a leader has responded, only the first alternative remains, without its condition.
+    pub(super) fn branch_on_availability(
+        &self,
+        unchecked: &[String],
+        if_available: Vec<RepairStep>,
+        plan_if_lost: impl FnOnce() -> Vec<RepairStep>,
+    ) -> Vec<RepairStep> {
+        if self.has_leader() {
+            return if_available;
+        }
+
+        let mut steps = Vec::new();
+        let host = unchecked
+            .iter()
+            .find_map(|id| host_of(&self.members.server(id)?.address));
+        if let Some(host) = host {
+            steps.push(RepairStep::new(Inspection::CheckLeader {
+                host: host.to_owned(),
+            }));
+        }
+        let available = Condition::ServersAvailable {
+            servers: unchecked.to_vec(),
+        };
+        steps.extend(only_if(&available, if_available));
+        steps.extend(self.if_lost(unchecked, plan_if_lost));
+        steps
+    }
+}
+
+/// Returns the host part of a `host:port` address.
+pub(super) fn host_of(address: &str) -> Option<&str> {
+    address.rsplit_once(':').map(|(host, _port)| host)
+}

@@ -1,0 +1,279 @@
+//! Plans repairs for directories and files that have the wrong name, place or size.
+
+use super::host_problems::follow_hints;
+use super::membership::add_server;
+use super::{
+    AddPurpose, Condition, DirectoryAction, Inspection, MemberAddress, MoveReason, RepairContext,
+    RepairPlan, RepairStep, ServerDir, Situation,
+};
+use crate::raft::{Index, Server, Term};
+use crate::report::FindingId;
+use crate::state::Node;
+use crate::verify::{Unseen, is_named_after};
+
+/// Plans to complete a replacement of state that was interrupted, with the `finish` action.
+pub(super) fn plan_finish_replacement(finish: DirectoryAction) -> RepairPlan {
+    let steps = vec![
+        RepairStep::new(finish),
+        RepairStep::new(Inspection::VerifyAgain),
+    ];
+    RepairPlan::new(Situation::InterruptedReplacement, steps)
+}
+
+/// Plans to move away directories that belong to no member, and are the only ones with errors.
+pub(super) fn plan_move_non_members(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
+    let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::MoveAside {
+        dir,
+        reason: MoveReason::Unusable,
+    });
+    RepairPlan::new(
+        Situation::ErrorsOnlyInNonMembers {
+            servers: servers.to_vec(),
+        },
+        steps,
+    )
+}
+
+/// Plans to compact databases that are too large to be memory-mapped.
+pub(super) fn plan_compaction(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
+    let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::Compact { dir });
+    RepairPlan::new(
+        Situation::TooLargeToMap {
+            servers: servers.to_vec(),
+        },
+        steps,
+    )
+}
+
+/// Plans to swap the names of two databases that have each other's content.
+pub(super) fn plan_swap_databases(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
+    let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::SwapDatabases {
+        dir,
+    });
+    RepairPlan::new(
+        Situation::SwappedDatabases {
+            servers: servers.to_vec(),
+        },
+        steps,
+    )
+}
+
+/// Plans the lossless fix for the layout finding with this `code`, which the `servers` have.
+pub(super) fn plan_layout_fix(
+    code: &str,
+    servers: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    if code == FindingId::NestedDirectory.code() {
+        let steps =
+            fix_each_and_verify(servers, context, |dir| DirectoryAction::MoveStateUp { dir });
+        return RepairPlan::new(
+            Situation::NestedState {
+                servers: servers.to_vec(),
+            },
+            steps,
+        );
+    }
+    if code == FindingId::ServerIdMismatch.code() {
+        let mut steps = follow_hints(FindingId::ServerIdMismatch, context);
+        steps.extend(fix_each_and_verify(servers, context, |dir| {
+            DirectoryAction::MoveAside {
+                dir,
+                reason: MoveReason::WrongServerId,
+            }
+        }));
+        return RepairPlan::new(
+            Situation::ServerIdMismatch {
+                servers: servers.to_vec(),
+            },
+            steps,
+        );
+    }
+    let steps = fix_each_and_verify(servers, context, |dir| {
+        DirectoryAction::MoveSnapshotsAside { dir }
+    });
+    RepairPlan::new(
+        Situation::StaleSnapshots {
+            servers: servers.to_vec(),
+        },
+        steps,
+    )
+}
+
+/// Returns a step that applies `fix` for each of the `servers`, and a final one to verify again.
+fn fix_each_and_verify(
+    servers: &[String],
+    context: &RepairContext<'_>,
+    fix: impl Fn(ServerDir) -> DirectoryAction,
+) -> Vec<RepairStep> {
+    let mut steps: Vec<RepairStep> = servers
+        .iter()
+        .map(|id| RepairStep::new(fix(context.server_dir(id))))
+        .collect();
+    steps.push(RepairStep::new(Inspection::VerifyAgain));
+    steps
+}
+
+/// Returns the step that moves the directory of server `id` aside.
+pub(super) fn move_aside(id: &str, reason: MoveReason, context: &RepairContext<'_>) -> RepairStep {
+    RepairStep::new(DirectoryAction::MoveAside {
+        dir: context.server_dir(id),
+        reason,
+    })
+}
+
+/// Plans to rename `directories` that may be copies of the `members` that have no directory.
+pub(super) fn plan_rename_copies(
+    directories: &[String],
+    members: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let mut steps = Vec::new();
+    for directory in directories {
+        steps.push(rename_or_ignore_copy(
+            directory,
+            directories,
+            members,
+            context,
+        ));
+    }
+    // If the operator named the directory itself, that path no longer exists after the rename.
+    if context.directly_named_node().is_none() {
+        steps.push(RepairStep::new(Inspection::VerifyAgain));
+    }
+
+    let situation = Situation::MisnamedDirectories {
+        directories: directories.to_vec(),
+        members: members.to_vec(),
+    };
+    RepairPlan::new(situation, steps)
+}
+
+/// Returns the step that renames a copy, or ignores it if a newer copy of the same member exists.
+fn rename_or_ignore_copy(
+    directory: &str,
+    all_copies: &[String],
+    members: &[String],
+    context: &RepairContext<'_>,
+) -> RepairStep {
+    let member = member_suggested_by_name(directory, members);
+    let newer_copy = all_copies.iter().find(|other| {
+        member.is_some()
+            && member_suggested_by_name(other, members) == member
+            && recency(other, context) > recency(directory, context)
+    });
+    if let Some(newer_copy) = newer_copy {
+        return RepairStep::new(DirectoryAction::IgnoreOlderCopy {
+            directory: directory.to_owned(),
+            newer_copy: newer_copy.clone(),
+        });
+    }
+
+    let rename = DirectoryAction::RenameCopy {
+        dir: context.server_dir(directory),
+        member: member.cloned(),
+    };
+    RepairStep::new(rename).only_if(Condition::DirectoryIsCopy {
+        directory: directory.to_owned(),
+        member: member.cloned(),
+    })
+}
+
+/// Returns the member after which `directory` is named, if there is exactly one.
+fn member_suggested_by_name<'a>(directory: &str, members: &'a [String]) -> Option<&'a String> {
+    let matches: Vec<&String> = members
+        .iter()
+        .filter(|id| is_named_after(directory, id))
+        .collect();
+    match matches[..] {
+        [member] => Some(member),
+        _ => None,
+    }
+}
+
+/// Returns a key that orders copies by their last log entry, and equal ones by name.
+fn recency<'a>(
+    directory: &'a str,
+    context: &RepairContext<'_>,
+) -> (Option<(Term, Index)>, &'a str) {
+    let last_entry = context.node(directory).map(Node::last);
+    (last_entry.map(|(index, term)| (term, index)), directory)
+}
+
+/// Returns the steps for a directory that is named after no member.
+///
+/// The directory may belong to a server that is about to be added. It may also belong to a member
+/// that runs, or was copied, under another name, because Raft does not verify a voter's id.
+pub(super) fn handle_non_member(
+    directory: &str,
+    unchecked: &Unseen,
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    let id = directory.to_owned();
+    if context.node(directory).is_some_and(Node::is_empty) {
+        let add = add_server(
+            directory,
+            MemberAddress::NotRecorded,
+            AddPurpose::NewMember,
+            context,
+        );
+        return vec![
+            RepairStep::new(DirectoryAction::MoveAsideUnlessJoining { id: id.clone() }),
+            add.only_if(Condition::AddingServer { id }),
+        ];
+    }
+
+    let owner = likely_unchecked_owner(directory, unchecked)
+        .or_else(|| member_with_unused_state(directory, context));
+    let Some(owner) = owner else {
+        return vec![move_aside(directory, MoveReason::NotMember, context)];
+    };
+
+    let member = owner.id.clone();
+    let unused_dir = context
+        .node(&member)
+        .map(|node| context.server_dir(&node.id));
+    let identify = Inspection::IdentifyDirectory {
+        directory: id.clone(),
+        member: member.clone(),
+        has_unused_state: unused_dir.is_some(),
+    };
+    let rename = DirectoryAction::RenameAndRestart {
+        dir: context.server_dir(directory),
+        member: member.clone(),
+        unused_dir,
+    };
+    vec![
+        RepairStep::new(identify),
+        RepairStep::new(rename).only_if(Condition::DirectoryBelongsToMember {
+            directory: id,
+            member,
+        }),
+    ]
+}
+
+/// Returns the unchecked member to which a directory with another name may belong.
+pub(super) fn likely_unchecked_owner<'a>(
+    directory: &str,
+    unchecked: &'a Unseen,
+) -> Option<&'a Server> {
+    match unchecked.servers.as_slice() {
+        [only] => Some(only),
+        several => several
+            .iter()
+            .find(|server| is_named_after(directory, &server.id))
+            .map(AsRef::as_ref),
+    }
+}
+
+/// Returns the member whose own state was never used, if a server has run in `directory` instead.
+fn member_with_unused_state<'a>(
+    directory: &str,
+    context: &RepairContext<'a>,
+) -> Option<&'a Server> {
+    if !context.node(directory).is_some_and(Node::has_run) {
+        return None;
+    }
+    let unused = context.nodes.iter().find(|node| node.is_untouched())?;
+    context.members.server(&unused.id)
+}

@@ -1,0 +1,351 @@
+//! Plans the steps for state without errors: precautions, the start order, and fixes for warnings.
+
+use super::directories::{handle_non_member, likely_unchecked_owner, move_aside};
+use super::recovery::{create_plan_if_lost, recovery_steps};
+use super::rejoin::rejoin_if_disk_lost;
+use super::{
+    Condition, DirectoryAction, Inspection, MembershipAction, MoveReason, ProcessAction,
+    RecoveryAction, RepairContext, RepairPlan, RepairStep, SequencingAction, Situation,
+    StateOrigin,
+};
+use crate::report::{Finding, FindingId, Severity};
+use crate::state::Node;
+use crate::verify::{Lead, Newest, Outlook, Sequence, Unseen, replaced_state};
+
+/// Size up to which compacting a log frees too little space to be worth a step.
+const MIN_COMPACTABLE_LEN: u64 = 1 << 20;
+
+/// Plans the precautions for state without findings. `newest` is `None` if no server has run.
+///
+/// Disks that were all rolled back together have no findings either, so only an execution client
+/// can show that the state is current.
+pub(super) fn plan_without_findings(
+    newest: Option<&Newest>,
+    unchecked: &Unseen,
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let mut steps = rejoin_unchecked_if_lost(unchecked, &[], context);
+    let Some(newest) = newest else {
+        if let Some(leader) = unchecked_initial_leader(&context.report.outlook) {
+            let start = ProcessAction::StartUncheckedInitialLeader { id: leader.clone() };
+            return RepairPlan::new(
+                Situation::InitialLeaderNotChecked {
+                    leader: leader.clone(),
+                },
+                vec![RepairStep::new(start)],
+            );
+        }
+        return RepairPlan::new(Situation::ValidAndUnused, steps);
+    };
+
+    if context.invocation.has_clients
+        && let Some(block) = newest.block
+    {
+        return RepairPlan::new(Situation::ValidAndMatchesClients { block }, steps);
+    }
+    if steps.is_empty() {
+        steps.push(RepairStep::new(Inspection::CompareClusterWithClient).optional());
+    }
+    RepairPlan::new(Situation::ValidUpTo(newest.clone()), steps)
+}
+
+/// Returns the initial leader, if several servers were checked and none of them can be elected.
+fn unchecked_initial_leader(forecast: &Outlook) -> Option<&String> {
+    match &forecast.lead {
+        Lead::Elsewhere(candidates) if !forecast.is_of_one => {
+            forecast.one_lost.first.as_ref().or(candidates.first())
+        }
+        _ => None,
+    }
+}
+
+/// Returns the steps that replace each unchecked member if its disk is lost.
+///
+/// A member is skipped if one of the `non_members` may be its directory under another name.
+fn rejoin_unchecked_if_lost(
+    unchecked: &Unseen,
+    non_members: &[String],
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    let mut steps = Vec::new();
+    for member in &unchecked.servers {
+        let may_be_misnamed = non_members
+            .iter()
+            .any(|directory| likely_unchecked_owner(directory, unchecked) == Some(member));
+        if !may_be_misnamed {
+            steps.extend(rejoin_if_disk_lost(member, &unchecked.others, context));
+        }
+    }
+    steps
+}
+
+/// The servers that need attention in a cluster that has warnings but no errors.
+pub(super) struct ClusterWarnings<'a> {
+    /// The servers to start before the others. Empty if the order does not matter.
+    pub start_first: &'a [String],
+    /// The voters to start afterwards.
+    pub start_later: &'a [String],
+    /// The servers that the cluster has removed or demoted.
+    pub removed: &'a [String],
+    /// The directories that are named after no member.
+    pub non_members: &'a [String],
+    /// The servers whose directories may be copies of another server's.
+    pub copied: &'a [String],
+    pub unchecked: &'a Unseen,
+}
+
+/// Plans the steps for a cluster that has warnings but no errors.
+pub(super) fn plan_for_warnings(
+    warnings: &ClusterWarnings<'_>,
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let mut steps = Vec::new();
+    for directory in warnings.non_members {
+        steps.extend(handle_non_member(directory, warnings.unchecked, context));
+    }
+    for id in warnings.removed {
+        steps.push(move_aside(id, MoveReason::RemovedFromCluster, context));
+    }
+    if !warnings.removed.is_empty() && warnings.removed.len() == context.nodes.len() {
+        return plan_for_removed_servers(steps, context);
+    }
+
+    for id in warnings.copied {
+        steps.push(RepairStep::new(MembershipAction::RejoinIfCopied {
+            id: id.clone(),
+        }));
+    }
+    steps.extend(restore_fault_tolerance(context));
+    steps.extend(fix_storage_warnings(context));
+    steps.extend(start_in_order(warnings, context));
+    if !context.report.nodes.is_empty() && context.report.outlook.sequence == Sequence::NoHead {
+        steps.push(RepairStep::new(SequencingAction::BeginSequencing));
+    }
+    if steps.is_empty() {
+        steps.push(read_warnings());
+    }
+    steps.extend(rejoin_unchecked_if_lost(
+        warnings.unchecked,
+        warnings.non_members,
+        context,
+    ));
+    RepairPlan::new(Situation::NoErrors, steps)
+}
+
+/// Plans the steps for the case that every checked server was removed from the cluster.
+///
+/// The `retire` steps are safe only if the voters are available. If the voters are lost, the logs
+/// of the removed servers are all that is left to recover from.
+fn plan_for_removed_servers(retire: Vec<RepairStep>, context: &RepairContext<'_>) -> RepairPlan {
+    let voters: Vec<String> = context
+        .members
+        .voters()
+        .map(|voter| voter.id.clone())
+        .collect();
+    let steps = context.branch_on_availability(&voters, retire, || {
+        recovery_steps(&[], context.recovery_head(), context).unwrap_or_default()
+    });
+    RepairPlan::new(Situation::NoErrors, steps)
+}
+
+/// Returns the steps that start the servers in an order that elects a leader with all entries.
+fn start_in_order(warnings: &ClusterWarnings<'_>, context: &RepairContext<'_>) -> Vec<RepairStep> {
+    let mut steps = Vec::new();
+    if let Some(newest) = warnings.start_first.first() {
+        // Logs that end with the same entry are equal.
+        let last_entry = context.node(newest).map(Node::last);
+        let up_to_date = warnings
+            .start_first
+            .iter()
+            .filter(|id| context.node(id).map(Node::last) == last_entry)
+            .cloned()
+            .collect();
+        steps.push(RepairStep::new(ProcessAction::StartFirst {
+            servers: warnings.start_first.to_vec(),
+            up_to_date,
+            may_have_leader: !warnings.unchecked.servers.is_empty(),
+        }));
+    }
+    if !warnings.start_later.is_empty() {
+        steps.push(RepairStep::new(ProcessAction::StartRemaining {
+            servers: warnings.start_later.to_vec(),
+        }));
+    }
+    steps
+}
+
+/// Plans the steps for a single checked server without errors. Its `peers` were not checked.
+pub(super) fn plan_for_single_server(
+    id: &str,
+    peers: &[String],
+    has_warnings: bool,
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let mut steps = Vec::new();
+    if has_warnings {
+        steps.push(read_warnings());
+    }
+    steps.extend(fix_storage_warnings(context));
+
+    let awaited_leader = context
+        .report
+        .outlook
+        .one_lost
+        .first
+        .as_ref()
+        .filter(|leader| *leader != id);
+    if let Some(leader) = awaited_leader {
+        steps.push(
+            RepairStep::new(ProcessAction::StartInitialLeader { id: leader.clone() }).optional(),
+        );
+    }
+
+    let mut recovery = Vec::new();
+    if let Some(unused) = context.nodes.iter().find(|node| node.is_planned()) {
+        // Unused entries have higher terms than those of a running cluster, and would replace them.
+        let origin = StateOrigin::from_unused_node(unused);
+        steps.push(
+            RepairStep::new(ProcessAction::StartOnlyWithSameOrigin {
+                id: id.to_owned(),
+                origin,
+            })
+            .optional(),
+        );
+    } else if !peers.is_empty() {
+        recovery = create_plan_if_lost(peers, context);
+    }
+    if has_warnings || recovery.is_empty() {
+        steps.push(RepairStep::new(Inspection::CompareServerWithClient).optional());
+    }
+    steps.extend(recovery.into_iter().map(RepairStep::optional));
+
+    let situation = if context.has_finding(id, FindingId::NewerStateReplaced) {
+        Situation::ServerReplacedNewerState { id: id.to_owned() }
+    } else if let Some(leader) = awaited_leader {
+        Situation::ServerAwaitsInitialLeader {
+            id: id.to_owned(),
+            leader: leader.clone(),
+        }
+    } else {
+        Situation::ServerValid { id: id.to_owned() }
+    };
+    RepairPlan::new(situation, steps)
+}
+
+/// Plans to check the `unchecked` servers too, because the checked ones are fewer than a quorum.
+pub(super) fn plan_check_remaining_servers(
+    unchecked: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let mut steps = vec![RepairStep::new(Inspection::VerifyAllServers {
+        unchecked: unchecked.to_vec(),
+    })];
+    steps.extend(create_plan_if_lost(unchecked, context));
+    RepairPlan::new(Situation::NoErrorsBelowQuorum, steps)
+}
+
+/// Plans the steps for intact state that differs from the file given to `--expect`.
+pub(super) fn plan_match_expected(context: &RepairContext<'_>) -> RepairPlan {
+    let mut steps = vec![RepairStep::new(MembershipAction::MatchExpectedMembers)];
+    if context
+        .findings(FindingId::UnexpectedAddress)
+        .next()
+        .is_some()
+    {
+        let recover = RecoveryAction::CreatePlanWithExpectedMembers {
+            inputs: context.input_dirs.to_vec(),
+        };
+        steps.push(RepairStep::new(recover).only_if(Condition::AddressesChanged));
+    }
+    RepairPlan::new(Situation::DiffersFromExpected, steps)
+}
+
+/// Returns the step that refers to the warnings. It is optional, because the report shows them.
+fn read_warnings() -> RepairStep {
+    RepairStep::new(Inspection::ReadWarnings).optional()
+}
+
+/// Returns the steps that free up a full volume, and those that put back replaced newer state.
+fn fix_storage_warnings(context: &RepairContext<'_>) -> Vec<RepairStep> {
+    let mut steps = Vec::new();
+    if context
+        .findings(FindingId::VolumeFullOrReadOnly)
+        .next()
+        .is_some()
+    {
+        steps.extend(
+            context
+                .nodes
+                .iter()
+                .filter_map(|node| compact_sparse_log(node, context)),
+        );
+    }
+    steps.extend(
+        context
+            .nodes
+            .iter()
+            .filter_map(|node| restore_replaced_state(node, context)),
+    );
+    steps
+}
+
+/// Returns the step that compacts a server's log, if more than half of the file is free pages.
+fn compact_sparse_log(node: &Node, context: &RepairContext<'_>) -> Option<RepairStep> {
+    let store = &node.log_store;
+    // The used size is meaningful only if the free pages could be counted.
+    store.free_pages?;
+    let used_len = store.used_len();
+    let file_len = store.file_len?;
+    if file_len <= used_len.saturating_mul(2).max(MIN_COMPACTABLE_LEN) {
+        return None;
+    }
+    Some(RepairStep::new(DirectoryAction::CompactViaOtherVolume {
+        dir: context.server_dir(&node.id),
+        used_len,
+        file_len,
+    }))
+}
+
+/// Returns the step that puts back a server's previous state, if that is newer than its current
+/// one.
+fn restore_replaced_state(node: &Node, context: &RepairContext<'_>) -> Option<RepairStep> {
+    let (head, previous) = replaced_state(node)?;
+    if !context.has_finding(&node.id, FindingId::NewerStateReplaced) {
+        return None;
+    }
+    let restore = DirectoryAction::RestoreReplacedState {
+        dir: context.server_dir(&node.id),
+        previous,
+        block: head.number,
+    };
+    Some(RepairStep::new(restore).only_if(Condition::ReplacedByMistake))
+}
+
+/// Returns the steps for servers that start, but cannot append entries or cannot sequence.
+fn restore_fault_tolerance(context: &RepairContext<'_>) -> Vec<RepairStep> {
+    let forecast = &context.report.outlook;
+    let mut steps = Vec::new();
+    for node in context.nodes {
+        if forecast.capabilities.cannot_append(&node.id) {
+            steps.push(RepairStep::new(MembershipAction::RejoinUnableToAppend {
+                id: node.id.clone(),
+            }));
+        }
+    }
+
+    let mismatches: Vec<&Finding> = context
+        .findings(FindingId::ExecutionClientMismatch)
+        .filter(|finding| finding.severity == Severity::Warning)
+        .collect();
+    if !mismatches.is_empty() {
+        let servers: Option<Vec<String>> = mismatches
+            .iter()
+            .map(|finding| finding.place.node.clone())
+            .collect();
+        steps.push(RepairStep::new(Inspection::CheckClientLogs {
+            servers,
+            fault_tolerance: forecast.one_lost.spare,
+        }));
+    }
+    steps
+}

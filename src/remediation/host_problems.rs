@@ -1,0 +1,129 @@
+//! Plans repairs for problems outside the Raft state: volumes, permissions and corrupt backups.
+
+use std::path::Path;
+
+use super::{
+    Condition, DirectoryAction, HostAction, Inspection, MoveReason, RecoveryAction, RepairContext,
+    RepairPlan, RepairStep, Situation,
+};
+use crate::durable::parent;
+use crate::report::{FindingId, Severity};
+use crate::state::dir::is_backup;
+use crate::verify::{VolumeFault, owner_of};
+
+/// Plans the `fixes` for intact state on which op-conductor cannot start, and a final check.
+pub(super) fn plan_start_fixes(mut fixes: Vec<RepairStep>) -> RepairPlan {
+    fixes.push(RepairStep::new(Inspection::VerifyAgain));
+    RepairPlan::new(Situation::CannotStart, fixes)
+}
+
+/// Returns the steps for volumes on which op-conductor cannot write.
+pub(super) fn fix_volumes(context: &RepairContext<'_>) -> Vec<RepairStep> {
+    let forecast = &context.report.outlook;
+    let is_read_only =
+        forecast.has_volume_fault(FindingId::VolumeFullOrReadOnly, VolumeFault::ReadOnly);
+    let is_full = forecast.has_volume_fault(FindingId::VolumeFullOrReadOnly, VolumeFault::Full);
+
+    let mut steps = Vec::new();
+    if is_read_only {
+        steps.push(RepairStep::new(HostAction::MountReadWrite));
+    }
+    if is_full || !is_read_only {
+        steps.push(RepairStep::new(HostAction::FreeSpaceBeforeStart));
+    }
+    steps
+}
+
+/// Returns the steps that correct the owner and mode of files that op-conductor cannot open.
+pub(super) fn fix_permissions(context: &RepairContext<'_>) -> Vec<RepairStep> {
+    let mut steps = Vec::new();
+    for node in context.nodes {
+        let is_inaccessible = context
+            .findings(FindingId::FilesNotAccessible)
+            .any(|finding| {
+                finding.severity == Severity::Error && finding.place.node.as_ref() == Some(&node.id)
+            });
+        if is_inaccessible
+            && let Some(owner) = context.invocation.user.cloned().or_else(|| owner_of(node))
+        {
+            steps.push(RepairStep::new(HostAction::ChangeOwner {
+                dir: context.server_dir(&node.id),
+                owner,
+            }));
+        }
+    }
+    if steps.is_empty() {
+        steps.push(RepairStep::new(HostAction::ApplyAllFixes));
+    }
+    steps
+}
+
+/// Returns a step for the hint of each finding of this kind.
+pub(super) fn follow_hints(kind: FindingId, context: &RepairContext<'_>) -> Vec<RepairStep> {
+    context
+        .findings(kind)
+        .filter_map(|finding| finding.hint.clone())
+        .map(|hint| RepairStep::new(HostAction::FollowHint { hint }))
+        .collect()
+}
+
+/// Plans another check of `servers` whose files could not be read, and may well be intact.
+pub(super) fn plan_unreadable_files(servers: &[String]) -> RepairPlan {
+    let verify = Inspection::VerifyWithReadAccess {
+        servers: servers.to_vec(),
+    };
+    RepairPlan::new(
+        Situation::UnreadableFiles,
+        vec![
+            RepairStep::new(verify),
+            RepairStep::new(HostAction::CopyReadableFiles),
+        ],
+    )
+}
+
+/// Plans to mount the volumes of members whose directories have no state.
+pub(super) fn plan_mount_volumes(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
+    let mut steps = vec![RepairStep::new(HostAction::MountVolumes {
+        servers: servers.to_vec(),
+    })];
+    for id in servers {
+        // The report lists a dangling symbolic link as a server, but not an empty directory.
+        if context.node(id).is_some() {
+            steps.push(RepairStep::new(HostAction::RemoveSymlink {
+                id: id.clone(),
+            }));
+        } else {
+            let move_aside = DirectoryAction::MoveAside {
+                dir: context.server_dir(id),
+                reason: MoveReason::VolumeElsewhere,
+            };
+            steps.push(
+                RepairStep::new(move_aside)
+                    .only_if(Condition::ServerRemoteOrLost { id: id.clone() }),
+            );
+        }
+    }
+    steps.push(RepairStep::new(Inspection::VerifyAgain));
+    RepairPlan::new(
+        Situation::NoState {
+            servers: servers.to_vec(),
+        },
+        steps,
+    )
+}
+
+/// Plans to replace a corrupt backup. The servers that it was taken from need no repair.
+pub(super) fn plan_new_backup(context: &RepairContext<'_>) -> RepairPlan {
+    // The operator may have named the directory of one server within the backup.
+    let backup = context
+        .input_dirs
+        .iter()
+        .flat_map(|dir| [dir.as_path(), parent(dir)])
+        .find(|dir| is_backup(dir))
+        .map(Path::to_owned);
+    let steps = vec![
+        RepairStep::new(Inspection::VerifyBackup { backup }),
+        RepairStep::new(RecoveryAction::CreateBackup),
+    ];
+    RepairPlan::new(Situation::CorruptBackup, steps)
+}

@@ -1,0 +1,90 @@
+//! The safety check against replacing a member's state while another member is the leader.
+//!
+//! Such a leader has every committed entry and replicates it, so the right repair is to re-add the
+//! server. Replacing its state would make it lose votes and entries while it remains a voter.
+
+use std::net::UdpSocket;
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::host::Processes;
+use crate::raft::{Server, Suffrage};
+use crate::status::{Limits, Listed, Live, Local};
+
+/// A leader on another host, in the cluster of a local server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct OtherLeader {
+    /// The id of the local server whose state would be replaced.
+    pub local_id: String,
+    pub leader_id: String,
+    pub leader_rpc: String,
+}
+
+/// Returns the leader, if a local op-conductor uses one of `dirs` and another member is the leader.
+///
+/// `fallback_members` are queried for a server whose own state lists no members. No request is sent
+/// unless this host is a member's, because the members of a copy may be production servers.
+pub(crate) fn find_other_leader(
+    dirs: &[&Path],
+    fallback_members: &[Arc<Server>],
+) -> Option<OtherLeader> {
+    let limits = Limits::default();
+    let mut servers = local_servers_using(dirs, limits);
+    for server in &mut servers {
+        if server.servers.is_empty() {
+            server
+                .servers
+                .extend(fallback_members.iter().map(|member| listed_member(member)));
+        }
+    }
+    servers.retain(|server| is_hosted_here(server, limits));
+    let local_id = servers.first()?.it.id.clone();
+
+    let cluster = Live::of_machine(servers, limits);
+    let leader_id = cluster.leader.as_deref()?;
+    if cluster.is_foreign || cluster.at(leader_id).is_some() {
+        return None;
+    }
+    let leader = cluster
+        .members
+        .iter()
+        .find(|member| member.id() == leader_id)?;
+    Some(OtherLeader {
+        local_id,
+        leader_id: leader_id.to_owned(),
+        leader_rpc: leader.rpc.to_string(),
+    })
+}
+
+/// Returns the op-conductors in this network namespace that use one of `dirs`.
+fn local_servers_using(dirs: &[&Path], limits: Limits) -> Vec<Local> {
+    let processes = Processes::here();
+    processes
+        .conductors()
+        .into_iter()
+        .filter(|conductor| {
+            conductor.network == processes.network() && dirs.iter().any(|dir| conductor.uses(dir))
+        })
+        .map(|conductor| Local::new(conductor, limits))
+        .collect()
+}
+
+/// Returns whether the server is running on this host, or has a Raft address of this host.
+fn is_hosted_here(server: &Local, limits: Limits) -> bool {
+    let conductor = &server.it;
+    let own_entry = server
+        .servers
+        .iter()
+        .find(|member| member.id == conductor.id);
+    let ip = own_entry.and_then(|member| Live::address(conductor, member, limits));
+    // Only an address of this host can be bound.
+    conductor.pid.is_some() || ip.is_some_and(|ip| UdpSocket::bind((ip, 0)).is_ok())
+}
+
+fn listed_member(server: &Server) -> Listed {
+    Listed {
+        id: server.id.clone(),
+        address: server.address.clone(),
+        is_voter: server.suffrage == Suffrage::Voter,
+    }
+}

@@ -1,0 +1,42 @@
+//! Turns the advice of [`crate::verify`] into an ordered list of typed actions for the operator.
+//!
+//! `verify` decides which kind of repair loses the least. This module decides which steps carry
+//! out that repair, on which servers, in which order, and under which conditions. It changes
+//! nothing, and produces neither prose nor shell syntax: `cli::render::actions` does that.
+//!
+//! Start at [`plan_repair`], which returns a [`RepairPlan`].
+
+mod action;
+mod addresses;
+mod advice;
+mod condition;
+mod context;
+mod directories;
+mod healthy_state;
+mod host_problems;
+mod leader_guard;
+mod membership;
+mod mixed_clusters;
+mod recovery;
+mod recovery_dry_run;
+mod rejoin;
+mod repair_plan;
+mod situation;
+mod unfinished_recovery;
+mod unsafe_head;
+
+pub(crate) use action::{
+    Action, AddPurpose, ApplyScope, DirectoryAction, GenerateTarget, HostAction, Inspection,
+    LeaderRpc, MemberAddress, MembershipAction, MoveReason, PlanFlags, PlanMembers, ProcessAction,
+    RecoveryAction, RecoveryProposal, RenamedFields, SequencingAction, ServerDir, StateOrigin,
+    StopReason,
+};
+pub(crate) use advice::{Diagnosis, plan_repair};
+pub(crate) use condition::Condition;
+use context::RepairContext;
+pub(crate) use context::{DEFAULT_RPC_PORT, Invocation};
+pub(crate) use leader_guard::{OtherLeader, find_other_leader};
+pub(crate) use rejoin::plan_for_empty_directory;
+use repair_plan::only_if;
+pub(crate) use repair_plan::{RepairPlan, RepairStep};
+pub(crate) use situation::{KeptCluster, NewestLogs, Situation};

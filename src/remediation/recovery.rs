@@ -1,0 +1,323 @@
+//! Plans repairs that stop the cluster and give all servers new state.
+
+use std::path::Path;
+
+use super::membership::add_empty_server;
+use super::recovery_dry_run::{
+    DryRunOutcome, changed_members, dry_run_recovery, find_cluster_file, members_to_remove,
+};
+use super::{
+    ApplyScope, DirectoryAction, GenerateTarget, Inspection, MoveReason, NewestLogs, PlanFlags,
+    ProcessAction, RecoveryAction, RecoveryProposal, RepairContext, RepairPlan, RepairStep,
+    Situation, StopReason,
+};
+use crate::backup;
+use crate::durable::parent;
+use crate::raft::Configuration;
+use crate::state::dir::is_backup;
+use crate::state::{Node, SalvageMark};
+use crate::verify::{Lead, RecoveryHead};
+
+/// The servers of a cluster in which no checked quorum is intact, by their condition.
+pub(super) struct QuorumLoss<'a> {
+    /// The servers whose state can be read.
+    pub readable: &'a [String],
+    /// The servers whose state cannot be used as it is.
+    pub broken: &'a [String],
+    /// The servers with a corrupt database, of which `salvage` may read more.
+    pub corrupt: &'a [String],
+    /// The servers whose disks were rolled back.
+    pub rolled_back: &'a [String],
+    /// The members that were not checked.
+    pub unchecked: &'a [String],
+    /// The readable server with the newest log.
+    pub newest: Option<&'a str>,
+    /// Whether the unchecked members can be a quorum, so that the cluster may still be running.
+    pub may_run_elsewhere: bool,
+}
+
+/// Plans the recovery of a cluster that has lost its quorum, or may have lost it.
+pub(super) fn plan_quorum_recovery(
+    loss: &QuorumLoss<'_>,
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let newest = newest_logs(loss, context);
+    if loss.may_run_elsewhere {
+        let skip = vec![RepairStep::new(RecoveryAction::SkipRecovery)];
+        let steps = context
+            .branch_on_availability(loss.unchecked, skip, || recover_or_generate(loss, context));
+        return RepairPlan::new(Situation::QuorumNotChecked { newest }, steps);
+    }
+
+    let can_elect_leader = matches!(context.report.outlook.lead, Lead::One(_));
+    RepairPlan::new(
+        Situation::QuorumLost {
+            newest,
+            can_elect_leader,
+        },
+        recover_or_generate(loss, context),
+    )
+}
+
+/// Returns the newest server, together with all usable servers whose logs end at the same entry.
+fn newest_logs(loss: &QuorumLoss<'_>, context: &RepairContext<'_>) -> Option<NewestLogs> {
+    let newest = loss.newest?;
+    let last_entry = context.node(newest).map(Node::last);
+
+    let mut servers = vec![newest.to_owned()];
+    for id in loss.readable {
+        if id != newest
+            && !loss.broken.contains(id)
+            && context.node(id).map(Node::last) == last_entry
+        {
+            servers.push(id.clone());
+        }
+    }
+    servers.sort_unstable();
+    Some(NewestLogs {
+        servers,
+        has_corrupt_logs: !loss.corrupt.is_empty(),
+    })
+}
+
+/// Returns the steps of a recovery or, if nothing can be recovered, those that generate new state.
+///
+/// Both are preceded by a search for better disks, which may have entries that would be lost.
+fn recover_or_generate(loss: &QuorumLoss<'_>, context: &RepairContext<'_>) -> Vec<RepairStep> {
+    let mut steps = Vec::new();
+    let servers = [loss.unchecked, loss.broken, loss.rolled_back].concat();
+    if !servers.is_empty() {
+        steps.push(RepairStep::new(Inspection::FindNewerDisks { servers }));
+    }
+
+    match recovery_steps(loss.corrupt, context.recovery_head(), context) {
+        Some(recovery) => {
+            steps.insert(0, stop_all(StopReason::QuorumLost));
+            steps.extend(recovery);
+        }
+        None => steps.extend(generate_from_client(context)),
+    }
+    steps
+}
+
+/// Returns the step that stops op-conductor on all servers.
+pub(super) fn stop_all(reason: StopReason) -> RepairStep {
+    RepairStep::new(ProcessAction::StopAll(reason))
+}
+
+/// Returns the steps that recover healthy servers, in order to change their addresses or head.
+///
+/// A plan from the checked servers alone could lose entries of the `unchecked` ones, so it is
+/// offered only for the case that those are lost.
+pub(super) fn recover_healthy_servers(
+    reason: StopReason,
+    head_source: RecoveryHead,
+    unchecked: &[String],
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    let mut recovery = vec![stop_all(reason)];
+    recovery.extend(recovery_steps(&[], head_source, context).unwrap_or_default());
+    if unchecked.is_empty() {
+        return recovery;
+    }
+
+    let mut steps = vec![RepairStep::new(Inspection::VerifyAllServersForRecovery {
+        unchecked: unchecked.to_vec(),
+    })];
+    steps.extend(context.if_lost(unchecked, || recovery));
+    steps
+}
+
+/// Returns the steps from stopped servers to a running cluster: salvage the `corrupt` servers,
+/// create and apply a plan, start the servers, and re-add the members that the plan removed.
+///
+/// Returns `None` if the checked servers have nothing to recover.
+pub(super) fn recovery_steps(
+    corrupt: &[String],
+    head_source: RecoveryHead,
+    context: &RepairContext<'_>,
+) -> Option<Vec<RepairStep>> {
+    let dry_run = dry_run_recovery(head_source, context)?;
+    let uses_salvaged_state = !corrupt.is_empty();
+
+    let mut steps = Vec::new();
+    for id in corrupt {
+        steps.push(RepairStep::new(RecoveryAction::SalvageForPlan {
+            dir: context.server_dir(id),
+        }));
+    }
+    steps.push(RepairStep::new(RecoveryAction::CreatePlan(
+        RecoveryProposal {
+            inputs: context.input_dirs.to_vec(),
+            uses_salvaged_state,
+            partly_salvaged: partly_salvaged_servers(context),
+            flags: dry_run.flags.clone(),
+            is_head_outdated: head_source == RecoveryHead::NewerThanSnapshot,
+            removes_members: !dry_run.removed.is_empty(),
+            dry_run_error: dry_run.error.clone(),
+            may_need_more_flags: uses_salvaged_state || dry_run.is_incomplete,
+        },
+    )));
+    steps.push(apply_plan(&dry_run, context));
+
+    // Salvaged state may turn out to have the newest log, which would change the initial leader.
+    let initial_leader = if uses_salvaged_state {
+        None
+    } else {
+        dry_run.initial_leader
+    };
+    steps.push(RepairStep::new(ProcessAction::StartRecovered {
+        servers: dry_run.servers,
+        initial_leader,
+    }));
+    steps.extend(readd_removed_members(&dry_run.removed, context));
+    Some(steps)
+}
+
+/// Returns the ids of the checked servers that `salvage` wrote, and for which it reported losses.
+fn partly_salvaged_servers(context: &RepairContext<'_>) -> Vec<String> {
+    let mut ids = Vec::new();
+    for node in context.nodes {
+        if let Ok(Some(mark)) = SalvageMark::read(&node.path)
+            && !mark.nothing_lost
+        {
+            ids.push(node.id.clone());
+        }
+    }
+    ids
+}
+
+/// Returns the step that applies the plan. A server's own directory can take only its own state.
+fn apply_plan(dry_run: &DryRunOutcome, context: &RepairContext<'_>) -> RepairStep {
+    let planned = dry_run.servers.as_slice();
+    let scope = match context.directly_named_node().map(|node| node.id.clone()) {
+        None => ApplyScope::AllServers,
+        Some(id) if planned == [id.as_str()] => ApplyScope::OnlyServer { id },
+        Some(id) if planned.is_empty() || planned.contains(&id) => {
+            ApplyScope::EachHost { local_id: Some(id) }
+        }
+        Some(_) => ApplyScope::EachHost { local_id: None },
+    };
+    RepairStep::new(RecoveryAction::ApplyPlan {
+        state_dir: context.writable_state_dir(),
+        scope,
+    })
+}
+
+/// Returns the steps that add the members back that a recovery has removed.
+fn readd_removed_members(removed: &[String], context: &RepairContext<'_>) -> Vec<RepairStep> {
+    let mut steps = Vec::new();
+    for server in removed.iter().filter_map(|id| context.members.server(id)) {
+        let is_first_after_recovery = steps.is_empty();
+        steps.push(RepairStep::new(ProcessAction::StartEmpty {
+            id: server.id.clone(),
+            is_first_after_recovery,
+        }));
+
+        // The other removed servers cannot be the leader, so the call must not be sent to them.
+        let mut servers = context.members.servers.clone();
+        servers.retain(|member| member.id == server.id || !removed.contains(&member.id));
+        let recovered = RepairContext {
+            members: &Configuration { servers },
+            ..*context
+        };
+        steps.push(add_empty_server(
+            &server.id,
+            Some(&server.address),
+            &recovered,
+        ));
+    }
+    steps
+}
+
+/// Returns the step that plans a recovery from the checked servers, if the `unchecked` are lost.
+pub(super) fn create_plan_if_lost(
+    unchecked: &[String],
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    context.if_lost(unchecked, || {
+        let action = match backup_dir_containing(unchecked, context) {
+            Some(backup_dir) => RecoveryAction::CreatePlanFromBackups {
+                backup_dir: backup_dir.to_owned(),
+            },
+            None => RecoveryAction::CreatePlanFromChecked {
+                inputs: context.input_dirs.to_vec(),
+                flags: flags_without_risks(context),
+            },
+        };
+        vec![RepairStep::new(action)]
+    })
+}
+
+/// Returns the parent of a checked backup, if it also has a backup of one of these servers.
+fn backup_dir_containing<'a>(ids: &[String], context: &RepairContext<'a>) -> Option<&'a Path> {
+    for path in context.input_dirs {
+        if !is_backup(path) && !path.is_file() {
+            continue;
+        }
+        let backup_dir = parent(path);
+        let backups = backup::list(backup_dir).unwrap_or_default();
+        if backups
+            .iter()
+            .flat_map(|backup| &backup.nodes)
+            .any(|server| ids.contains(&server.id))
+        {
+            return Some(backup_dir);
+        }
+    }
+    None
+}
+
+/// Returns the flags that a plan from the checked servers needs, without overriding any check.
+fn flags_without_risks(context: &RepairContext<'_>) -> PlanFlags {
+    // A dry run reads all state again. That is unnecessary for a voter with a head in its log.
+    let has_usable_voter = context
+        .nodes
+        .iter()
+        .any(|node| node.candidacy().will && node.head.is_some_and(|stored| !stored.in_snapshot));
+    if has_usable_voter {
+        let removed = members_to_remove(&context.members.servers, context);
+        return PlanFlags {
+            members: changed_members(&removed, context),
+            ..PlanFlags::default()
+        };
+    }
+
+    let dry_run = dry_run_recovery(context.recovery_head(), context).unwrap_or_default();
+    PlanFlags {
+        allowed_risks: Vec::new(),
+        ..dry_run.flags
+    }
+}
+
+/// Returns the steps for a cluster without any usable state. The execution clients have the chain.
+pub(super) fn generate_from_client(context: &RepairContext<'_>) -> Vec<RepairStep> {
+    let mut steps = vec![stop_all(StopReason::ReplaceState)];
+    for node in context.nodes {
+        steps.push(RepairStep::new(DirectoryAction::MoveAside {
+            dir: context.server_dir(&node.id),
+            reason: MoveReason::Unusable,
+        }));
+    }
+    steps.push(RepairStep::new(RecoveryAction::GenerateFromClient {
+        members_file: find_cluster_file(context.input_dirs).map(|file| file.path),
+        target: generate_target(context),
+    }));
+    steps
+}
+
+/// Returns where `generate` must write to replace the checked servers, and no others.
+pub(super) fn generate_target(context: &RepairContext<'_>) -> GenerateTarget {
+    let output_dir = match context.directly_named_node() {
+        Some(node) => Some(parent(&node.path).to_owned()),
+        None => context.writable_state_dir(),
+    };
+    let only_server = match (context.input_dirs, context.nodes) {
+        ([_], [node]) => Some(node.id.clone()),
+        _ => None,
+    };
+    GenerateTarget {
+        output_dir,
+        only_server,
+    }
+}

@@ -1,0 +1,252 @@
+//! Plans repairs that remove and re-add servers while the rest of the cluster keeps running.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use super::membership::{change_address, ensure_running, leader_rpc, remove_server, start_and_add};
+use super::recovery::{generate_from_client, recovery_steps, stop_all};
+use super::recovery_dry_run::{LocatedClusterFile, find_cluster_file};
+use super::{
+    Condition, DirectoryAction, Inspection, Invocation, MembershipAction, RecoveryAction,
+    RepairContext, RepairPlan, RepairStep, Situation, StopReason, only_if,
+};
+use crate::raft::{Configuration, Server};
+use crate::state::{StateDir, is_member_beside};
+use crate::verify::Report;
+
+/// Placeholder for the id of a server that no checked file names.
+const SERVER_ID_PLACEHOLDER: &str = "SERVER_ID";
+
+/// A server that has lost its state or cannot use it.
+struct RejoiningServer<'a> {
+    id: &'a str,
+    recorded_address: Option<&'a str>,
+    /// Whether another server uses the same files.
+    is_shared: bool,
+}
+
+impl<'a> RejoiningServer<'a> {
+    /// Describes `members`, of which those with an id in `shared` share their files.
+    fn from_members(members: &'a [Arc<Server>], shared: &[String]) -> Vec<RejoiningServer<'a>> {
+        members
+            .iter()
+            .map(|server| RejoiningServer {
+                id: &server.id,
+                recorded_address: Some(&server.address),
+                is_shared: shared.contains(&server.id),
+            })
+            .collect()
+    }
+}
+
+/// Plans to re-add the `broken` servers to a quorum of `intact` ones.
+///
+/// `shared` lists the broken servers whose files another server uses too.
+pub(super) fn plan_rejoin(
+    broken: &[Arc<Server>],
+    intact: &[String],
+    shared: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let steps = rejoin_steps(
+        &RejoiningServer::from_members(broken, shared),
+        intact,
+        context,
+    );
+    RepairPlan::new(
+        Situation::QuorumIntact {
+            intact: intact.to_vec(),
+            broken: server_ids(broken),
+        },
+        steps,
+    )
+}
+
+/// Plans to re-add the `broken` servers to a quorum that depends on `unchecked` servers.
+///
+/// An unchecked server is not necessarily lost, so a recovery is only the alternative. It salvages
+/// the `corrupt` servers first.
+pub(super) fn plan_rejoin_with_unchecked(
+    broken: &[Arc<Server>],
+    unchecked: &[String],
+    intact: &[String],
+    corrupt: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let peers = [intact, unchecked].concat();
+    let rejoin = rejoin_steps(&RejoiningServer::from_members(broken, &[]), &peers, context);
+    let steps = context
+        .branch_on_availability(unchecked, rejoin, || recover_from_remains(corrupt, context));
+
+    let servers = server_ids(broken);
+    let situation = if context.has_leader() {
+        Situation::UnusableWithLeader { servers }
+    } else {
+        Situation::UnusableWithUncheckedPeers {
+            servers,
+            unchecked: unchecked.to_vec(),
+            intact: intact.to_vec(),
+        }
+    };
+    RepairPlan::new(situation, steps)
+}
+
+/// Returns the steps that recover the cluster from whatever state remains, or generate new state.
+fn recover_from_remains(corrupt: &[String], context: &RepairContext<'_>) -> Vec<RepairStep> {
+    let Some(recovery) = recovery_steps(corrupt, context.recovery_head(), context) else {
+        return generate_from_client(context);
+    };
+    let mut steps = vec![stop_all(StopReason::CollectState)];
+    steps.extend(recovery);
+    steps
+}
+
+/// Returns the steps for `servers` that have no list of members, so that it is unknown whether
+/// other servers exist: re-add them if others are running, and otherwise save what is readable.
+pub(super) fn rejoin_unknown_cluster(
+    servers: &[String],
+    corrupt: &[String],
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    let cluster_file = find_cluster_file(context.input_dirs);
+    let rejoin = if let [id] = servers {
+        let member = cluster_file
+            .as_ref()
+            .and_then(|file| file.members.server(id));
+        let server = RejoiningServer {
+            id,
+            recorded_address: member.map(|member| member.address.as_str()),
+            is_shared: false,
+        };
+        rejoin_steps(&[server], &[], context)
+    } else {
+        vec![RepairStep::new(MembershipAction::RejoinOneAtATime {
+            servers: servers.to_vec(),
+        })]
+    };
+    context.branch_on_availability(&[], rejoin, || {
+        rebuild_without_members(corrupt, cluster_file, context)
+    })
+}
+
+/// Returns the steps that rebuild a cluster from servers that have no list of members.
+fn rebuild_without_members(
+    corrupt: &[String],
+    cluster_file: Option<LocatedClusterFile>,
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    let has_no_data = context
+        .nodes
+        .iter()
+        .all(|node| node.log.count == 0 && node.snapshots.listed.is_empty());
+    if corrupt.is_empty() && has_no_data {
+        return generate_from_client(context);
+    }
+
+    let mut steps = vec![stop_all(StopReason::ReplaceState)];
+    if corrupt.is_empty() {
+        steps.push(RepairStep::new(RecoveryAction::CreatePlanWithMembers {
+            inputs: context.input_dirs.to_vec(),
+            members_file: cluster_file.map(|file| file.path),
+        }));
+    } else {
+        for id in corrupt {
+            steps.push(RepairStep::new(RecoveryAction::Salvage {
+                dir: context.server_dir(id),
+            }));
+        }
+        steps.push(RepairStep::new(Inspection::VerifySalvagedState));
+    }
+    steps
+}
+
+/// Returns the steps that remove and re-add `servers` while their `peers` are running.
+///
+/// All servers are removed before the first one returns, because a member with an empty directory
+/// could vote twice in one term.
+fn rejoin_steps(
+    servers: &[RejoiningServer<'_>],
+    peers: &[String],
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    let mut steps = Vec::new();
+    for server in servers {
+        steps.push(RepairStep::new(DirectoryAction::ClearForRejoin {
+            dir: context.server_dir(server.id),
+            is_shared: server.is_shared,
+            running_peers: peers.to_vec(),
+            has_leader: context.has_leader(),
+        }));
+        steps.push(remove_server(server.id, context));
+    }
+    for server in servers {
+        steps.extend(start_and_add(server.id, server.recorded_address, context));
+    }
+
+    for unreachable in &context.report.outlook.reach {
+        // A re-added server already has its new address.
+        if servers.iter().all(|server| server.id != unreachable.id) {
+            steps.extend(change_address(unreachable, context));
+            steps.push(ensure_running(std::slice::from_ref(&unreachable.id)));
+        }
+    }
+    steps
+}
+
+/// Returns the steps that replace an unchecked `member`, if its disk turns out to be lost.
+pub(super) fn rejoin_if_disk_lost(
+    member: &Server,
+    peers: &[String],
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    let mut steps = vec![ensure_running(peers), remove_server(&member.id, context)];
+    steps.extend(start_and_add(&member.id, Some(&member.address), context));
+    only_if(
+        &Condition::DiskLost {
+            id: member.id.clone(),
+        },
+        steps,
+    )
+}
+
+/// Plans the replacement of a server whose directory is empty. Returns `None` if the path cannot be
+/// resolved.
+///
+/// The name of the directory is used as the server id only if a member has that id. Otherwise, the
+/// path may be a storage directory, whose name says nothing about the server.
+pub(crate) fn plan_for_empty_directory(path: &Path) -> Option<RepairPlan> {
+    let dir = StateDir::resolve(path).ok()?;
+    let cluster_file = find_cluster_file(&[path.to_owned()]);
+    let is_member = cluster_file.is_some_and(|file| file.members.server(dir.id()).is_some())
+        || is_member_beside(&dir);
+    let id = if is_member {
+        dir.id()
+    } else {
+        SERVER_ID_PLACEHOLDER
+    };
+
+    let context = RepairContext {
+        report: &Report::of_findings(Vec::new()),
+        invocation: &Invocation::default(),
+        input_dirs: &[],
+        nodes: &[],
+        members: &Configuration::default(),
+    };
+    let remove = MembershipAction::Remove {
+        id: id.to_owned(),
+        is_id_placeholder: !is_member,
+        leader: leader_rpc(id, &context),
+    };
+    let mut steps = vec![RepairStep::new(remove)];
+    steps.extend(start_and_add(id, None, &context));
+
+    let condition = Condition::DiskLostAndOthersRunning { id: id.to_owned() };
+    Some(RepairPlan::new(
+        Situation::EmptyDirectory,
+        only_if(&condition, steps),
+    ))
+}
+
+fn server_ids(servers: &[Arc<Server>]) -> Vec<String> {
+    servers.iter().map(|server| server.id.clone()).collect()
+}

@@ -1,0 +1,87 @@
+//! Plans the completion of a recovery whose plan has not been applied to every server.
+
+use std::path::Path;
+
+use super::recovery_dry_run::dry_run_recovery;
+use super::{
+    Condition, DirectoryAction, MoveReason, RecoveryAction, RepairContext, RepairPlan, RepairStep,
+    Situation,
+};
+use crate::report::Severity;
+use crate::state::Node;
+
+/// Plans the rest of a recovery that was applied to the `recovered` servers but not the `others`.
+pub(super) fn plan_finish_recovery(
+    recovered: &[String],
+    others: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let apply = RecoveryAction::ApplySamePlan {
+        state_dir: context.writable_state_dir(),
+        servers: others.to_vec(),
+    };
+    let dry_run = dry_run_recovery(context.recovery_head(), context).unwrap_or_default();
+    let replace = RecoveryAction::ReplacePlan {
+        inputs: context.input_dirs.to_vec(),
+        flags: dry_run.flags,
+    };
+
+    RepairPlan::new(
+        Situation::PartialRecovery {
+            recovered: recovered.to_vec(),
+            others: others.to_vec(),
+        },
+        vec![
+            RepairStep::new(apply),
+            RepairStep::new(replace).only_if(Condition::PlanRefused),
+        ],
+    )
+}
+
+/// Plans to apply the plan given to `--expect` to the `pending` servers, and to retire the servers
+/// that the plan has `excluded`.
+pub(super) fn plan_apply_expected(
+    pending: &[String],
+    excluded: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let mut steps = Vec::new();
+    for id in pending {
+        steps.push(RepairStep::new(RecoveryAction::ApplyExpectedPlan {
+            plan_file: context.invocation.expected_file.map(Path::to_owned),
+            state_dir: context.writable_state_dir(),
+            dir: context.server_dir(id),
+            must_move_aside: context.node(id).is_some_and(cannot_be_plan_input),
+        }));
+    }
+    if !pending.is_empty() {
+        steps.push(RepairStep::new(RecoveryAction::ReplacePlanIfRefused));
+    }
+    for id in excluded {
+        steps.push(RepairStep::new(DirectoryAction::MoveAside {
+            dir: context.server_dir(id),
+            reason: MoveReason::NotInPlan,
+        }));
+    }
+
+    let situation = if pending.is_empty() {
+        Situation::NotInPlan {
+            servers: excluded.to_vec(),
+        }
+    } else {
+        Situation::PlanNotApplied {
+            servers: pending.to_vec(),
+        }
+    };
+    RepairPlan::new(situation, steps)
+}
+
+/// Returns whether the plan must have been made from another directory than this one, because this
+/// one has errors or already holds recovered state.
+fn cannot_be_plan_input(node: &Node) -> bool {
+    node.is_recovered()
+        || node
+            .findings
+            .iter()
+            .any(|finding| finding.severity == Severity::Error)
+}

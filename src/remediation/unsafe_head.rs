@@ -1,0 +1,81 @@
+//! Plans repairs for an unsafe head on which no leader would sequence.
+
+use super::recovery::recover_healthy_servers;
+use super::{
+    Condition, RepairContext, RepairPlan, RepairStep, SequencingAction, Situation, StopReason,
+    only_if,
+};
+use crate::verify::RecoveryHead;
+
+/// Plans a recovery that gives a cluster without an unsafe head that of an execution client.
+pub(super) fn plan_missing_head(unchecked: &[String], context: &RepairContext<'_>) -> RepairPlan {
+    RepairPlan::new(
+        Situation::NoUnsafeHead,
+        recover_with_client_head(unchecked, context),
+    )
+}
+
+/// Plans a recovery for execution clients that will never return to block `head`.
+pub(super) fn plan_abandoned_head(
+    head: u64,
+    unchecked: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let mut steps = vec![RepairStep::new(SequencingAction::KeepClients)];
+    steps.extend(recover_with_client_head(unchecked, context));
+    RepairPlan::new(Situation::ChainMovedWithoutRaft { head }, steps)
+}
+
+/// Plans to bring lagging execution clients to block `head`, with a recovery as the alternative.
+pub(super) fn plan_lagging_clients(
+    head: u64,
+    unchecked: &[String],
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let first_missing_block = context
+        .report
+        .blocks_for_clients()
+        .map(|(_, first_block)| first_block);
+    // If the log has the missing blocks, the clients are known to be on the same chain.
+    let recovery_condition = if first_missing_block.is_some() {
+        Condition::RollbackWanted
+    } else {
+        Condition::ClientsOnOtherFork
+    };
+
+    let mut steps = vec![catch_up_clients(head, context)];
+    steps.extend(only_if(
+        &recovery_condition,
+        recover_with_client_head(unchecked, context),
+    ));
+    RepairPlan::new(
+        Situation::ClientBehind {
+            head,
+            first_missing_block,
+        },
+        steps,
+    )
+}
+
+/// Returns the step that brings lagging execution clients to block `head`: a replay if a log has
+/// the missing blocks, and otherwise a wait.
+pub(super) fn catch_up_clients(head: u64, context: &RepairContext<'_>) -> RepairStep {
+    let Some((node, first_block)) = context.report.blocks_for_clients() else {
+        return RepairStep::new(SequencingAction::WaitForClients { head });
+    };
+    let replay = SequencingAction::ReplayBlocks {
+        state_dir: context.server_dir(&node.id).path,
+        first_block,
+    };
+    RepairStep::new(replay).only_if(Condition::NoOtherSequencer)
+}
+
+/// Returns the steps of a recovery that takes its unsafe head from an execution client.
+fn recover_with_client_head(unchecked: &[String], context: &RepairContext<'_>) -> Vec<RepairStep> {
+    recover_healthy_servers(
+        StopReason::ChangeUnsafeHead,
+        RecoveryHead::ExecutionClient,
+        unchecked,
+        context,
+    )
+}
