@@ -60,6 +60,7 @@ mod stale_reports;
 mod undo;
 mod unsupported_stores;
 mod verify;
+mod verify_actions;
 mod views;
 mod words;
 

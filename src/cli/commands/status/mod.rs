@@ -19,7 +19,7 @@ use steps::{run, step};
 use text::{page, said};
 
 use crate::cli::failure::Verdict;
-use crate::cli::render::actions::RenderedStep;
+use crate::cli::render::actions::{ActionId, RenderedStep};
 use crate::cli::render::text::path_word;
 use crate::host::Conductor;
 use crate::host::threads::map_concurrently;
@@ -152,7 +152,11 @@ fn answer_each<T: Sync>(
 /// Returns the inconclusive answer for an op-conductor that could not be checked.
 fn unchecked(name: String, reason: impl Display) -> Answer {
     let text = format!("UNKNOWN: could not check {name}: {reason}");
-    step_alone(name, step(text), Verdict::Inconclusive)
+    step_alone(
+        name,
+        step(ActionId::ReportCheckFailure, text),
+        Verdict::Inconclusive,
+    )
 }
 
 /// One cluster has a member in common, by id and address, and the same chain.
@@ -212,6 +216,7 @@ fn judge(cluster: Vec<Local>, apart: Option<u32>, limits: Limits) -> Answer {
         "No op-conductor runs here, and that this machine is a member can't be seen: is it a copy?"
     };
     let step = run(
+        ActionId::VerifyStateFiles,
         format!("{doubt} Its files:"),
         format!("op-conductor-init verify {name}"),
     );
@@ -232,7 +237,11 @@ fn out_of_reach(it: &Conductor) -> Answer {
     );
     step_alone(
         name(it),
-        run(text + " Ask as root:", "sudo op-conductor-init verify"),
+        run(
+            ActionId::VerifyAsRoot,
+            text + " Ask as root:",
+            "sudo op-conductor-init verify",
+        ),
         Verdict::Inconclusive,
     )
 }
@@ -256,6 +265,7 @@ fn of_live(name: String, live: Live, apart: Option<u32>) -> Answer {
         && step.sends_rpc
     {
         *step = run(
+            ActionId::EnterNetworkNamespace,
             "It is in another network. Open a shell there, and look again:",
             format!("nsenter -n -t {pid}"),
         );

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use super::text::{few, span};
 use crate::cli::args::values;
-use crate::cli::render::actions::{Instruction, RenderedPlan, RenderedStep, VerifyCommand};
+use crate::cli::render::actions::{
+    ActionId, ConditionId, Instruction, RenderedPlan, RenderedStep, VerifyCommand,
+};
 use crate::cli::render::shell::{curl, give_back};
 use crate::cli::render::text::{path_word, word};
 use crate::durable::{parent, temp_dir};
@@ -35,12 +37,17 @@ pub(crate) fn all(live: &Live) -> Vec<RenderedStep> {
         .collect();
     if live.is_elsewhere && !awake.is_empty() {
         steps.push(send(
+            ActionId::PauseConductors,
             "Pause op-conductor, or the chain may fork:",
             call(&awake, "conductor_pause"),
         ));
     } else if live.is_elsewhere {
         let text = "Leave op-conductor paused, or the chain forks. To move the sequencer here:";
-        steps.push(run(text, "op-conductor-init handover --help"));
+        steps.push(run(
+            ActionId::KeepPaused,
+            text,
+            "op-conductor-init handover --help",
+        ));
     } else {
         steps.extend(start(live));
         steps.extend(common_block(live, &awake).map_or_else(|| lead(live), |step| vec![step]));
@@ -49,18 +56,22 @@ pub(crate) fn all(live: &Live) -> Vec<RenderedStep> {
 }
 
 /// Returns a step without a command.
-pub(super) fn step(text: impl Into<String>) -> RenderedStep {
-    RenderedStep::new(Instruction::new(text))
+pub(super) fn step(action: ActionId, text: impl Into<String>) -> RenderedStep {
+    RenderedStep::new(action, Instruction::new(text))
 }
 
 /// Returns a step with a shell command.
-pub(super) fn run(text: impl Into<String>, command: impl Into<String>) -> RenderedStep {
-    RenderedStep::new(Instruction::with_command(text, command))
+pub(super) fn run(
+    action: ActionId,
+    text: impl Into<String>,
+    command: impl Into<String>,
+) -> RenderedStep {
+    RenderedStep::new(action, Instruction::with_command(text, command))
 }
 
 /// Returns a step whose command sends RPC calls.
-fn send(text: impl Into<String>, command: String) -> RenderedStep {
-    let mut step = run(text, command);
+fn send(action: ActionId, text: impl Into<String>, command: String) -> RenderedStep {
+    let mut step = run(action, text, command);
     step.sends_rpc = true;
     step
 }
@@ -85,7 +96,7 @@ fn alone(live: &Live, why: &str, mut step: RenderedStep) -> RenderedStep {
             .into_iter()
             .for_each(str::make_ascii_lowercase);
         step = step
-            .with_condition(NO_OTHER_SEQUENCER)
+            .with_condition(ConditionId::NoOtherSequencer, NO_OTHER_SEQUENCER)
             .with_prefix(&format!("If {NO_OTHER_SEQUENCER}, "));
     }
     step.with_prefix(why)
@@ -102,7 +113,7 @@ pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Rend
             "The volume of {id} doesn't answer: {}. The kernel may say why:",
             path_word(own)
         );
-        return Err(run(text, "dmesg | tail").into());
+        return Err(run(ActionId::CheckVolume, text, "dmesg | tail").into());
     }
     // The state of one that knows no members may be beside its directory.
     let dirs = [if local.servers.is_empty() {
@@ -150,6 +161,7 @@ pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Rend
             rendered.steps[0].clone().with_prefix(&why)
         }
         _ => run(
+            ActionId::VerifyStateFiles,
             why + "The steps:",
             format!("op-conductor-init verify {}", path_word(&dirs[0])),
         ),
@@ -165,7 +177,7 @@ fn rescue(live: &Live, local: &Local) -> Option<RenderedStep> {
         it.id
     );
     if let Some(lost) = cannot_go_on(local) {
-        return Some(step(format!("{text}: {lost}.")));
+        return Some(step(ActionId::KeepRunning, format!("{text}: {lost}.")));
     }
     let file = |fd: u32| format!("/proc/{pid}/fd/{fd}");
     let mut lines = vec![format!("kill -STOP {pid}")];
@@ -191,7 +203,11 @@ fn rescue(live: &Live, local: &Local) -> Option<RenderedStep> {
     Some(alone(
         live,
         &format!("{text}. "),
-        run(format!("This puts them back{then}:"), lines.join(" &&\n")),
+        run(
+            ActionId::RestoreDeletedDatabases,
+            format!("This puts them back{then}:"),
+            lines.join(" &&\n"),
+        ),
     ))
 }
 
@@ -282,20 +298,25 @@ fn start(live: &Live) -> Vec<RenderedStep> {
             |who: &str| format!("Op-conductor {pid} waits: {who} has the databases of {id}.");
         match it.stage {
             Stage::Waits(Some(other)) => Some(run(
+                ActionId::CheckLockHolder,
                 waits(&format!("process {other}")),
                 format!("ps -fp {other}"),
             )),
-            Stage::Waits(None) => Some(step(waits("another process"))),
-            Stage::Starts if local.has_volume => {
-                Some(step(format!("{id} is starting: it waits for its op-node.")))
-            }
+            Stage::Waits(None) => Some(step(ActionId::CheckLockHolder, waits("another process"))),
+            Stage::Starts if local.has_volume => Some(step(
+                ActionId::WaitForStart,
+                format!("{id} is starting: it waits for its op-node."),
+            )),
             Stage::Stopped if !runs(id) => Some(fault(local, Some(live)).map_or_else(
                 |step| *step,
                 |is_sound| {
-                    let service = it
-                        .service
-                        .as_ref()
-                        .map(|name| run("Start it:", format!("systemctl start {}", word(name))));
+                    let service = it.service.as_ref().map(|name| {
+                        run(
+                            ActionId::StartServers,
+                            "Start it:",
+                            format!("systemctl start {}", word(name)),
+                        )
+                    });
                     let why = format!(
                         "{id} doesn't run here{}. ",
                         if is_sound {
@@ -307,7 +328,9 @@ fn start(live: &Live) -> Vec<RenderedStep> {
                     alone(
                         live,
                         &why,
-                        service.unwrap_or_else(|| step("Start op-conductor as you do.")),
+                        service.unwrap_or_else(|| {
+                            step(ActionId::StartServers, "Start op-conductor as you do.")
+                        }),
                     )
                 },
             )),
@@ -328,15 +351,22 @@ fn start(live: &Live) -> Vec<RenderedStep> {
         let start = alone(
             live,
             "",
-            step(format!("Start op-conductor on {}.", few(&gone))),
+            step(
+                ActionId::StartServers,
+                format!("Start op-conductor on {}.", few(&gone)),
+            ),
         );
         let dir = live.here.iter().find_map(|local| local.it.dir.as_deref());
         steps.push(
             match dir.filter(|_| live.voters().filter(|it| !it.is_down).count() < live.quorum()) {
                 Some(dir) => {
                     let plan = format!("op-conductor-init recover plan {}", path_word(dir));
-                    run(start.text + " Are their disks lost? Then:", plan)
-                        .with_condition("their disks are lost")
+                    run(
+                        ActionId::CreateRecoveryPlan,
+                        start.text + " Are their disks lost? Then:",
+                        plan,
+                    )
+                    .with_condition(ConditionId::ServersLost, "their disks are lost")
                 }
                 None => start,
             },
@@ -371,6 +401,7 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
     let why = match newest {
         Some(newest) if newest > next => {
             let step = send(
+                ActionId::ReplayBlocks,
                 "This gives them back; do it on each machine:",
                 give_back(&path_word(it.dir.as_ref()?), next, &node),
             );
@@ -388,6 +419,7 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
     // paused.
     if !awake.is_empty() {
         return Some(send(
+            ActionId::PauseConductors,
             why + "First pause all:",
             call(awake, "conductor_pause"),
         ));
@@ -399,6 +431,7 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
             live,
             &why,
             send(
+                ActionId::StartSequencer,
                 "Start it here:",
                 curl(
                     &[node],
@@ -414,7 +447,11 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
         "conductor_transferLeaderToServer",
         &params,
     );
-    Some(send(why + "Move the lead to this machine:", command))
+    Some(send(
+        ActionId::TransferLeadership,
+        why + "Move the lead to this machine:",
+        command,
+    ))
 }
 
 /// Who runs, and couldn't lead.
@@ -434,15 +471,22 @@ fn lead(live: &Live) -> Vec<RenderedStep> {
         steps.push(alone(
             live,
             &format!("{who} paused. "),
-            send(wake, call(&paused, "conductor_resume")),
+            send(
+                ActionId::ResumeConductors,
+                wake,
+                call(&paused, "conductor_resume"),
+            ),
         ));
     }
     for it in live.answers().filter(|_| live.goes_on.is_some()) {
         if let Some(lacks) = it.lacks {
-            steps.push(step(format!(
-                "Op-conductor of {} can't reach its {lacks}. Does that run?",
-                it.id()
-            )));
+            steps.push(step(
+                ActionId::CheckDependency,
+                format!(
+                    "Op-conductor of {} can't reach its {lacks}. Does that run?",
+                    it.id()
+                ),
+            ));
         } else if it.is("conductor_sequencerHealthy") == Some(false) {
             let is_leader = live.leader.as_deref() == Some(it.id());
             let then = if is_leader {
@@ -450,11 +494,10 @@ fn lead(live: &Live) -> Vec<RenderedStep> {
             } else {
                 "could not take over"
             };
-            steps.push(step(format!(
-                "{} is unhealthy, and {then}: {}",
-                it.id(),
-                why(live, it)
-            )));
+            steps.push(step(
+                ActionId::CheckUnhealthyServer,
+                format!("{} is unhealthy, and {then}: {}", it.id(), why(live, it)),
+            ));
         }
     }
     steps
@@ -505,7 +548,11 @@ pub(crate) fn hint(live: &Live) -> RenderedStep {
         .and_then(|local| local.it.pid);
     if let Some(pid) = hidden {
         let text = format!("Op-conductor {pid} is another user's. More is known to root:");
-        return run(text, "sudo op-conductor-init verify");
+        return run(
+            ActionId::VerifyAsRoot,
+            text,
+            "sudo op-conductor-init verify",
+        );
     }
     if let Some(silent) = live
         .members
@@ -518,14 +565,19 @@ pub(crate) fn hint(live: &Live) -> RenderedStep {
             silent.id(),
             silent.host()
         );
-        return run(text, "op-conductor-init verify");
+        return run(
+            ActionId::VerifyOtherServers,
+            text,
+            "op-conductor-init verify",
+        );
     }
     let on = live
         .leader
         .as_ref()
         .map(|leader| format!(" on {leader}"))
         .unwrap_or_default();
-    step(format!(
-        "The logs of op-conductor and op-node{on} may say why."
-    ))
+    step(
+        ActionId::CheckLogs,
+        format!("The logs of op-conductor and op-node{on} may say why."),
+    )
 }

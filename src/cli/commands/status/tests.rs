@@ -346,6 +346,8 @@ fn a_chain_that_stands_still_names_what_wakes_it_behind_its_condition() {
         answer.text
     );
     let step = serde_json::to_value(&answer.step).unwrap();
+    assert_eq!(step["action"], "resume_conductors");
+    assert_eq!(step["only_if"]["condition_id"], "no_other_sequencer");
     assert_eq!(
         (&step["command"], answer.verdict),
         (&Value::Null, Verdict::Bad)

@@ -7,6 +7,7 @@ mod arguments;
 mod condition;
 mod directory;
 mod host;
+mod ids;
 mod inspection;
 mod membership;
 mod process;
@@ -16,6 +17,7 @@ mod situation;
 mod step;
 
 pub(crate) use arguments::VerifyCommand;
+pub(crate) use ids::{ActionId, ConditionId};
 pub(crate) use process::origin_name;
 use serde::Serialize;
 pub(crate) use step::{Instruction, RenderedStep};
@@ -113,11 +115,14 @@ impl RenderedPlan {
 fn render_step(step: &RepairStep, verify_command: &VerifyCommand<'_>) -> RenderedStep {
     let instruction = render_action(&step.action, verify_command)
         .with_started_servers(step.action.started_servers());
-    let mut rendered = RenderedStep::new(instruction);
+    let mut rendered = RenderedStep::new(ids::action_id(&step.action), instruction);
     rendered.is_optional = step.is_optional;
 
     for condition in step.conditions.iter().rev() {
-        rendered = rendered.with_condition(&condition::describe(condition));
+        rendered = rendered.with_condition(
+            ids::condition_id(condition),
+            &condition::describe(condition),
+        );
     }
     // In JSON, a step can be read without its neighbours, so each one repeats its condition.
     if let Some(condition) = rendered.condition() {
@@ -174,7 +179,12 @@ mod tests {
         let plan = render_if_lost(&["a", "b"], vec![Inspection::VerifyAgain.into()]);
 
         let steps = serde_json::to_value(&plan.steps).unwrap();
-        let expected = json!({ "condition": "a is lost, and b is lost", "command": "op-conductor-init verify" });
+        let expected = json!({
+            "condition_id": "all_of",
+            "all_of": ["servers_lost", "servers_lost"],
+            "condition": "a is lost, and b is lost",
+            "command": "op-conductor-init verify",
+        });
         assert_eq!(steps[0]["only_if"], expected);
     }
 
@@ -194,7 +204,11 @@ mod tests {
         assert_eq!(steps[1].get("rpc"), None, "{steps:#}");
         assert_eq!(
             steps[0]["only_if"],
-            json!({ "condition": "c is lost", "command": "op-conductor-init verify" })
+            json!({
+                "condition_id": "servers_lost",
+                "condition": "c is lost",
+                "command": "op-conductor-init verify",
+            })
         );
         assert_eq!(
             steps[1]["text"],

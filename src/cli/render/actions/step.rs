@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde_json::Value;
 
+use super::{ActionId, ConditionId};
 use crate::cli::render::shell::{curl, folded};
 
 /// The wording of an action, and the command that carries it out.
@@ -77,6 +78,7 @@ pub(super) struct RpcCall {
 /// A step as it is printed. It serializes as a step of the JSON output.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct RenderedStep {
+    action: ActionId,
     /// The full text, including any condition.
     pub text: String,
     /// The unconditional operation. It is empty if the step has a condition, so that a script that
@@ -96,6 +98,10 @@ pub(crate) struct RenderedStep {
 /// An operation that is safe only if its condition is true.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct ConditionalOperation {
+    condition_id: ConditionId,
+    /// The parts of a combined condition. The list is empty for a single condition.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    all_of: Vec<ConditionId>,
     condition: String,
     /// The step's text without the condition, for a list that states the condition only once.
     #[serde(skip)]
@@ -104,10 +110,26 @@ struct ConditionalOperation {
     operation: Operation,
 }
 
+impl ConditionalOperation {
+    /// Puts another condition in front of the existing ones.
+    ///
+    /// The combination gets an identifier of its own, so that a script that recognizes only one of
+    /// the parts does not take the step.
+    fn prepend_condition(&mut self, id: ConditionId, condition: &str) {
+        if self.all_of.is_empty() {
+            self.all_of.push(self.condition_id);
+            self.condition_id = ConditionId::AllOf;
+        }
+        self.all_of.insert(0, id);
+        self.condition = format!("{condition}, and {}", self.condition);
+    }
+}
+
 impl RenderedStep {
     /// Creates a required step without a condition.
-    pub(crate) fn new(instruction: Instruction) -> RenderedStep {
+    pub(crate) fn new(action: ActionId, instruction: Instruction) -> RenderedStep {
         RenderedStep {
+            action,
             text: instruction.text,
             sends_rpc: instruction.operation.rpc.is_some(),
             operation: instruction.operation,
@@ -119,11 +141,13 @@ impl RenderedStep {
     /// Makes the step depend on `condition`, in addition to any condition that it already has.
     ///
     /// The text is unchanged, so the caller must add the condition to it.
-    pub(crate) fn with_condition(mut self, condition: &str) -> RenderedStep {
+    pub(crate) fn with_condition(mut self, id: ConditionId, condition: &str) -> RenderedStep {
         match &mut self.only_if {
-            Some(only_if) => only_if.condition = format!("{condition}, and {}", only_if.condition),
+            Some(only_if) => only_if.prepend_condition(id, condition),
             None => {
                 self.only_if = Some(ConditionalOperation {
+                    condition_id: id,
+                    all_of: Vec::new(),
                     condition: condition.to_owned(),
                     text: self.text.clone(),
                     operation: std::mem::take(&mut self.operation),
