@@ -12,7 +12,7 @@ use crate::verify::{RecoveryHead, Report, User};
 /// The presumed port of op-conductor's RPC server. The state does not record `--rpc.port`.
 pub(crate) const DEFAULT_RPC_PORT: u16 = 8547;
 
-/// What a `verify` command knows in addition to the state files.
+/// The facts that a `verify` command has in addition to the state files.
 #[derive(Debug, Default)]
 pub(crate) struct Invocation<'a> {
     /// The checked directories, as the operator named them.

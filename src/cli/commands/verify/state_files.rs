@@ -31,7 +31,7 @@ struct CheckedState {
     has_clients: bool,
 }
 
-/// What this host reveals about the checked directories.
+/// The facts about the checked directories that come from this host.
 struct HostFacts {
     /// The user that op-conductor runs as.
     user: Option<User>,

@@ -13,7 +13,7 @@ use crate::report::{Category, Finding, FindingId, Severity, one_line};
 use crate::state::{Node, is_damage};
 use crate::verify::{Advice, Report, Sequence};
 
-/// What the op-conductors that use the checked directories report about their cluster.
+/// The state of the cluster, as reported by the op-conductors that use the checked directories.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LiveState {
     /// No op-conductor is running, or none reports a problem.
