@@ -1,8 +1,8 @@
 //! `salvage` on databases whose whole history is known, after every kind of damage.
 
-mod content;
-mod cut;
-mod mark;
+mod command;
+mod entry_selection;
+mod log_cut;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -12,7 +12,7 @@ use op_conductor_init::report::Finding;
 use op_conductor_init::salvage::Salvaged;
 use op_conductor_init::state;
 
-use super::mark::lose_freelist;
+use super::command::lose_freelist;
 use crate::common::SplitMix;
 use crate::common::salvage::history::Leader;
 use crate::common::salvage::run;

@@ -1,5 +1,9 @@
 //! Backups, as an operator makes, lists, verifies and prunes them.
 
+mod prune;
+mod result_word;
+mod selection;
+
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};

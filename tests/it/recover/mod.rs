@@ -1,5 +1,7 @@
 //! `recover`: from what is left of a cluster to a plan, and from the plan to the same state on every machine.
 
+mod evidence;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,7 +16,7 @@ use crate::common::state::{append, cluster, put, run, tree};
 use crate::common::temp_dir;
 use crate::schemas::assert_form;
 
-const BLOCK_100: &[u8] = include_bytes!("../vectors/payload/v3.ssz");
+const BLOCK_100: &[u8] = include_bytes!("../../vectors/payload/v3.ssz");
 
 /// A cluster of a, b and c that has run: a led in term 1005, and c has not got the last block, 101.
 struct Left {
