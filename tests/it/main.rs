@@ -31,6 +31,7 @@ mod execution_client;
 mod explain;
 mod fixtures;
 mod fuzz_corpus;
+mod generate_flag_values;
 mod generate_if_absent;
 mod generate_members_file;
 mod handover;

@@ -1,9 +1,11 @@
-//! Random sequences of backup, corruption, prune, restore, compact, undo and recover, checked against a model.
+//! Random sequences of backup, corruption, prune, restore, compact, undo and recover, checked
+//! against a model.
 //!
-//! Two properties must hold after every step: the newest valid backup survives, and a command that exits 0 has done what
-//! it reported, while any other leaves the state unchanged.
+//! Two properties must hold after every step: the newest valid backup survives, and a command that
+//! exits 0 has done what it reported, while any other leaves the state unchanged.
 //!
-//! `OPERATIONS_COUNT` sets the number of sequences, and `OPERATIONS_SEED` the seed of the first one.
+//! `OPERATIONS_COUNT` sets the number of sequences, and `OPERATIONS_SEED` the seed of the first
+//! one.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -35,6 +37,7 @@ struct State {
     is_corrupted: bool,
 }
 
+/// A backup, and the state that it was made from.
 struct Backup {
     state: State,
     /// Whether `backups verify` accepts it.
@@ -48,6 +51,7 @@ struct Replacement {
     after: Tree,
 }
 
+/// A working directory, and what its state and backups are expected to contain.
 struct Model {
     dir: TempDir,
     random: SplitMix,
@@ -110,6 +114,7 @@ impl Model {
         model
     }
 
+    /// Performs one random operation, and checks the files against the model.
     fn step(&mut self) {
         let newest_valid = self.newest_valid_backup();
         match self.random.below(18) {
@@ -139,7 +144,8 @@ impl Model {
         );
     }
 
-    /// Lets the cluster run: the server with the most recent log becomes the leader and replicates new entries.
+    /// Lets the cluster run: the server with the most recent log becomes the leader and replicates
+    /// new entries.
     fn advance(&mut self) {
         if self.state.is_corrupted {
             return;
@@ -174,10 +180,11 @@ impl Model {
         self.has_run = true;
     }
 
+    /// Backs up the state, which must succeed unless the state is corrupt.
     fn backup(&mut self) {
         let is_archive = self.random.below(3) == 0;
         let flag = if is_archive { "--archive" } else { "" };
-        let Some(answer) = self.run(&format!("backup state backups {flag}")) else {
+        let Some(output) = self.run(&format!("backup state backups {flag}")) else {
             assert!(self.state.is_corrupted, "the backup of intact state failed");
             // A backup of corrupt state may be kept although the command fails.
             if let Some(name) = self
@@ -190,7 +197,7 @@ impl Model {
             return;
         };
         self.successes.push("backup".to_owned());
-        let path = self.path(answer["backup"].as_str().unwrap());
+        let path = self.path(output["backup"].as_str().unwrap());
         if !is_archive {
             assert!(
                 server_files(&path) == self.state.files,
@@ -200,7 +207,8 @@ impl Model {
         self.register_backup(&path, is_archive);
     }
 
-    /// Renames a new backup by the model's clock, so that the order of backups does not depend on the speed of the test.
+    /// Renames a new backup by the model's clock, so that the order of backups does not depend on
+    /// the speed of the test.
     fn register_backup(&mut self, path: &Path, is_archive: bool) {
         self.clock += 1;
         let extension = if is_archive { ".tar.zst" } else { "" };
@@ -226,6 +234,7 @@ impl Model {
         );
     }
 
+    /// Corrupts the log of a random server in a random way.
     fn corrupt_state(&mut self) {
         let id = SERVERS[self.random.index(SERVERS.len())];
         let path = self.log_path(id);
@@ -246,6 +255,7 @@ impl Model {
         }
     }
 
+    /// Changes or truncates a file of a random backup, and checks that this is detected.
     fn corrupt_backup(&mut self) {
         let Some(name) = self.random_backup() else {
             return;
@@ -277,13 +287,14 @@ impl Model {
         self.backups.get_mut(&name).unwrap().is_valid = is_valid;
     }
 
+    /// Prunes the backups, and removes those that were reported from the model.
     fn prune(&mut self) {
         let keep = 1 + self.random.below(2);
-        let Some(answer) = self.run(&format!("backups prune backups --keep {keep}")) else {
+        let Some(output) = self.run(&format!("backups prune backups --keep {keep}")) else {
             return;
         };
         self.successes.push("prune".to_owned());
-        for name in answer["pruned"]["removed"].as_array().unwrap() {
+        for name in output["pruned"]["removed"].as_array().unwrap() {
             assert!(
                 self.backups.remove(name.as_str().unwrap()).is_some(),
                 "{name} did not exist"
@@ -291,11 +302,12 @@ impl Model {
         }
     }
 
+    /// Restores from the backup directory, which must choose the newest valid backup.
     fn restore(&mut self) {
         let allows_rollback = self.random.below(4) != 0;
         let flags = if allows_rollback { ALLOW_ROLLBACK } else { "" };
         let newest_valid = self.newest_valid_backup();
-        let Some(answer) = self.run(&format!("restore backups state --force {flags}")) else {
+        let Some(output) = self.run(&format!("restore backups state --force {flags}")) else {
             assert!(
                 !allows_rollback || newest_valid.is_none(),
                 "{newest_valid:?} was not restored"
@@ -303,7 +315,7 @@ impl Model {
             return;
         };
         self.successes.push("restore".to_owned());
-        let name = answer["plan"]["backup"]
+        let name = output["plan"]["backup"]
             .as_str()
             .unwrap()
             .rsplit('/')
@@ -319,9 +331,10 @@ impl Model {
                 "entries were lost without --allow"
             );
         }
-        self.accept_replacement(&answer, restored);
+        self.accept_replacement(&output, restored);
     }
 
+    /// Compacts the state in place, which must keep every entry.
     fn compact(&mut self) {
         let flag = if self.random.below(4) == 0 {
             "--discard-replaced"
@@ -329,7 +342,7 @@ impl Model {
             ""
         };
         let entries_before = SERVERS.map(|id| read_entries(&self.log_path(id)));
-        let Some(answer) = self.run(&format!("compact state --in-place {flag}")) else {
+        let Some(output) = self.run(&format!("compact state --in-place {flag}")) else {
             assert!(
                 self.state.is_corrupted,
                 "the compaction of intact state failed"
@@ -346,14 +359,15 @@ impl Model {
             self.state.indexes,
             "entries that corruption had hidden are now lost"
         );
-        assert_eq!(answer["replaced"].is_null(), !flag.is_empty());
+        assert_eq!(output["replaced"].is_null(), !flag.is_empty());
         let compacted = State {
             files: self.read_state(),
             ..self.state.clone()
         };
-        self.accept_replacement(&answer, compacted);
+        self.accept_replacement(&output, compacted);
     }
 
+    /// Undoes a replacement, usually the latest, which must not drop newer entries.
     fn undo(&mut self) {
         let Some(last) = self.replacements.len().checked_sub(1) else {
             return;
@@ -365,7 +379,7 @@ impl Model {
         };
         let replacement = &self.replacements[position];
         let is_unchanged = replacement.after == self.state.files;
-        let Some(answer) = self.run(&format!("restore {} --force", replacement.path)) else {
+        let Some(output) = self.run(&format!("restore {} --force", replacement.path)) else {
             assert!(
                 !is_unchanged || self.state.is_corrupted,
                 "the undo of an unchanged state was refused"
@@ -378,7 +392,7 @@ impl Model {
         );
         let old = replacement.before.clone();
         self.successes.push("undo".to_owned());
-        self.accept_replacement(&answer, old);
+        self.accept_replacement(&output, old);
     }
 
     /// Makes two plans with different leaders from the same state, and applies the first or both.
@@ -399,7 +413,7 @@ impl Model {
             }
         }
         for (plan, leader) in plans {
-            let Some(answer) = self.run(&format!("recover apply {plan} state")) else {
+            let Some(output) = self.run(&format!("recover apply {plan} state")) else {
                 continue;
             };
             self.successes.push("recover".to_owned());
@@ -417,11 +431,12 @@ impl Model {
                 indexes: self.read_indexes(),
                 is_corrupted: false,
             };
-            self.accept_replacement(&answer, recovered);
+            self.accept_replacement(&output, recovered);
         }
     }
 
-    /// The servers may have committed more since a backup, so a plan from one needs an explicit override.
+    /// The servers may have committed more since a backup, so a plan from one needs an explicit
+    /// override.
     fn plan_from_backup(&mut self) {
         let Some(name) = self.random_backup() else {
             return;
@@ -460,12 +475,13 @@ impl Model {
         }
     }
 
-    /// Makes `new` the expected state, and remembers the `.replaced-*` directory that a command reported.
-    fn accept_replacement(&mut self, answer: &Value, new: State) {
+    /// Makes `new` the expected state, and remembers the `.replaced-*` directory that a command
+    /// reported.
+    fn accept_replacement(&mut self, output: &Value, new: State) {
         let after = new.files.clone();
         let before = std::mem::replace(&mut self.state, new);
         self.has_run = false;
-        if let Some(path) = answer["replaced"].as_str() {
+        if let Some(path) = output["replaced"].as_str() {
             assert!(self.path(path).is_dir(), "{path} does not exist");
             self.replacements.push(Replacement {
                 path: path.to_owned(),
@@ -475,6 +491,7 @@ impl Model {
         }
     }
 
+    /// Makes the files on disk the expected state.
     fn accept_intact_state(&mut self) {
         self.state = State {
             files: self.read_state(),
@@ -495,6 +512,7 @@ impl Model {
         server_files(&self.path("state"))
     }
 
+    /// Reads the indexes of each server's log.
     fn read_indexes(&self) -> Vec<Vec<u64>> {
         SERVERS
             .iter()
@@ -555,7 +573,8 @@ fn server_files(root: &Path) -> Tree {
     files
 }
 
-/// Reads the encoded entries of a log by their indexes. Returns `None` if the log cannot be read to its end.
+/// Reads the encoded entries of a log by their indexes. Returns `None` if the log cannot be read to
+/// its end.
 fn read_entries(path: &Path) -> Option<BTreeMap<u64, Vec<u8>>> {
     let reader = Reader::open(fs::read(path).unwrap()).ok()?;
     let bucket = reader.bucket(LOGS_BUCKET).ok()??;
@@ -580,7 +599,8 @@ fn corrupt_blocks(log: &mut [u8]) {
     }
 }
 
-/// Lowers the element count of the leaf pages that hold index 20, which leaves a gap in a log that continues after them.
+/// Lowers the element count of the leaf pages that hold index 20, which leaves a gap in a log that
+/// continues after them.
 fn hide_entries(log: &mut [u8]) {
     const LEAF_FLAGS: [u8; 2] = [2, 0];
     let Some(last_index) = Reader::open(log.to_vec())
@@ -600,6 +620,7 @@ fn hide_entries(log: &mut [u8]) {
     }
 }
 
+/// Returns the last index of a log, or `None` if the log is empty or unreadable.
 fn last_key(reader: &Reader<Vec<u8>>) -> Option<u64> {
     let bucket = reader.bucket(LOGS_BUCKET).ok()??;
     Some(u64::from_be_bytes(

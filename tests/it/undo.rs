@@ -1,4 +1,5 @@
-//! Undo: `restore DIR/.replaced-<time>` brings back exactly the old state, and waives safety checks only on proof.
+//! Undo: `restore DIR/.replaced-<time>` brings back exactly the old state, and waives safety checks
+//! only on proof.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
@@ -14,6 +15,7 @@ use crate::common::state::{append, cluster, put, run_in, snapshot};
 use crate::common::temp_dir;
 
 const SERVERS: [&str; 3] = ["a", "b", "c"];
+/// The file in a `.replaced-*` directory that describes the replacement.
 const RECORD: &str = ".replacement.json";
 const TERM: u64 = 1_004;
 
@@ -94,17 +96,18 @@ impl Fixture {
         created.remove(0)
     }
 
+    /// Returns the relative paths of all `.replaced-*` directories.
     fn replaced_directories(&self) -> Vec<String> {
-        let mut found = Vec::new();
+        let mut paths = Vec::new();
         for directory in ["state", "state/b"] {
             for entry in fs::read_dir(self.path(directory)).into_iter().flatten() {
                 let name = entry.unwrap().file_name().into_string().unwrap();
                 if name.starts_with(".replaced-") {
-                    found.push(format!("{directory}/{name}"));
+                    paths.push(format!("{directory}/{name}"));
                 }
             }
         }
-        found
+        paths
     }
 
     /// Turns a `.replaced-*` directory into one as 0.4.0 left it.
@@ -116,25 +119,27 @@ impl Fixture {
         self.succeed(&format!("restore {kept} --force"));
     }
 
-    /// Asserts that an undo is refused and changes nothing, and returns the ids of the checks that refuse it.
+    /// Asserts that an undo is refused and changes nothing, and returns the ids of the checks that
+    /// refuse it.
     fn refusals(&self, arguments: &str) -> Vec<String> {
         let before = self.state();
         let (code, stdout, stderr) =
             self.run(&format!("restore {arguments} --force --format json"));
         assert_eq!(code, 1, "{stdout}{stderr}");
         assert_eq!(self.state(), before);
-        let answer: Value = serde_json::from_str(&stdout).unwrap();
-        serde_json::from_value(answer["plan"]["refused_by"].clone()).unwrap()
+        let output: Value = serde_json::from_str(&stdout).unwrap();
+        serde_json::from_value(output["plan"]["refused_by"].clone()).unwrap()
     }
 
     /// Returns everything in `state` except the `.replaced-*` directories.
     fn state(&self) -> BTreeMap<PathBuf, Entry> {
         let mut entries = BTreeMap::new();
-        list(&self.path("state"), Path::new(""), &mut entries);
+        collect_entries(&self.path("state"), Path::new(""), &mut entries);
         entries
     }
 
-    /// Creates a directory `backups` with a backup of the cluster after a recovery. Its servers have a snapshot.
+    /// Creates a directory `backups` with a backup of the cluster after a recovery. Its servers
+    /// have a snapshot.
     fn back_up_another_history(&self) {
         self.succeed("recover plan state --output plan.json");
         self.succeed("recover apply plan.json --output-dir other");
@@ -148,7 +153,8 @@ impl Fixture {
     }
 }
 
-fn list(root: &Path, directory: &Path, entries: &mut BTreeMap<PathBuf, Entry>) {
+/// Adds everything below `directory`, which is relative to `root`, to `entries`.
+fn collect_entries(root: &Path, directory: &Path, entries: &mut BTreeMap<PathBuf, Entry>) {
     for entry in fs::read_dir(root.join(directory)).unwrap() {
         let entry = entry.unwrap();
         if entry
@@ -166,7 +172,7 @@ fn list(root: &Path, directory: &Path, entries: &mut BTreeMap<PathBuf, Entry>) {
                 target: entry.path().read_link().unwrap(),
             }
         } else if metadata.is_dir() {
-            list(root, &path, entries);
+            collect_entries(root, &path, entries);
             Entry::Directory { mode }
         } else {
             let mut crc = flate2::Crc::new();
@@ -180,10 +186,11 @@ fn list(root: &Path, directory: &Path, entries: &mut BTreeMap<PathBuf, Entry>) {
     }
 }
 
-fn has(refusals: &[String], id: &str) -> bool {
+fn includes_check(refusals: &[String], id: &str) -> bool {
     refusals.iter().any(|refusal| refusal == id)
 }
 
+/// One command line for each way to replace state.
 const REPLACING_COMMANDS: [&str; 8] = [
     "compact state --in-place",
     "compact state/b --in-place",
@@ -350,14 +357,14 @@ fn undo_of_one_server_is_checked_if_another_server_of_the_operation_has_run() {
     fixture.succeed("recover plan state --output plan.json");
     let kept = fixture.replace("recover apply plan.json --state-dir state");
     fixture.set_term("a", 9_000);
-    assert!(has(
+    assert!(includes_check(
         &fixture.refusals(&format!("{kept} --node b")),
         "GUARD-005"
     ));
 }
 
 #[test]
-fn a_change_is_detected_although_file_times_and_lengths_are_preserved() {
+fn change_is_detected_although_file_times_and_lengths_are_preserved() {
     // The second log is too large to be hashed completely.
     for padding_len in [0, 3 << 20] {
         let fixture = Fixture::new();
@@ -377,7 +384,10 @@ fn a_change_is_detected_although_file_times_and_lengths_are_preserved() {
         bytes[term + 6] += 1;
         fs::write(&log, bytes).unwrap();
         File::open(&log).unwrap().set_modified(modified).unwrap();
-        assert!(has(&fixture.refusals(&kept), "GUARD-004"), "{padding_len}");
+        assert!(
+            includes_check(&fixture.refusals(&kept), "GUARD-004"),
+            "{padding_len}"
+        );
     }
 }
 
@@ -397,7 +407,7 @@ fn later_file_times_do_not_prevent_an_undo() {
 }
 
 #[test]
-fn a_later_replacement_does_not_hide_that_a_server_has_run() {
+fn later_replacement_does_not_hide_that_a_server_has_run() {
     for has_run in [false, true] {
         let fixture = Fixture::new();
         fixture.succeed("backup state backups");
@@ -422,7 +432,7 @@ fn a_later_replacement_does_not_hide_that_a_server_has_run() {
 }
 
 #[test]
-fn an_allowed_undo_drops_snapshots_that_were_taken_since() {
+fn allowed_undo_drops_snapshots_that_were_taken_since() {
     let fixture = Fixture::new();
     snapshot(&fixture.path("state/b"), 2, 1);
     let before = fixture.state();
@@ -449,14 +459,14 @@ fn undo_is_refused_if_part_of_the_old_state_is_gone() {
         let kept = fixture.replace(command);
         fs::remove_file(fixture.path(&lost.replace("KEPT", &kept))).unwrap();
         assert!(
-            has(&fixture.refusals(&kept), "GUARD-007"),
+            includes_check(&fixture.refusals(&kept), "GUARD-007"),
             "{command}: {lost}"
         );
     }
 }
 
 #[test]
-fn an_invalid_record_proves_nothing() {
+fn invalid_record_proves_nothing() {
     let fixture = Fixture::new();
     let kept = fixture.replace("compact state/b --in-place");
     fixture.append("a", 6);
@@ -470,7 +480,7 @@ fn an_invalid_record_proves_nothing() {
         fs::write(&path, invalid).unwrap();
         let refusals = fixture.refusals(&kept);
         assert!(
-            has(&refusals, "GUARD-004") && has(&refusals, "GUARD-007"),
+            includes_check(&refusals, "GUARD-004") && includes_check(&refusals, "GUARD-007"),
             "{refusals:?}"
         );
     }
@@ -484,7 +494,8 @@ fn undo_without_a_record_keeps_marks_and_links_and_drops_foreign_snapshots() {
             if !has_only_databases {
                 snapshot(&fixture.path("state/b"), 2, 1);
             } else if command.ends_with("--only b") {
-                // Inside a server's directory, only a record tells an empty `snapshots/` from a missing one.
+                // Inside a server's directory, only a record tells an empty `snapshots/` from a
+                // missing one.
                 fs::create_dir(fixture.path("state/b/snapshots")).unwrap();
             }
             fixture.back_up_another_history();
@@ -502,7 +513,7 @@ fn undo_without_a_record_keeps_marks_and_links_and_drops_foreign_snapshots() {
 }
 
 #[test]
-fn a_replaced_directory_with_a_link_can_be_restored_to_another_place() {
+fn replaced_directory_with_a_link_can_be_restored_to_another_place() {
     let fixture = Fixture::new();
     fixture.back_up_another_history();
     symlink("nowhere", fixture.path("state/b/dangling")).unwrap();

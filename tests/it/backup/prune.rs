@@ -1,4 +1,4 @@
-//! Removing old backups: what goes, what stays, and when nothing is removed.
+//! Which backups `backups prune` removes, which it keeps, and when it removes nothing.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -7,85 +7,120 @@ use std::process::Command;
 use std::time::Duration;
 
 use op_conductor_init::durable;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::{back_up, cluster_with_snapshots, create_fifo, set_file_len};
 use crate::common::state::{cluster, run};
 use crate::common::temp_dir;
 
-/// A cluster, and a directory for its backups.
-struct Place {
+/// A cluster of three servers, and a directory for its backups.
+struct Fixture {
     _dir: TempDir,
     state: PathBuf,
     backups: PathBuf,
 }
 
-impl Place {
-    fn new() -> Place {
+impl Fixture {
+    fn new() -> Fixture {
         let dir = temp_dir();
         let state = cluster(dir.path());
         let backups = dir.path().join("backups");
-        Place {
+        Fixture {
             _dir: dir,
             state,
             backups,
         }
     }
 
-    /// Backs up what is at `path` of the state; the name of the backup.
-    fn backup(&self, path: &str, more: &[&str]) -> String {
-        let state = self.state.join(path);
-        let flags = [
-            "backup",
-            "--format",
-            "json",
-            "--state-dir",
-            state.to_str().unwrap(),
-            "--backup-dir",
-        ];
-        let (code, stdout, stderr) =
-            run(&[&flags[..], &[self.backups.to_str().unwrap()], more].concat());
-        assert_eq!(code, 0, "{stderr}");
-        let made: Value = serde_json::from_str(&stdout).unwrap();
-        Path::new(made["backup"].as_str().unwrap())
-            .file_name()
-            .unwrap()
-            .to_str()
-            .unwrap()
-            .to_owned()
+    /// Backs up one server, or all if `server` is empty, and returns the name of the backup.
+    fn backup(&self, server: &str, flags: &[&str]) -> String {
+        let path = back_up(&self.state.join(server), &self.backups, flags);
+        path.file_name().unwrap().to_str().unwrap().to_owned()
     }
 
+    /// Renames a backup, and returns its new name.
     fn rename(&self, from: &str, to: &str) -> String {
         fs::rename(self.backups.join(from), self.backups.join(to)).unwrap();
         to.to_owned()
     }
 
-    fn prune(&self, more: &[&str]) -> Value {
-        let flags = [
-            "backups",
-            "prune",
-            self.backups.to_str().unwrap(),
-            "--format",
-            "json",
-        ];
-        let (code, stdout, stderr) = run(&[&flags[..], more].concat());
-        assert_eq!(code, 0, "{stderr}");
-        serde_json::from_str::<Value>(&stdout).unwrap()["pruned"].clone()
+    fn prune(&self, flags: &[&str]) -> Value {
+        prune(&self.backups, flags)
     }
 
-    /// Names of what is in the directory, sorted.
+    /// Returns the sorted names of all entries in the backup directory.
     fn names(&self) -> Vec<String> {
         let entries = fs::read_dir(&self.backups).unwrap();
         let mut names: Vec<String> = entries
-            .map(|it| it.unwrap().file_name().into_string().unwrap())
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .collect();
         names.sort();
         names
     }
 
-    fn damage(&self, name: &str) {
+    /// Makes a backup fail verification by removing one of its files.
+    fn corrupt(&self, name: &str) {
         fs::remove_file(self.backups.join(name).join("a/raft-log.db")).unwrap();
     }
+}
+
+/// Runs `backups prune`, which must succeed, and returns the `pruned` object of its output.
+fn prune(backups: &Path, flags: &[&str]) -> Value {
+    let args = [
+        "backups",
+        "prune",
+        backups.to_str().unwrap(),
+        "--format",
+        "json",
+    ];
+    let (code, stdout, stderr) = run(&[&args[..], flags].concat());
+    assert_eq!(code, 0, "{stderr}");
+    serde_json::from_str::<Value>(&stdout).unwrap()["pruned"].clone()
+}
+
+/// Returns for each path whether it exists.
+fn existence(paths: &[PathBuf]) -> Vec<bool> {
+    paths.iter().map(|path| path.exists()).collect()
+}
+
+#[test]
+fn prune_keeps_the_newest_backups_and_the_last_valid_one() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let created: Vec<PathBuf> = (0..5).map(|_| back_up(&state, &backups, &[])).collect();
+    fs::create_dir(backups.join("raft-backup-20200101-000000")).unwrap();
+
+    assert_eq!(
+        prune(&backups, &["--keep", "3", "--dry-run"])["removed"]
+            .as_array()
+            .unwrap()
+            .len(),
+        2
+    );
+    assert_eq!(existence(&created), [true; 5], "a dry run removes nothing");
+
+    // The oldest backup is removed first.
+    prune(&backups, &["--keep", "4"]);
+    assert_eq!(existence(&created), [false, true, true, true, true]);
+
+    // If the two newest backups are corrupt, the newest valid one is kept as well.
+    for directory in &created[3..] {
+        fs::remove_file(directory.join("a/raft-log.db")).unwrap();
+    }
+    let pruned = prune(&backups, &["--keep", "1"]);
+    assert_eq!(
+        existence(&created),
+        [false, false, true, false, true],
+        "{pruned:#}"
+    );
+    assert_eq!(
+        pruned["last_sound"][0],
+        created[2].file_name().unwrap().to_str().unwrap()
+    );
+    assert_eq!(
+        pruned["left"][0], "raft-backup-20200101-000000",
+        "a directory without a manifest is not removed"
+    );
 }
 
 fn sorted(names: &[&String]) -> Vec<String> {
@@ -95,29 +130,29 @@ fn sorted(names: &[&String]) -> Vec<String> {
 }
 
 #[test]
-fn a_link_to_the_newest_backup_is_not_a_backup() {
-    let place = Place::new();
-    let [_, _, newest] = [(); 3].map(|()| place.backup("", &[]));
-    symlink(&newest, place.backups.join("raft-backup-latest")).unwrap();
-    place.prune(&["--keep", "1"]);
+fn symlink_to_the_newest_backup_is_not_counted_as_a_backup() {
+    let fixture = Fixture::new();
+    let [_, _, newest] = [(); 3].map(|()| fixture.backup("", &[]));
+    symlink(&newest, fixture.backups.join("raft-backup-latest")).unwrap();
+    fixture.prune(&["--keep", "1"]);
     assert_eq!(
-        place.names(),
+        fixture.names(),
         sorted(&[&newest, &"raft-backup-latest".to_owned()])
     );
 }
 
 #[test]
-fn the_manifest_says_which_backup_is_older_and_not_the_name() {
-    let place = Place::new();
-    let oldest = place.backup("", &[]);
-    let oldest = place.rename(&oldest, "raft-backup-before-upgrade");
-    let middle = place.backup("", &[]);
-    let middle = place.rename(&middle, "raft-backup-20990101-000000");
-    let newest = place.backup("", &[]);
+fn age_comes_from_the_manifest_and_not_from_the_name() {
+    let fixture = Fixture::new();
+    let oldest = fixture.backup("", &[]);
+    let oldest = fixture.rename(&oldest, "raft-backup-before-upgrade");
+    let middle = fixture.backup("", &[]);
+    let middle = fixture.rename(&middle, "raft-backup-20990101-000000");
+    let newest = fixture.backup("", &[]);
     let (_, stdout, _) = run(&[
         "backups",
         "list",
-        place.backups.to_str().unwrap(),
+        fixture.backups.to_str().unwrap(),
         "--format",
         "json",
     ]);
@@ -126,89 +161,86 @@ fn the_manifest_says_which_backup_is_older_and_not_the_name() {
         .as_array()
         .unwrap()
         .iter()
-        .map(|it| it["name"].as_str().unwrap())
+        .map(|backup| backup["name"].as_str().unwrap())
         .collect();
     assert_eq!(names, [&oldest, &middle, &newest]);
-    assert_eq!(
-        place.prune(&["--keep", "2"])["removed"],
-        serde_json::json!([oldest])
-    );
-    assert_eq!(
-        place.prune(&["--keep", "1"])["removed"],
-        serde_json::json!([middle])
-    );
+    assert_eq!(fixture.prune(&["--keep", "2"])["removed"], json!([oldest]));
+    assert_eq!(fixture.prune(&["--keep", "1"])["removed"], json!([middle]));
 }
 
 #[test]
 fn each_set_of_servers_keeps_its_own_backups() {
-    let place = Place::new();
-    let made: Vec<String> = ["b", "b", "c", "c", "", ""]
-        .map(|path| place.backup(path, &[]))
+    let fixture = Fixture::new();
+    let created: Vec<String> = ["b", "b", "c", "c", "", ""]
+        .map(|path| fixture.backup(path, &[]))
         .into();
+    assert_eq!(fixture.prune(&["--keep", "2"])["removed"], json!([]));
+    fixture.prune(&["--keep", "1"]);
     assert_eq!(
-        place.prune(&["--keep", "2"])["removed"],
-        serde_json::json!([])
+        fixture.names(),
+        sorted(&[&created[1], &created[3], &created[5]])
     );
-    place.prune(&["--keep", "1"]);
-    assert_eq!(place.names(), sorted(&[&made[1], &made[3], &made[5]]));
 }
 
 #[test]
-fn a_server_at_another_address_is_one_of_another_cluster() {
-    let (place, other) = (Place::new(), Place::new());
-    let kept = [place.backup("a", &[]), place.backup("a", &[])];
+fn server_at_another_address_belongs_to_another_cluster() {
+    let fixture = Fixture::new();
+    let other = Fixture::new();
+    let kept = [fixture.backup("a", &[]), fixture.backup("a", &[])];
+
+    // Back up a server with the same id and another address into the same directory.
     let nodes = [
         "--nodes",
         "a.new:50050,b.example:50050,c.example:50050",
         "--server-ids",
         "a,b,c",
     ];
-    let (flags, state) = (
-        [
-            "generate",
-            "--initial-leader",
-            "a",
-            "--force",
-            "--output-dir",
-        ],
-        other.state.to_str().unwrap(),
-    );
+    let flags = [
+        "generate",
+        "--initial-leader",
+        "a",
+        "--force",
+        "--output-dir",
+    ];
+    let state = other.state.to_str().unwrap();
     assert_eq!(run(&[&flags[..], &[state], &nodes].concat()).0, 0);
-    let place = Place {
+    let fixture = Fixture {
         state: other.state.clone(),
-        ..place
+        ..fixture
     };
-    let moved = place.backup("a", &[]);
+    let moved = fixture.backup("a", &[]);
     assert_eq!(
-        place.prune(&["--keep", "1"])["kept"],
-        serde_json::json!([kept[1], moved])
+        fixture.prune(&["--keep", "1"])["kept"],
+        json!([kept[1], moved])
     );
 }
 
 #[test]
-fn when_none_verifies_nothing_is_removed() {
-    let place = Place::new();
-    let made = [(); 3].map(|()| place.backup("", &[]));
-    made.iter().for_each(|name| place.damage(name));
-    let pruned = place.prune(&["--keep", "1"]);
-    assert_eq!(pruned["none_sound"], serde_json::json!([made[0], made[1]]));
-    assert_eq!(place.names(), sorted(&made.iter().collect::<Vec<_>>()));
+fn nothing_is_removed_if_no_backup_verifies() {
+    let fixture = Fixture::new();
+    let created = [(); 3].map(|()| fixture.backup("", &[]));
+    for name in &created {
+        fixture.corrupt(name);
+    }
+    let pruned = fixture.prune(&["--keep", "1"]);
+    assert_eq!(pruned["none_sound"], json!([created[0], created[1]]));
+    assert_eq!(fixture.names(), sorted(&created.iter().collect::<Vec<_>>()));
 }
 
 #[test]
-fn a_backup_that_cannot_be_looked_at_keeps_all() {
-    let place = Place::new();
-    let made = [(); 3].map(|()| place.backup("", &["--archive"]));
-    let prune = [
+fn nothing_is_removed_if_a_backup_cannot_be_checked() {
+    let fixture = Fixture::new();
+    let created = [(); 3].map(|()| fixture.backup("", &["--archive"]));
+    let prune_args = [
         "backups",
         "prune",
-        place.backups.to_str().unwrap(),
+        fixture.backups.to_str().unwrap(),
         "--keep",
         "1",
     ];
     let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
-        .env("TMPDIR", place.state.join("nowhere"))
-        .args(prune)
+        .env("TMPDIR", fixture.state.join("nowhere"))
+        .args(prune_args)
         .output()
         .unwrap();
     assert_eq!(
@@ -216,73 +248,68 @@ fn a_backup_that_cannot_be_looked_at_keeps_all() {
         Some(2),
         "an archive is unpacked to be verified"
     );
-    assert_eq!(place.names(), sorted(&made.iter().collect::<Vec<_>>()));
+    assert_eq!(fixture.names(), sorted(&created.iter().collect::<Vec<_>>()));
 }
 
 #[test]
-fn what_killed_calls_left_is_removed_and_named_and_nothing_else() {
-    let place = Place::new();
-    place.backup("", &[]);
-    let left = place.backups.join(".op-conductor-init~new-dead");
-    fs::create_dir(&left).unwrap();
-    fs::write(left.join("archive"), "half").unwrap();
-    fs::set_permissions(&left, Permissions::from_mode(0o555)).unwrap();
-    let pipe = place.backups.join(".op-conductor-init~new-pipe");
-    assert!(
-        Command::new("mkfifo")
-            .arg(&pipe)
-            .status()
-            .unwrap()
-            .success()
-    );
-    let dry = place.prune(&["--keep", "1", "--dry-run"]);
-    assert!(left.exists());
-    let pruned = place.prune(&["--keep", "1"]);
+fn only_leftover_directories_of_killed_commands_are_cleaned_up() {
+    let fixture = Fixture::new();
+    fixture.backup("", &[]);
+    let leftover = fixture.backups.join(".op-conductor-init~new-dead");
+    fs::create_dir(&leftover).unwrap();
+    fs::write(leftover.join("archive"), "half").unwrap();
+    fs::set_permissions(&leftover, Permissions::from_mode(0o555)).unwrap();
+    let pipe = fixture.backups.join(".op-conductor-init~new-pipe");
+    create_fifo(&pipe);
+
+    // A dry run reports the same leftovers, and removes none.
+    let dry_run = fixture.prune(&["--keep", "1", "--dry-run"]);
+    assert!(leftover.exists());
+    let pruned = fixture.prune(&["--keep", "1"]);
     assert_eq!(
-        (&dry["cleaned"], &pruned["cleaned"]),
-        (
-            &pruned["cleaned"],
-            &serde_json::json!([".op-conductor-init~new-dead"])
-        )
+        (&dry_run["cleaned"], &pruned["cleaned"]),
+        (&pruned["cleaned"], &json!([".op-conductor-init~new-dead"]))
     );
-    assert!(!left.exists() && fs::symlink_metadata(&pipe).is_ok());
+    assert!(!leftover.exists() && fs::symlink_metadata(&pipe).is_ok());
 }
 
 #[test]
-fn two_prunes_at_once_wait_for_each_other() {
-    let place = Place::new();
-    place.backup("", &[]);
-    let held = fs::File::open(&place.backups).unwrap();
-    held.lock().unwrap();
-    let prune = [
+fn prune_needs_the_lock_on_the_backup_directory() {
+    let fixture = Fixture::new();
+    fixture.backup("", &[]);
+    let directory_lock = fs::File::open(&fixture.backups).unwrap();
+    directory_lock.lock().unwrap();
+    let prune_args = [
         "backups",
         "prune",
-        place.backups.to_str().unwrap(),
+        fixture.backups.to_str().unwrap(),
         "--keep",
         "1",
     ];
     let locked = durable::Error::Locked {
-        path: place.backups.clone(),
+        path: fixture.backups.clone(),
         lock_timeout: Duration::ZERO,
     };
-    let (code, _, stderr) = run(&prune);
+    let (code, _, stderr) = run(&prune_args);
     assert_eq!(code, 1, "{stderr}");
     assert!(stderr.contains(locked.hint().unwrap()), "{stderr}");
     assert_eq!(
-        run(&[&prune[..], &["--dry-run"]].concat()).0,
+        run(&[&prune_args[..], &["--dry-run"]].concat()).0,
         0,
-        "what removes nothing needn't wait"
+        "a dry run needs no lock"
     );
-    drop(held);
-    assert_eq!(run(&prune).0, 0);
+    drop(directory_lock);
+    assert_eq!(run(&prune_args).0, 0);
 }
 
 #[test]
-fn a_backup_with_a_date_in_the_future_does_not_push_out_the_newest() {
-    let place = Place::new();
+fn backup_dated_in_the_future_does_not_displace_the_newest() {
+    let fixture = Fixture::new();
     let [old, new, ahead] = ["old", "new", "ahead"]
-        .map(|name| place.rename(&place.backup("", &[]), &format!("raft-backup-{name}")));
-    let manifest = place.backups.join(&ahead).join("manifest.json");
+        .map(|name| fixture.rename(&fixture.backup("", &[]), &format!("raft-backup-{name}")));
+
+    // Move one backup 200 years ahead, and update its checksums.
+    let manifest = fixture.backups.join(&ahead).join("manifest.json");
     let text = fs::read_to_string(&manifest).unwrap();
     let (before, rest) = text.split_once("\"created\": \"").unwrap();
     let rest = rest.strip_prefix("20").unwrap();
@@ -296,15 +323,19 @@ fn a_backup_with_a_date_in_the_future_does_not_push_out_the_newest() {
             .unwrap()
             .success()
     );
-    let pruned = place.prune(&["--keep", "1"]);
+
+    // Only the old backup is removed.
+    let pruned = fixture.prune(&["--keep", "1"]);
     assert_eq!(
         (&pruned["removed"][0], &pruned["from_the_future"][0]),
         (&old.into(), &ahead.clone().into())
     );
+
+    // The text output has a note about the backup from the future.
     let (code, stdout, stderr) = run(&[
         "backups",
         "prune",
-        place.backups.to_str().unwrap(),
+        fixture.backups.to_str().unwrap(),
         "--keep",
         "1",
     ]);
@@ -313,108 +344,106 @@ fn a_backup_with_a_date_in_the_future_does_not_push_out_the_newest() {
         stderr.starts_with("note:") && stderr.ends_with(&format!(": {ahead}\n")),
         "{stderr}"
     );
-    assert_eq!(pruned["kept"], serde_json::json!([new, ahead]));
-    assert_eq!(place.names(), sorted(&[&new, &ahead]));
+    assert_eq!(pruned["kept"], json!([new, ahead]));
+    assert_eq!(fixture.names(), sorted(&[&new, &ahead]));
 }
 
 #[test]
-fn a_damaged_archive_is_kept_out_of_the_count_and_never_taken_for_a_sound_one() {
-    let place = Place::new();
-    let [oldest, sound, cut] = [(); 3].map(|()| place.backup("", &["--archive"]));
-    let other = place.rename(
-        &place.backup("", &["--archive"]),
+fn corrupt_archive_never_counts_as_the_last_valid_backup() {
+    let fixture = Fixture::new();
+    let [oldest, valid, truncated] = [(); 3].map(|()| fixture.backup("", &["--archive"]));
+    let unreadable = fixture.rename(
+        &fixture.backup("", &["--archive"]),
         "raft-backup-other.tar.zst",
     );
-    // The end of the newest is missing; of the other only the magic number is left.
-    let end = fs::metadata(place.backups.join(&cut)).unwrap().len() - 3;
-    fs::File::options()
-        .write(true)
-        .open(place.backups.join(&cut))
+
+    // Truncate the newest archive, and leave only the magic number of the renamed one.
+    let end = fs::metadata(fixture.backups.join(&truncated))
         .unwrap()
-        .set_len(end)
-        .unwrap();
+        .len()
+        - 3;
+    set_file_len(&fixture.backups.join(&truncated), end);
+
     fs::write(
-        place.backups.join(&other),
+        fixture.backups.join(&unreadable),
         b"\x28\xb5\x2f\xfdxxxxxxxxxxxxxxxx",
     )
     .unwrap();
-    let pruned = place.prune(&["--keep", "1"]);
-    assert_eq!(pruned["left"], serde_json::json!([other]));
+    let pruned = fixture.prune(&["--keep", "1"]);
+    assert_eq!(pruned["left"], json!([unreadable]));
     assert_eq!(
         (&pruned["last_sound"], &pruned["kept"]),
-        (
-            &serde_json::json!([sound]),
-            &serde_json::json!([sound, cut])
-        )
+        (&json!([valid]), &json!([valid, truncated]))
     );
     assert_eq!(
-        place.names(),
-        sorted(&[&sound, &cut, &other]),
+        fixture.names(),
+        sorted(&[&valid, &truncated, &unreadable]),
         "{oldest} is gone"
     );
 }
 
-/// A link that leads to itself can't be opened: what is behind it nobody can tell.
+/// A symbolic link to itself cannot be opened, so the validity of the backup is unknown.
 #[test]
-fn a_manifest_or_a_list_of_hashes_that_cannot_be_opened_stops_all() {
+fn nothing_is_removed_if_a_manifest_or_checksum_list_cannot_be_opened() {
     for name in ["manifest.json", "SHA256SUMS"] {
-        let place = Place::new();
-        let [first, _] = [(); 2].map(|()| place.backup("", &[]));
-        let file = place.backups.join(&first).join(name);
+        let fixture = Fixture::new();
+        let [first, _] = [(); 2].map(|()| fixture.backup("", &[]));
+        let file = fixture.backups.join(&first).join(name);
         fs::remove_file(&file).unwrap();
         symlink(name, &file).unwrap();
-        let before = place.names();
+        let before = fixture.names();
         let (code, _, stderr) = run(&[
             "backups",
             "prune",
-            place.backups.to_str().unwrap(),
+            fixture.backups.to_str().unwrap(),
             "--keep",
             "1",
         ]);
         assert!(code == 2 && stderr.contains(&first), "{name}: {stderr}");
-        assert_eq!(place.names(), before);
+        assert_eq!(fixture.names(), before);
     }
 }
 
-/// It has no hashes: whether it is sound nobody can tell.
+/// Such a backup has no checksums, so its validity is unknown.
 #[test]
-fn backups_of_the_go_tool_are_left_alone() {
-    let place = Place::new();
-    let old = place.backups.join("raft-backup-20200101-000000");
+fn backups_of_the_go_tool_are_never_removed() {
+    let fixture = Fixture::new();
+    let old = fixture.backups.join("raft-backup-20200101-000000");
     fs::create_dir_all(old.join("a")).unwrap();
     fs::write(old.join("backup-metadata.txt"), "Source directory: /data\n").unwrap();
-    fs::copy(place.state.join("a/raft-log.db"), old.join("a/raft-log.db")).unwrap();
-    let newest = place.backup("", &[]);
-    let pruned = place.prune(&["--keep", "1"]);
+    fs::copy(
+        fixture.state.join("a/raft-log.db"),
+        old.join("a/raft-log.db"),
+    )
+    .unwrap();
+    let newest = fixture.backup("", &[]);
+    let pruned = fixture.prune(&["--keep", "1"]);
     assert_eq!(
         (&pruned["left"][0], &pruned["kept"]),
-        (
-            &"raft-backup-20200101-000000".into(),
-            &serde_json::json!([newest])
-        )
+        (&"raft-backup-20200101-000000".into(), &json!([newest]))
     );
     assert!(old.join("a/raft-log.db").is_file());
 }
 
 #[test]
-fn what_was_done_is_said_in_words() {
-    let place = Place::new();
+fn text_output_lists_what_is_removed() {
+    let fixture = Fixture::new();
     for name in ["raft-backup-1", "raft-backup-2"] {
-        place.rename(&place.backup("", &[]), name);
+        fixture.rename(&fixture.backup("", &[]), name);
     }
-    fs::create_dir(place.backups.join(".op-conductor-init~new-dead")).unwrap();
-    fs::create_dir(place.backups.join("raft-backup-0")).unwrap();
-    fs::write(place.backups.join("raft-backup-0/manifest.json"), "{}").unwrap();
-    let prune = [
+    fs::create_dir(fixture.backups.join(".op-conductor-init~new-dead")).unwrap();
+    fs::create_dir(fixture.backups.join("raft-backup-0")).unwrap();
+    fs::write(fixture.backups.join("raft-backup-0/manifest.json"), "{}").unwrap();
+    let prune_args = [
         "backups",
         "prune",
-        place.backups.to_str().unwrap(),
+        fixture.backups.to_str().unwrap(),
         "--keep",
         "1",
     ];
-    let dry = run(&[&prune[..], &["--dry-run"]].concat());
-    assert_eq!(place.names().len(), 4, "all are still there");
-    let done = run(&prune);
+    let dry = run(&[&prune_args[..], &["--dry-run"]].concat());
+    assert_eq!(fixture.names().len(), 4, "a dry run removes nothing");
+    let done = run(&prune_args);
     insta::assert_snapshot!(
         [dry, done]
             .map(|(code, stdout, stderr)| format!("{code}\n{stdout}{stderr}"))

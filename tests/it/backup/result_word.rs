@@ -9,13 +9,15 @@ use crate::common::temp_dir;
 const GENERATE: &str = "generate --nodes a.example:50050,b.example:50050,c.example:50050 --server-ids a,b,c --initial-leader a --output-dir state";
 const SAMPLE_HEAD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/sample-block.json");
 
-/// Runs a command that must succeed, and returns its standard output followed by its standard error.
+/// Runs a command that must succeed, and returns its standard output followed by its standard
+/// error.
 fn output_of(dir: &Path, command: &str) -> String {
     let (code, stdout, stderr) = run_in(dir, &command.split(' ').collect::<Vec<_>>());
     assert_eq!(code, 0, "{command}: {stdout}{stderr}");
     stdout + &stderr
 }
 
+/// Runs a command, and returns the word that begins its output, such as `OK`.
 fn result_word(dir: &Path, command: &str) -> String {
     output_of(dir, command)
         .split(':')

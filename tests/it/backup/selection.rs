@@ -1,4 +1,5 @@
-//! Which backups `prune` keeps, and which one `restore` and `recover plan` choose, when some are corrupt.
+//! Which backups `prune` keeps, and which one `restore` and `recover plan` choose, when some are
+//! corrupt.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -73,15 +74,16 @@ impl Backups {
     }
 
     fn add_directory(&self, state: &Path) -> String {
-        let (code, made, stderr) = self.run(&format!("backup {} backups", state.display()));
+        let (code, output, stderr) = self.run(&format!("backup {} backups", state.display()));
         assert_eq!(code, 0, "{stderr}");
-        format!("backups/{}", name(made["backup"].as_str().unwrap()))
+        format!("backups/{}", file_name(output["backup"].as_str().unwrap()))
     }
 
     fn path(&self, backup: &str, file: &str) -> PathBuf {
         self.dir.path().join(backup).join(file)
     }
 
+    /// Changes a file of a backup, so that its checksum no longer matches.
     fn break_checksum(&self, backup: &str) {
         let path = self.path(backup, "a/raft-log.db");
         let mut bytes = fs::read(&path).unwrap();
@@ -89,6 +91,7 @@ impl Backups {
         fs::write(path, bytes).unwrap();
     }
 
+    /// Prunes all but one backup, and returns the `pruned` object and the standard error.
     fn prune(&self) -> (Value, String) {
         let (code, output, stderr) = self.run("backups prune backups --keep 1");
         assert_eq!(code, 0, "{stderr}");
@@ -96,7 +99,7 @@ impl Backups {
     }
 }
 
-fn name(backup: &str) -> &str {
+fn file_name(backup: &str) -> &str {
     backup.rsplit('/').next().unwrap()
 }
 
@@ -122,8 +125,11 @@ fn prune_keeps_the_newest_backup_that_passes_verification() {
         assert_eq!(backups.run(&format!("backups verify {newest}")).0, 1);
 
         let (pruned, _) = backups.prune();
-        assert_eq!(pruned["removed"], json!([name(&oldest)]));
-        assert_eq!(pruned["kept"], json!([name(&valid), name(&newest)]));
+        assert_eq!(pruned["removed"], json!([file_name(&oldest)]));
+        assert_eq!(
+            pruned["kept"],
+            json!([file_name(&valid), file_name(&newest)])
+        );
         assert_eq!(backups.run(&format!("backups verify {valid}")).0, 0);
     }
 }
@@ -134,8 +140,8 @@ fn prune_removes_old_backups_with_a_warning_if_none_passes() {
     let old = backups.add(&with_corrupt_block(cluster_at(100)));
     let new = backups.add(&with_corrupt_block(cluster_at(101)));
     let (pruned, stderr) = backups.prune();
-    assert_eq!(pruned["removed"], json!([name(&old)]));
-    assert_eq!(pruned["none_valid"], json!([name(&new)]));
+    assert_eq!(pruned["removed"], json!([file_name(&old)]));
+    assert_eq!(pruned["none_valid"], json!([file_name(&new)]));
     assert!(stderr.contains("warning"), "{stderr}");
 }
 
@@ -145,18 +151,18 @@ fn prune_keeps_the_intact_backup_if_all_share_a_cluster_error() {
     let oldest = backups.add(&cluster_with_unreachable_member(100));
     backups.add(&cluster_with_unreachable_member(101));
     backups.add(&with_corrupt_block(cluster_with_unreachable_member(102)));
-    assert_eq!(backups.prune().0["removed"], json!([name(&oldest)]));
+    assert_eq!(backups.prune().0["removed"], json!([file_name(&oldest)]));
 }
 
 #[test]
 fn backup_reports_a_block_with_a_wrong_hash() {
     let cluster = with_corrupt_block(cluster_at(101));
-    let (code, made, stderr) =
+    let (code, output, stderr) =
         Backups::new().run(&format!("backup {} backups", cluster.0.path().display()));
     assert_eq!(code, 0, "{stderr}");
     assert!(
-        has_finding(&made["findings"], "PAY-001") && stderr.contains("warning"),
-        "{made:#}\n{stderr}"
+        has_finding(&output["findings"], "PAY-001") && stderr.contains("warning"),
+        "{output:#}\n{stderr}"
     );
 }
 
@@ -261,7 +267,7 @@ fn restore_names_the_only_backup_and_its_failed_checksum() {
     backups.break_checksum(&only);
     let (code, _, stderr) = backups.run("restore backups new --force");
     assert_eq!(code, 1);
-    for expected in [name(&only), "BACKUP-002", "a/raft-log.db"] {
+    for expected in [file_name(&only), "BACKUP-002", "a/raft-log.db"] {
         assert!(stderr.contains(expected), "{expected}: {stderr}");
     }
     assert!(!backups.path("new", "a").exists());

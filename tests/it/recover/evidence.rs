@@ -1,4 +1,5 @@
-//! `recover` claims only what its inputs prove: that no committed entry can be lost, and that a plan is already applied.
+//! `recover` claims only what its inputs prove: that no committed entry can be lost, and that a
+//! plan is already applied.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -110,7 +111,8 @@ impl Workspace {
         );
     }
 
-    /// Asserts that neither `recover apply` nor `verify --expect` takes any server's state for that of `plan`.
+    /// Asserts that neither `recover apply` nor `verify --expect` treats any server's state as that
+    /// of `plan`.
     #[track_caller]
     fn assert_not_applied(&self, plan: &str) {
         let before = tree(&self.path("state"));
@@ -130,7 +132,8 @@ impl Workspace {
         );
     }
 
-    /// Changes the applied state as the first election does: all servers vote for `leader` and get its entries.
+    /// Changes the applied state as the first election does: all servers vote for `leader` and get
+    /// its entries.
     fn elect(&self, plan: &str, leader: &str) {
         let plan = self.read_json(plan);
         let index = plan["index"].as_u64().unwrap();
@@ -358,7 +361,7 @@ fn facts_without_an_origin_count_with_a_warning() {
 }
 
 #[test]
-fn a_second_plan_from_the_same_facts_is_not_taken_for_applied() {
+fn a_second_plan_from_the_same_facts_is_not_treated_as_applied() {
     let workspace = Workspace::new();
     fs::copy(V3_FILE, workspace.path("head.ssz")).unwrap();
     workspace.succeed("recover plan state --initial-leader a --output first.json");
@@ -383,7 +386,7 @@ fn a_second_plan_from_the_same_facts_is_not_taken_for_applied() {
 }
 
 #[test]
-fn the_state_of_a_later_recovery_is_not_taken_for_an_earlier_plans() {
+fn the_state_of_a_later_recovery_does_not_match_an_earlier_plan() {
     let workspace = Workspace::new();
     workspace.succeed("recover plan state --output first.json");
     workspace.succeed("recover apply first.json state");
@@ -395,7 +398,7 @@ fn the_state_of_a_later_recovery_is_not_taken_for_an_earlier_plans() {
 }
 
 #[test]
-fn applied_state_that_was_corrupted_is_not_taken_for_applied() {
+fn applied_state_that_was_corrupted_is_not_treated_as_applied() {
     let workspace = Workspace::new();
     workspace.succeed("recover plan state --output plan.json");
     workspace.succeed("recover apply plan.json state");

@@ -1,28 +1,33 @@
-//! The mark on salvaged state, and what the other commands make of it.
+//! The `salvage` command, the mark that it leaves on salvaged state, and how other commands treat
+//! that mark.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use crate::common::state::{append, cluster, run, snapshot};
-use crate::common::temp_dir;
 use op_conductor_init::bolt::{BulkWriter, Reader};
 use op_conductor_init::raft::{CONF_BUCKET, LOGS_BUCKET, LogType};
 use serde_json::Value;
+use tempfile::TempDir;
 
-/// A cluster's state, and in `out` what was salvaged of a after `damage`.
-fn salvaged(damage: impl FnOnce(&mut Vec<u8>)) -> (tempfile::TempDir, i32) {
+use crate::backup::permission_bits;
+use crate::common::state::{append, cluster, run, snapshot};
+use crate::common::temp_dir;
+
+/// Creates a cluster in `state`, corrupts the log of server `a`, and salvages it into `out`.
+/// Returns the directory that holds both, and the exit status of `salvage`.
+fn salvage_corrupt_log(corrupt: impl FnOnce(&mut Vec<u8>)) -> (TempDir, i32) {
     let dir = temp_dir();
     let state = cluster(dir.path());
     let log = state.join("a/raft-log.db");
     let mut bytes = fs::read(&log).unwrap();
-    damage(&mut bytes);
+    corrupt(&mut bytes);
     fs::write(log, bytes).unwrap();
     let out = dir.path().join("out");
     let (code, _, stderr) = run(&[
         "salvage",
         "--state-dir",
-        &path(&state, "a"),
+        &path_string(&state, "a"),
         "--output-dir",
         out.to_str().unwrap(),
     ]);
@@ -30,18 +35,19 @@ fn salvaged(damage: impl FnOnce(&mut Vec<u8>)) -> (tempfile::TempDir, i32) {
     (dir, code)
 }
 
-fn path(dir: &Path, name: &str) -> String {
+fn path_string(dir: &Path, name: &str) -> String {
     dir.join(name).to_str().unwrap().to_owned()
 }
 
-/// Moves what was salvaged to where the server's state was.
-fn install(dir: &tempfile::TempDir) -> PathBuf {
+/// Replaces server `a` with its salvaged state, and returns the state directory.
+fn install_salvaged_server(dir: &TempDir) -> PathBuf {
     let state = dir.path().join("state");
     fs::remove_dir_all(state.join("a")).unwrap();
     fs::rename(dir.path().join("out/a"), state.join("a")).unwrap();
     state
 }
 
+/// Returns the severity with which `verify` reports the salvage mark, or `None` if it reports none.
 fn severity_of_mark(state: &Path) -> Option<String> {
     let (_, stdout, _) = run(&[
         "verify",
@@ -58,19 +64,30 @@ fn severity_of_mark(state: &Path) -> Option<String> {
     Some(mark["severity"].as_str().unwrap().to_owned())
 }
 
+/// Fills the freelist page of a database with zeros, and returns the new content of the file.
+fn zero_freelist(path: &Path) -> Vec<u8> {
+    let mut bytes = fs::read(path).unwrap();
+    let page =
+        usize::try_from(Reader::open(&bytes[..]).unwrap().meta().freelist.unwrap().0).unwrap();
+    bytes[page * 4096..(page + 1) * 4096].fill(0);
+    fs::write(path, &bytes).unwrap();
+    bytes
+}
+
 #[test]
-fn state_that_may_have_lost_something_is_an_error_and_no_backup_is_made_of_it() {
-    // The meta of the last transaction.
-    let (dir, code) = salvaged(|log| log[4096..8192].fill(0));
+fn state_with_possible_loss_fails_verify_and_is_not_backed_up() {
+    // Destroy the meta page of the last transaction.
+    let (dir, code) = salvage_corrupt_log(|log| log[4096..8192].fill(0));
     assert_eq!(code, 1);
-    let state = install(&dir);
+    let state = install_salvaged_server(&dir);
     assert_eq!(severity_of_mark(&state).as_deref(), Some("error"));
-    let mode = fs::metadata(state.join("a/raft-log.db"))
-        .unwrap()
-        .permissions()
-        .mode();
-    assert_eq!(mode & 0o7777, 0o600, "as raft-boltdb makes it");
-    let backups = path(dir.path(), "backups");
+
+    assert_eq!(
+        permission_bits(&state.join("a/raft-log.db")),
+        0o600,
+        "raft-boltdb uses this mode"
+    );
+    let backups = path_string(dir.path(), "backups");
     let (code, _, stderr) = run(&[
         "backup",
         "--state-dir",
@@ -82,7 +99,7 @@ fn state_that_may_have_lost_something_is_an_error_and_no_backup_is_made_of_it() 
 }
 
 #[test]
-fn a_file_that_is_not_there_is_in_doubt_and_an_empty_one_takes_its_place() {
+fn missing_database_is_reported_and_replaced_by_an_empty_one() {
     let dir = temp_dir();
     let state = cluster(dir.path());
     for (file, out) in [("raft-stable.db", "without-votes"), ("raft-log.db", "out")] {
@@ -92,19 +109,27 @@ fn a_file_that_is_not_there_is_in_doubt_and_an_empty_one_takes_its_place() {
             "--format",
             "json",
             "--state-dir",
-            &path(&state, "a"),
+            &path_string(&state, "a"),
             "--output-dir",
         ];
-        let (code, stdout, stderr) = run(&[&salvage[..], &[&path(dir.path(), out)]].concat());
+        let (code, stdout, stderr) =
+            run(&[&salvage[..], &[&path_string(dir.path(), out)]].concat());
         assert_eq!(code, 1, "{stderr}");
         let salvaged: Value = serde_json::from_str(&stdout).unwrap();
         let doubts = salvaged["doubts"].as_array().unwrap();
-        let is_it = |doubt: &Value| doubt["id"] == "SALVAGE-001" && doubt["place"]["file"] == file;
-        assert!(doubts.iter().any(is_it), "{stdout}");
+
+        assert!(
+            doubts
+                .iter()
+                .any(|doubt| doubt["id"] == "SALVAGE-001" && doubt["place"]["file"] == file),
+            "{stdout}"
+        );
         fs::rename(dir.path().join(file), state.join("a").join(file)).unwrap();
     }
-    let log = Reader::open(fs::File::open(path(dir.path(), "out/a/raft-log.db")).unwrap()).unwrap();
-    // raft-boltdb makes both in either file.
+    let log = Reader::open(fs::File::open(path_string(dir.path(), "out/a/raft-log.db")).unwrap())
+        .unwrap();
+
+    // raft-boltdb creates both buckets in each file.
     assert!(
         [LOGS_BUCKET, CONF_BUCKET]
             .iter()
@@ -112,16 +137,16 @@ fn a_file_that_is_not_there_is_in_doubt_and_an_empty_one_takes_its_place() {
     );
 }
 
-/// The mark of before is not carried beside it.
+/// The old mark is not copied next to the new one.
 #[test]
-fn what_was_salvaged_is_salvaged_again() {
-    let (dir, _) = salvaged(|log| log[4096..8192].fill(0));
-    let state = install(&dir);
-    let again = path(dir.path(), "again");
+fn salvaged_state_can_be_salvaged_again() {
+    let (dir, _) = salvage_corrupt_log(|log| log[4096..8192].fill(0));
+    let state = install_salvaged_server(&dir);
+    let again = path_string(dir.path(), "again");
     let (code, stdout, stderr) = run(&[
         "salvage",
         "--state-dir",
-        &path(&state, "a"),
+        &path_string(&state, "a"),
         "--output-dir",
         &again,
     ]);
@@ -133,13 +158,27 @@ fn what_was_salvaged_is_salvaged_again() {
 }
 
 #[test]
-fn the_mark_goes_through_backup_and_restore() {
-    // An older meta that has lost a byte.
-    let (dir, code) = salvaged(|log| log[40] ^= 1);
+fn possible_loss_is_still_reported_by_a_second_salvage() {
+    let (dir, _) = salvage_corrupt_log(|log| log[4096..8192].fill(0));
+    let (code, stdout, _) = run(&[
+        "salvage",
+        "--state-dir",
+        &path_string(dir.path(), "out/a"),
+        "--in-place",
+    ]);
+    assert!(code == 1 && stdout.contains("SALVAGE-011"), "{stdout}");
+}
+
+#[test]
+fn mark_survives_backup_and_restore() {
+    // Corrupt the older meta page, which loses nothing.
+    let (dir, code) = salvage_corrupt_log(|log| log[40] ^= 1);
     assert_eq!(code, 0);
-    let state = install(&dir);
+    let state = install_salvaged_server(&dir);
     assert_eq!(severity_of_mark(&state).as_deref(), Some("note"));
-    let backups = path(dir.path(), "backups");
+
+    // Back the state up, and restore it elsewhere.
+    let backups = path_string(dir.path(), "backups");
     let (code, _, stderr) = run(&[
         "backup",
         "--state-dir",
@@ -154,7 +193,7 @@ fn the_mark_goes_through_backup_and_restore() {
         .unwrap()
         .unwrap()
         .path();
-    let restored = path(dir.path(), "restored");
+    let restored = path_string(dir.path(), "restored");
     let restore = [
         "restore",
         "--force",
@@ -171,22 +210,12 @@ fn the_mark_goes_through_backup_and_restore() {
     );
 }
 
-/// Fills a database's freelist with zeros; returns what the file has then.
-pub(super) fn lose_freelist(path: &Path) -> Vec<u8> {
-    let mut bytes = fs::read(path).unwrap();
-    let page =
-        usize::try_from(Reader::open(&bytes[..]).unwrap().meta().freelist.unwrap().0).unwrap();
-    bytes[page * 4096..(page + 1) * 4096].fill(0);
-    fs::write(path, &bytes).unwrap();
-    bytes
-}
-
 #[test]
-fn in_place_the_databases_are_mended_and_the_old_ones_kept() {
+fn salvage_in_place_repairs_the_databases_and_keeps_the_old_ones() {
     let dir = temp_dir();
     let state = cluster(dir.path());
     let log = state.join("a/raft-log.db");
-    let bytes = lose_freelist(&log);
+    let corrupt_log = zero_freelist(&log);
     let verify = ["verify", "--state-dir", state.to_str().unwrap()];
     assert_eq!(run(&verify).0, 1);
     let (code, stdout, stderr) = run(&[
@@ -195,7 +224,7 @@ fn in_place_the_databases_are_mended_and_the_old_ones_kept() {
         "--format",
         "json",
         "--state-dir",
-        &path(&state, "a"),
+        &path_string(&state, "a"),
     ]);
     assert_eq!((code, stderr.as_str()), (0, ""), "{stdout}");
     assert_eq!(
@@ -205,7 +234,12 @@ fn in_place_the_databases_are_mended_and_the_old_ones_kept() {
     );
     assert_eq!(run(&verify).0, 0);
     assert_eq!(severity_of_mark(&state), None);
-    let kept = fs::read_dir(&state).unwrap().flatten().map(|it| it.path());
+
+    // The corrupt log is kept.
+    let kept = fs::read_dir(&state)
+        .unwrap()
+        .flatten()
+        .map(|entry| entry.path());
     let kept = kept
         .into_iter()
         .find(|path| {
@@ -216,34 +250,34 @@ fn in_place_the_databases_are_mended_and_the_old_ones_kept() {
                 .starts_with(".replaced-")
         })
         .unwrap();
-    assert_eq!(fs::read(kept.join("a/raft-log.db")).unwrap(), bytes);
+    assert_eq!(fs::read(kept.join("a/raft-log.db")).unwrap(), corrupt_log);
 }
 
 #[test]
-fn the_log_of_the_older_meta_is_compared_with_the_last_and_the_vote_stays() {
+fn older_meta_page_rolls_back_the_log_and_keeps_the_vote() {
     let dir = temp_dir();
     let state = cluster(dir.path());
     append(&state.join("a/raft-log.db"), 4, 4, LogType::Noop, None);
-    let out = path(dir.path(), "out");
-    let older = [
+    let out = path_string(dir.path(), "out");
+    let args = [
         "salvage",
         "--meta",
         "older",
         "--format",
         "json",
         "--state-dir",
-        &path(&state, "a"),
+        &path_string(&state, "a"),
         "--output-dir",
         &out,
     ];
-    let (code, stdout, stderr) = run(&older);
+    let (code, stdout, stderr) = run(&args);
     assert_eq!((code, stderr.as_str()), (1, ""));
-    let answer: Value = serde_json::from_str(&stdout).unwrap();
+    let output: Value = serde_json::from_str(&stdout).unwrap();
     assert_eq!(
-        (&answer["entries"][0]["last_index"], &answer["vote"]["term"]),
+        (&output["entries"][0]["last_index"], &output["vote"]["term"]),
         (&3.into(), &1004.into())
     );
-    let message = answer["doubts"][0]["message"].as_str().unwrap();
+    let message = output["doubts"][0]["message"].as_str().unwrap();
     let numbers: Vec<&str> = message.matches(char::is_numeric).collect();
     assert_eq!(
         numbers,
@@ -252,39 +286,30 @@ fn the_log_of_the_older_meta_is_compared_with_the_last_and_the_vote_stays() {
     );
 }
 
-#[test]
-fn what_was_salvaged_in_doubt_stays_in_doubt() {
-    let (dir, _) = salvaged(|log| log[4096..8192].fill(0));
-    let (code, stdout, _) = run(&[
-        "salvage",
-        "--state-dir",
-        &path(dir.path(), "out/a"),
-        "--in-place",
-    ]);
-    assert!(code == 1 && stdout.contains("SALVAGE-011"), "{stdout}");
-}
-
-/// Salvages a server whose snapshot lacks `file`; returns the file before and after, and the exit code.
-fn without(file: &str, log: impl FnOnce(&Path)) -> (Vec<u8>, Option<Vec<u8>>, i32) {
+/// Salvages a server after `edit_log` has changed its log and `file` of its snapshot was emptied.
+/// Returns the original content of that file, its salvaged content, and the exit status.
+fn salvage_with_empty_snapshot_file(
+    file: &str,
+    edit_log: impl FnOnce(&Path),
+) -> (Vec<u8>, Option<Vec<u8>>, i32) {
     let dir = temp_dir();
     let node = cluster(dir.path()).join("a");
     snapshot(&node, 2, 1);
-    log(&node.join("raft-log.db"));
+    edit_log(&node.join("raft-log.db"));
     let path = format!("snapshots/1-2-1/{file}");
     let before = fs::read(node.join(&path)).unwrap();
     fs::write(node.join(&path), "").unwrap();
-    let in_place = run(&[
+
+    // Salvage in place does not repair snapshots.
+    let (code, stdout, _) = run(&[
         "salvage",
         "--state-dir",
         node.to_str().unwrap(),
         "--in-place",
     ]);
-    assert!(
-        in_place.0 == 1 && in_place.1.contains("SALVAGE-014"),
-        "{}",
-        in_place.1
-    );
-    let out = self::path(dir.path(), "out");
+    assert!(code == 1 && stdout.contains("SALVAGE-014"), "{stdout}");
+
+    let out = path_string(dir.path(), "out");
     let (code, stdout, _) = run(&[
         "salvage",
         "--state-dir",
@@ -308,18 +333,42 @@ fn without(file: &str, log: impl FnOnce(&Path)) -> (Vec<u8>, Option<Vec<u8>>, i3
 }
 
 #[test]
-fn a_lost_file_of_a_snapshot_is_made_anew_if_the_log_proves_it() {
+fn lost_snapshot_file_is_rebuilt_only_if_the_log_has_its_entries() {
     for file in ["meta.json", "state.bin"] {
-        let (before, after, code) = without(file, |_| ());
+        let (before, after, code) = salvage_with_empty_snapshot_file(file, |_| ());
         assert_eq!((code, after.as_deref()), (0, Some(&before[..])), "{file}");
-        // A log without these entries.
-        let (_, after, code) = without(file, |log| {
+        // An empty log cannot prove the content of the snapshot.
+        let (_, after, code) = salvage_with_empty_snapshot_file(file, |log| {
             let mut writer = BulkWriter::new(fs::File::create(log).unwrap(), 4096).unwrap();
-            [&b"logs"[..], b"conf"]
-                .into_iter()
-                .for_each(|name| writer.bucket(name, 0).unwrap().finish().unwrap());
+            for name in [&b"logs"[..], b"conf"] {
+                writer.bucket(name, 0).unwrap().finish().unwrap();
+            }
             writer.finish().unwrap();
         });
         assert_eq!((code, after), (1, Some(Vec::new())), "{file}");
     }
+}
+
+/// The new databases are staged inside the linked directory.
+#[test]
+fn linked_directory_is_salvaged_in_place() {
+    let dir = temp_dir();
+    let server = cluster(dir.path()).join("a");
+    let disk = dir.path().join("disk");
+    fs::rename(&server, &disk).unwrap();
+    symlink(&disk, &server).unwrap();
+    zero_freelist(&disk.join("raft-log.db"));
+    let (code, stdout, stderr) = run(&[
+        "salvage",
+        "--in-place",
+        "--state-dir",
+        server.to_str().unwrap(),
+    ]);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    let log = fs::read(disk.join("raft-log.db")).unwrap();
+    assert_eq!(
+        Reader::open(&log[..]).unwrap().check().unwrap().problems,
+        []
+    );
+    assert!(fs::symlink_metadata(&server).unwrap().is_symlink() && !disk.join("a").exists());
 }

@@ -1,6 +1,7 @@
-//! `log cut`: what is left of the log, and what is refused.
+//! Which entries `log cut` keeps, and when it refuses to cut.
 
 use std::fs::{self, File};
+use std::path::Path;
 
 use op_conductor_init::bolt::Reader;
 use op_conductor_init::raft::{CONF_BUCKET, Index, LOGS_BUCKET, LogType};
@@ -9,20 +10,27 @@ use op_conductor_init::state::entries::Entries;
 use crate::common::state::{append, cluster, run, tree};
 use crate::common::temp_dir;
 
+/// Reads the index and the encoded bytes of every entry in the log of a server.
+fn read_entries(server: &Path) -> Vec<(Index, Vec<u8>)> {
+    let mut reader = Entries::open(server, Index(0)).unwrap();
+    let mut entries = Vec::new();
+    while let Some((index, bytes)) = reader.next_bytes().unwrap() {
+        entries.push((index, bytes.to_vec()));
+    }
+    entries
+}
+
 #[test]
-fn the_entries_up_to_the_last_one_to_keep_stay_as_they_are() {
+fn cut_needs_an_override_and_keeps_earlier_entries_unchanged() {
     let dir = temp_dir();
     let server = cluster(dir.path()).join("a");
     let log = server.join("raft-log.db");
-    (3..10).for_each(|index| append(&log, index, 7, LogType::Noop, None));
-    let entries = || {
-        let (mut entries, mut found) = (Entries::open(&server, Index(0)).unwrap(), Vec::new());
-        while let Some((index, bytes)) = entries.next_bytes().unwrap() {
-            found.push((index, bytes.to_vec()));
-        }
-        found
-    };
-    let (all, before) = (entries(), tree(&server));
+    for index in 3..10 {
+        append(&log, index, 7, LogType::Noop, None);
+    }
+
+    let all = read_entries(&server);
+    let before = tree(&server);
     assert_eq!(all.len(), 9);
     let cut = [
         "log",
@@ -32,15 +40,16 @@ fn the_entries_up_to_the_last_one_to_keep_stay_as_they_are() {
         "--after",
         "5",
     ];
+
+    // The cut is refused, because the later entries may be committed.
     let (code, stdout, stderr) = run(&cut);
-    assert!(
-        code == 1 && (stdout + &stderr).contains("CUT-001"),
-        "they may be committed"
-    );
+    assert!(code == 1 && (stdout + &stderr).contains("CUT-001"));
     assert!(tree(&server) == before);
+
+    // If it is allowed, the result is a valid log, and the stable store is unchanged.
     let (code, stdout, stderr) = run(&[&cut[..], &["--allow", "CUT-001"]].concat());
     assert_eq!(code, 0, "{stdout}{stderr}");
-    assert_eq!(entries(), all[..5]);
+    assert_eq!(read_entries(&server), all[..5]);
     let reader = Reader::open(File::open(&log).unwrap()).unwrap();
     assert_eq!(reader.check().unwrap().problems, []);
     assert!(

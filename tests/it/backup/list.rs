@@ -1,0 +1,106 @@
+//! What `backups list` shows for readable and unreadable backups.
+
+use std::fs;
+
+use op_conductor_init::backup::{Error, NoBackup};
+use serde_json::Value;
+
+use super::{back_up, cluster_with_snapshots, create_backup, has_hint_of};
+use crate::common::state::run;
+
+#[test]
+fn list_shows_the_name_and_server_count_of_each_backup() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let directory = back_up(&state, &backups, &[]);
+    create_backup(&state.join("c"), &backups, &["--archive"]);
+    let (code, stdout, stderr) = run(&["backups", "list", backups.to_str().unwrap()]);
+    assert_eq!(code, 0, "{stderr}");
+    assert!(
+        stdout.contains(directory.file_name().unwrap().to_str().unwrap()),
+        "{stdout}"
+    );
+    let rows = stdout
+        .lines()
+        .filter(|line| line.starts_with("raft-backup-"));
+    let server_counts: Vec<&str> = rows
+        .map(|row| row.split_whitespace().nth(2).unwrap())
+        .collect();
+    assert_eq!(server_counts, ["3/3", "1/3"], "{stdout}");
+
+    // `backups verify` needs a single backup, and prints a hint if it is given their parent
+    // directory.
+    let (code, _, stderr) = run(&["backups", "verify", backups.to_str().unwrap()]);
+    assert_eq!(code, 1, "the parent directory is not a backup");
+    assert!(
+        has_hint_of(
+            &stderr,
+            &Error::Parent {
+                path: backups,
+                names: Vec::new()
+            }
+        ),
+        "{stderr}"
+    );
+}
+
+/// Returns the value of `key` for each backup in the output of `backups list`.
+fn column(listed: &Value, key: &str) -> Vec<Value> {
+    listed["backups"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|backup| backup[key].clone())
+        .collect()
+}
+
+#[test]
+fn unreadable_backups_are_sorted_by_name_and_listed_with_the_reason() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let readable =
+        [&state, &state.join("a")].map(|source| back_up(source, &backups, &["--archive"]));
+    let [first, last] = ["20200101", "20990101"]
+        .map(|day| backups.join(format!("raft-backup-{day}-000000.tar.zst")));
+    fs::write(&first, b"\x28\xb5\x2f\xfdxxxxxxxxxxxxxxxx").unwrap();
+    fs::create_dir(last.with_extension("")).unwrap();
+    let (_, stdout, _) = run(&[
+        "backups",
+        "list",
+        backups.to_str().unwrap(),
+        "--format",
+        "json",
+    ]);
+    let listed: Value = serde_json::from_str(&stdout).unwrap();
+
+    // Without a readable manifest, the time in the name decides the order.
+    let expected = [&first, &readable[0], &readable[1], &last.with_extension("")];
+    assert_eq!(
+        column(&listed, "name"),
+        expected.map(|path| path.file_name().unwrap().to_str().unwrap())
+    );
+    assert_eq!(column(&listed, "archive"), [true, true, true, false]);
+
+    // Only the two unreadable backups have a problem.
+    let problems: Vec<Option<String>> = column(&listed, "problem")
+        .into_iter()
+        .map(|problem| serde_json::from_value(problem).unwrap())
+        .collect();
+    let corrupt = Error::Archive {
+        path: first.clone(),
+        source: std::io::ErrorKind::InvalidData.into(),
+    };
+    assert!(
+        problems[0]
+            .as_ref()
+            .unwrap()
+            .contains(&format!("{corrupt}: ")),
+        "{problems:?}"
+    );
+    assert!(
+        problems[3]
+            .as_ref()
+            .unwrap()
+            .contains(&NoBackup::NoManifest.to_string()),
+        "{problems:?}"
+    );
+    assert_eq!(problems[1..3], [None, None]);
+}

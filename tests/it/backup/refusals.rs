@@ -1,0 +1,158 @@
+//! Sources and targets that `backup` refuses, without leaving anything behind.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::time::Duration;
+
+use op_conductor_init::backup::Error;
+use op_conductor_init::state::{StateDir, lock};
+
+use super::{cluster_with_snapshots, create_fifo, has_hint_of, run_backup, set_file_len};
+use crate::common::state::tree;
+
+#[test]
+fn target_inside_the_state_is_refused_through_any_path() {
+    let (dir, state, _) = cluster_with_snapshots();
+    let link = dir.path().join("link");
+    symlink(&state, &link).unwrap();
+    let before = tree(&state);
+    for (source, target) in [
+        (state.clone(), state.join("backups")),
+        (state.join("a"), state.join("a/x/y")),
+        (state.clone(), link.join("backups")),
+        (link.clone(), state.join("backups")),
+        (state.clone(), state.clone()),
+        (state.clone(), link.join("a/../backups")),
+    ] {
+        let (code, _, stderr) = run_backup(&source, &target, &[]);
+        assert_eq!(code, 1, "{target:?}: {stderr}");
+        assert!(
+            has_hint_of(
+                &stderr,
+                &Error::Inside {
+                    backup_dir: target,
+                    state_dir: source
+                }
+            ),
+            "{stderr}"
+        );
+    }
+    assert_eq!(tree(&state), before);
+}
+
+#[test]
+fn corrupt_state_is_refused_and_leaves_no_backup_directory() {
+    let corruptions: [fn(&Path); 2] = [
+        |file| fs::write(file, vec![7; 40_000]).unwrap(),
+        |file| fs::remove_file(file).unwrap(),
+    ];
+    for corrupt in corruptions {
+        let (_dir, state, backups) = cluster_with_snapshots();
+        corrupt(&state.join("b/raft-log.db"));
+        let (code, _, stderr) = run_backup(&state, &backups, &[]);
+        assert_eq!(code, 1, "{stderr}");
+        assert!(
+            has_hint_of(
+                &stderr,
+                &Error::NotSound {
+                    findings: Vec::new()
+                }
+            ) && stderr.contains("raft-log.db"),
+            "{stderr}"
+        );
+        assert!(
+            !backups.exists(),
+            "the backup directory must not be created"
+        );
+    }
+}
+
+#[test]
+fn state_with_an_interrupted_replacement_is_refused() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let stage = state.join(".op-conductor-init-dead");
+    fs::create_dir(&stage).unwrap();
+    let journal = r#"{"version":1,"replaced":".replaced-1","entries":[{"name":"a","new":{"inode":1,"file_count":1,"total_len":0,"written_ns":null},"old":null}]}"#;
+    fs::write(stage.join("journal.json"), journal).unwrap();
+    for source in [&state, &state.join("a")] {
+        let (code, _, stderr) = run_backup(source, &backups, &[]);
+        assert_eq!(code, 1, "{stderr}");
+        assert!(stderr.contains(".op-conductor-init-dead"), "{stderr}");
+        assert!(
+            has_hint_of(
+                &stderr,
+                &Error::Pending {
+                    stage: stage.clone()
+                }
+            ),
+            "{stderr}"
+        );
+    }
+    assert!(!backups.exists());
+}
+
+#[test]
+fn unwritable_target_exits_with_status_2() {
+    let (_dir, state, _) = cluster_with_snapshots();
+    let (code, _, stderr) = run_backup(&state, Path::new("/proc/backups"), &[]);
+    assert_eq!(code, 2, "{stderr}");
+}
+
+#[test]
+fn backup_is_refused_if_free_space_is_insufficient() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+
+    // A sparse file of 8 TiB uses no disk space, but its copy would.
+    let snapshot_file = state.join("a/snapshots/1-2-1/state.bin");
+    set_file_len(&snapshot_file, 8 << 40);
+    let (code, _, stderr) = run_backup(&state, &backups, &[]);
+    assert!(
+        code == 2 && stderr.contains("backups prune"),
+        "{code}: {stderr}"
+    );
+    assert!(!backups.exists());
+
+    // An archive needs the space twice, because it is packed from a copy on the same disk.
+    let disk = rustix::fs::statvfs(&state).unwrap();
+    set_file_len(&snapshot_file, disk.f_bavail * disk.f_frsize / 4 * 3);
+    let (code, _, stderr) = run_backup(&state, &backups, &["--archive"]);
+    assert!(
+        code == 2 && stderr.contains("backups prune"),
+        "{code}: {stderr}"
+    );
+}
+
+#[test]
+fn fifo_in_a_snapshot_directory_is_refused_without_blocking() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    create_fifo(&state.join("a/snapshots/1-2-1/pipe"));
+    let (code, _, stderr) = run_backup(&state, &backups, &[]);
+    let expected = Error::Unusual {
+        path: state.join("a/snapshots/1-2-1/pipe"),
+    };
+    assert!(
+        code == 2 && stderr.contains(&expected.to_string()),
+        "{stderr}"
+    );
+}
+
+/// A symbolic link to itself cannot be opened, but the error is not "file not found".
+#[test]
+fn file_that_cannot_be_opened_is_an_error_and_is_not_skipped_or_retried() {
+    for is_running in [false, true] {
+        for file in ["raft-log.db", "snapshots/1-2-1/state.bin"] {
+            let (_dir, state, backups) = cluster_with_snapshots();
+            let node = state.join("a");
+            let path = node.join(file);
+            let _locks = is_running.then(|| lock(&[StateDir::new(node)], Duration::ZERO).unwrap());
+            fs::remove_file(&path).unwrap();
+            symlink(path.file_name().unwrap(), &path).unwrap();
+            let (code, _, stderr) = run_backup(&state, &backups, &[]);
+            assert!(
+                code == 2 && stderr.contains(path.to_str().unwrap()),
+                "{stderr}"
+            );
+        }
+    }
+}

@@ -1,0 +1,271 @@
+//! Backups of running servers, whose files change during the copy. A test simulates a running
+//! server by holding its locks, and changes its files from the progress callback.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use op_conductor_init::backup::{self, Error, Form, Movement};
+use op_conductor_init::bolt::Reader;
+use op_conductor_init::raft::{CONF_BUCKET, Index, LogType};
+use op_conductor_init::state::{StateDir, lock};
+
+use super::{
+    back_up, backup_path, cluster_with_snapshots, create_backup, has_hint_of, run_backup,
+    verify_backup,
+};
+use crate::common::Watching;
+use crate::common::state::{append, put, snapshot};
+
+/// Switches a server between two snapshots until `done` is set. Like Raft, it writes each snapshot
+/// elsewhere, renames it into place, and then removes the previous one.
+fn rotate_snapshots(node: &Path, scratch: &Path, done: &AtomicBool) {
+    let mut previous = "1-2-1".to_owned();
+    for round in 0_u64.. {
+        let index = 1 + round % 2;
+        let name = format!("1-{index}-1");
+        snapshot(scratch, index, 1);
+        if previous != name {
+            fs::rename(
+                scratch.join("snapshots").join(&name),
+                node.join("snapshots").join(&name),
+            )
+            .unwrap();
+            fs::remove_dir_all(node.join("snapshots").join(&previous)).unwrap();
+            previous = name;
+        }
+        if done.load(Ordering::Relaxed) {
+            break;
+        }
+        std::thread::sleep(Duration::from_millis(round % 7));
+    }
+}
+
+/// Backs up `source` through the library, and calls `on_progress` after each step of the copy.
+fn back_up_while(
+    source: &Path,
+    backups: &Path,
+    on_progress: impl Fn() + Sync,
+) -> backup::NewBackup {
+    backup::backup(
+        source,
+        backups,
+        Form::Directory,
+        Duration::ZERO,
+        &Watching(|_| on_progress()),
+    )
+    .unwrap()
+}
+
+#[test]
+fn backup_is_consistent_while_the_server_rotates_snapshots() {
+    let (dir, state, backups) = cluster_with_snapshots();
+    let node = state.join("a");
+    let scratch = dir.path().join("scratch");
+    let _locks = lock(&[StateDir::new(&node)], Duration::ZERO).unwrap();
+    let done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        scope.spawn(|| rotate_snapshots(&node, &scratch, &done));
+        let created: Vec<PathBuf> = (0..12).map(|_| back_up(&node, &backups, &[])).collect();
+        done.store(true, Ordering::Relaxed);
+        for directory in created {
+            assert_eq!(verify_backup(&directory), (0, vec![]));
+            assert!(
+                (1..=2).contains(&fs::read_dir(directory.join("a/snapshots")).unwrap().count())
+            );
+        }
+    });
+}
+
+#[test]
+fn snapshot_beyond_the_end_of_the_log_is_retried_and_then_an_error() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let _locks = lock(&[StateDir::new(state.join("a"))], Duration::ZERO).unwrap();
+    snapshot(&state.join("a"), 9, 4);
+    let (code, _, stderr) = run_backup(&state, &backups, &[]);
+    assert_eq!(code, 2, "{stderr}");
+    let expected = Error::Moving {
+        path: state.join("a"),
+        attempts: 10,
+        last: Movement::Snapshot { index: Index(9) },
+    };
+    assert!(
+        stderr.contains(&expected.to_string()) && has_hint_of(&stderr, &expected),
+        "{stderr}"
+    );
+    assert!(!backups.exists());
+}
+
+/// Appends an entry of term 4 at `next_index`, and increments that index.
+fn append_next(node: &Path, next_index: &AtomicU64) {
+    let index = next_index.fetch_add(1, Ordering::Relaxed);
+    append(&node.join("raft-log.db"), index, 4, LogType::Noop, None);
+}
+
+/// A server that received a snapshot keeps its older entries, and lacks some that the snapshot
+/// covers.
+#[test]
+fn busy_log_with_a_gap_below_its_snapshot_is_copied_entry_by_entry() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let node = state.join("a");
+    snapshot(&node, 9, 4);
+    let next_index = AtomicU64::new(10);
+    append_next(&node, &next_index);
+    put(&node.join("raft-log.db"), CONF_BUCKET, b"key", b"value");
+    let _locks = lock(&[StateDir::new(&node)], Duration::ZERO).unwrap();
+
+    // The log changes at every step of the copy.
+    let created = back_up_while(&node, &backups, || append_next(&node, &next_index));
+    assert_eq!(
+        created.manifest.nodes[0].rewritten,
+        ["raft-log.db"],
+        "a page-by-page copy was impossible"
+    );
+    let copy = Reader::open(fs::File::open(created.path.join("a/raft-log.db")).unwrap()).unwrap();
+    let value = copy
+        .bucket(CONF_BUCKET)
+        .unwrap()
+        .unwrap()
+        .get(b"key")
+        .unwrap();
+    assert_eq!(
+        value.as_deref(),
+        Some(&b"value"[..]),
+        "other buckets are copied too"
+    );
+    assert_eq!(verify_backup(&created.path).0, 0);
+}
+
+/// op-conductor creates the two databases one after the other, and Raft could not start from a copy
+/// of only one.
+#[test]
+fn copy_is_retried_while_a_database_is_still_missing() {
+    for missing in ["raft-log.db", "raft-stable.db"] {
+        let (dir, state, backups) = cluster_with_snapshots();
+        let node = state.join("a");
+        let set_aside = dir.path().join(missing);
+        let steps = AtomicU64::new(0);
+        let _locks = lock(&[StateDir::new(&node)], Duration::ZERO).unwrap();
+        fs::rename(node.join(missing), &set_aside).unwrap();
+
+        if missing == "raft-stable.db" {
+            let refused =
+                backup::backup(&node, &backups, Form::Directory, Duration::ZERO, &()).unwrap_err();
+            assert!(matches!(refused, Error::NotSound { .. }), "{refused}");
+        }
+        // The database appears after cluster.json and the other database were copied, during the
+        // copy of the snapshot.
+        let created = back_up_while(&node, &backups, || {
+            if steps.fetch_add(1, Ordering::Relaxed) == 2 {
+                fs::rename(&set_aside, node.join(missing)).unwrap();
+            }
+        });
+        assert_eq!(verify_backup(&created.path).0, 0, "{missing}");
+    }
+}
+
+#[test]
+fn snapshot_that_is_replaced_during_the_copy_is_superseded_by_the_new_one() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let node = state.join("a");
+    let steps = AtomicU64::new(0);
+    let _locks = lock(&[StateDir::new(&node)], Duration::ZERO).unwrap();
+
+    // The snapshot is replaced after cluster.json, both databases and its first file were copied.
+    let created = back_up_while(&node, &backups, || {
+        if steps.fetch_add(1, Ordering::Relaxed) == 3 {
+            snapshot(&node, 1, 1);
+            fs::remove_dir_all(node.join("snapshots/1-2-1")).unwrap();
+        }
+    });
+    assert_eq!(verify_backup(&created.path).0, 0);
+    assert!(created.path.join("a/snapshots/1-1-1/state.bin").is_file());
+}
+
+#[test]
+fn locked_server_is_copied_without_its_locks() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let _locks = lock(&[StateDir::new(state.join("b"))], Duration::ZERO).unwrap();
+
+    // No server has taken a snapshot yet.
+    for id in ["a", "b", "c"] {
+        fs::remove_dir_all(state.join(id).join("snapshots/1-2-1")).unwrap();
+    }
+    let created = create_backup(&state, &backups, &["--lock-timeout", "0s"]);
+    let running: Vec<bool> = created["manifest"]["nodes"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|node| node["running"].as_bool().unwrap())
+        .collect();
+    assert_eq!(running, [false, true, false]);
+    assert_eq!(verify_backup(&backup_path(&created)).0, 0);
+}
+
+#[test]
+fn salvage_mark_is_copied_from_a_running_server() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let mark = r#"{"format_version":1,"nothing_lost":true,"doubts":[]}"#;
+    fs::write(state.join("b/salvage.json"), mark).unwrap();
+    let _locks = lock(&[StateDir::new(state.join("b"))], Duration::ZERO).unwrap();
+    let created = create_backup(&state, &backups, &[]);
+    assert_eq!(created["manifest"]["nodes"][1]["running"], true);
+    assert_eq!(
+        fs::read_to_string(backup_path(&created).join("b/salvage.json")).unwrap(),
+        mark
+    );
+    assert_eq!(verify_backup(&backup_path(&created)).0, 0);
+}
+
+/// This is the state of a server that has just taken a snapshot.
+#[test]
+fn snapshot_that_covers_the_entire_log_is_accepted() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let info = &create_backup(&state, &backups, &[])["manifest"]["nodes"][0]["info"];
+    snapshot(
+        &state.join("a"),
+        info["last_index"].as_u64().unwrap(),
+        info["last_term"].as_u64().unwrap(),
+    );
+    let _locks = lock(&[StateDir::new(state.join("a"))], Duration::ZERO).unwrap();
+    let created = create_backup(&state.join("a"), &backups, &[]);
+    assert_eq!(created["manifest"]["nodes"][0]["running"], true);
+    assert_eq!(verify_backup(&backup_path(&created)).0, 0);
+}
+
+/// The second copy of a server can have entries of a newer term than the copies of the other
+/// servers, which must then be copied again.
+#[test]
+fn backup_has_all_servers_after_a_retry_of_one_forces_a_retry_of_the_others() {
+    let (dir, state, backups) = cluster_with_snapshots();
+    let _locks = lock(
+        &["a", "b", "c"].map(|id| StateDir::new(state.join(id))),
+        Duration::ZERO,
+    )
+    .unwrap();
+    let node = state.join("b");
+    let set_aside = dir.path().join("later");
+    let steps = AtomicU64::new(0);
+    fs::rename(node.join("raft-stable.db"), &set_aside).unwrap();
+    put(
+        &set_aside,
+        CONF_BUCKET,
+        b"CurrentTerm",
+        &1009_u64.to_be_bytes(),
+    );
+    let created = back_up_while(&state, &backups, || {
+        // At this step, the last file of the last server has been copied for the first time.
+        if steps.fetch_add(1, Ordering::Relaxed) == 11 {
+            fs::rename(&set_aside, node.join("raft-stable.db")).unwrap();
+            append(&node.join("raft-log.db"), 4, 1009, LogType::Noop, None);
+        }
+    });
+    let ids: Vec<&str> = created
+        .manifest
+        .nodes
+        .iter()
+        .map(|node| node.id.as_str())
+        .collect();
+    assert_eq!(ids, ["a", "b", "c"]);
+}

@@ -1,0 +1,29 @@
+//! Values of `generate` flags that look like flags themselves.
+
+use crate::common::temp_dir;
+use crate::restore::run_line;
+
+#[test]
+fn id_that_begins_with_two_dashes_is_parsed_as_a_value() {
+    let dir = temp_dir();
+
+    assert_eq!(
+        run_line(
+            dir.path(),
+            "generate --nodes a:1 --server-ids --a --initial-leader --a --only --a"
+        )
+        .0,
+        0
+    );
+    assert!(dir.path().join("raft-state/--a/raft-log.db").exists());
+
+    // A known flag is never treated as a value.
+    let (code, _, stderr) = run_line(
+        dir.path(),
+        "generate --nodes a:1 --server-ids a --initial-leader --force",
+    );
+    assert!(
+        code == 2 && stderr.contains("'--initial-leader <"),
+        "{stderr}"
+    );
+}

@@ -1,0 +1,134 @@
+//! The systemd and Kubernetes files in deploy/ that run `generate --if-absent`.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::{Command, Output};
+
+use super::{Volume, read_files};
+use crate::common::state::V3_FILE;
+
+const VARIABLE_PREFIX: &str = "OP_CONDUCTOR_INIT_GENERATE_";
+
+fn read_deploy_file(path: &str) -> String {
+    fs::read_to_string(Path::new("deploy").join(path)).unwrap()
+}
+
+/// Returns the URL of a local port on which nothing listens any more.
+fn closed_port_url() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    format!("http://{}", listener.local_addr().unwrap())
+}
+
+/// Returns the shipped state.env, with overrides for the output directory, head and peers.
+fn state_env_for(volume: &Volume, peers_file: &Path) -> String {
+    let mut text = read_deploy_file("systemd/state.env");
+    for (name, value) in [
+        ("OUTPUT_DIR", volume.data().to_str().unwrap()),
+        ("UNSAFE_HEAD", V3_FILE),
+        ("PEER_RPC", &format!("@{}", peers_file.display())),
+    ] {
+        assert!(
+            text.contains(&format!("\n{VARIABLE_PREFIX}{name}='")),
+            "{name} must be quoted, because a shell reads the file"
+        );
+        text += &format!("{VARIABLE_PREFIX}{name}={value}\n");
+    }
+    text
+}
+
+/// Runs the unit's `ExecStartPre` command with `config_dir` in place of /etc/op-conductor.
+fn run_exec_start_pre(config_dir: &Path) -> Output {
+    let unit = read_deploy_file("systemd/op-conductor.service");
+    let script = unit
+        .lines()
+        .find_map(|line| {
+            line.strip_prefix("ExecStartPre=/bin/sh -c '")?
+                .strip_suffix('\'')
+        })
+        .unwrap();
+    let script = script.replace("/etc/op-conductor", config_dir.to_str().unwrap());
+    let program_dir = Path::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .parent()
+        .unwrap();
+    Command::new("/bin/sh")
+        .args(["-c", &script])
+        .env_clear()
+        .env("PATH", program_dir)
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .output()
+        .unwrap()
+}
+
+/// The test uses the shipped files, and changes only the paths and the peers.
+#[test]
+fn systemd_unit_generates_the_state_once_from_its_variables() {
+    let volume = Volume::new();
+    let config_dir = tempfile::tempdir().unwrap();
+    let peers = config_dir.path().join("peers");
+    let url = closed_port_url();
+    fs::write(&peers, &url).unwrap();
+    let text = state_env_for(&volume, &peers);
+    let state_env = config_dir.path().join("state.env");
+
+    // Without the first-start file, it is unknown whether the cluster has run.
+    fs::write(&state_env, &text).unwrap();
+    assert_eq!(run_exec_start_pre(config_dir.path()).status.code(), Some(1));
+    assert!(read_files(&volume.data()).is_empty());
+
+    // With that file, an unquoted list from which the shell would drop peers is still refused.
+    fs::write(
+        config_dir.path().join("first-start"),
+        format!("{VARIABLE_PREFIX}FIRST_START=true\n"),
+    )
+    .unwrap();
+    for peers in [
+        format!("{url};{url}"),
+        format!("{url}, {url}"),
+        format!("{url}$unset"),
+    ] {
+        fs::write(
+            &state_env,
+            format!("{text}{VARIABLE_PREFIX}PEER_RPC={peers}\n"),
+        )
+        .unwrap();
+        assert!(
+            !run_exec_start_pre(config_dir.path()).status.success(),
+            "the shell loses peers: {peers}"
+        );
+        assert!(read_files(&volume.data()).is_empty());
+    }
+
+    // The first start generates the state.
+    fs::write(&state_env, &text).unwrap();
+    let first = run_exec_start_pre(config_dir.path());
+    assert!(
+        first.status.success() && volume.path("sequencer-1/raft-log.db").is_file(),
+        "{first:?}"
+    );
+
+    // Later starts keep it.
+    let state = read_files(&volume.data());
+    fs::remove_file(config_dir.path().join("first-start")).unwrap();
+    assert!(run_exec_start_pre(config_dir.path()).status.success());
+    assert!(read_files(&volume.data()) == state);
+}
+
+/// op-conductor logs the name and value of each unknown variable with its prefix
+/// (op-service/util.go, ValidateEnvVars).
+#[test]
+fn op_conductor_receives_no_variable_of_this_program() {
+    assert!(!read_deploy_file("systemd/op-conductor.env").contains("\nOP_CONDUCTOR_INIT"));
+    let unit = read_deploy_file("systemd/op-conductor.service");
+    let environment_lines: Vec<&str> = unit
+        .lines()
+        .filter(|line| line.starts_with("Environment"))
+        .collect();
+    assert_eq!(
+        environment_lines,
+        ["EnvironmentFile=/etc/op-conductor/op-conductor.env"]
+    );
+    let pods = read_deploy_file("kubernetes/statefulset.yaml");
+    let (_, container) = pods.split_once("\n      containers:").unwrap();
+    assert!(!container.contains("OP_CONDUCTOR_INIT") && !container.contains("envFrom"));
+}

@@ -1,0 +1,163 @@
+//! Decisions that depend only on the state in the server's own volume.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::time::Duration;
+
+use insta::assert_snapshot;
+use op_conductor_init::raft::LogType;
+use op_conductor_init::state::{StateDir, lock};
+
+use super::Volume;
+use crate::common::state::append;
+
+/// The link may point to a volume with the server's state that is not mounted yet.
+#[test]
+fn dangling_link_is_not_treated_as_absent_state() {
+    let volume = Volume::new();
+    symlink("../disk", volume.path("a")).unwrap();
+    let (code, output) = volume.start("a", &["--first-start"]);
+    assert!(
+        code != 0 && output.contains("(os error"),
+        "{code}: {output}"
+    );
+    assert!(volume.path("a").is_symlink() && !volume.dir.path().join("disk").exists());
+}
+
+#[test]
+fn unreadable_neighbor_prevents_generation() {
+    let volume = Volume::new();
+    symlink("b", volume.path("b")).unwrap();
+    let (code, output) = volume.start("a", &["--first-start"]);
+    assert!(
+        code != 0 && output.contains("(os error"),
+        "{code}: {output}"
+    );
+    assert!(!volume.path("a").exists());
+}
+
+#[test]
+fn running_server_is_read_without_its_locks() {
+    let volume = Volume::new();
+    volume.add_used_member("a");
+    let _locks = lock(&[StateDir::new(volume.path("a"))], Duration::ZERO).unwrap();
+    assert_snapshot!(volume.without_path(&volume.start("a", &[]).1));
+    assert_eq!(volume.start_json("a", &[])["outcome"], "kept");
+}
+
+#[test]
+fn concurrent_containers_generate_the_state_once() {
+    let volume = Volume::new();
+    let results: Vec<_> = std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..4)
+            .map(|_| scope.spawn(|| volume.start("a", &["--lock-timeout", "30s", "--first-start"])))
+            .collect();
+        threads
+            .into_iter()
+            .map(|thread| thread.join().unwrap())
+            .collect()
+    });
+    assert!(results.iter().all(|(code, _)| *code == 0), "{results:?}");
+    assert_eq!(fs::read_dir(volume.data()).unwrap().count(), 2);
+}
+
+#[test]
+fn order_and_spelling_of_members_do_not_matter() {
+    let volume = Volume::new();
+    assert_eq!(volume.generate(&["--only", "a"]).0, 0);
+    let flags = [
+        "--nodes",
+        "c.example:50050,A.example.:50050,b.example:50050",
+        "--server-ids",
+        "c,a,b",
+    ];
+    let (code, output) = volume.start("a", &flags);
+    assert!(code == 0 && output.starts_with("OK: "), "{output}");
+    assert_eq!(volume.start_json("a", &flags)["outcome"], "kept");
+}
+
+#[test]
+fn generated_neighbor_does_not_prevent_generation() {
+    let volume = Volume::new();
+    assert_eq!(volume.generate(&["--only", "a"]).0, 0);
+    let (code, output) = volume.start("b", &["--first-start"]);
+    assert!(
+        code == 0 && volume.path("b").join("raft-log.db").exists(),
+        "{code}: {output}"
+    );
+}
+
+#[test]
+fn invalid_id_is_not_used_as_a_path() {
+    let volume = Volume::new();
+    volume.add_used_member("b");
+    for id in ["", "../data/b", "."] {
+        let (code, output) = volume.start(id, &[]);
+        assert!(
+            code == 2 && output.contains("--only"),
+            "{id:?}: {code}: {output}"
+        );
+    }
+}
+
+#[test]
+fn generated_state_of_the_leader_is_refused_for_another_server() {
+    let volume = Volume::new();
+    assert_eq!(volume.generate(&["--only", "a"]).0, 0);
+    fs::rename(volume.path("a"), volume.path("b")).unwrap();
+    let (code, output) = volume.start("b", &[]);
+    assert_eq!(code, 1, "{output}");
+    assert_snapshot!(volume.without_path(&output));
+
+    // An initial leader that is not the first member recognizes its own state.
+    let volume = Volume::new();
+    for extra_flags in [
+        &["--initial-leader", "b", "--first-start"][..],
+        &["--initial-leader", "b"],
+    ] {
+        let (code, output) = volume.start("b", extra_flags);
+        assert_eq!(code, 0, "{output}");
+    }
+}
+
+/// Starts server `a` with this initial leader, and asserts that its state is kept. Returns whether
+/// the output warns that the state was generated from other flags.
+fn warns_of_other_flags(volume: &Volume, leader: &str) -> bool {
+    let flags = ["--initial-leader", leader];
+    let (code, output) = volume.start("a", &flags);
+    assert_eq!(code, 0, "{output}");
+    assert_eq!(volume.start_json("a", &flags)["outcome"], "kept");
+    output.starts_with("WARNING: ") && output.contains("--first-start")
+}
+
+#[test]
+fn changed_flags_cause_a_warning_until_the_server_has_run() {
+    let volume = Volume::new();
+
+    assert_eq!(volume.generate(&["--only", "a"]).0, 0);
+    assert!(!warns_of_other_flags(&volume, "a") && warns_of_other_flags(&volume, "b"));
+    fs::remove_dir_all(volume.path("a")).unwrap();
+    volume.add_used_member("a");
+    assert!(!warns_of_other_flags(&volume, "a") && !warns_of_other_flags(&volume, "b"));
+}
+
+/// Operators would otherwise forget to clear the first-start marker in Kubernetes.
+#[test]
+fn first_start_on_used_state_prints_the_command_that_clears_the_marker() {
+    let volume = Volume::new();
+    volume.generate(&[]);
+    let command = r#"kubectl patch configmap op-conductor-first-start --patch '{"data":{"first-start":"false"}}'"#;
+
+    assert!(
+        !volume.start("a", &["--first-start"]).1.contains(command),
+        "no server has run yet"
+    );
+    append(
+        &volume.path("a").join("raft-log.db"),
+        3,
+        4,
+        LogType::Noop,
+        None,
+    );
+    assert!(volume.start("a", &["--first-start"]).1.contains(command));
+}

@@ -1,0 +1,250 @@
+//! How a server without state learns from its peers whether the cluster has already run.
+
+use std::collections::VecDeque;
+use std::fs;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+
+use insta::assert_snapshot;
+
+use super::{ABC, FOUR_SERVERS, Volume, read_files};
+
+/// Starts a mock op-conductor whose cluster has the members `ids`, and returns its URL. Successive
+/// queries for the leader return `leaders` in order, and the last one from then on.
+fn start_mock_conductor(ids: &[&str], leaders: &[&str]) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let servers: Vec<String> = ids
+        .iter()
+        .map(|id| format!(r#"{{"id":"{id}","addr":"{id}.example:50050","suffrage":0}}"#))
+        .collect();
+    let membership = format!(r#"{{"servers":[{}],"version":4}}"#, servers.join(","));
+    let mut leaders: VecDeque<String> = leaders
+        .iter()
+        .map(|id| format!(r#"{{"id":"{id}","addr":"x:1","suffrage":0}}"#))
+        .collect();
+
+    std::thread::spawn(move || {
+        for stream in listener.incoming() {
+            let mut stream = stream.unwrap();
+            let request = read_request(&mut stream);
+            if request.contains("\"conductor_clusterMembership\"") {
+                write_response(&mut stream, &membership);
+                continue;
+            }
+            assert!(
+                request.contains("\"conductor_leaderWithID\""),
+                "unexpected request: {request}"
+            );
+            write_response(&mut stream, &leaders[0]);
+            if leaders.len() > 1 {
+                leaders.pop_front();
+            }
+        }
+    });
+    url
+}
+
+/// Reads an HTTP request whose body is one JSON object.
+fn read_request(stream: &mut TcpStream) -> String {
+    let mut request = Vec::new();
+    while !request.ends_with(b"}") {
+        let mut buffer = [0; 512];
+        let len = stream.read(&mut buffer).unwrap();
+        assert!(len > 0);
+        request.extend_from_slice(&buffer[..len]);
+    }
+    String::from_utf8_lossy(&request).into_owned()
+}
+
+/// Writes an HTTP response with the JSON-RPC result `result`.
+fn write_response(stream: &mut TcpStream, result: &str) {
+    let body = format!(r#"{{"jsonrpc":"2.0","id":1,"result":{result}}}"#);
+    let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close";
+    write!(
+        stream,
+        "{head}\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    )
+    .unwrap();
+}
+
+#[test]
+fn lost_volume_stays_empty_while_another_server_is_the_leader() {
+    let url = start_mock_conductor(ABC, &["b"]);
+    let unreachable = "http://127.0.0.1:1";
+    for first_start in [&["--first-start"][..], &[]] {
+        let volume = Volume::new();
+        let (code, output) = volume.start(
+            "a",
+            &[
+                &["--peer-rpc", unreachable, "--peer-rpc", &url],
+                first_start,
+            ]
+            .concat(),
+        );
+        assert_eq!(code, 0, "{output}");
+        assert_snapshot!("lost_volume", output.replace(&url, "URL"));
+        assert!(read_files(&volume.data()).is_empty());
+    }
+}
+
+#[test]
+fn new_member_gets_no_state_but_the_rpc_call_that_adds_it() {
+    let url = start_mock_conductor(ABC, &["b"]);
+    for extra_flags in [&FOUR_SERVERS[..], &[]] {
+        let volume = Volume::new();
+        let (code, output) = volume.start("d", &[&["--peer-rpc", &url], extra_flags].concat());
+        let address = if extra_flags.is_empty() {
+            "<host:port>"
+        } else {
+            "d.example:50050"
+        };
+        let call = format!("\"d\", \"{address}\", 0");
+        assert!(
+            code == 0 && output.contains("conductor_addServerAsVoter") && output.contains(&call),
+            "{code}: {output}"
+        );
+        assert!(read_files(&volume.data()).is_empty());
+    }
+}
+
+/// Other servers may have joined since the flags were written.
+#[test]
+fn only_a_sole_member_without_peers_is_generated_without_first_start() {
+    let alone = ["--nodes", "a.example:50050", "--server-ids", "a"];
+    let with_nonvoter = [
+        "--nodes",
+        "a.example:50050,b.example:50050",
+        "--server-ids",
+        "a,b",
+        "--nonvoters",
+        "b",
+    ];
+    let unreachable = ["--peer-rpc", "http://127.0.0.1:1"];
+    for (flags, expected_code) in [
+        (&[&alone[..], &unreachable].concat()[..], 1),
+        (&with_nonvoter, 1),
+        (&alone, 0),
+    ] {
+        let volume = Volume::new();
+        let (actual_code, output) = volume.start("a", flags);
+        assert_eq!(
+            (actual_code, volume.path("a").exists()),
+            (expected_code, expected_code == 0),
+            "{output}"
+        );
+    }
+}
+
+#[test]
+fn first_start_is_required_if_all_peers_are_down() {
+    let volume = Volume::new();
+    let peers = ["--peer-rpc", "http://127.0.0.1:1,http://127.0.0.1:2"];
+    let (code, output) = volume.start("a", &peers);
+    assert!(
+        code == 1 && output.contains("--first-start") && output.contains("recover --help"),
+        "{output}"
+    );
+    assert!(read_files(&volume.data()).is_empty());
+    let (code, output) = volume.start("a", &[&peers[..], &["--first-start"]].concat());
+    assert_eq!(code, 0, "{output}");
+    assert!(volume.path("a/raft-log.db").is_file());
+}
+
+/// The peer accepts connections and never responds, as it may behind a firewall or proxy.
+#[test]
+fn unresponsive_peer_prevents_generation() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let volume = Volume::new();
+    let (code, output) = volume.start(
+        "a",
+        &[
+            "--first-start",
+            "--peer-rpc",
+            "http://127.0.0.1:1",
+            "--peer-rpc",
+            &url,
+        ],
+    );
+    assert!(
+        code == 1 && output.contains(&url) && output.contains("no_proxy"),
+        "{code}: {output}"
+    );
+    assert!(read_files(&volume.data()).is_empty());
+}
+
+#[test]
+fn peers_without_a_leader_allow_a_first_start_and_are_otherwise_polled() {
+    let url = start_mock_conductor(ABC, &[""]);
+    let volume = Volume::new();
+    let (code, output) = volume.start("a", &["--peer-rpc", &url, "--first-start"]);
+    assert!(
+        code == 0 && volume.path("a/raft-log.db").is_file(),
+        "{output}"
+    );
+
+    // Without `--first-start`, the command waits for the election to end.
+    let url = start_mock_conductor(ABC, &["", "", "b"]);
+    let volume = Volume::new();
+    assert_eq!(volume.start_json("a", &["--peer-rpc", &url])["leader"], "b");
+}
+
+#[test]
+fn missing_peer_directories_are_reported_at_a_first_start() {
+    let volume = Volume::new();
+    let (code, output) = volume.start(
+        "a",
+        &["--first-start", "--peer-state", "/nowhere/B;/nowhere/C"],
+    );
+    assert!(
+        code == 0 && volume.path("a/raft-log.db").is_file(),
+        "{code}: {output}"
+    );
+    assert!(
+        output.contains("note: --peer-state: ")
+            && output.contains("/nowhere/B:")
+            && output.contains("/nowhere/C:")
+    );
+}
+
+#[test]
+fn used_state_in_a_peer_directory_prevents_generation() {
+    let volume = Volume::new();
+    let other = Volume::new();
+    let peer_dir = other.data();
+    let peer = ["--peer-state", peer_dir.to_str().unwrap()];
+    assert_eq!(
+        volume.start("a", &peer).0,
+        1,
+        "an empty directory proves nothing"
+    );
+    other.add_used_member("b");
+    let (code, output) = volume.start("a", &[&peer[..], &["--first-start"]].concat());
+
+    // Without a leader, an empty server must not be the one that completes a quorum.
+    assert!(
+        code == 1 && output.contains(other.path("b").to_str().unwrap()),
+        "{output}"
+    );
+    assert!(read_files(&volume.data()).is_empty());
+}
+
+#[test]
+fn unreadable_state_in_a_peer_directory_prevents_generation() {
+    let volume = Volume::new();
+    let other = Volume::new();
+    assert_eq!(other.generate(&["--only", "b"]).0, 0);
+    fs::write(other.path("b/raft-log.db"), "").unwrap();
+    let peers = other.data();
+    let (code, output) = volume.start(
+        "a",
+        &["--first-start", "--peer-state", peers.to_str().unwrap()],
+    );
+    assert!(
+        code == 1 && output.contains(other.path("b").to_str().unwrap()),
+        "{code}: {output}"
+    );
+    assert!(read_files(&volume.data()).is_empty());
+}

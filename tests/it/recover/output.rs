@@ -1,0 +1,153 @@
+//! The help, text and JSON output of a recovery from start to finish.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::{StoppedCluster, run_json};
+use crate::common::state::{run, tree};
+use crate::schemas::assert_form;
+
+#[test]
+fn help_explains_the_recovery_from_a_lost_quorum() {
+    insta::assert_snapshot!(run(&["recover", "--help"]).1);
+    insta::assert_snapshot!(run(&["recover", "plan", "--help"]).1);
+    insta::assert_snapshot!(run(&["recover", "apply", "--help"]).1);
+    insta::assert_snapshot!(run(&["recover", "collect", "--help"]).1);
+}
+
+#[test]
+fn cluster_is_recovered_from_two_of_three_servers() {
+    let stopped = StoppedCluster::new();
+    let server_a = stopped.server("a");
+    let info = ["info", "--entries", "2", "--state-dir", &server_a];
+    insta::assert_snapshot!(stopped.run(&info).1);
+
+    // Plan from `a` and `c`.
+    let plan = stopped.path("plan.json");
+    let args = [
+        "recover",
+        "plan",
+        &stopped.server("a"),
+        &stopped.server("c"),
+        "--output",
+        &plan,
+    ];
+    let (code, stdout, stderr) = stopped.run(&args);
+    assert_eq!((code, stderr.as_str()), (0, ""));
+    insta::assert_snapshot!(stdout);
+
+    // Apply the plan to each server, including the lost one.
+    fs::remove_dir_all(stopped.server("b")).unwrap();
+    let state = stopped.state_dir();
+    for id in ["a", "b", "c"] {
+        let (code, output) = run_json(&[
+            "recover",
+            "apply",
+            &plan,
+            "--state-dir",
+            state,
+            "--only",
+            id,
+        ]);
+        assert_eq!(
+            (code, &output["servers"]),
+            (0, &json!([{"id": id, "change": "written"}]))
+        );
+    }
+
+    // The result matches the plan.
+    let (code, stdout, _) = stopped.run(&[
+        "verify",
+        "--state-dir",
+        state,
+        "--expect",
+        &plan,
+        "--fail-on",
+        "warning",
+    ]);
+    assert_eq!(code, 0, "{stdout}");
+    insta::assert_snapshot!(stdout);
+    insta::assert_snapshot!(stopped.run(&info).1);
+
+    // Applying the plan again changes nothing.
+    let (code, output) = run_json(&["recover", "apply", &plan, "--state-dir", state]);
+    let unchanged = ["a", "b", "c"].map(|id| json!({"id": id, "change": "unchanged"}));
+    assert_eq!((code, &output["servers"]), (0, &json!(unchanged)));
+}
+
+#[test]
+fn collect_and_apply_print_their_result_first() {
+    let stopped = StoppedCluster::new();
+    let facts = stopped.path("b.json");
+    let plan = stopped.path("plan.json");
+    let output = stopped.path("new");
+    let collected = stopped
+        .run(&[
+            "recover",
+            "collect",
+            &stopped.server("b"),
+            "--output",
+            &facts,
+        ])
+        .1;
+    stopped.plan(&[stopped.server("a"), facts]);
+    let apply = ["recover", "apply", &plan, "--output-dir", &output];
+    insta::assert_snapshot!([collected, stopped.run(&apply).1, stopped.run(&apply).1].join("--\n"));
+}
+
+#[test]
+fn plan_matches_its_schema_and_planning_changes_nothing() {
+    let stopped = StoppedCluster::new();
+    let before = tree(&stopped.state);
+    let plan = stopped.plan(&[
+        stopped.server("a"),
+        stopped.server("b"),
+        stopped.server("c"),
+    ]);
+    assert_form("recover-plan-file", &plan);
+    assert_eq!(tree(&stopped.state), before);
+    let (code, stdout, _) = run(&["recover", "plan", stopped.state_dir(), "--format", "json"]);
+    let output: Value = serde_json::from_str(&stdout).unwrap();
+    assert_form("recover-plan", &output);
+    assert_eq!(
+        (code, &output["status"], &output["plan"]["servers"]),
+        (0, &"planned".into(), &plan["servers"])
+    );
+}
+
+#[test]
+fn every_json_output_matches_its_schema() {
+    let stopped = StoppedCluster::new();
+
+    let plan = stopped.path("plan.json");
+    let facts = stopped.path("b.json");
+    let refused = run_json(&["recover", "plan", &stopped.server("c"), "--output", &plan]).1;
+    assert_form("recover-plan", &refused);
+    assert_eq!(refused["status"], "refused");
+    assert_form(
+        "recover-collect",
+        &run_json(&[
+            "recover",
+            "collect",
+            &stopped.server("b"),
+            "--output",
+            &facts,
+        ])
+        .1,
+    );
+    stopped.plan(&[
+        stopped.server("a"),
+        stopped.server("b"),
+        stopped.server("c"),
+    ]);
+    let apply = [
+        "recover",
+        "apply",
+        &plan,
+        "--state-dir",
+        stopped.state_dir(),
+    ];
+    assert_form("recover-apply", &run_json(&apply).1);
+    assert_form("recover-apply", &run_json(&apply).1);
+}

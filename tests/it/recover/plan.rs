@@ -1,0 +1,317 @@
+//! The inputs, flags and refusals of `recover plan`.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use op_conductor_init::payload::Envelope;
+use op_conductor_init::raft::LogType;
+use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+use op_conductor_init::state::{StateDir, lock};
+use serde_json::{Value, json};
+
+use super::{StoppedCluster, run_json};
+use crate::common::state::{V3, V3_FILE, append, cluster, run};
+use crate::common::temp_dir;
+
+#[test]
+fn plan_from_one_of_three_servers_is_refused_with_the_possible_loss() {
+    let stopped = StoppedCluster::new();
+    let plan = stopped.path("plan.json");
+    let (code, stdout, stderr) =
+        stopped.run(&["recover", "plan", &stopped.server("c"), "--output", &plan]);
+    assert_eq!(code, 1);
+    insta::assert_snapshot!(stdout + "--\n" + &stderr);
+    assert!(!Path::new(&plan).exists());
+
+    // The refusal can be overridden, with ids in any case.
+    let allow = "recover-001,RECOVER-002";
+    let (code, _, stderr) = run(&[
+        "recover",
+        "plan",
+        &stopped.server("c"),
+        "--output",
+        &plan,
+        "--allow",
+        allow,
+    ]);
+    assert_eq!(code, 0, "{stderr}");
+}
+
+#[test]
+fn server_may_be_given_by_its_database_files() {
+    let stopped = StoppedCluster::new();
+    let files = [LOG_FILE, STABLE_FILE].map(|name| format!("{}/{name}", stopped.server("b")));
+    let (code, stdout, stderr) = stopped.run(&[
+        "recover",
+        "plan",
+        &stopped.server("a"),
+        &files[0],
+        &files[1],
+    ]);
+    assert!(code == 0 && stderr.is_empty(), "{stdout}{stderr}");
+}
+
+#[test]
+fn salvaged_server_does_not_count_toward_the_quorum() {
+    let stopped = StoppedCluster::new();
+    let plan = stopped.path("plan.json");
+    let out = stopped.path("out");
+    let salvaged = run(&[
+        "salvage",
+        "--state-dir",
+        &stopped.server("c"),
+        "--output-dir",
+        &out,
+    ]);
+    assert_eq!(salvaged.0, 0, "nothing was lost: {salvaged:?}");
+    let inputs = [&stopped.server("a"), &stopped.path("out/c")];
+    // A mark that cannot be read has the same effect.
+    fs::write(stopped.state.join("b/salvage.json"), "{").unwrap();
+    for salvaged in [inputs[1], &stopped.server("b")] {
+        let (code, output) = run_json(&["recover", "plan", inputs[0], salvaged, "--output", &plan]);
+        assert_eq!(
+            (code, &output["plan"]["coverage"]["counted"]),
+            (1, &json!(["a"]))
+        );
+    }
+}
+
+#[test]
+fn existing_plan_is_not_overwritten_by_a_different_one() {
+    let stopped = StoppedCluster::new();
+    stopped.plan(&[stopped.server("a"), stopped.server("b")]);
+    stopped.plan(&[stopped.server("b"), stopped.server("a")]);
+    let plan = stopped.path("plan.json");
+    let before = fs::read(&plan).unwrap();
+    let (code, _, stderr) = run(&[
+        "recover",
+        "plan",
+        &stopped.server("a"),
+        &stopped.server("c"),
+        "--output",
+        &plan,
+    ]);
+    assert!(code == 1 && stderr.contains(&plan), "{stderr}");
+    assert_eq!(fs::read(&plan).unwrap(), before);
+}
+
+/// Returns `text` with a byte order mark in UTF-8, UTF-16LE and UTF-16BE, as editors may save it.
+fn encode_with_byte_order_mark(text: &str) -> [Vec<u8>; 3] {
+    let text = format!("\u{feff}{text}");
+    let little_endian = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let big_endian = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+    [text.into_bytes(), little_endian, big_endian]
+}
+
+#[test]
+fn collected_facts_and_backups_are_accepted_as_inputs() {
+    let stopped = StoppedCluster::new();
+    let facts = stopped.path("b.json");
+    let (code, stdout, stderr) = stopped.run(&[
+        "recover",
+        "collect",
+        &stopped.server("b"),
+        "--output",
+        &facts,
+    ]);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    let backups = stopped.path("backups");
+    run(&[
+        "backup",
+        "--state-dir",
+        &stopped.server("c"),
+        "--backup-dir",
+        &backups,
+        "--archive",
+    ]);
+    let backup = fs::read_dir(&backups)
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
+
+    // The facts are still accepted after an editor has changed their encoding.
+    let text = fs::read_to_string(&facts).unwrap();
+    for saved in encode_with_byte_order_mark(&text) {
+        let saved_path = stopped.path("saved.json");
+        fs::write(&saved_path, saved).unwrap();
+        assert_eq!(
+            stopped.plan(&[stopped.server("a"), saved_path])["inputs"][1]["origin"],
+            "collected"
+        );
+        fs::remove_file(stopped.path("plan.json")).unwrap();
+    }
+
+    // All three kinds of input can be mixed, but a backup does not count toward the quorum.
+    let plan = stopped.plan(&[
+        stopped.server("a"),
+        facts,
+        backup.to_str().unwrap().to_owned(),
+    ]);
+    let origins: Vec<_> = plan["inputs"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|input| input["origin"].as_str().unwrap())
+        .collect();
+    assert_eq!(origins, ["directory", "collected", "backup"]);
+    assert_eq!(plan["coverage"]["counted"], json!(["a", "b"]));
+    assert_eq!(plan["head"]["number"], 101);
+}
+
+#[test]
+fn invalid_input_is_named_in_the_error() {
+    let stopped = StoppedCluster::new();
+    let file = stopped.path("file");
+    fs::write(&file, "hello").unwrap();
+    let (code, _, stderr) = stopped.run(&["recover", "plan", &file]);
+    assert!(code == 2 && stderr.contains("DIR/file"), "{stderr}");
+    let empty = stopped.path("empty");
+    fs::create_dir(&empty).unwrap();
+    let (code, _, stderr) = stopped.run(&["recover", "plan", &empty]);
+    assert!(code == 2 && stderr.contains("DIR/empty"), "{stderr}");
+    fs::create_dir(stopped.dir.path().join("empty/raft-backup-20260101-000000")).unwrap();
+    let (_, _, stderr) = stopped.run(&["recover", "plan", &empty]);
+    assert!(
+        stderr.contains("DIR/empty") && stderr.contains("raft-backup-20260101-000000"),
+        "{stderr}"
+    );
+    let (code, _, stderr) = stopped.run(&["recover", "apply", &file, "--state-dir", "."]);
+    assert!(code == 2 && stderr.contains("DIR/file"), "{stderr}");
+}
+
+/// Returns the checks that refuse a plan from these two servers.
+fn refusals(servers: &[String; 2]) -> Value {
+    let (code, output) = run_json(&["recover", "plan", &servers[0], &servers[1]]);
+    assert_eq!(code, 1, "{output}");
+    output["refused_by"].clone()
+}
+
+#[test]
+fn running_server_and_corrupt_source_server_are_refused_by_separate_checks() {
+    let stopped = StoppedCluster::new();
+    let servers = ["a", "b"].map(|id| stopped.server(id));
+
+    // A running server is refused, and does not count toward the quorum either.
+    let running = lock(&[StateDir::new(&servers[0])], Duration::ZERO).unwrap();
+
+    assert_eq!(
+        refusals(&servers),
+        json!(["RECOVER-001", "RECOVER-002", "RECOVER-008"])
+    );
+    drop(running);
+
+    let mut block = Envelope::decode(V3)
+        .unwrap()
+        .child()
+        .unwrap()
+        .child()
+        .unwrap()
+        .encode();
+
+    // Corrupt the state root, which follows the parent beacon block root, the parent hash and the
+    // fee recipient.
+    block[32 + 32 + 20] ^= 1;
+    for server in &servers {
+        append(
+            &Path::new(server).join(LOG_FILE),
+            6,
+            1005,
+            LogType::Command,
+            Some(&block),
+        );
+    }
+    assert_eq!(refusals(&servers), json!(["RECOVER-005"]));
+}
+
+#[test]
+fn file_with_a_later_format_version_is_refused_with_the_release_that_wrote_it() {
+    let stopped = StoppedCluster::new();
+    let facts = stopped.path("b.json");
+    let plan = stopped.path("plan.json");
+    stopped.run(&[
+        "recover",
+        "collect",
+        &stopped.server("b"),
+        "--output",
+        &facts,
+    ]);
+    stopped.plan(&[stopped.server("a"), facts.clone()]);
+    for file in [&facts, &plan] {
+        let text = fs::read_to_string(file).unwrap();
+        fs::write(
+            file,
+            text.replace("\"format_version\": 1", "\"format_version\": 2"),
+        )
+        .unwrap();
+    }
+    let release = env!("CARGO_PKG_VERSION");
+    for args in [
+        ["recover", "plan", &facts, "--quiet"],
+        ["recover", "apply", &plan, "--state-dir=."],
+    ] {
+        let (code, _, stderr) = stopped.run(&args);
+        assert!(
+            code == 2 && stderr.contains("version 2") && stderr.contains(release),
+            "{args:?}: {stderr}"
+        );
+    }
+}
+
+#[test]
+fn flags_change_the_members_leader_and_head() {
+    let stopped = StoppedCluster::new();
+    let state = stopped.state_dir();
+    let head = stopped.path("head.ssz");
+    fs::write(&head, V3).unwrap();
+    let flags = [
+        "--set",
+        "a=new:1",
+        "--remove",
+        "b",
+        "--add",
+        "d=d:1",
+        "--nonvoters",
+        "c",
+        "--initial-leader",
+        "d",
+    ];
+    let (code, stdout, stderr) = stopped.run(
+        &[
+            &[
+                "recover",
+                "plan",
+                state,
+                "--unsafe-head",
+                &head,
+                "--allow",
+                "RECOVER-003",
+            ],
+            &flags[..],
+        ]
+        .concat(),
+    );
+    assert_eq!(code, 0, "{stderr}");
+    insta::assert_snapshot!(stdout);
+}
+
+#[test]
+fn plan_for_freshly_generated_state_suggests_generate() {
+    let dir = temp_dir();
+    let state = cluster(dir.path());
+
+    let (code, stdout, stderr) = run(&[
+        "recover",
+        "plan",
+        state.join("a").to_str().unwrap(),
+        "--unsafe-head",
+        V3_FILE,
+    ]);
+    assert_eq!(code, 1, "{stderr}");
+    assert!(
+        stdout.contains("RECOVER-001") && stdout.contains("`generate`"),
+        "{stdout}"
+    );
+}

@@ -1,0 +1,220 @@
+//! Existing state that must not be replaced casually, because it has been used or is unreadable.
+
+use std::fs;
+use std::path::Path;
+
+use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+use serde_json::{Value, json};
+
+use super::{Fixture, assert_unchanged};
+use crate::backup::set_file_len;
+use crate::common::state::{run, snapshot, tree};
+use crate::restore::restore;
+
+/// Makes the state in a server directory unreadable.
+type Corruption = fn(&Path);
+
+const CORRUPTIONS: [(&str, Corruption); 4] = [
+    ("all logs cut", |server| {
+        set_file_len(&server.join(LOG_FILE), 5000)
+    }),
+    ("all stable stores cut", |server| {
+        set_file_len(&server.join(STABLE_FILE), 5000)
+    }),
+    ("both cut", |server| {
+        set_file_len(&server.join(LOG_FILE), 100);
+        set_file_len(&server.join(STABLE_FILE), 100);
+    }),
+    ("stable stores missing", |server| {
+        fs::remove_file(server.join(STABLE_FILE)).unwrap()
+    }),
+];
+
+/// Returns whether `stderr` names server `b` together with the term and the unsafe head of its used
+/// state.
+fn describes_used_state(stderr: &str) -> bool {
+    let words: Vec<&str> = stderr
+        .split(|character: char| !character.is_alphanumeric())
+        .collect();
+    ["b", "1004", "100"]
+        .iter()
+        .all(|expected| words.contains(expected))
+}
+
+#[test]
+fn unreadable_state_is_not_assumed_to_be_older_than_the_backup() {
+    let fixture = Fixture::new();
+    let backup = fixture.back_up(&fixture.state);
+    for (case, corrupt) in CORRUPTIONS {
+        let state = fixture.path(&case.replace(' ', "-"));
+        assert_eq!(fixture.generate(&state, &["--initial-term", "50"]).0, 0);
+        for id in ["a", "b", "c"] {
+            corrupt(&state.join(id));
+        }
+        let before = tree(&state);
+
+        // The restore is refused, and the plan shows the current state as unknown.
+        let (code, stdout, stderr) = restore(&backup, &state, &["--force", "--format", "json"]);
+        assert_eq!(code, 1, "{case}: {stderr}");
+        let plan: Value = serde_json::from_str(&stdout).unwrap();
+        assert!(
+            plan["plan"]["refused_by"]
+                .as_array()
+                .unwrap()
+                .contains(&json!("GUARD-010")),
+            "{case}: {plan:#}"
+        );
+        assert_eq!(plan["plan"]["nodes"][0]["now"], Value::Null);
+
+        // Even if the checks are allowed, the unreadable state cannot be discarded, because it may
+        // be the only copy.
+        let guards = ["GUARD-002", "GUARD-003", "GUARD-004", "GUARD-010"];
+        let allow: Vec<&str> = guards.iter().flat_map(|id| ["--allow", id]).collect();
+        let (code, _, stderr) = restore(
+            &backup,
+            &state,
+            &[&["--force", "--discard-replaced"], &allow[..]].concat(),
+        );
+        assert_eq!(code, 1, "{stderr}");
+        assert!(tree(&state) == before, "{case}");
+        assert_eq!(
+            restore(&backup, &state, &[&["--force"], &allow[..]].concat()).0,
+            0,
+            "{case}"
+        );
+    }
+}
+
+#[test]
+fn generate_describes_the_used_state_that_it_would_replace() {
+    let fixture = Fixture::new();
+    snapshot(&fixture.state.join("b"), 2, 1);
+    let before = tree(&fixture.state);
+    for flags in [&[][..], &["--dry-run"]] {
+        let (code, _, stderr) =
+            fixture.generate(&fixture.state, &[&["--initial-term", "9"], flags].concat());
+        assert_eq!(code, 1, "{stderr}");
+        assert!(describes_used_state(&stderr), "{stderr}");
+        assert!(
+            !stderr.contains("--force"),
+            "--force must not be suggested for used state: {stderr}"
+        );
+        assert_unchanged(&fixture.state, &before);
+    }
+
+    // The same holds for a cluster with other servers, because cluster.json would be replaced.
+    let nodes = [
+        "--nodes",
+        "x.example:1,y.example:1,z.example:1",
+        "--server-ids",
+        "x,y,z",
+        "--initial-leader",
+        "x",
+    ];
+    let output = ["generate", "--output-dir", fixture.state.to_str().unwrap()];
+    let (code, _, stderr) = run(&[&output[..], &nodes].concat());
+    assert!(
+        code == 1 && describes_used_state(&stderr) && !stderr.contains("--force"),
+        "{stderr}"
+    );
+
+    // With `--force`, the state is still described.
+    let (code, _, stderr) = fixture.generate(&fixture.state, &["--initial-term", "9", "--force"]);
+    assert_eq!(code, 0, "{stderr}");
+    assert!(describes_used_state(&stderr), "{stderr}");
+}
+
+/// A server with generated state could vote against entries that the others have committed.
+#[test]
+fn single_server_is_not_generated_next_to_used_servers() {
+    let fixture = Fixture::new();
+    snapshot(&fixture.state.join("b"), 2, 1);
+    assert_eq!(
+        fixture.generate(&fixture.state, &["--only", "a"]).0,
+        0,
+        "an existing server is left unchanged"
+    );
+
+    // A missing server must be re-added through the leader, unless `--force` is given.
+    fs::remove_dir_all(fixture.state.join("a")).unwrap();
+    let before = tree(&fixture.state);
+    let (code, _, stderr) = fixture.generate(&fixture.state, &["--only", "a"]);
+    assert_eq!(code, 1, "{stderr}");
+    assert!(describes_used_state(&stderr), "{stderr}");
+    assert!(
+        stderr.contains("conductor_addServerAsVoter") && !stderr.contains("--force"),
+        "{stderr}"
+    );
+    assert_unchanged(&fixture.state, &before);
+    assert_eq!(
+        fixture
+            .generate(&fixture.state, &["--only", "a", "--force"])
+            .0,
+        0
+    );
+}
+
+#[test]
+fn force_is_not_suggested_if_only_snapshots_remain() {
+    let fixture = Fixture::new();
+    for id in ["a", "b", "c"] {
+        snapshot(&fixture.state.join(id), 9, 4);
+        for name in ["raft-log.db", "raft-stable.db"] {
+            fs::remove_file(fixture.state.join(id).join(name)).unwrap();
+        }
+    }
+    let (code, _, stderr) = fixture.generate(&fixture.state, &[]);
+    assert_eq!(code, 1, "{stderr}");
+    assert!(!stderr.contains("--force"), "{stderr}");
+}
+
+#[test]
+fn restore_of_the_clusters_own_backup_may_change_an_address() {
+    let fixture = Fixture::new();
+    let backup = fixture.back_up(&fixture.state);
+
+    // Only one host has moved.
+    let renames = ["--rename-address", "a.example:50050=a.new:50050"];
+    let (code, stdout, stderr) = fixture.restore(&backup, &[&["--force"], &renames[..]].concat());
+    assert_eq!(
+        code, 0,
+        "a vote for the old address counts as the same vote: {stdout}{stderr}"
+    );
+}
+
+#[test]
+fn renames_are_validated_like_the_names_of_a_new_cluster() {
+    let fixture = Fixture::new();
+    let backup = fixture.back_up(&fixture.state);
+    let target = fixture.path("new");
+    let invalid_ids = [
+        ".op-conductor-init-x",
+        "../x",
+        "x/y",
+        "cluster.json",
+        "snapshots",
+        "raft-log.db",
+        ".",
+        "B",
+    ];
+    let invalid_addresses = [
+        "nonsense",
+        "a:0",
+        "http://x:1",
+        "b.example.:50050",
+        "B.example:50050",
+    ];
+    let id_renames = invalid_ids.map(|id| ("--rename-server", format!("a={id}")));
+    let address_renames =
+        invalid_addresses.map(|address| ("--rename-address", format!("a.example:50050={address}")));
+
+    for (flag, rename) in id_renames.into_iter().chain(address_renames) {
+        let (code, _, stderr) = restore(&backup, &target, &["--force", flag, &rename]);
+        assert_eq!(code, 1, "{rename:?}: {stderr}");
+        assert!(!target.exists(), "{rename:?}");
+    }
+    assert_eq!(
+        restore(&backup, &target, &["--force", "--rename-server", "a=A1"]).0,
+        0
+    );
+}

@@ -1,0 +1,169 @@
+//! Commands that run out of disk space or file descriptors.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Command, Output};
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use super::{CLUSTER_FLAGS, Fixture, assert_unchanged};
+use crate::common::state::tree;
+use crate::common::temp_dir;
+
+#[test]
+fn restore_without_enough_free_space_is_refused_before_copying() {
+    let fixture = Fixture::new();
+    let backup = fixture.back_up(&fixture.state);
+    let manifest = backup.join("manifest.json");
+    let mut document: Value = serde_json::from_slice(&fs::read(&manifest).unwrap()).unwrap();
+    document["files"][0]["size"] = json!(1_u64 << 60);
+    fs::write(&manifest, document.to_string()).unwrap();
+    let before = tree(&fixture.state);
+    let (code, stdout, stderr) = fixture.restore(&backup, &["--force"]);
+    assert_eq!(code, 1, "{stderr}");
+    assert!(
+        stderr.contains("GUARD-009") && stdout.contains("error[GUARD-009]"),
+        "{stdout}{stderr}"
+    );
+    assert_unchanged(&fixture.state, &before);
+}
+
+#[test]
+fn file_size_limit_is_an_error_and_leaves_nothing_behind() {
+    let fixture = Fixture::new();
+    let before = tree(&fixture.state);
+    let mut command = Command::new("sh");
+    let program = env!("CARGO_BIN_EXE_op-conductor-init");
+    command.args([
+        "-c",
+        "ulimit -f 8 && exec \"$0\" \"$@\"",
+        program,
+        "generate",
+        "--initial-term",
+        "9",
+        "--force",
+    ]);
+    let output = command
+        .args(CLUSTER_FLAGS)
+        .arg("--output-dir")
+        .arg(&fixture.state)
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    assert_unchanged(&fixture.state, &before);
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
+fn completed_work_is_reported_on_stderr_if_stdout_is_full() {
+    let fixture = Fixture::new();
+    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .args([
+            "compact",
+            "--in-place",
+            "--state-dir",
+            fixture.state.to_str().unwrap(),
+        ])
+        .stdout(File::options().write(true).open("/dev/full").unwrap())
+        .output()
+        .unwrap();
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    assert_snapshot!(stderr);
+}
+
+/// Runs the program in `dir` after the shell command `ulimit` has set a resource limit.
+fn run_with_limit(dir: &Path, ulimit: &str, args: &[&str]) -> Output {
+    Command::new("sh")
+        .current_dir(dir)
+        .args(["-c", &format!("{ulimit} && exec \"$0\" \"$@\"")])
+        .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .args(args)
+        .output()
+        .unwrap()
+}
+
+/// Runs the program with a soft limit of 64 open files, asserts that it succeeds, and returns its
+/// standard output.
+fn succeed_with_soft_limit(dir: &Path, args: &[&str]) -> String {
+    let output = run_with_limit(dir, "ulimit -Sn 64", args);
+    assert!(
+        output.status.success(),
+        "{args:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// During the swap, the logs of 40 servers are locked, which leaves 24 of 64 descriptors for
+/// everything else.
+#[test]
+fn soft_limit_on_open_files_is_raised_and_the_hard_limit_is_reported() {
+    const SERVER_COUNT: usize = 40;
+    let dir = temp_dir();
+    let ids: Vec<String> = (0..SERVER_COUNT)
+        .map(|number| format!("n{number}"))
+        .collect();
+    let nodes: Vec<String> = ids.iter().map(|id| format!("{id}.example:50050")).collect();
+    let ids = ids.join(",");
+    let nodes = nodes.join(",");
+    let cluster_flags = [
+        "--nodes",
+        &nodes,
+        "--server-ids",
+        &ids,
+        "--output-dir",
+        "state",
+        "--initial-leader",
+    ];
+    succeed_with_soft_limit(
+        dir.path(),
+        &[&["generate"], &cluster_flags[..], &["n0"]].concat(),
+    );
+    succeed_with_soft_limit(
+        dir.path(),
+        &[&["generate", "--force"], &cluster_flags[..], &["n1"]].concat(),
+    );
+    let output = succeed_with_soft_limit(
+        dir.path(),
+        &[
+            "backup",
+            "--state-dir",
+            "state",
+            "--backup-dir",
+            "backups",
+            "--format",
+            "json",
+        ],
+    );
+    let output: Value = serde_json::from_str(&output).unwrap();
+    succeed_with_soft_limit(
+        dir.path(),
+        &[
+            "restore",
+            "--force",
+            "--state-dir",
+            "state",
+            "--backup-dir",
+            output["backup"].as_str().unwrap(),
+        ],
+    );
+
+    // A hard limit cannot be raised, so the error names it.
+    let refused = run_with_limit(
+        dir.path(),
+        "ulimit -n 64",
+        &["compact", "--in-place", "--state-dir", "state"],
+    );
+    assert_eq!(refused.status.code(), Some(2));
+    assert!(
+        String::from_utf8(refused.stderr)
+            .unwrap()
+            .contains("ulimit -n")
+    );
+    succeed_with_soft_limit(
+        dir.path(),
+        &["compact", "--in-place", "--state-dir", "state"],
+    );
+}

@@ -1,0 +1,204 @@
+//! Symbolic links in or to the state, which are never followed by accident or replaced by a copy.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use insta::assert_snapshot;
+use op_conductor_init::durable;
+
+use super::{Fixture, assert_unchanged, error_line};
+use crate::backup::run_backup;
+use crate::common::state::{run, snapshot, tree};
+use crate::restore::restore;
+
+/// Returns the message of the error for a symbolic link at `path`.
+fn symlink_error(path: PathBuf) -> String {
+    durable::Error::Symlink { path }.to_string()
+}
+
+#[test]
+fn linked_server_directory_is_refused_or_stays_a_link() {
+    let fixture = Fixture::new();
+    let backup = fixture.back_up(&fixture.newer);
+    fs::create_dir(fixture.path("disk")).unwrap();
+    fs::rename(fixture.state.join("b"), fixture.path("disk/volume-7")).unwrap();
+    symlink("../disk/volume-7", fixture.state.join("b")).unwrap();
+
+    // Commands on the parent directory would replace the link, so they are refused.
+    let before = (tree(&fixture.state), tree(&fixture.path("disk")));
+    for (code, _, stderr) in [
+        fixture.generate(&fixture.state, &["--initial-term", "50", "--force"]),
+        fixture.restore(&backup, &["--force"]),
+        fixture.compact(&["--in-place"]),
+    ] {
+        assert_eq!(code, 1, "{stderr}");
+        assert!(
+            stderr.contains(&symlink_error(fixture.state.join("b"))),
+            "{stderr}"
+        );
+        assert!(
+            (tree(&fixture.state), tree(&fixture.path("disk"))) == before,
+            "a refusal changes nothing"
+        );
+    }
+
+    // Commands on the link itself change the files in its target.
+    let server = fixture.state.join("b");
+    for (code, _, stderr) in [
+        run(&[
+            "compact",
+            "--in-place",
+            "--discard-replaced",
+            "--state-dir",
+            server.to_str().unwrap(),
+        ]),
+        restore(
+            &backup,
+            &server,
+            &["--force", "--node", "b", "--allow", "GUARD-005"],
+        ),
+    ] {
+        assert_eq!(code, 0, "{stderr}");
+        assert!(server.is_symlink());
+    }
+
+    assert!(
+        fs::read(fixture.path("disk/volume-7/raft-stable.db")).unwrap()
+            == fs::read(fixture.newer.join("b/raft-stable.db")).unwrap()
+    );
+}
+
+#[test]
+fn replacement_is_refused_if_a_server_has_linked_files() {
+    let fixture = Fixture::new();
+    let backup = fixture.back_up(&fixture.newer);
+    let plan = fixture.plan_recovery();
+    fs::create_dir(fixture.path("disk")).unwrap();
+    for name in ["snapshots", "raft-log.db"] {
+        let link = fixture.state.join("b").join(name);
+        _ = fs::rename(&link, fixture.path("disk").join(name));
+        fs::create_dir_all(fixture.path("disk/snapshots")).unwrap();
+        symlink(fixture.path("disk").join(name), &link).unwrap();
+        let before = (tree(&fixture.state), tree(&fixture.path("disk")));
+        let mut results = vec![
+            fixture.generate(&fixture.state, &["--initial-term", "50", "--force"]),
+            fixture.restore(&backup, &["--force"]),
+            fixture.apply_recovery(&plan),
+        ];
+        if name == "raft-log.db" {
+            // Compaction replaces only the databases, so linked snapshots do not affect it.
+            results.push(fixture.compact(&["--in-place"]));
+        }
+        for (code, _, stderr) in results {
+            assert_eq!(code, 1, "{stderr}");
+            assert!(stderr.contains(&symlink_error(link.clone())), "{stderr}");
+            assert!(
+                (tree(&fixture.state), tree(&fixture.path("disk"))) == before,
+                "a refusal changes nothing"
+            );
+        }
+        fs::remove_file(&link).unwrap();
+        fs::rename(fixture.path("disk").join(name), &link).unwrap();
+    }
+}
+
+#[test]
+fn backup_follows_no_link_to_a_foreign_file() {
+    let fixture = Fixture::new();
+    snapshot(&fixture.state.join("a"), 2, 1);
+    fs::write(fixture.path("secret"), "root's").unwrap();
+    fs::remove_file(fixture.state.join("cluster.json")).unwrap();
+    symlink(fixture.path("secret"), fixture.state.join("cluster.json")).unwrap();
+    let backup = fixture.back_up(&fixture.state);
+    assert!(!backup.join("cluster.json").exists());
+
+    // A link inside a snapshot is an error.
+    symlink(
+        fixture.path("secret"),
+        fixture.state.join("a/snapshots/1-2-1/note"),
+    )
+    .unwrap();
+    let (code, _, stderr) = run_backup(&fixture.state, &fixture.path("backups"), &[]);
+    assert_eq!(code, 2, "{stderr}");
+    assert!(stderr.contains("snapshots/1-2-1/note"), "{stderr}");
+}
+
+#[test]
+fn output_inside_a_linked_snapshots_directory_is_refused() {
+    let fixture = Fixture::new();
+    fs::create_dir_all(fixture.path("disk/1-2-3")).unwrap();
+    symlink(fixture.path("disk"), fixture.state.join("a/snapshots")).unwrap();
+
+    // A link named `snapshots` inside a snapshot is not followed.
+    symlink("..", fixture.path("disk/1-2-3/snapshots")).unwrap();
+    let output = fixture.path("disk/1-2-3/output");
+
+    let mut errors = Vec::new();
+    for (code, _, stderr) in [
+        run_backup(&fixture.state, &output, &[]),
+        fixture.compact(&["--output-dir", output.to_str().unwrap()]),
+    ] {
+        assert_eq!(code, 1, "{stderr}");
+        errors.push(error_line(&stderr, &fixture));
+        assert!(!output.exists());
+    }
+    assert_snapshot!(errors.join("\n"));
+
+    // Another output directory works, and the inner link is not copied.
+    let (code, _, stderr) =
+        fixture.compact(&["--output-dir", fixture.path("compacted").to_str().unwrap()]);
+    assert_eq!(code, 0, "{stderr}");
+    assert_eq!(
+        fs::read_dir(fixture.path("compacted/a/snapshots/1-2-3"))
+            .unwrap()
+            .count(),
+        0
+    );
+}
+
+/// Runs `verify` with a JUnit report at `report`, and returns its exit status.
+fn verify_with_report(state: &Path, report: &Path) -> i32 {
+    run(&[
+        "verify",
+        "--state-dir",
+        state.to_str().unwrap(),
+        "--junit",
+        report.to_str().unwrap(),
+    ])
+    .0
+}
+
+#[test]
+fn output_file_replaces_a_link_and_not_its_target() {
+    let fixture = Fixture::new();
+    let before = tree(&fixture.state);
+    symlink(
+        fixture.state.join("a/raft-log.db"),
+        fixture.path("report.xml"),
+    )
+    .unwrap();
+
+    assert_eq!(
+        verify_with_report(&fixture.state, &fixture.path("report.xml")),
+        0
+    );
+    assert!(!fixture.path("report.xml").is_symlink());
+    assert_eq!(
+        verify_with_report(&fixture.state, &fixture.state.join("a/raft-log.db")),
+        2
+    );
+
+    // The same holds for manual pages.
+    fs::create_dir(fixture.path("man")).unwrap();
+    symlink(
+        fixture.state.join("b/raft-log.db"),
+        fixture.path("man/op-conductor-init.1"),
+    )
+    .unwrap();
+    assert_eq!(
+        run(&["man", "--output-dir", fixture.path("man").to_str().unwrap()]).0,
+        0
+    );
+    assert_unchanged(&fixture.state, &before);
+}

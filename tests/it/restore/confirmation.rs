@@ -1,0 +1,136 @@
+//! What a restore shows before it writes: the dry run and the confirmation prompt.
+
+use std::io::{Read, Write};
+use std::process::{Command, Stdio};
+
+use op_conductor_init::raft::LogType;
+use serde_json::Value;
+
+use super::{Fixture, numbers_in, restore};
+use crate::common::state::{append, snapshot, tree};
+use crate::quorum::block;
+
+/// Files that the backup lacks are moved to the directory of the replaced state.
+#[test]
+fn plan_lists_the_files_that_the_restore_removes() {
+    let fixture = Fixture::new();
+    snapshot(&fixture.state.join("a"), 3, 1);
+    let (code, stdout, stderr) = fixture.restore(&["--dry-run", "--format", "json"]);
+    let plan: Value =
+        serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{code}: {error}: {stderr}"));
+    let files = plan["plan"]["files"].as_array().unwrap();
+    let removed: Vec<&str> = files
+        .iter()
+        .filter(|file| file["after"].is_null())
+        .map(|file| file["path"].as_str().unwrap())
+        .collect();
+    assert_eq!(
+        removed,
+        ["a/snapshots/1-3-1/meta.json", "a/snapshots/1-3-1/state.bin"],
+        "{files:?}"
+    );
+}
+
+#[test]
+fn dry_run_shows_the_plan_and_changes_nothing() {
+    let fixture = Fixture::new();
+    fixture.set_stable("a", "Other", b"x");
+    let before = tree(&fixture.state);
+    let (code, stdout, stderr) = fixture.restore(&["--dry-run"]);
+    assert_eq!(code, 0, "{stderr}");
+    for text in ["a/raft-stable.db", "c/raft-log.db", "\na  ", "1004"] {
+        assert!(stdout.contains(text), "{text}: {stdout}");
+    }
+    assert!(tree(&fixture.state) == before);
+
+    // A missing target directory is not created either.
+    let nowhere = fixture.dir.path().join("nowhere/x");
+    assert_eq!(restore(&fixture.backup, &nowhere, &["--dry-run"]).0, 0);
+    assert!(!nowhere.parent().unwrap().exists());
+}
+
+#[test]
+fn restore_without_a_terminal_needs_force() {
+    let fixture = Fixture::new();
+    let before = tree(&fixture.state);
+    let (code, _, stderr) = fixture.restore(&[]);
+    assert_eq!(code, 1);
+    assert!(
+        stderr.contains("--force") && stderr.contains("--dry-run"),
+        "{stderr}"
+    );
+    assert!(tree(&fixture.state) == before);
+}
+
+/// Runs a restore on a terminal, and types `input` at the prompt. An empty `input` ends the input
+/// instead. Returns the exit status and everything that the terminal showed.
+fn restore_on_terminal(fixture: &Fixture, input: &str, flags: &str) -> (i32, String) {
+    let binary = env!("CARGO_BIN_EXE_op-conductor-init");
+    let line = format!(
+        "{binary} restore --backup-dir {} --state-dir {} {flags}",
+        fixture.backup.display(),
+        fixture.state.display()
+    );
+    let mut child = Command::new("script")
+        .args(["-qec", &line, "/dev/null"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+
+    // Wait for the prompt.
+    let mut stdin = child.stdin.take().unwrap();
+    let mut stdout = child.stdout.take().unwrap();
+    let mut screen = Vec::new();
+    while !screen.ends_with(b"[y/N] ") {
+        let mut byte = [0];
+        stdout.read_exact(&mut byte).unwrap();
+        screen.extend(byte);
+    }
+    // The end of input on a terminal is Ctrl-D.
+    let typed = if input.is_empty() { "\u{4}" } else { input };
+    stdin.write_all(typed.as_bytes()).unwrap();
+    stdout.read_to_end(&mut screen).unwrap();
+    drop(stdin);
+    (
+        child.wait().unwrap().code().unwrap(),
+        String::from_utf8_lossy(&screen).into_owned(),
+    )
+}
+
+#[test]
+#[ignore = "extended: needs script from util-linux"]
+fn only_yes_confirms_the_prompt() {
+    let fixture = Fixture::new();
+    fixture.set_stable("a", "Other", b"x");
+    let before = tree(&fixture.state);
+    for input in ["n\n", "\n", "yess\n", ""] {
+        let (code, screen) = restore_on_terminal(&fixture, input, "");
+        assert_eq!(code, 1, "{input:?}: {screen}");
+        assert!(
+            !screen.contains("error:") && !screen.contains("OK:"),
+            "{input:?}: {screen}"
+        );
+        assert!(tree(&fixture.state) == before, "{input:?}");
+    }
+    let (_, screen) = restore_on_terminal(&fixture, "n\n", "--format json");
+    assert!(screen.contains("\"status\": \"declined\""), "{screen}");
+    assert_eq!(restore_on_terminal(&fixture, "y\n", "").0, 0);
+    assert!(tree(&fixture.state) != before);
+}
+
+#[test]
+#[ignore = "extended: needs script from util-linux"]
+fn prompt_names_the_current_and_the_restored_block() {
+    let fixture = Fixture::new();
+    append(
+        &fixture.state.join("a/raft-log.db"),
+        4,
+        4,
+        LogType::Command,
+        Some(&block(105).1),
+    );
+    let (_, screen) = restore_on_terminal(&fixture, "n\n", "--allow GUARD-004");
+    let prompt = screen.lines().find(|line| line.contains("[y/N]")).unwrap();
+    assert_eq!(numbers_in(prompt), [3, 105, 100], "{screen}");
+}

@@ -1,0 +1,246 @@
+//! Which files a restore writes, and with which modes and owners.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
+use std::path::Path;
+
+use super::{Fixture, read_state, restore, undo_command};
+use crate::backup::{back_up, permission_bits};
+use crate::common::state::{run, snapshot, tree};
+
+#[test]
+fn directory_and_archive_restore_the_same_files() {
+    for flags in [&[][..], &["--archive"]] {
+        let fixture = Fixture::with_backup_flags(flags);
+        fs::set_permissions(
+            fixture.state.join("a/snapshots"),
+            Permissions::from_mode(0o750),
+        )
+        .unwrap();
+        let before = read_state(&fixture.state);
+
+        // Restore over state that lacks a server and has a foreign file.
+        fs::remove_dir_all(fixture.state.join("a")).unwrap();
+        fs::write(fixture.state.join("b/foreign"), "x").unwrap();
+        let (code, stdout, stderr) = fixture.restore(&["--force"]);
+        assert_eq!(code, 0, "{stdout}{stderr}");
+        assert!(read_state(&fixture.state) == before);
+
+        // Restore into a new directory.
+        let elsewhere = fixture.dir.path().join("new/state");
+        let (code, stdout, stderr) = restore(&fixture.backup, &elsewhere, &["--force"]);
+        assert_eq!(code, 0, "{stdout}{stderr}");
+        assert!(
+            tree(&elsewhere) == before,
+            "a new directory has no replaced state"
+        );
+        let modes = ["a", "a/raft-log.db", "a/snapshots"]
+            .map(|path| permission_bits(&elsewhere.join(path)));
+        assert_eq!(modes, [0o755, 0o600, 0o755]);
+        let (code, stdout, _) = run(&["verify", "--state-dir", elsewhere.to_str().unwrap()]);
+        assert_eq!(code, 0, "{stdout}");
+    }
+}
+
+#[test]
+fn replaced_state_is_kept_unless_it_is_discarded() {
+    let fixture = Fixture::new();
+    let (code, stdout, _) = fixture.restore(&["--force"]);
+    assert_eq!(code, 0);
+    let kept = undo_command(&stdout)
+        .strip_prefix("op-conductor-init restore ")
+        .unwrap();
+    assert!(Path::new(kept).join("a/raft-log.db").is_file(), "{stdout}");
+
+    // With `--discard-replaced`, no hidden directory remains.
+    fs::remove_dir_all(kept).unwrap();
+    assert_eq!(fixture.restore(&["--force", "--discard-replaced"]).0, 0);
+    assert!(
+        !tree(&fixture.state)
+            .keys()
+            .any(|path| path.starts_with('.')),
+        "nothing is kept"
+    );
+}
+
+#[test]
+fn foreign_files_in_a_backup_are_reported_and_not_restored() {
+    let fixture = Fixture::new();
+    for id in ["a", "b"] {
+        fs::write(fixture.state.join(id).join("snapshots/1-2-1/notes"), "").unwrap();
+    }
+    let backup = back_up(&fixture.state, &fixture.backups(), &[]);
+    let (code, _, stderr) = restore(&backup, &fixture.state, &["--force", "--node", "a"]);
+    let note = stderr.lines().find(|line| line.contains("notes"));
+    assert!(
+        code == 0 && note.is_some_and(|line| line.ends_with(": a/snapshots/1-2-1/notes")),
+        "{stderr}"
+    );
+    assert!(!fixture.state.join("a/snapshots/1-2-1/notes").exists());
+}
+
+/// The backup was made when the other servers had a snapshot and `a` had none.
+#[test]
+fn restore_into_a_linked_directory_removes_snapshots_that_the_backup_lacks() {
+    let fixture = Fixture::new();
+    let server = fixture.state.join("a");
+    let volume = fixture.dir.path().join("volume");
+    fs::remove_dir_all(server.join("snapshots")).unwrap();
+    let backup = back_up(&fixture.state, &fixture.backups(), &[]);
+    snapshot(&server, 2, 1);
+    fs::rename(&server, &volume).unwrap();
+    symlink(&volume, &server).unwrap();
+    let (code, _, stderr) = restore(
+        &backup,
+        &server,
+        &["--force", "--node", "a", "--allow", "GUARD-005"],
+    );
+    assert_eq!(code, 0, "{stderr}");
+    assert_eq!(fs::read_dir(volume.join("snapshots")).unwrap().count(), 0);
+}
+
+/// A server directory on another disk is replaced file by file, so the files that the backup lacks
+/// must be removed explicitly.
+#[test]
+fn go_backup_restored_into_a_linked_directory_leaves_no_snapshots_or_salvage_mark() {
+    let fixture = Fixture::new();
+    let server = fixture.state.join("a");
+    let disk = fixture.dir.path().join("disk");
+
+    // Create a backup in the format of the Go tool, which has no snapshots.
+    let go_backup = fixture
+        .dir
+        .path()
+        .join("backups/raft-backup-20250101-000000");
+    fs::create_dir_all(go_backup.join("a")).unwrap();
+    fs::write(
+        go_backup.join("backup-metadata.txt"),
+        "Source directory: /data\n",
+    )
+    .unwrap();
+    for name in ["raft-log.db", "raft-stable.db"] {
+        fs::copy(server.join(name), go_backup.join("a").join(name)).unwrap();
+    }
+
+    // Mark the server as salvaged, and move it to another disk.
+    fs::write(
+        server.join("salvage.json"),
+        r#"{"format_version":1,"nothing_lost":false,"doubts":[]}"#,
+    )
+    .unwrap();
+    fs::rename(&server, &disk).unwrap();
+    symlink(&disk, &server).unwrap();
+
+    // Restore through the link.
+    let (code, stdout, stderr) = restore(&go_backup, &server, &["--force", "--allow", "GUARD-005"]);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    let (_, stdout, _) = run(&["verify", "--state-dir", server.to_str().unwrap()]);
+    assert!(
+        !stdout.contains("NODE-018"),
+        "the salvage mark must be gone: {stdout}"
+    );
+    assert!(
+        server.is_symlink()
+            && fs::read_dir(disk.join("snapshots"))
+                .unwrap()
+                .next()
+                .is_none()
+    );
+}
+
+#[test]
+fn next_restore_removes_the_staging_directory_of_an_interrupted_one() {
+    let fixture = Fixture::new();
+    let before = read_state(&fixture.state);
+    let stage = fixture.state.join(".op-conductor-init-dead");
+    fs::create_dir_all(stage.join("new/a")).unwrap();
+    fs::set_permissions(&stage, Permissions::from_mode(0o700)).unwrap();
+    let (code, _, stderr) = fixture.restore(&["--force"]);
+    assert_eq!(code, 0, "{stderr}");
+    assert!(!stage.exists());
+    assert!(read_state(&fixture.state) == before);
+}
+
+/// Returns the user id, group id and permission bits of a file.
+fn owner_and_mode(path: &Path) -> (u32, u32, u32) {
+    let metadata = fs::metadata(path).unwrap();
+    (metadata.uid(), metadata.gid(), metadata.mode() & 0o7777)
+}
+
+/// Restores `backup` into the new directory `target`, and returns the owner and mode of the log of
+/// server `a`.
+fn restored_owner_and_mode(backup: &Path, target: &Path, flags: &[&str]) -> (u32, u32, u32) {
+    let (code, _, stderr) = restore(backup, target, &[&["--force"], flags].concat());
+    assert_eq!(code, 0, "{stderr}");
+    owner_and_mode(&target.join("a/raft-log.db"))
+}
+
+#[test]
+fn modes_are_restored() {
+    let fixture = Fixture::new();
+    let log = fixture.state.join("a/raft-log.db");
+    fs::set_permissions(&log, Permissions::from_mode(0o640)).unwrap();
+    let backup = back_up(&fixture.state, &fixture.backups(), &[]);
+    assert_eq!(
+        restored_owner_and_mode(&backup, &fixture.dir.path().join("restored"), &[]),
+        owner_and_mode(&log)
+    );
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn owners_and_modes_are_restored_unless_another_owner_is_given() {
+    let fixture = Fixture::new();
+    let dir = fixture.dir.path();
+    let log = fixture.state.join("a/raft-log.db");
+    fs::set_permissions(&log, Permissions::from_mode(0o640)).unwrap();
+    chown(&log, Some(1234), Some(4321)).unwrap();
+    let backup = back_up(&fixture.state, &dir.join("backups"), &[]);
+    assert_eq!(
+        restored_owner_and_mode(&backup, &dir.join("as-it-was"), &[]),
+        (1234, 4321, 0o640)
+    );
+    assert_eq!(
+        restored_owner_and_mode(&backup, &dir.join("given"), &["--owner", "5:6"]),
+        (5, 6, 0o640)
+    );
+}
+
+/// Returns the user id and group id of a file.
+fn owner(path: &Path) -> (u32, u32) {
+    let metadata = fs::metadata(path).unwrap();
+    (metadata.uid(), metadata.gid())
+}
+
+/// op-conductor could not open files that belong to the user who made or restored the backup.
+#[test]
+#[ignore = "extended: needs root"]
+fn restored_files_get_the_owner_of_the_state_that_they_replace() {
+    let fixture = Fixture::new();
+
+    for entry in ["a", "a/raft-log.db", "a/raft-stable.db"] {
+        chown(fixture.state.join(entry), Some(1000), Some(1001)).unwrap();
+    }
+    let (code, _, stderr) = fixture.restore(&["--force"]);
+    assert_eq!(code, 0, "{stderr}");
+    assert_eq!(
+        ["a", "a/raft-log.db", "b/raft-log.db"].map(|path| owner(&fixture.state.join(path))),
+        [(1000, 1001), (1000, 1001), (0, 0)]
+    );
+    assert!(
+        ["1000:1001", "0:0", "--owner"]
+            .iter()
+            .all(|expected| stderr.contains(expected)),
+        "{stderr}"
+    );
+
+    // A server that has no state gets the owner of the parent directory.
+    fs::remove_dir_all(fixture.state.join("b")).unwrap();
+    chown(&fixture.state, Some(1000), Some(1001)).unwrap();
+    let (code, _, stderr) = fixture.restore(&["--force"]);
+    assert_eq!(
+        (code, owner(&fixture.state.join("b/raft-log.db"))),
+        (0, (1000, 1001)),
+        "{stderr}"
+    );
+}

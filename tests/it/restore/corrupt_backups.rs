@@ -1,0 +1,223 @@
+//! Restores from backups that are corrupt, incomplete or in another format.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::Command;
+
+use op_conductor_init::bolt::{BulkWriter, Reader};
+use op_conductor_init::raft::{CONF_BUCKET, LOGS_BUCKET};
+use serde_json::Value;
+
+use super::{Fixture, assert_refused_until_allowed, read_state, restore};
+use crate::common::state::{tree, write_tree};
+
+/// Returns the corrupted content of a file, or `None` if the file is to be removed.
+type Corruption = fn(Vec<u8>) -> Option<Vec<u8>>;
+
+const CORRUPTIONS: [(&str, Corruption); 4] = [
+    ("removed", |_| None),
+    ("empty", |_| Some(Vec::new())),
+    ("truncated", |bytes| Some(bytes[..bytes.len() / 2].to_vec())),
+    ("flipped", |mut bytes| {
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        Some(bytes)
+    }),
+];
+
+#[test]
+fn corruption_of_any_file_is_refused_and_changes_nothing() {
+    let fixture = Fixture::new();
+    let before = tree(&fixture.state);
+    let intact = tree(&fixture.backup);
+    for (name, bytes) in intact.iter().filter(|(name, _)| !name.ends_with('/')) {
+        let path = fixture.backup.join(name);
+        for (kind, corrupt) in CORRUPTIONS {
+            match corrupt(bytes.clone()) {
+                Some(corrupted) => fs::write(&path, corrupted).unwrap(),
+                None => fs::remove_file(&path).unwrap(),
+            }
+            let (code, stdout, stderr) = fixture.restore(&["--force"]);
+            // The manifest has the hashes too, so a backup without the checksum list is valid.
+            let is_accepted = name == "SHA256SUMS" && kind == "removed";
+            assert_eq!(
+                code,
+                i32::from(!is_accepted),
+                "{name} {kind}: {stdout}{stderr}"
+            );
+            if is_accepted {
+                fs::remove_dir_all(&fixture.state).unwrap();
+                write_tree(&fixture.state, &before);
+            }
+            assert!(tree(&fixture.state) == before, "{name} {kind}");
+            fs::write(&path, bytes).unwrap();
+        }
+    }
+}
+
+#[test]
+fn backup_that_fails_verification_is_refused() {
+    let fixture = Fixture::new();
+    fs::write(fixture.backup.join("cluster.json"), "{}").unwrap();
+    assert_refused_until_allowed(&fixture, &[], &["GUARD-007"]);
+}
+
+/// All hashes are correct, but the state differs from its description in the manifest.
+#[test]
+fn backup_whose_manifest_describes_other_state_is_refused() {
+    let fixture = Fixture::new();
+    let path = fixture.backup.join("manifest.json");
+    let mut manifest: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    manifest["nodes"][0]["info"]["last_index"] = 9.into();
+    fs::write(path, manifest.to_string()).unwrap();
+    let sums = "sha256sum $(cut -c67- SHA256SUMS) >sums && mv sums SHA256SUMS";
+    assert!(
+        Command::new("sh")
+            .args(["-c", sums])
+            .current_dir(&fixture.backup)
+            .status()
+            .unwrap()
+            .success()
+    );
+    assert_refused_until_allowed(&fixture, &[], &["GUARD-007"]);
+}
+
+#[test]
+fn backup_without_any_database_is_refused() {
+    let fixture = Fixture::new();
+    let single = fixture.back_up_server_b();
+    for name in ["raft-log.db", "raft-stable.db"] {
+        fs::remove_file(single.join("b").join(name)).unwrap();
+    }
+    fs::remove_dir_all(single.join("b/snapshots")).unwrap();
+    let before = tree(&fixture.state);
+    let (code, stdout, stderr) = restore(
+        &single,
+        &fixture.state.join("b"),
+        &["--force", "--format", "json"],
+    );
+    let plan: Value =
+        serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}"));
+    assert!(
+        plan["plan"]["refused_by"]
+            .as_array()
+            .unwrap()
+            .contains(&"GUARD-007".into()),
+        "{plan:#}"
+    );
+    assert!(code == 1 && tree(&fixture.state) == before);
+}
+
+/// Renaming fails on a corrupt database too, but the corruption is the more useful error.
+#[test]
+fn corrupt_backup_is_refused_as_corrupt_when_servers_are_renamed() {
+    let fixture = Fixture::new();
+    fs::write(fixture.backup.join("a/raft-log.db"), b"x").unwrap();
+    let (code, stdout, stderr) = fixture.restore(&["--force", "--rename-server", "a=x"]);
+    assert_eq!(code, 1, "{stdout}{stderr}");
+    assert!(
+        format!("{stdout}{stderr}").contains("BACKUP-002"),
+        "{stdout}{stderr}"
+    );
+}
+
+#[test]
+fn gzip_archive_is_refused_with_the_command_that_unpacks_it() {
+    let fixture = Fixture::new();
+    let packed = fixture.dir.path().join("raft-backup.tar.gz");
+    fs::write(&packed, b"\x1f\x8b\x08\x00").unwrap();
+    let (code, _, stderr) = restore(&packed, &fixture.state, &["--force"]);
+    assert!(code == 1 && stderr.contains("tar -xf"), "{code}: {stderr}");
+}
+
+/// Creates a backup in the format of the Go tool. The databases of `server` are copied to
+/// `subdirectory` of the backup.
+fn write_go_backup(backup: &Path, metadata: &str, server: &Path, subdirectory: &str) {
+    let databases = backup.join(subdirectory);
+    fs::create_dir_all(&databases).unwrap();
+    fs::write(backup.join("backup-metadata.txt"), metadata).unwrap();
+    for name in ["raft-log.db", "raft-stable.db"] {
+        fs::copy(server.join(name), databases.join(name)).unwrap();
+    }
+}
+
+/// Rewrites a log so that it holds only the entry at `index`.
+fn keep_only_entry(log: &Path, index: u64) {
+    let key = index.to_be_bytes();
+    let reader = Reader::open(File::open(log).unwrap()).unwrap();
+    let entry = reader
+        .bucket(LOGS_BUCKET)
+        .unwrap()
+        .unwrap()
+        .get(&key)
+        .unwrap()
+        .unwrap();
+
+    let mut writer = BulkWriter::new(Vec::new(), 4096).unwrap();
+    let mut logs = writer.bucket(LOGS_BUCKET, 0).unwrap();
+    logs.push(&key, &entry).unwrap();
+    logs.finish().unwrap();
+    writer.bucket(CONF_BUCKET, 0).unwrap().finish().unwrap();
+    fs::write(log, writer.finish().unwrap()).unwrap();
+}
+
+#[test]
+fn backup_of_the_go_tool_is_restored_with_a_warning_unless_its_log_has_a_gap() {
+    let fixture = Fixture::new();
+    let before = read_state(&fixture.state.join("a"));
+    let of_cluster = fixture
+        .dir
+        .path()
+        .join("backups/raft-backup-20250101-000000");
+    write_go_backup(
+        &of_cluster,
+        "Backup created: x\nSource directory: /data\nFiles backed up: 2\n",
+        &fixture.state.join("a"),
+        "a",
+    );
+    let of_server = fixture
+        .dir
+        .path()
+        .join("backups/raft-backup-20250101-000001");
+    write_go_backup(
+        &of_server,
+        "Source directory: /data/a\n",
+        &fixture.state.join("a"),
+        "",
+    );
+
+    for backup in [&of_cluster, &of_server] {
+        let (code, stdout, stderr) = restore(
+            backup,
+            &fixture.state,
+            &["--force", "--node", "a", "--allow", "GUARD-005"],
+        );
+        assert_eq!(code, 0, "{stdout}{stderr}");
+        assert!(stdout.contains("BACKUP-006"), "{stdout}");
+        let after = read_state(&fixture.state.join("a"));
+        assert_eq!(after["raft-log.db"], before["raft-log.db"]);
+        assert!(
+            !after.contains_key("snapshots/"),
+            "the snapshots that were there belong to another log"
+        );
+    }
+
+    // A log that begins at index 3 needs a snapshot, and the backup has none.
+    keep_only_entry(&of_cluster.join("a/raft-log.db"), 3);
+    let fixture = Fixture {
+        backup: of_cluster,
+        ..fixture
+    };
+    assert_refused_until_allowed(
+        &fixture,
+        &[
+            "--node",
+            "a",
+            "--allow",
+            "GUARD-005",
+            "--allow",
+            "GUARD-004",
+        ],
+        &["GUARD-008"],
+    );
+}

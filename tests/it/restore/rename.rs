@@ -1,0 +1,226 @@
+//! Restores that change server ids and addresses with `--rename-server` and `--rename-address`.
+
+use std::fs;
+use std::path::Path;
+
+use op_conductor_init::raft::LogType;
+use op_conductor_init::restore::Error;
+use serde_json::{Value, json};
+
+use super::{Fixture, restore};
+use crate::backup::back_up;
+use crate::common::state::{append, run, tree};
+use crate::common::temp_dir;
+
+/// Asserts that the configuration, vote and snapshot of a server have the new ids and addresses.
+fn assert_renamed(server: &Path) {
+    let (_, stdout, _) = run(&[
+        "info",
+        "--format",
+        "json",
+        "--state-dir",
+        server.to_str().unwrap(),
+    ]);
+    let info: Value = serde_json::from_str(&stdout).unwrap();
+    let members = info["nodes"][0]["configuration"]["servers"]
+        .as_array()
+        .unwrap();
+    let ids: Vec<&Value> = members.iter().map(|member| &member["id"]).collect();
+    let addresses: Vec<&Value> = members.iter().map(|member| &member["address"]).collect();
+    assert_eq!(ids, ["x", "b", "c"]);
+    assert_eq!(addresses, ["x.test:1", "y.test:2", "c.example:50050"]);
+    assert_eq!(info["nodes"][0]["vote"]["candidate"], "x.test:1");
+
+    let meta = fs::read_to_string(server.join("snapshots/1-2-1/meta.json")).unwrap();
+    assert!(
+        meta.contains(r#""ID":"x","Address":"x.test:1""#) && !meta.contains("a.example"),
+        "{meta}"
+    );
+}
+
+#[test]
+fn new_names_replace_the_old_ones_everywhere() {
+    for flags in [&[][..], &["--archive"]] {
+        let fixture = Fixture::with_backup_flags(flags);
+        let target = fixture.dir.path().join("renamed");
+        let renames = [
+            "--rename-server",
+            "a=x",
+            "--rename-address",
+            "a.example:50050=x.test:1",
+            "--rename-address",
+            "b.example:50050=y.test:2",
+            // This address stays the same, and the restore would be refused if it were not listed.
+            "--rename-address",
+            "c.example:50050=c.example:50050",
+        ];
+        let (code, stdout, stderr) = restore(
+            &fixture.backup,
+            &target,
+            &[&["--force"][..], &renames].concat(),
+        );
+        assert_eq!(code, 0, "{stdout}{stderr}");
+
+        // The renamed cluster is healthy.
+        let (code, stdout, _) = run(&[
+            "verify",
+            "--state-dir",
+            target.to_str().unwrap(),
+            "--format",
+            "json",
+        ]);
+        let report: Value = serde_json::from_str(&stdout).unwrap();
+        assert_eq!(
+            (code, &report["next_leaders"]),
+            (0, &json!(["x"])),
+            "{report:#}"
+        );
+        assert!(
+            report["findings"].as_array().unwrap().is_empty(),
+            "{report:#}"
+        );
+        for id in ["x", "b", "c"] {
+            assert_renamed(&target.join(id));
+        }
+        assert!(!target.join("a").exists());
+    }
+}
+
+#[test]
+fn renames_accumulate_and_each_server_gets_only_one() {
+    let fixture = Fixture::new();
+    let target = fixture.dir.path().join("new");
+    let (code, _, stderr) = restore(
+        &fixture.backup,
+        &target,
+        &[
+            "--force",
+            "--rename-server",
+            "a=x,b=y",
+            "--rename-server",
+            "c=z",
+        ],
+    );
+    assert_eq!((code, stderr.as_str()), (0, ""));
+    assert!(["x", "y", "z"].iter().all(|id| target.join(id).is_dir()));
+
+    // Two new names for one server are an error.
+    let (code, _, stderr) = restore(
+        &fixture.backup,
+        &target,
+        &["--force", "--rename-server", "a=x,a=y"],
+    );
+    let expected = Error::RenamedTwice {
+        name: "a".to_owned(),
+        first: "x".to_owned(),
+        second: "y".to_owned(),
+    };
+    assert!(
+        code == 1 && stderr.contains(&expected.to_string()),
+        "{stderr}"
+    );
+}
+
+/// A cluster that another tool has set up has no cluster.json.
+#[test]
+fn rename_works_without_cluster_json() {
+    let mut fixture = Fixture::new();
+    fs::remove_file(fixture.state.join("cluster.json")).unwrap();
+    fixture.backup = back_up(&fixture.state, &fixture.backups(), &[]);
+    let target = fixture.dir.path().join("renamed");
+    let (code, _, stderr) = restore(
+        &fixture.backup,
+        &target,
+        &["--force", "--rename-server", "a=x"],
+    );
+    assert!(code == 0 && target.join("x").is_dir(), "{stderr}");
+}
+
+#[test]
+fn rename_of_a_single_server_or_with_invalid_names_is_refused() {
+    let fixture = Fixture::new();
+    let before = tree(&fixture.state);
+
+    let (code, _, stderr) = fixture.restore(&["--force", "--node", "a", "--rename-server", "a=x"]);
+    assert_eq!(code, 1, "{stderr}");
+    assert!(
+        stderr.contains(
+            Error::RenameAlone {
+                missing: Vec::new()
+            }
+            .hint()
+            .unwrap()
+        ),
+        "{stderr}"
+    );
+    assert_eq!(fixture.restore(&["--force", "--rename-server", "z=x"]).0, 2);
+    assert_eq!(
+        fixture
+            .restore(&["--force", "--rename-address", "z:1=x:1"])
+            .0,
+        2
+    );
+    assert_eq!(
+        fixture.restore(&["--force", "--rename-server", "a=b"]).0,
+        1,
+        "two servers would have one id"
+    );
+    assert_eq!(fixture.restore(&["--force", "--rename-server", "a="]).0, 2);
+    assert!(tree(&fixture.state) == before);
+}
+
+/// A typical case is a production backup that is restored over the state of a staging cluster.
+#[test]
+fn suggested_renames_restore_a_backup_over_another_cluster() {
+    let fixture = Fixture::new();
+    let staging = temp_dir();
+    let state = staging.path().join("state");
+    let nodes = [
+        "--server-ids",
+        "x,y,z",
+        "--nodes",
+        "x.stage:1,y.stage:1,z.stage:1",
+        "--initial-leader",
+        "x",
+    ];
+    assert_eq!(
+        run(&[
+            &["generate", "--output-dir", state.to_str().unwrap()],
+            &nodes[..]
+        ]
+        .concat())
+        .0,
+        0
+    );
+    for id in ["x", "y", "z"] {
+        append(
+            &state.join(id).join("raft-log.db"),
+            3,
+            9,
+            LogType::Noop,
+            None,
+        );
+    }
+
+    // The restore is refused, and its last line suggests the renames.
+    let (code, stdout, stderr) = restore(&fixture.backup, &state, &["--force"]);
+    assert!(
+        code == 1 && stderr.contains("GUARD-011") && stderr.matches("GUARD-").count() == 1,
+        "{stdout}{stderr}"
+    );
+    let proposed = stderr.lines().last().unwrap().trim();
+    assert!(
+        proposed
+            .contains(" --rename-server a=x,b=y,c=z --rename-address a.example:50050=x.stage:1,"),
+        "{proposed}"
+    );
+
+    // The suggested command works.
+    let args: Vec<&str> = proposed.split(' ').skip(1).chain(["--force"]).collect();
+    let (code, stdout, stderr) = run(&args);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    assert_eq!(
+        run(&["verify", "--state-dir", state.to_str().unwrap()]).0,
+        0
+    );
+}

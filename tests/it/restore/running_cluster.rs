@@ -1,0 +1,189 @@
+//! The safety check that refuses to replace a member's state while its cluster has a leader.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use serde_json::{Value, json};
+
+use super::ABC;
+use crate::common::command::command;
+use crate::common::state::{V3_FILE, tree};
+use crate::common::temp_dir;
+
+/// The state that a test shares with its mock servers.
+struct MockCluster {
+    /// The RPC addresses of `a`, `b` and `c`, which are also their Raft addresses.
+    addresses: [String; 3],
+    /// Whether `b` is the leader. Otherwise there is no leader.
+    has_leader: AtomicBool,
+    connection_count: AtomicUsize,
+}
+
+impl MockCluster {
+    /// Starts three mock members on local ports, with `b` as the leader.
+    fn start() -> Arc<MockCluster> {
+        let listeners = ABC.map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
+        let mock = Arc::new(MockCluster {
+            addresses: listeners
+                .each_ref()
+                .map(|listener| listener.local_addr().unwrap().to_string()),
+            has_leader: AtomicBool::new(true),
+            connection_count: AtomicUsize::new(0),
+        });
+        for (id, listener) in ABC.into_iter().zip(listeners) {
+            let mock = Arc::clone(&mock);
+            std::thread::spawn(move || {
+                for stream in listener.incoming().flatten() {
+                    mock.serve(id, stream);
+                }
+            });
+        }
+        mock
+    }
+
+    /// Responds to one batch of RPC calls. Server `a` closes the connection without a response.
+    fn serve(&self, id: &str, mut stream: TcpStream) {
+        self.connection_count.fetch_add(1, Ordering::SeqCst);
+        let mut request = Vec::new();
+        let mut buffer = [0; 4096];
+        while let Ok(len @ 1..) = stream.read(&mut buffer) {
+            if id == "a" {
+                return;
+            }
+            request.extend_from_slice(&buffer[..len]);
+            if let Some(calls) = parse_batch(&request) {
+                let body =
+                    Value::from_iter(calls.iter().map(|call| self.respond(id, call))).to_string();
+                _ = write!(
+                    stream,
+                    "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
+                    body.len()
+                );
+                return;
+            }
+        }
+    }
+
+    /// Returns the response of server `id` to one RPC call.
+    fn respond(&self, id: &str, call: &Value) -> Value {
+        let leader = if self.has_leader.load(Ordering::SeqCst) {
+            "b"
+        } else {
+            ""
+        };
+        let servers: Vec<Value> = ABC
+            .iter()
+            .zip(&self.addresses)
+            .map(|(id, address)| json!({"id": id, "addr": address, "suffrage": 0}))
+            .collect();
+        let now = jiff::Timestamp::now().as_second();
+        let block = json!({"number": 7, "hash": "0xab", "timestamp": now});
+        let result = match call["method"].as_str().unwrap() {
+            "conductor_clusterMembership" => json!({"servers": servers}),
+            "conductor_leaderWithID" => json!({"id": leader}),
+            "conductor_leader" | "admin_sequencerActive" => json!(id == leader),
+            "optimism_syncStatus" => json!({"unsafe_l2": block}),
+            "optimism_rollupConfig" => json!({"block_time": 1}),
+            _ => json!(false),
+        };
+        json!({"id": call["id"], "result": result})
+    }
+}
+
+/// Returns the RPC calls in an HTTP request, or `None` if the request is still incomplete.
+fn parse_batch(request: &[u8]) -> Option<Vec<Value>> {
+    let header_len = request.windows(4).position(|bytes| bytes == b"\r\n\r\n")?;
+    serde_json::from_slice(&request[header_len + 4..]).ok()
+}
+
+/// The host of server `a`, whose op-conductor is configured but stopped.
+struct Host<'a> {
+    dir: &'a Path,
+    rpc_port: &'a str,
+}
+
+impl Host<'_> {
+    /// Runs a command line with op-conductor's environment variables. Returns its exit status, and
+    /// its standard output followed by its standard error.
+    fn run(&self, line: &str) -> (i32, String) {
+        let output = command(self.dir, &line.split(' ').collect::<Vec<_>>())
+            .env("OP_CONDUCTOR_RAFT_SERVER_ID", "a")
+            .env("OP_CONDUCTOR_RAFT_STORAGE_DIR", self.dir.join("state"))
+            .env("OP_CONDUCTOR_RPC_PORT", self.rpc_port)
+            .output()
+            .unwrap();
+        (
+            output.status.code().unwrap(),
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+        )
+    }
+}
+
+#[test]
+fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
+    let temp = temp_dir();
+    let dir = temp.path();
+    let mock = MockCluster::start();
+    let addresses = &mock.addresses;
+    let host = Host {
+        dir,
+        rpc_port: addresses[0].split_once(':').unwrap().1,
+    };
+
+    // Commands that do not replace the member's state send no request.
+    let nodes = addresses.join(",");
+    let generate = format!(
+        "generate --nodes {nodes} --server-ids a,b,c --initial-leader a --unsafe-head {V3_FILE} --output-dir state"
+    );
+    assert_eq!(
+        [
+            host.run(&generate).0,
+            host.run("backup state backups").0,
+            host.run("restore backups copy --force").0
+        ],
+        [0; 3]
+    );
+    assert_eq!(host.run(&format!("{generate} --if-absent --only a")).0, 0);
+    assert_eq!(mock.connection_count.load(Ordering::SeqCst), 0);
+
+    // Planning only prints a warning.
+    let (code, output) = host.run("recover plan state --output plan.json --allow RECOVER-001");
+    assert!(
+        code == 0 && output.starts_with("WARNING") && output.contains("GUARD-013"),
+        "{output}"
+    );
+
+    // A restore and a recovery are refused.
+    let before = tree(&dir.join("state"));
+    let restore = "restore backups state --force";
+    let apply = "recover apply plan.json --state-dir state --only a";
+    for line in [restore, apply] {
+        let (code, output) = host.run(line);
+        assert!(
+            code == 1 && output.contains("error[GUARD-013]") && output.contains(&addresses[1]),
+            "{output}"
+        );
+        assert!(
+            !output.contains("--allow") && output.ends_with("op-conductor-init verify\n"),
+            "{output}"
+        );
+        assert!(tree(&dir.join("state")) == before);
+    }
+
+    // The check can be overridden, and does not apply to state that already matches the plan.
+    assert_eq!(host.run(&format!("{apply} --allow GUARD-013")).0, 0);
+    assert_eq!(host.run(apply).0, 0);
+
+    // Without local state, the members are read from the backup.
+    fs::remove_dir_all(dir.join("state")).unwrap();
+    assert!(host.run(restore).1.contains("error[GUARD-013]"));
+
+    // Without a leader, the restore succeeds.
+    mock.has_leader.store(false, Ordering::SeqCst);
+    let (code, output) = host.run(restore);
+    assert_eq!(code, 0, "{output}");
+}

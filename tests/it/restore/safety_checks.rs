@@ -1,0 +1,420 @@
+//! The safety checks that refuse a restore that could lose entries or votes.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use op_conductor_init::raft::{LAST_VOTE_CAND, LAST_VOTE_TERM, LogType};
+use op_conductor_init::restore::Error;
+use op_conductor_init::state::{StateDir, lock};
+use serde_json::{Value, json};
+
+use super::{ABC, Fixture, assert_refused_until_allowed, numbers_in, restore, single_line};
+use crate::backup::back_up;
+use crate::common::state::{append, cluster, run, run_in};
+use crate::common::temp_dir;
+use crate::quorum::{Cluster, block, noops};
+
+#[test]
+fn locked_database_is_refused() {
+    let fixture = Fixture::new();
+    let _locks = lock(&[StateDir::new(fixture.state.join("b"))], Duration::ZERO).unwrap();
+    assert_refused_until_allowed(&fixture, &["--lock-timeout", "10ms"], &["GUARD-001"]);
+}
+
+/// A deleted database has no path, so its lock cannot be found.
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+fn process_that_holds_a_deleted_database_open_is_refused_and_named() {
+    let fixture = Fixture::new();
+    let log = fixture.state.join("b/raft-log.db");
+    let file = File::options().read(true).write(true).open(&log).unwrap();
+    let mut holder = Command::new("sleep")
+        .arg("1000")
+        .stdin(file)
+        .spawn()
+        .unwrap();
+    fs::remove_dir_all(fixture.state.join("b")).unwrap();
+    let (code, stdout, _) = restore(&fixture.backup, &fixture.state, &["--force"]);
+    holder.kill().and_then(|()| holder.wait()).unwrap();
+    let process = format!("{} (sleep)", holder.id());
+    assert!(
+        code == 1 && stdout.contains("GUARD-001") && single_line(&stdout).contains(&process),
+        "{stdout}"
+    );
+}
+
+#[test]
+fn refusal_for_a_running_server_never_suggests_allow() {
+    let fixture = Fixture::new();
+    let _locks = lock(&[StateDir::new(fixture.state.join("b"))], Duration::ZERO).unwrap();
+    let state = fixture.state.to_str().unwrap();
+    for (code, stdout, stderr) in [
+        fixture.restore(&["--force", "--lock-timeout", "10ms"]),
+        run(&["recover", "plan", state]),
+    ] {
+        assert!(
+            code == 1 && !format!("{stdout}{stderr}").contains("--allow"),
+            "{stdout}{stderr}"
+        );
+    }
+}
+
+/// The terms of generated state are planned, and are higher than those of a cluster that an earlier
+/// release generated.
+#[test]
+fn freshly_generated_state_does_not_block_a_restore() {
+    let used = Cluster::new();
+    let dir = temp_dir();
+    for id in ABC {
+        used.server(id, 7, &ABC, &noops(7, 3));
+    }
+    let backup = back_up(used.0.path(), &dir.path().join("backups"), &[]);
+    let (code, _, stderr) = restore(&backup, &cluster(dir.path()), &["--force"]);
+    assert_eq!(code, 0, "{stderr}");
+}
+
+#[test]
+fn rollback_of_a_term_vote_or_log_is_refused() {
+    let fixture = Fixture::new();
+    fixture.set_term("b", 1009);
+    assert_refused_until_allowed(&fixture, &[], &["GUARD-002"]);
+
+    let fixture = Fixture::new();
+    fixture.set_stable("b", LAST_VOTE_TERM, &1004_u64.to_be_bytes());
+    fixture.set_stable("b", LAST_VOTE_CAND, b"c.example:50050");
+    assert_refused_until_allowed(&fixture, &[], &["GUARD-003"]);
+
+    let fixture = Fixture::new();
+    fixture.append_noop("b", 4, 4);
+    assert_refused_until_allowed(&fixture, &[], &["GUARD-004"]);
+}
+
+#[test]
+fn peer_that_is_ahead_of_the_backup_is_refused() {
+    let fixture = Fixture::new();
+    let other = Fixture::new();
+    other.set_term("c", 1009);
+    other.set_stable("c", LAST_VOTE_TERM, &1009_u64.to_be_bytes());
+    other.append_noop("c", 4, 1009);
+    let peer = other.state.join("c");
+    assert_refused_until_allowed(
+        &fixture,
+        &["--peer-state", peer.to_str().unwrap()],
+        &["GUARD-002", "GUARD-003", "GUARD-004"],
+    );
+}
+
+#[test]
+fn server_in_the_same_directory_counts_as_a_peer() {
+    let fixture = Fixture::new();
+    fixture.set_term("b", 1009);
+    fixture.set_stable("b", LAST_VOTE_TERM, &1009_u64.to_be_bytes());
+    fixture.set_stable("b", LAST_VOTE_CAND, b"a.example:50050");
+    assert_refused_until_allowed(&fixture, &["--node", "a"], &["GUARD-002", "GUARD-003"]);
+}
+
+/// In a cluster that never ran, no server can have acknowledged an entry.
+#[test]
+fn single_server_may_be_restored_alone_only_if_the_cluster_never_ran() {
+    for has_run in [false, true] {
+        let dir = temp_dir();
+        let state = cluster(dir.path());
+        if has_run {
+            append(&state.join("a/raft-log.db"), 4, 4, LogType::Noop, None);
+        }
+        let backup = back_up(&state, &dir.path().join("backups"), &[]);
+        for id in ["b", "c"] {
+            fs::remove_dir_all(state.join(id)).unwrap();
+        }
+
+        // A server that has not changed since the backup may always be restored.
+        let (code, stdout, stderr) = restore(&backup, &state, &["--force", "--node", "a"]);
+        assert_eq!(code, 0, "{stdout}{stderr}");
+
+        // A server that has newer entries may not.
+        append(&state.join("a/raft-log.db"), 5, 4, LogType::Noop, None);
+        let (code, stdout, _) = restore(&backup, &state, &["--force", "--node", "a"]);
+        assert!(code == 1 && stdout.contains("GUARD-005"), "{stdout}");
+
+        // Without any current state, the backup decides.
+        fs::remove_dir_all(&state).unwrap();
+        let (code, stdout, stderr) = restore(&backup, &state, &["--force", "--node", "a"]);
+        assert_eq!(code, i32::from(has_run), "{stdout}{stderr}");
+        assert_eq!(stdout.contains("GUARD-005"), has_run, "{stdout}{stderr}");
+    }
+}
+
+#[test]
+fn single_server_of_a_used_cluster_is_refused() {
+    let fixture = Fixture::new();
+    fs::remove_dir_all(fixture.state.join("a")).unwrap();
+    assert_refused_until_allowed(&fixture, &["--node", "a"], &["GUARD-005"]);
+}
+
+#[test]
+fn directory_named_after_another_server_is_refused() {
+    let fixture = Fixture::new();
+    let other = fixture.dir.path().join("other");
+    let (code, stdout, stderr) = restore(
+        &fixture.backup,
+        &other.join("x"),
+        &["--force", "--node", "a", "--format", "json"],
+    );
+    assert_eq!(code, 1, "{stdout}{stderr}");
+
+    // A backup of a single server is refused only because its peers are unknown.
+    let single = back_up(&fixture.state.join("a"), &fixture.backups(), &[]);
+    let (code, stdout, _) = restore(&single, &other.join("x"), &["--force", "--format", "json"]);
+    let plan: Value = serde_json::from_str(&stdout).unwrap();
+    assert_eq!(plan["plan"]["refused_by"], json!(["GUARD-005"]), "{plan:#}");
+    assert_eq!((code, other.exists()), (1, false));
+
+    // If that is allowed, the server gets a subdirectory.
+    let allow = ["--force", "--allow", "GUARD-005", "--allow", "guard-006"];
+    assert_eq!(restore(&single, &other.join("x"), &allow).0, 0);
+    assert!(
+        other.join("x/a/raft-log.db").is_file(),
+        "x is not a server id, so it is the parent directory"
+    );
+
+    // A target that holds state is a server directory, so its name must match.
+    fs::rename(other.join("x/a"), other.join("y")).unwrap();
+    let (code, stdout, _) = restore(&single, &other.join("y"), &["--force"]);
+    let text = single_line(&stdout);
+    assert!(
+        code == 1
+            && text.contains("error[GUARD-006]: y:")
+            && text.contains("\"y\"")
+            && text.contains("\"a\""),
+        "{stdout}"
+    );
+    assert_eq!(restore(&single, &other.join("y"), &allow).0, 0);
+}
+
+/// Returns the ids of the safety checks that refuse a dry run of a restore over the fixture's
+/// state.
+fn refusals(fixture: &Fixture, backup: &Path, flags: &[&str]) -> Vec<String> {
+    let (_, stdout, stderr) = restore(
+        backup,
+        &fixture.state,
+        &[&["--dry-run", "--format", "json"], flags].concat(),
+    );
+    let output: Value =
+        serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}"));
+    serde_json::from_value(output["plan"]["refused_by"].clone()).unwrap()
+}
+
+/// Returns whether a restore is refused because the backup belongs to another cluster.
+fn is_refused_as_foreign(fixture: &Fixture, backup: &Path, flags: &[&str]) -> bool {
+    refusals(fixture, backup, flags).contains(&"GUARD-011".to_owned())
+}
+
+/// Appends a configuration entry with these members to the log of server `id`.
+fn append_configuration(fixture: &Fixture, id: &str, index: u64, member_ids: &[&str]) {
+    let (kind, data) = crate::quorum::members(member_ids);
+    append(
+        &fixture.state.join(id).join("raft-log.db"),
+        index,
+        4,
+        kind,
+        Some(&data),
+    );
+}
+
+#[test]
+fn backup_of_another_cluster_with_the_same_ids_is_refused() {
+    let fixture = Fixture::new();
+    let staging = temp_dir();
+    let nodes = "a.staging:50050,b.staging:50050,c.staging:50050";
+    let state = staging.path().join("state");
+    let args = [
+        "generate",
+        "--server-ids",
+        "a,b,c",
+        "--initial-leader",
+        "a",
+        "--nodes",
+        nodes,
+        "--output-dir",
+    ];
+    assert_eq!(run(&[&args[..], &[state.to_str().unwrap()]].concat()).0, 0);
+    let other = back_up(&state, &staging.path().join("backups"), &[]);
+
+    // The addresses show that the clusters differ.
+    assert!(
+        is_refused_as_foreign(&fixture, &other, &[])
+            && is_refused_as_foreign(&fixture, &other, &["--node", "a"])
+    );
+    let (_, stdout, _) = restore(&other, &fixture.state, &["--dry-run"]);
+    let text = single_line(&stdout);
+    assert!(
+        text.contains("error[GUARD-011]") && text.contains("a.staging:50050"),
+        "{stdout}"
+    );
+
+    // The backup is accepted if its addresses are renamed to those of the target.
+    let renamed = "a.staging:50050=a.example:50050,b.staging:50050=b.example:50050,c.staging:50050=c.example:50050";
+    assert!(!is_refused_as_foreign(
+        &fixture,
+        &other,
+        &["--rename-address", renamed]
+    ));
+
+    // If the server has no state, its neighbors identify the cluster.
+    fs::remove_dir_all(fixture.state.join("a")).unwrap();
+    assert!(is_refused_as_foreign(&fixture, &other, &["--node", "a"]));
+}
+
+#[test]
+fn restore_is_refused_if_members_were_added_since_the_backup() {
+    let fixture = Fixture::new();
+    append_configuration(&fixture, "a", 4, &["a", "d", "e"]);
+    let refused = refusals(&fixture, &fixture.backup, &[]);
+    assert!(
+        refused.contains(&"GUARD-005".to_owned()),
+        "d and e keep newer state: {refused:?}"
+    );
+}
+
+/// A server that missed a removal, or was removed itself, is restored as it was.
+#[test]
+fn members_removed_before_the_backup_do_not_block_a_full_restore() {
+    let fixture = Fixture::new();
+
+    // Server `c` was down when `d` was removed.
+    for id in ABC {
+        append_configuration(&fixture, id, 4, &["a", "b", "c", "d"]);
+    }
+    for id in ["a", "b"] {
+        append_configuration(&fixture, id, 5, &ABC);
+    }
+    let backup = back_up(&fixture.state, &fixture.backups(), &[]);
+    let flags = ["--dry-run", "--rename-server", "a=x,b=y,c=z"];
+    let (_, _, stderr) = restore(&backup, &fixture.dir.path().join("new"), &flags);
+    assert!(
+        !stderr.contains(
+            Error::RenameAlone {
+                missing: Vec::new()
+            }
+            .hint()
+            .unwrap()
+        ),
+        "{stderr}"
+    );
+
+    // Server `c` was removed.
+    let fixture = Fixture::new();
+    for id in ["a", "b"] {
+        append_configuration(&fixture, id, 4, &["a", "b"]);
+    }
+    let backup = back_up(&fixture.state, &fixture.backups(), &[]);
+    let refused = refusals(&fixture, &backup, &[]);
+    assert!(
+        !refused.contains(&"GUARD-006".to_owned()),
+        "c has its own name: {refused:?}"
+    );
+}
+
+/// Returns the last line of `text`, without its indentation.
+fn last_line(text: &str) -> &str {
+    text.lines().last().unwrap().trim()
+}
+
+/// This is the most common refusal during an incident, and operators copy its last line.
+#[test]
+fn rollback_to_an_older_block_is_reported_once_and_ends_with_the_next_command() {
+    let servers = crate::cases::alike(&[(2, block(100))]);
+    let backups = temp_dir();
+    let state = servers.0.path();
+    let backup = back_up(state, backups.path(), &[]);
+    for id in ABC {
+        append(
+            &state.join(id).join("raft-log.db"),
+            3,
+            2,
+            LogType::Command,
+            Some(&crate::newest::blocks(1)[1].1.1),
+        );
+    }
+
+    // The refusal is short, names both blocks, and does not suggest `--allow`.
+    let (code, stdout, stderr) = restore(&backup, state, &["--force"]);
+    let text = single_line(&stdout);
+    assert!(
+        code == 1 && stdout.matches("GUARD-").count() == 1,
+        "{stdout}"
+    );
+    let (_, finding) = text.split_once("error[GUARD-004]: ").unwrap();
+    assert!(
+        finding.contains("a, b, c") && numbers_in(finding) == [101, 100],
+        "{stdout}"
+    );
+    assert!(
+        stdout.starts_with("REFUSED:") && stdout.lines().count() < 20,
+        "{stdout}"
+    );
+    assert!(
+        !format!("{stdout}{stderr}").contains("--allow"),
+        "{stdout}{stderr}"
+    );
+
+    let dir = state.to_str().unwrap();
+    assert_eq!(
+        last_line(&stderr),
+        format!("op-conductor-init verify {dir} --execution-rpc URL")
+    );
+
+    // If two stable stores are missing, the suggestion is to recover from the remaining state.
+    for id in ["a", "b"] {
+        fs::remove_file(state.join(id).join("raft-stable.db")).unwrap();
+    }
+    let (_, _, stderr) = restore(&backup, state, &["--force"]);
+    assert_eq!(
+        last_line(&stderr),
+        format!("op-conductor-init recover plan {dir} --execution-rpc URL --output plan.json")
+    );
+
+    // If no log is readable, the suggestion is to recover from the backup.
+    for id in ABC {
+        fs::write(state.join(id).join("raft-log.db"), "").unwrap();
+    }
+    let (_, _, stderr) = restore(&backup, state, &["--force"]);
+    let backup = backup.to_str().unwrap();
+    assert_eq!(
+        last_line(&stderr),
+        format!("op-conductor-init recover plan {backup} --execution-rpc URL --output plan.json")
+    );
+}
+
+#[test]
+fn recovery_plan_for_other_state_is_refused_with_the_next_command() {
+    let fixture = Fixture::new();
+    let dir = fixture.dir.path();
+    assert_eq!(
+        run_in(dir, &["recover", "plan", "state", "--output", "plan.json"]).0,
+        0
+    );
+    let apply = ["recover", "apply", "plan.json", "state"];
+
+    // A server has advanced since the plan was made.
+    fixture.append_noop("a", 4, 1_004);
+    let (code, _, stderr) = run_in(dir, &apply);
+    assert!(
+        code == 1 && stderr.ends_with("plan state --execution-rpc URL --output plan-2.json\n"),
+        "{stderr}"
+    );
+
+    // A server has become unreadable.
+    fs::write(fixture.state.join("a/raft-log.db"), "noise").unwrap();
+    let (code, _, stderr) = run_in(dir, &apply);
+    assert!(
+        code == 1 && stderr.ends_with("\n  mv state/a state/.a-old\n"),
+        "{stderr}"
+    );
+
+    // The suggested command solves that.
+    fs::rename(fixture.state.join("a"), fixture.state.join(".a-old")).unwrap();
+    assert_eq!(run_in(dir, &apply).0, 0);
+}

@@ -1,0 +1,197 @@
+//! Where a restore puts each server, and which target directories it refuses.
+
+use std::fs::{self, File};
+use std::os::unix::fs::symlink;
+use std::process::Command;
+
+use op_conductor_init::restore::Error;
+
+use super::{Fixture, read_state, restore};
+use crate::common::state::tree;
+
+/// If the parent directory were treated as the server's own, the other servers would be replaced
+/// with it.
+#[test]
+fn single_server_is_restored_next_to_others_with_or_without_cluster_json() {
+    let fixture = Fixture::new();
+    let backup = fixture.back_up_server_b();
+    fs::remove_dir_all(fixture.state.join("b")).unwrap();
+    fs::remove_file(fixture.state.join("cluster.json")).unwrap();
+    let before = read_state(&fixture.state);
+
+    // The other servers may have newer entries than the backup.
+    let allow = ["--allow", "GUARD-004", "--allow", "GUARD-005"];
+    let (code, _, stderr) = restore(
+        &backup,
+        &fixture.state,
+        &[&["--force"][..], &allow].concat(),
+    );
+    assert_eq!(code, 0, "{stderr}");
+    let mut after = read_state(&fixture.state);
+    assert!(after.contains_key("b/raft-log.db"));
+    after.retain(|path, _| !path.starts_with("b/") && path != "cluster.json");
+    assert!(after == before);
+
+    // The same holds for a directory that contains only cluster.json.
+    for id in ["a", "b", "c"] {
+        fs::remove_dir_all(fixture.state.join(id)).unwrap();
+    }
+    let (code, _, stderr) = restore(
+        &backup,
+        &fixture.state,
+        &[&["--force"][..], &allow].concat(),
+    );
+    assert_eq!(code, 0, "{stderr}");
+    assert!(fixture.state.join("b/raft-log.db").is_file());
+}
+
+#[test]
+fn single_server_is_restored_to_its_directory_however_the_target_is_given() {
+    let fixture = Fixture::new();
+    let expected = read_state(&fixture.state.join("b"));
+    let single = fixture.back_up_server_b();
+
+    // The neighbors `a` and `c` were generated with logs that end differently.
+    let flags = [
+        "--force",
+        "--allow",
+        "GUARD-004",
+        "--allow",
+        "GUARD-005",
+        "--allow",
+        "GUARD-010",
+    ];
+    let root = fixture.dir.path();
+
+    // Each case has a backup, a target, a value for `--node`, and the directory that must be
+    // written.
+    for (backup, state, node, directory) in [
+        (
+            &fixture.backup,
+            fixture.state.clone(),
+            Some("b"),
+            fixture.state.join("b"),
+        ),
+        (
+            &fixture.backup,
+            fixture.state.join("b"),
+            Some("b"),
+            fixture.state.join("b"),
+        ),
+        (
+            &single,
+            fixture.state.clone(),
+            None,
+            fixture.state.join("b"),
+        ),
+        (
+            &single,
+            fixture.state.join("b"),
+            None,
+            fixture.state.join("b"),
+        ),
+        (&single, root.join("x/b"), None, root.join("x/b")),
+        (&fixture.backup, root.join("y"), Some("b"), root.join("y/b")),
+    ] {
+        if directory.exists() {
+            fs::remove_file(directory.join("raft-stable.db")).unwrap();
+        }
+        let node = node.map_or(vec![], |id| vec!["--node", id]);
+        let (code, stdout, stderr) = restore(backup, &state, &[&flags[..], &node].concat());
+        assert_eq!(code, 0, "{state:?}: {stdout}{stderr}");
+        assert!(
+            tree(&directory) == expected,
+            "replaced state is kept outside the server directory: {state:?}"
+        );
+    }
+}
+
+/// A volume that was just mounted looks like this.
+#[test]
+fn empty_directory_named_after_the_server_is_its_own() {
+    let fixture = Fixture::new();
+    let single = fixture.back_up_server_b();
+    let server = fixture.dir.path().join("new/b");
+    fs::create_dir_all(&server).unwrap();
+    let (code, stdout, stderr) = restore(&single, &server, &["--force", "--allow", "GUARD-005"]);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    assert!(server.join("raft-log.db").is_file());
+}
+
+#[test]
+fn several_servers_are_not_restored_into_the_directory_of_one() {
+    let fixture = Fixture::new();
+    let before = tree(&fixture.state);
+    let (code, _, stderr) = restore(&fixture.backup, &fixture.state.join("a"), &["--force"]);
+    assert!(
+        code == 1
+            && stderr.contains(
+                &Error::OneDirectory {
+                    path: fixture.state.join("a")
+                }
+                .to_string()
+            ),
+        "{stderr}"
+    );
+    assert!(tree(&fixture.state) == before);
+}
+
+#[test]
+fn backup_inside_the_target_is_refused() {
+    let fixture = Fixture::new();
+    let inside = fixture.state.join("a/backup");
+    let copied = Command::new("cp")
+        .args([
+            "-a",
+            fixture.backup.to_str().unwrap(),
+            inside.to_str().unwrap(),
+        ])
+        .status();
+    assert!(copied.unwrap().success());
+    let (code, _, stderr) = restore(&inside, &fixture.state, &["--force"]);
+    assert_eq!(code, 1);
+    assert!(
+        stderr.contains(&Error::Inside { backup: inside }.to_string()),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn target_inside_a_server_directory_is_refused() {
+    let fixture = Fixture::new();
+    let single = fixture.back_up_server_b();
+    let inside = fixture.state.join("b/snapshots");
+    let before = tree(&fixture.state);
+    let (code, _, stderr) = restore(&single, &inside, &["--force", "--allow", "GUARD-005"]);
+    assert_eq!(code, 1, "{stderr}");
+    insta::assert_snapshot!(stderr.replace(fixture.state.to_str().unwrap(), "state"));
+    assert_eq!(tree(&fixture.state), before);
+}
+
+/// The directory may hold other servers, which would be replaced with it.
+#[test]
+fn directory_that_cannot_be_inspected_is_not_treated_as_the_servers_own() {
+    let fixture = Fixture::new();
+    let single = fixture.back_up_server_b();
+    let state = fixture.dir.path().join("other");
+    fs::create_dir(&state).unwrap();
+    symlink("loop", state.join("loop")).unwrap();
+    let (code, stdout, stderr) = restore(&single, &state, &["--force"]);
+    assert!(
+        code == 2 && stderr.contains("other/loop") && stderr.contains("os error"),
+        "{code}: {stdout}{stderr}"
+    );
+    assert!(state.join("loop").is_symlink());
+}
+
+#[test]
+fn locked_target_is_refused_after_the_lock_timeout() {
+    let fixture = Fixture::new();
+    let directory_lock = File::open(&fixture.state).unwrap();
+    directory_lock.lock().unwrap();
+    let (code, _, stderr) = fixture.restore(&["--force", "--lock-timeout", "10ms"]);
+    assert!(
+        code == 1 && stderr.contains("10ms") && stderr.contains("--lock-timeout"),
+        "{code}: {stderr}"
+    );
+}

@@ -1,0 +1,172 @@
+//! The undo command that is printed after state was replaced. `tests/it/undo.rs` checks in detail
+//! what an undo restores.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::time::Duration;
+
+use op_conductor_init::raft::LAST_VOTE_CAND;
+use op_conductor_init::state::dir::LOG_FILE;
+
+use super::{ABC, Fixture, read_state, restore, run_line, run_suggested_command, undo_command};
+use crate::backup::back_up;
+use crate::common::state::{Tree, cluster, run_in, tree};
+
+/// Reads the state without the hidden entries at any level.
+fn read_visible_state(directory: &Path) -> Tree {
+    let mut files = read_state(directory);
+    files.retain(|path, _| !path.contains("/."));
+    files
+}
+
+/// Asserts that a command changes the state, and that the undo command it prints reverts that.
+fn assert_undone(fixture: &Fixture, line: &str, before: &Tree) {
+    let dir = fixture.dir.path();
+    let (code, stdout, stderr) = run_line(dir, line);
+    assert!(
+        code == 0 && *before != read_visible_state(&fixture.state),
+        "{line}: {stdout}{stderr}"
+    );
+
+    let (code, stdout, stderr) = run_suggested_command(dir, undo_command(&stdout), &["--force"]);
+    assert!(
+        code == 0 && *before == read_visible_state(&fixture.state),
+        "{line}: {stdout}{stderr}"
+    );
+}
+
+/// Runs a command that replaces state, and returns the undo command that it prints.
+fn replace_state(dir: &Path, line: &str) -> String {
+    // File times are coarse, and each replacement must be later than the previous change.
+    std::thread::sleep(Duration::from_millis(20));
+    undo_command(&run_line(dir, line).1).to_owned()
+}
+
+#[test]
+fn printed_command_undoes_the_replacement_of_server_directories() {
+    let fixture = Fixture::new();
+    let dir = fixture.dir.path();
+    for id in ABC {
+        fixture.set_term(id, 2_000);
+    }
+    let before = read_state(&fixture.state);
+    assert_eq!(
+        run_in(dir, &["recover", "plan", "state", "--output", "plan.json"]).0,
+        0
+    );
+
+    for line in [
+        "restore backups state --force --allow GUARD-002",
+        "generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b --force",
+        "recover apply plan.json --state-dir state",
+        "recover apply plan.json --state-dir state/b --only b",
+    ] {
+        assert_undone(&fixture, line, &before);
+    }
+}
+
+#[test]
+fn printed_command_undoes_the_replacement_of_databases_and_keeps_snapshots() {
+    for line in [
+        "compact state --in-place",
+        "compact state/b --in-place",
+        "log cut state/b --after 3 --allow CUT-001",
+        "salvage state/b --in-place",
+    ] {
+        let fixture = Fixture::new();
+
+        for id in ABC {
+            fixture.append_noop(id, 4, 1_004);
+        }
+        assert_undone(&fixture, line, &read_visible_state(&fixture.state));
+    }
+}
+
+#[test]
+fn undo_after_later_replacements_is_refused_only_if_it_loses_something() {
+    let fixture = Fixture::new();
+    let dir = fixture.dir.path();
+    for id in ABC {
+        fixture.append_noop(id, 4, 1_004);
+    }
+
+    // A second replacement alone does not prevent the undo of the first.
+    let first_undo = replace_state(dir, "compact state/b --in-place");
+    replace_state(dir, "salvage state/b --in-place");
+    assert_eq!(run_suggested_command(dir, &first_undo, &["--dry-run"]).0, 0);
+
+    // A higher term does, even if another replacement follows.
+    fixture.set_term("b", 2_000);
+    replace_state(dir, "compact state/b --in-place");
+    let (code, stdout, stderr) = run_suggested_command(dir, &first_undo, &["--dry-run"]);
+    assert!(
+        code == 1 && stderr.contains("GUARD-002"),
+        "{stdout}{stderr}"
+    );
+}
+
+#[test]
+fn undo_removes_the_snapshots_of_the_restored_state() {
+    let fixture = Fixture::new();
+    fixture.append_noop("a", 4, 1_004);
+
+    for id in ["b", "c"] {
+        fs::copy(
+            fixture.state.join("a").join(LOG_FILE),
+            fixture.state.join(id).join(LOG_FILE),
+        )
+        .unwrap();
+    }
+    let longer = back_up(&fixture.state, &fixture.dir.path().join("longer"), &[]);
+
+    // Restore that backup over generated state, which has no snapshots, and undo the restore.
+    fs::remove_dir_all(&fixture.state).unwrap();
+    let before = read_state(&cluster(fixture.dir.path()));
+    let (code, restored, stderr) = restore(&longer, &fixture.state, &["--force"]);
+    assert_eq!(code, 0, "{restored}{stderr}");
+    let (code, stdout, stderr) = run_suggested_command(fixture.dir.path(), &restored, &["--force"]);
+    assert!(
+        code == 0 && before == read_state(&fixture.state),
+        "{stdout}{stderr}"
+    );
+}
+
+#[test]
+fn undo_is_refused_once_the_new_state_has_been_used() {
+    let fixture = Fixture::new();
+    for id in ABC {
+        fixture.set_term(id, 2_000);
+    }
+    let (_, restored, _) = fixture.restore(&["--force", "--allow", "GUARD-002"]);
+
+    // The new state stays behind the old one, so a comparison of the two would show no loss.
+    fixture.set_stable("b", LAST_VOTE_CAND, b"b.example:50050");
+    let later = std::time::SystemTime::now() + Duration::from_secs(1);
+    File::open(fixture.state.join("b/raft-stable.db"))
+        .unwrap()
+        .set_modified(later)
+        .unwrap();
+    let before = tree(&fixture.state);
+    let (code, stdout, stderr) = run_suggested_command(fixture.dir.path(), &restored, &["--force"]);
+    assert!(
+        code == 1 && stdout.contains("error[GUARD-004]") && stdout.contains(" b "),
+        "{stdout}{stderr}"
+    );
+    assert!(
+        tree(&fixture.state) == before && !stderr.contains("--allow"),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn undo_is_refused_if_the_kept_state_lacks_a_database() {
+    let fixture = Fixture::new();
+    let (_, restored, _) = fixture.restore(&["--force"]);
+    let kept = Path::new(restored.trim_end().rsplit_once(' ').unwrap().1);
+    fs::remove_file(kept.join("b/raft-stable.db")).unwrap();
+    let (code, stdout, stderr) = run_suggested_command(fixture.dir.path(), &restored, &["--force"]);
+    assert!(
+        code == 1 && stderr.contains("GUARD-007"),
+        "{stdout}{stderr}"
+    );
+}
