@@ -1,11 +1,13 @@
-//! Whole logs: encode, bulk write, append, scan, info, verify, compact, import of shuffled lines.
+//! Criterion benchmarks for operations on a complete log.
 //!
-//! Throughput is in bytes of data. Files are in the page cache; what is written is synced, as the commands do it.
-//! jammdb does the same work where it can: sorted pairs into a new file, and back out.
-#![allow(clippy::unwrap_used, reason = "a bench fails by panicking")]
+//! Throughput is measured in bytes of entry data. Input files are in the page cache, and output is
+//! synced as the subcommands sync it. jammdb serves as a reference where it offers the same
+//! operation.
+#![allow(clippy::unwrap_used, reason = "a benchmark fails by panicking")]
 
 mod common;
 
+use std::fmt;
 use std::fs::{self, File};
 use std::hint::black_box;
 use std::io::Cursor;
@@ -13,32 +15,70 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::entry;
-use criterion::{BatchSize, BenchmarkId, Criterion, Throughput};
-use op_conductor_init::bolt::{BulkWriter, Db, check};
-use op_conductor_init::compact::{Destination, compact};
-use op_conductor_init::raft::codec::encode_log;
-use op_conductor_init::raft::{CONF_BUCKET, Index, LOGS_BUCKET, Log, Term};
+use common::data::{
+    PAGE_SIZE, bulk_write_log, command_entries, command_entry, create_file, data_len, scan_log,
+};
+use criterion::{BatchSize, Bencher, BenchmarkId, Criterion, Throughput};
+use op_conductor_init::bolt::{Db, check};
+use op_conductor_init::raft::codec::{decode_log, encode_log};
+use op_conductor_init::raft::{Index, LOGS_BUCKET, Log, Term};
+use op_conductor_init::state::compact::{Destination, compact};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::state::entries::Entries;
+use op_conductor_init::state::transfer::{Line, import, stable};
 use op_conductor_init::state::{Depth, Node, StateDir};
-use op_conductor_init::transfer::{Line, import, stable};
 use op_conductor_init::verify::verify;
 use tempfile::TempDir;
 
-/// Entries, and bytes of each one's command. 10^6 of the small, and at least 64 MiB of the large.
-const ENCODED: [(u64, usize); 8] = [
-    (1_000, 256),
-    (100_000, 256),
-    (1_000_000, 256),
-    (1_000, 1 << 10),
-    (100_000, 1 << 10),
-    (1_000, 100 << 10),
-    (10_000, 100 << 10),
-    (1_000, 1 << 20),
+const KIB: usize = 1024;
+const MIB: usize = 1024 * KIB;
+
+/// The logs that are encoded in memory.
+const IN_MEMORY_LOGS: [LogSize; 8] = [
+    LogSize::new(1_000, 256),
+    LogSize::new(100_000, 256),
+    LogSize::new(1_000_000, 256),
+    LogSize::new(1_000, KIB),
+    LogSize::new(100_000, KIB),
+    LogSize::new(1_000, 100 * KIB),
+    LogSize::new(10_000, 100 * KIB),
+    LogSize::new(1_000, MIB),
 ];
-const LOGS: [(u64, usize); 3] = [(40_000, 1 << 10), (600, 100 << 10), (60, 1 << 20)];
-const PAGE_SIZE: usize = 4096;
+/// The logs that are stored in files. Each has 40 to 60 MiB.
+const STORED_LOGS: [LogSize; 3] = [
+    LogSize::new(40_000, KIB),
+    LogSize::new(600, 100 * KIB),
+    LogSize::new(60, MIB),
+];
+
+/// The number of entries in a log, and the size of each entry's data.
+#[derive(Clone, Copy)]
+struct LogSize {
+    entry_count: u64,
+    data_len: usize,
+}
+
+impl LogSize {
+    const fn new(entry_count: u64, data_len: usize) -> LogSize {
+        LogSize {
+            entry_count,
+            data_len,
+        }
+    }
+
+    fn throughput(self) -> Throughput {
+        Throughput::Bytes(self.entry_count * self.data_len as u64)
+    }
+
+    fn entries(self) -> Vec<Log<'static>> {
+        command_entries(self.entry_count, self.data_len)
+    }
+}
+
+impl fmt::Display for LogSize {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} x {}", self.entry_count, self.data_len)
+    }
+}
 
 fn main() {
     let mut criterion = Criterion::default()
@@ -47,131 +87,75 @@ fn main() {
         .warm_up_time(Duration::from_millis(300))
         .measurement_time(Duration::from_secs(2))
         .configure_from_args();
-    encode(&mut criterion);
-    write(&mut criterion);
-    append(&mut criterion);
-    read(&mut criterion);
-    rewrite(&mut criterion);
+    bench_encode(&mut criterion);
+    bench_write(&mut criterion);
+    bench_append(&mut criterion);
+    bench_read(&mut criterion);
+    bench_rewrite(&mut criterion);
     criterion.final_summary();
 }
 
-fn name(count: u64, len: usize) -> String {
-    format!("{count} x {len}")
-}
-
-/// All entries of a log into one buffer that is kept.
-fn encode(criterion: &mut Criterion) {
+/// Measures encoding all entries of a log into one reused buffer.
+fn bench_encode(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("log/encode");
-    for (count, len) in ENCODED {
-        group.throughput(Throughput::Bytes(count * len as u64));
-        let mut log = entry(1, len);
-        let mut out = Vec::new();
-        group.bench_function(BenchmarkId::from_parameter(name(count, len)), |bencher| {
+    for size in IN_MEMORY_LOGS {
+        let mut entry = command_entry(1, size.data_len);
+        let mut encoded = Vec::new();
+        group.throughput(size.throughput());
+        group.bench_function(BenchmarkId::from_parameter(size), |bencher| {
             bencher.iter(|| {
-                for index in 1..=count {
-                    log.index = Index(index);
-                    out.clear();
-                    encode_log(black_box(&log), &mut out);
-                    black_box(&out);
+                for index in 1..=size.entry_count {
+                    entry.index = Index(index);
+                    encoded.clear();
+                    encode_log(black_box(&entry), &mut encoded);
+                    black_box(&encoded);
                 }
             });
         });
     }
 }
 
-fn logs(count: u64, len: usize) -> Vec<Log<'static>> {
-    (1..=count).map(|index| entry(index, len)).collect()
-}
-
-fn new_file(path: &Path) -> File {
-    File::options()
-        .read(true)
-        .write(true)
-        .create_new(true)
-        .open(path)
-        .unwrap()
-}
-
-/// Writes both stores of a server to a new directory `a`.
-fn server(dir: &Path, logs: &[Log<'_>]) -> PathBuf {
-    let directory = dir.join("a");
-    fs::create_dir(&directory).unwrap();
-    bulk_write(&directory.join(LOG_FILE), logs);
-    stable(Term(1), new_file(&directory.join(STABLE_FILE)), PAGE_SIZE).unwrap();
-    directory
-}
-
-fn bulk_write(path: &Path, logs: &[Log<'_>]) {
-    let mut writer = BulkWriter::new(new_file(path), PAGE_SIZE).unwrap();
-    let mut bucket = writer.bucket(LOGS_BUCKET, 0).unwrap();
-    let mut value = Vec::new();
-    for log in logs {
-        value.clear();
-        encode_log(log, &mut value);
-        bucket.push(&log.index.to_key(), &value).unwrap();
-    }
-    bucket.finish().unwrap();
-    writer.bucket(CONF_BUCKET, 0).unwrap().finish().unwrap();
-    writer.finish().unwrap();
-}
-
-fn jammdb_write(path: &Path, logs: &[Log<'_>]) {
-    let db = jammdb::OpenOptions::new()
-        .pagesize(PAGE_SIZE as u64)
-        .open(path)
-        .unwrap();
-    let tx = db.tx(true).unwrap();
-    let bucket = tx.create_bucket("logs").unwrap();
-    for log in logs {
-        let mut value = Vec::new();
-        encode_log(log, &mut value);
-        bucket.put(log.index.to_key(), value).unwrap();
-    }
-    tx.commit().unwrap();
-}
-
-fn temporary() -> TempDir {
-    tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
-}
-
-fn write(criterion: &mut Criterion) {
+/// Measures writing a log to a new file, with the bulk writer and with jammdb.
+fn bench_write(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("log/write");
-    for (count, len) in LOGS {
-        let logs = logs(count, len);
-        group.throughput(Throughput::Bytes(count * len as u64));
-        for (writer, write) in [
-            ("bulk", bulk_write as fn(&Path, &[Log<'_>])),
-            ("jammdb", jammdb_write),
-        ] {
-            group.bench_function(BenchmarkId::new(writer, name(count, len)), |bencher| {
-                bencher.iter_batched(
-                    temporary,
-                    |dir| write(&dir.path().join("db"), &logs),
-                    BatchSize::PerIteration,
-                );
+    for size in STORED_LOGS {
+        let entries = size.entries();
+        group.throughput(size.throughput());
+        group.bench_function(BenchmarkId::new("bulk", size), |bencher| {
+            iter_in_new_dir(bencher, |dir| {
+                bulk_write_log(create_file(&dir.join("db")), &entries)
             });
-        }
+        });
+        group.bench_function(BenchmarkId::new("jammdb", size), |bencher| {
+            iter_in_new_dir(bencher, |dir| {
+                jammdb_write_log(&dir.join("db"), &entries);
+            });
+        });
     }
 }
 
-/// A put transaction with ten entries, behind a long log.
-fn append(criterion: &mut Criterion) {
+/// Measures a transaction that appends ten entries to a long log.
+fn bench_append(criterion: &mut Criterion) {
+    const ENTRIES_PER_TRANSACTION: u64 = 10;
+
     let mut group = criterion.benchmark_group("log/append 10 in a transaction");
-    for (count, len) in LOGS {
-        let dir = temporary();
+    for size in STORED_LOGS {
+        let dir = temp_dir();
         let path = dir.path().join("db");
-        bulk_write(&path, &logs(count, len));
+        bulk_write_log(create_file(&path), &size.entries());
         let mut db = Db::open(File::options().read(true).write(true).open(&path).unwrap()).unwrap();
-        let mut value = Vec::new();
-        encode_log(&entry(1, len), &mut value);
-        let mut next = count;
-        group.throughput(Throughput::Bytes(10 * len as u64));
-        group.bench_function(BenchmarkId::from_parameter(name(count, len)), |bencher| {
+
+        let mut encoded = Vec::new();
+        encode_log(&command_entry(1, size.data_len), &mut encoded);
+        let mut last_index = size.entry_count;
+        group.throughput(LogSize::new(ENTRIES_PER_TRANSACTION, size.data_len).throughput());
+        group.bench_function(BenchmarkId::from_parameter(size), |bencher| {
             bencher.iter(|| {
                 let mut tx = db.begin().unwrap();
-                for _ in 0..10 {
-                    next += 1;
-                    tx.put(LOGS_BUCKET, &Index(next).to_key(), &value).unwrap();
+                for _ in 0..ENTRIES_PER_TRANSACTION {
+                    last_index += 1;
+                    tx.put(LOGS_BUCKET, &Index(last_index).to_key(), &encoded)
+                        .unwrap();
                 }
                 tx.commit().unwrap();
             });
@@ -179,118 +163,133 @@ fn append(criterion: &mut Criterion) {
     }
 }
 
-fn scan(directory: &Path) -> usize {
-    let mut entries = Entries::open(directory, Index(0)).unwrap();
-    let mut bytes = 0;
-    while let Some(log) = entries.next_log().unwrap() {
-        bytes += log.data.map_or(0, |data| data.len());
-    }
-    bytes
-}
-
-fn jammdb_scan(db: &jammdb::DB) -> usize {
-    let tx = db.tx(false).unwrap();
-    let bucket = tx.get_bucket("logs").unwrap();
-    let decoded = |value: &[u8]| {
-        op_conductor_init::raft::codec::decode_log(value)
-            .unwrap()
-            .data
-            .map_or(0, |it| it.len())
-    };
-    bucket.kv_pairs().map(|pair| decoded(pair.value())).sum()
-}
-
-fn read(criterion: &mut Criterion) {
+/// Measures the operations that read a whole log: a scan, the bolt check, `info` and `verify`.
+fn bench_read(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("log/read");
-    for (count, len) in LOGS {
-        let dir = temporary();
-        let logs = logs(count, len);
-        let directory = server(dir.path(), &logs);
-        jammdb_write(&dir.path().join("jammdb"), &logs);
-        let db = jammdb::OpenOptions::new()
-            .pagesize(PAGE_SIZE as u64)
-            .open(dir.path().join("jammdb"))
-            .unwrap();
-        group.throughput(Throughput::Bytes(count * len as u64));
-        let id = |what| BenchmarkId::new(what, name(count, len));
-        group.bench_function(id("scan"), |bencher| bencher.iter(|| scan(&directory)));
-        group.bench_function(id("scan by jammdb"), |bencher| {
-            bencher.iter(|| jammdb_scan(&db))
+    for size in STORED_LOGS {
+        let dir = temp_dir();
+        let entries = size.entries();
+        let server_dir = write_server(dir.path(), &entries);
+        let reference_db = jammdb_write_log(&dir.path().join("jammdb"), &entries);
+
+        group.throughput(size.throughput());
+        group.bench_function(BenchmarkId::new("scan", size), |bencher| {
+            bencher.iter(|| scan_log(&server_dir))
         });
-        group.bench_function(id("check"), |bencher| {
+        group.bench_function(BenchmarkId::new("scan by jammdb", size), |bencher| {
+            bencher.iter(|| jammdb_scan_log(&reference_db))
+        });
+        group.bench_function(BenchmarkId::new("check", size), |bencher| {
             bencher.iter(|| {
-                assert_eq!(
-                    check(File::open(directory.join(LOG_FILE)).unwrap())
-                        .unwrap()
-                        .problems,
-                    []
-                )
+                let file = File::open(server_dir.join(LOG_FILE)).unwrap();
+                assert_eq!(check(file).unwrap().problems, []);
             });
         });
-        group.bench_function(id("info"), |bencher| {
+        group.bench_function(BenchmarkId::new("info", size), |bencher| {
             bencher.iter(|| {
-                assert_eq!(
-                    Node::read(StateDir::new(&directory), Depth::Content, &mut |_| ())
-                        .unwrap()
-                        .log
-                        .count,
-                    count
-                );
+                let server = Node::read(StateDir::new(&server_dir), Depth::Content, &mut |_| ());
+                assert_eq!(server.unwrap().log.count, size.entry_count);
             });
         });
-        group.bench_function(id("verify"), |bencher| {
-            bencher.iter(|| assert_eq!(verify(&directory, None, &()).unwrap().counts().errors, 0));
+        group.bench_function(BenchmarkId::new("verify", size), |bencher| {
+            bencher.iter(|| assert_eq!(verify(&server_dir, None, &()).unwrap().counts().errors, 0));
         });
     }
 }
 
-fn rewrite(criterion: &mut Criterion) {
+/// Measures `compact`, and `log import` of sorted and of shuffled lines.
+fn bench_rewrite(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("log/rewrite");
-    for (count, len) in LOGS {
-        let dir = temporary();
-        let logs = logs(count, len);
-        let directory = server(dir.path(), &logs);
-        group.throughput(Throughput::Bytes(count * len as u64));
-        group.bench_function(BenchmarkId::new("compact", name(count, len)), |bencher| {
-            let compacted = |out: TempDir| {
+    for size in STORED_LOGS {
+        let dir = temp_dir();
+        let entries = size.entries();
+        let server_dir = write_server(dir.path(), &entries);
+
+        group.throughput(size.throughput());
+        group.bench_function(BenchmarkId::new("compact", size), |bencher| {
+            iter_in_new_dir(bencher, |output_dir| {
                 compact(
-                    &directory,
-                    Destination::Directory(out.path()),
+                    &server_dir,
+                    Destination::Directory(output_dir),
                     Duration::ZERO,
                     &(),
                 )
-                .unwrap()
-            };
-            bencher.iter_batched(temporary, compacted, BatchSize::PerIteration);
+                .unwrap();
+            });
         });
-        // A step that is prime to the count takes each line once, far from its neighbours.
-        let line =
-            |log: &Log<'_>| serde_json::to_string(&Line::new(log, None).unwrap()).unwrap() + "\n";
-        let shuffled: String = (0..count)
-            .map(|at| line(&logs[usize::try_from(at * 7919 % count).unwrap()]))
-            .collect();
-        for (order, lines) in [
-            ("in order", logs.iter().map(line).collect::<String>()),
-            ("shuffled", shuffled),
-        ] {
-            let lines: Arc<[u8]> = lines.into_bytes().into();
-            group.bench_function(
-                BenchmarkId::new(format!("import, {order}"), name(count, len)),
-                |bencher| {
-                    let imported = |dir: TempDir| {
-                        let lines = Cursor::new(Arc::clone(&lines));
-                        import(
-                            lines,
-                            None,
-                            new_file(&dir.path().join("db")),
-                            PAGE_SIZE,
-                            &(),
-                        )
-                        .unwrap()
-                    };
-                    bencher.iter_batched(temporary, imported, BatchSize::PerIteration);
-                },
-            );
+
+        for (name, step) in [("import, in order", 1), ("import, shuffled", 7919)] {
+            let lines = export_lines(&entries, step);
+            group.bench_function(BenchmarkId::new(name, size), |bencher| {
+                iter_in_new_dir(bencher, |output_dir| {
+                    let file = create_file(&output_dir.join("db"));
+                    import(Cursor::new(Arc::clone(&lines)), None, file, PAGE_SIZE, &()).unwrap();
+                });
+            });
         }
     }
+}
+
+/// Formats the entries as `log export` does, advancing by `step` entries from one line to the next.
+///
+/// If `step` is coprime to the number of entries, each entry appears exactly once.
+fn export_lines(entries: &[Log<'_>], step: usize) -> Arc<[u8]> {
+    let mut text = Vec::new();
+    for line_number in 0..entries.len() {
+        let entry = &entries[line_number * step % entries.len()];
+        serde_json::to_writer(&mut text, &Line::new(entry, None).unwrap()).unwrap();
+        text.push(b'\n');
+    }
+    text.into()
+}
+
+fn temp_dir() -> TempDir {
+    tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
+}
+
+/// Times `routine`, and gives it a new, empty directory in each iteration.
+fn iter_in_new_dir(bencher: &mut Bencher<'_>, mut routine: impl FnMut(&Path)) {
+    bencher.iter_batched(temp_dir, |dir| routine(dir.path()), BatchSize::PerIteration);
+}
+
+/// Writes the state of a server named `a` with these entries below `parent`, and returns its
+/// directory.
+fn write_server(parent: &Path, entries: &[Log<'_>]) -> PathBuf {
+    let server_dir = parent.join("a");
+    fs::create_dir(&server_dir).unwrap();
+    bulk_write_log(create_file(&server_dir.join(LOG_FILE)), entries);
+    stable(
+        Term(1),
+        create_file(&server_dir.join(STABLE_FILE)),
+        PAGE_SIZE,
+    )
+    .unwrap();
+    server_dir
+}
+
+/// Writes the entries to a new jammdb database in one transaction, and returns the open database.
+fn jammdb_write_log(path: &Path, entries: &[Log<'_>]) -> jammdb::DB {
+    let db = jammdb::OpenOptions::new()
+        .pagesize(PAGE_SIZE as u64)
+        .open(path)
+        .unwrap();
+    let tx = db.tx(true).unwrap();
+    let bucket = tx.create_bucket("logs").unwrap();
+    for entry in entries {
+        let mut encoded = Vec::new();
+        encode_log(entry, &mut encoded);
+        bucket.put(entry.index.to_key(), encoded).unwrap();
+    }
+    tx.commit().unwrap();
+    db
+}
+
+/// Decodes all entries of a jammdb database, and returns the total size of their data.
+fn jammdb_scan_log(db: &jammdb::DB) -> u64 {
+    let tx = db.tx(false).unwrap();
+    let bucket = tx.get_bucket("logs").unwrap();
+    bucket
+        .kv_pairs()
+        .map(|pair| data_len(&decode_log(pair.value()).unwrap()))
+        .sum()
 }

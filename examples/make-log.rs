@@ -1,7 +1,10 @@
-//! Makes a server's directory with a long log, for load tests: `cargo run --release --example make-log -- N SIZE OUT`.
+//! Writes a server directory with a long log, for load tests.
 //!
-//! OUT is the directory of the server; its name is the server's id. The log has a configuration with that server alone,
-//! then N commands of SIZE pseudo-random bytes: the same in every run. Real raft starts on it and applies them.
+//! Usage: `cargo run --release --example make-log -- COUNT SIZE OUT`
+//!
+//! The log starts with a configuration that has only this server. It continues with COUNT commands
+//! of SIZE pseudo-random bytes, which are the same in every run. Real Raft starts on this state and
+//! applies the commands.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -16,93 +19,112 @@ use op_conductor_init::raft::{
 };
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
+/// The term of all entries, and the server's current term.
+const TERM: Term = Term(1);
+
 #[derive(Parser)]
 pub(crate) struct Options {
-    /// How many commands
+    /// Number of commands
     count: u64,
-    /// Bytes of each
+    /// Size of each command, in bytes
     size: usize,
-    /// Directory of the server, which must not exist; its name is the server's id
+    /// Directory to create. Its name is the server's id
     out: PathBuf,
-    /// Address of the server in the configuration
+    /// Raft address of the server
     #[arg(long, default_value = "127.0.0.1:50050")]
     address: String,
-    /// Bytes of a page
+    /// Page size of the databases, in bytes
     #[arg(long, default_value_t = 4096)]
     page_size: usize,
 }
 
-/// splitmix64: quick, and the same everywhere.
-fn fill(bytes: &mut [u8], seed: u64) {
-    let mut state = seed;
-    for chunk in bytes.chunks_mut(8) {
-        state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let z = (state ^ (state >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        chunk.copy_from_slice(&(z ^ (z >> 31)).to_le_bytes()[..chunk.len()]);
-    }
-}
-
-fn create(options: &Options, file: &str) -> anyhow::Result<BulkWriter<File>> {
-    let path = options.out.join(file);
-    let file = File::options()
-        .read(true)
-        .write(true)
-        .create_new(true)
-        .open(&path);
-    Ok(BulkWriter::new(
-        file.with_context(|| path.display().to_string())?,
-        options.page_size,
-    )?)
-}
-
 fn main() -> anyhow::Result<()> {
-    make(&Options::parse())
+    write_server(&Options::parse())
 }
 
-pub(crate) fn make(options: &Options) -> anyhow::Result<()> {
+/// Creates the server's directory and both of its databases.
+pub(crate) fn write_server(options: &Options) -> anyhow::Result<()> {
     fs::create_dir(&options.out).with_context(|| options.out.display().to_string())?;
-    let id = options
-        .out
-        .file_name()
-        .context("OUT has no name")?
-        .to_string_lossy()
-        .into_owned();
-    let server = Server {
-        suffrage: Suffrage::Voter,
-        id,
-        address: options.address.clone(),
-    };
-    let mut data = Vec::new();
-    encode_configuration(&Configuration::from_iter([server]), &mut data);
+    write_log_store(options)?;
+    write_stable_store(options)
+}
 
-    let mut writer = create(options, LOG_FILE)?;
-    let mut logs = writer.bucket(LOGS_BUCKET, 0)?;
+/// Writes the configuration at index 1, followed by the commands.
+fn write_log_store(options: &Options) -> anyhow::Result<()> {
+    let mut writer = create_database(options, LOG_FILE)?;
+    let mut bucket = writer.bucket(LOGS_BUCKET, 0)?;
+
+    let configuration = encode_single_server_configuration(options)?;
+    let mut command = vec![0; options.size];
     let mut encoded = Vec::new();
     for index in 1..=options.count + 1 {
-        let kind = if index == 1 {
-            LogType::Configuration
+        let entry = if index == 1 {
+            Log::new(
+                Index(index),
+                TERM,
+                LogType::Configuration,
+                Some(configuration.as_slice().into()),
+            )
         } else {
-            LogType::Command
+            fill_pseudo_random(&mut command, index);
+            Log::new(
+                Index(index),
+                TERM,
+                LogType::Command,
+                Some(command.as_slice().into()),
+            )
         };
-        if index > 1 {
-            data.resize(options.size, 0);
-            fill(&mut data, index);
-        }
-        let log = Log::new(Index(index), Term(1), kind, Some(data.as_slice().into()));
         encoded.clear();
-        encode_log(&log, &mut encoded);
-        logs.push(&index.to_be_bytes(), &encoded)?;
+        encode_log(&entry, &mut encoded);
+        bucket.push(&index.to_be_bytes(), &encoded)?;
     }
-    logs.finish()?;
+    bucket.finish()?;
+
+    // raft-boltdb creates both buckets in both of its databases.
     writer.bucket(CONF_BUCKET, 0)?.finish()?;
     writer.finish()?;
+    Ok(())
+}
 
-    let mut writer = create(options, STABLE_FILE)?;
-    let mut conf = writer.bucket(CONF_BUCKET, 0)?;
-    conf.push(CURRENT_TERM.as_bytes(), &1_u64.to_be_bytes())?;
-    conf.finish()?;
+/// Writes a stable store that has a current term and no vote.
+fn write_stable_store(options: &Options) -> anyhow::Result<()> {
+    let mut writer = create_database(options, STABLE_FILE)?;
+    let mut bucket = writer.bucket(CONF_BUCKET, 0)?;
+    bucket.push(CURRENT_TERM.as_bytes(), &TERM.0.to_be_bytes())?;
+    bucket.finish()?;
     writer.bucket(LOGS_BUCKET, 0)?.finish()?;
     writer.finish()?;
     Ok(())
+}
+
+/// Encodes a configuration whose only voter is named after the output directory.
+fn encode_single_server_configuration(options: &Options) -> anyhow::Result<Vec<u8>> {
+    let id = options.out.file_name().context("OUT has no name")?;
+    let server = Server {
+        suffrage: Suffrage::Voter,
+        id: id.to_string_lossy().into_owned(),
+        address: options.address.clone(),
+    };
+    let mut encoded = Vec::new();
+    encode_configuration(&Configuration::from_iter([server]), &mut encoded);
+    Ok(encoded)
+}
+
+/// Creates the file `file_name` in the server's directory, and returns a writer for it.
+fn create_database(options: &Options, file_name: &str) -> anyhow::Result<BulkWriter<File>> {
+    let path = options.out.join(file_name);
+    let file = File::create_new(&path).with_context(|| path.display().to_string())?;
+    Ok(BulkWriter::new(file, options.page_size)?)
+}
+
+/// Fills `bytes` from the splitmix64 generator, which is fast and gives the same output on every
+/// platform.
+fn fill_pseudo_random(bytes: &mut [u8], seed: u64) {
+    let mut state = seed;
+    for chunk in bytes.chunks_mut(8) {
+        state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
+        let mixed = (state ^ (state >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
+        chunk.copy_from_slice(&(mixed ^ (mixed >> 31)).to_le_bytes()[..chunk.len()]);
+    }
 }

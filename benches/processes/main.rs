@@ -1,0 +1,174 @@
+//! Times complete commands against a baseline of system tools, and optionally against another build
+//! of the program.
+//!
+//! The sides alternate within each round, so that background load affects them equally.
+#![allow(clippy::unwrap_used, reason = "a benchmark fails by panicking")]
+
+mod cases;
+#[path = "../common/mod.rs"]
+mod common;
+#[path = "../../examples/make-log.rs"]
+#[allow(dead_code, reason = "its `main` belongs to the example")]
+mod make_log;
+mod workspace;
+
+use std::path::{Path, PathBuf};
+
+use cases::{CASES, Case};
+use clap::Parser;
+use common::host::describe_host;
+use common::{RunOptions, Summary};
+use workspace::Workspace;
+
+/// Time complete commands
+#[derive(Debug, Parser)]
+struct Options {
+    /// The program to time [default: the one that was built with this benchmark]
+    #[arg(long)]
+    program: Option<PathBuf>,
+    /// Another build of the program to compare with
+    #[arg(long)]
+    beside: Option<PathBuf>,
+    #[command(flatten)]
+    run: RunOptions,
+    /// Number of entries in the long log
+    #[arg(long, default_value_t = 1_000_000)]
+    entries: u64,
+    /// Run only the cases whose name contains this text
+    #[arg(default_value = "")]
+    filter: String,
+}
+
+/// The shell-quoted paths of the builds that are timed.
+struct Programs {
+    current: String,
+    other: Option<String>,
+}
+
+/// The seconds that one case took in one round.
+#[derive(Clone)]
+struct RoundTimes {
+    current: f64,
+    /// `None` without `--beside`.
+    other: Option<f64>,
+    baseline: f64,
+}
+
+fn main() {
+    let options = Options::parse();
+    let programs = Programs {
+        current: quote_path(&options.program.clone().unwrap_or_else(default_program)),
+        other: options.beside.as_deref().map(quote_path),
+    };
+    let workspace = Workspace::create(&options, &programs.current);
+    let cases: Vec<&Case> = CASES
+        .iter()
+        .filter(|case| case.name.contains(&options.filter))
+        .collect();
+
+    options.run.require_idle_host_for_results();
+    let mut times_by_case = vec![Vec::new(); cases.len()];
+    for round in 0..options.run.rounds {
+        for (case, times) in cases.iter().zip(&mut times_by_case) {
+            times.push(time_case(case, round, &programs, &workspace));
+        }
+    }
+    options.run.publish(
+        &introduction(&options),
+        &format_table(&options, &cases, &times_by_case),
+    );
+}
+
+/// Returns the program of the same Cargo profile. This benchmark is in that profile's `examples/`
+/// directory.
+fn default_program() -> PathBuf {
+    let benchmark = std::env::current_exe().unwrap();
+    benchmark
+        .parent()
+        .unwrap()
+        .with_file_name("op-conductor-init")
+}
+
+/// Returns the absolute form of `path`, in single quotes for a shell.
+fn quote_path(path: &Path) -> String {
+    format!("'{}'", path.canonicalize().unwrap().display())
+}
+
+/// Times a case with each program and with its baseline. The order is reversed in every other
+/// round.
+fn time_case(case: &Case, round: u32, programs: &Programs, workspace: &Workspace) -> RoundTimes {
+    let current_command = format!("exec {} {}", programs.current, case.arguments);
+    let other_command = programs
+        .other
+        .as_ref()
+        .map(|other| format!("exec {other} {}", case.arguments));
+
+    if round.is_multiple_of(2) {
+        let baseline = workspace.run(case.baseline);
+        let other = other_command.map(|command| workspace.run(&command));
+        let current = workspace.run(&current_command);
+        RoundTimes {
+            current,
+            other,
+            baseline,
+        }
+    } else {
+        let current = workspace.run(&current_command);
+        let other = other_command.map(|command| workspace.run(&command));
+        let baseline = workspace.run(case.baseline);
+        RoundTimes {
+            current,
+            other,
+            baseline,
+        }
+    }
+}
+
+/// Formats the results as a Markdown table with one row per case.
+fn format_table(options: &Options, cases: &[&Case], times_by_case: &[Vec<RoundTimes>]) -> String {
+    let mut columns = vec!["", "ms", "of the limit", "the limit"];
+    if options.beside.is_some() {
+        columns.extend(["of the other build", "lowest to highest"]);
+    }
+    let mut table = format!(
+        "|{} |\n|{}\n",
+        columns.join(" | "),
+        "---|".repeat(columns.len())
+    );
+
+    for (case, rounds) in cases.iter().zip(times_by_case) {
+        let milliseconds = Summary::new(rounds.iter().map(|times| 1e3 * times.current)).median;
+        let baseline_ratio =
+            Summary::new(rounds.iter().map(|times| times.current / times.baseline)).median;
+        let baseline = case.baseline.trim_start_matches("exec ");
+        table += &format!(
+            "| {} | {milliseconds:.1} | {baseline_ratio:.2} | `{baseline}` |",
+            case.name
+        );
+
+        if options.beside.is_some() {
+            let ratios = rounds
+                .iter()
+                .filter_map(|times| Some(times.current / times.other?));
+            let Summary { min, median, max } = Summary::new(ratios);
+            table += &format!(" {median:.3} | {min:.3} to {max:.3} |");
+        }
+        table += "\n";
+    }
+    table
+        + &format!(
+            "\nThe long log has {} entries of {} bytes; medians of {} rounds.\n",
+            options.entries, options.run.size, options.run.rounds
+        )
+}
+
+/// Returns the text that precedes the table in PROCESSES.md.
+fn introduction(options: &Options) -> String {
+    format!(
+        "# Complete commands compared with the limits of the host\n\n\
+        `just bench-compare` wrote this file. Host: {}.\n\
+        The limit is a command that does the minimum work that the same input requires.\n\
+        \"of the limit\" is the command's time divided by the limit's time in the same round.",
+        describe_host(&options.run.dir)
+    )
+}

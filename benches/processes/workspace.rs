@@ -1,0 +1,126 @@
+//! Creates the inputs of the timed commands, and runs commands on them.
+
+use std::fs;
+use std::process::{Command, Stdio};
+use std::time::Instant;
+
+use clap::Parser;
+use tempfile::TempDir;
+
+use super::{Options, make_log};
+
+/// The oracle program that writes and checks logs of real blocks.
+const BLOCKS_PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/bin/blocks");
+const THREE_SERVER_FLAGS: &str =
+    "--nodes a:50050,b:50050,c:50050 --server-ids a,b,c --initial-leader a";
+
+/// A temporary directory with all inputs, in which shell commands run.
+///
+/// | Path or variable | Content |
+/// |---|---|
+/// | `log`, `lines`, `$backup` | One server with a long log, its export, and its backup |
+/// | `small`, `blocks`, `large` | Logs of blocks of 900 B, 30 KiB and 300 KiB |
+/// | `$backup_of_blocks` | A backup of `blocks` |
+/// | `few`, `some`, `many` | Clusters of 3, 101 and 1,001 servers |
+/// | `$few_flags`, `$some_flags`, `$many_flags` | The flags that generate those clusters |
+/// | `out` | The output of a command. It is removed before each command |
+pub(crate) struct Workspace {
+    directory: TempDir,
+    variables: Vec<(&'static str, String)>,
+}
+
+impl Workspace {
+    /// Creates all inputs. `program` is the shell-quoted path of op-conductor-init.
+    pub(crate) fn create(options: &Options, program: &str) -> Workspace {
+        assert!(
+            fs::exists(BLOCKS_PROGRAM).unwrap(),
+            "{BLOCKS_PROGRAM} is missing: run oracle/build.sh blocks (needs Go)"
+        );
+        let mut workspace = Workspace {
+            directory: tempfile::tempdir_in(&options.run.dir).unwrap(),
+            variables: vec![
+                ("blocks", BLOCKS_PROGRAM.to_owned()),
+                ("few_flags", THREE_SERVER_FLAGS.to_owned()),
+                ("some_flags", generate_flags(101)),
+                ("many_flags", generate_flags(1001)),
+            ],
+        };
+
+        workspace.write_long_log(options.entries, options.run.size);
+        workspace.run(&format!("{program} log export --state-dir log >lines"));
+        for cluster in ["few", "some", "many"] {
+            workspace.run(&format!(
+                "{program} generate ${cluster}_flags --output-dir {cluster}"
+            ));
+        }
+        workspace.run("$blocks write -n 50000 -txs 1 small/a");
+        workspace.run("$blocks write -n 3000 blocks/a");
+        workspace.run("$blocks write -n 300 -txs 1500 large/a");
+        workspace.add_backup("backup", "log", program);
+        workspace.add_backup("backup_of_blocks", "blocks", program);
+        workspace
+    }
+
+    /// Writes the server directory `log` with the `make-log` example.
+    fn write_long_log(&self, entry_count: u64, entry_size: usize) {
+        let server_dir = self.directory.path().join("log");
+        let options = make_log::Options::parse_from([
+            "make-log",
+            &entry_count.to_string(),
+            &entry_size.to_string(),
+            server_dir.to_str().unwrap(),
+        ]);
+        make_log::write_server(&options).unwrap();
+    }
+
+    /// Backs up `state_dir`, and stores the path of the backup in the shell variable `variable`.
+    fn add_backup(&mut self, variable: &'static str, state_dir: &str, program: &str) {
+        let backup_dir = format!("backups-of-{state_dir}");
+        self.run(&format!(
+            "{program} backup --state-dir {state_dir} --backup-dir {backup_dir}"
+        ));
+
+        let mut backups = fs::read_dir(self.directory.path().join(backup_dir)).unwrap();
+        let backup = backups.next().unwrap().unwrap().path();
+        self.variables
+            .push((variable, backup.to_str().unwrap().to_owned()));
+    }
+
+    /// Runs a shell command, asserts that it succeeds, and returns the seconds that it took.
+    pub(crate) fn run(&self, command: &str) -> f64 {
+        // The previous output is a directory, a file, or missing.
+        let output_path = self.directory.path().join("out");
+        let _ = fs::remove_dir_all(&output_path).or_else(|_| fs::remove_file(&output_path));
+
+        let mut shell = Command::new("sh");
+        shell
+            .args(["-c", command])
+            .current_dir(&self.directory)
+            .envs(self.variables.iter().cloned())
+            .stdin(Stdio::null())
+            .stdout(Stdio::null());
+
+        let start = Instant::now();
+        let output = shell.output().unwrap();
+        let seconds = start.elapsed().as_secs_f64();
+        assert!(
+            output.status.success(),
+            "{command}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        seconds
+    }
+}
+
+/// Returns the flags with which `generate` creates a cluster of `server_count` servers.
+fn generate_flags(server_count: u32) -> String {
+    let ids: Vec<String> = (0..server_count)
+        .map(|number| format!("s{number}"))
+        .collect();
+    let addresses: Vec<String> = ids.iter().map(|id| format!("{id}.test:50050")).collect();
+    format!(
+        "--nodes {} --server-ids {} --initial-leader s0",
+        addresses.join(","),
+        ids.join(",")
+    )
+}
