@@ -69,7 +69,7 @@ fn describe_received_entry(node: &Node) -> Option<String> {
         && node
             .log
             .first
-            .is_some_and(|(_, first_term)| noop_term.0 > first_term.0 + 1)
+            .is_some_and(|(_, first_term)| noop_term.0 > first_term.0.saturating_add(1))
     {
         return Some(format!("entry {index} was generated for several servers"));
     }
