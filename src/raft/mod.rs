@@ -1,8 +1,9 @@
 //! HashiCorp Raft on disk: log entries, configurations, stable keys, snapshots.
 //!
-//! Reading order: [`Log`] and [`Configuration`] say what there is, [`codec`] turns them into go-msgpack's bytes and
-//! back, [`StableState`], [`SnapshotMeta`] and [`LogChecker`] know what raft does with them when it starts. Storage is
-//! seen only as `(key, value)` pairs, in the two buckets that raft-boltdb has in every file.
+//! Reading order: [`Log`] and [`Configuration`] say what there is, [`codec`] turns them into
+//! go-msgpack's bytes and back, [`StableState`], [`SnapshotMeta`] and [`LogChecker`] know what raft
+//! does with them when it starts. Storage is seen only as `(key, value)` pairs, in the two buckets
+//! that raft-boltdb has in every file.
 
 mod check;
 pub mod codec;
@@ -29,7 +30,7 @@ pub use stable_store::{CURRENT_TERM, LAST_VOTE_CAND, LAST_VOTE_TERM, StableState
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "they are warned who use it")]
-pub use crate::state::released::snapshot_store;
+pub use crate::state::compat::snapshot_store;
 
 /// Name of the log store. (op-conductor consensus/raft.go NewRaftConsensus)
 pub const LOG_FILE: &str = "raft-log.db";
@@ -37,7 +38,8 @@ pub const LOG_FILE: &str = "raft-log.db";
 pub const STABLE_FILE: &str = "raft-stable.db";
 /// Name of the snapshot store. (hashicorp/raft file_snapshot.go snapPath)
 pub const SNAPSHOTS_DIR: &str = "snapshots";
-/// Bucket of the log entries: key = index, 8 bytes big endian. (raft-boltdb v2/bolt_store.go dbLogs)
+/// Bucket of the log entries: key = index, 8 bytes big endian. (raft-boltdb v2/bolt_store.go
+/// dbLogs)
 pub const LOGS_BUCKET: &[u8] = b"logs";
 /// Bucket of the stable keys. (raft-boltdb v2/bolt_store.go dbConf)
 pub const CONF_BUCKET: &[u8] = b"conf";
