@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::hashing::Hashing;
+use super::hash_workers::Hashing;
 use super::{Head, Version, version_of};
 use crate::report::{Finding, FindingId, Findings};
 

@@ -1,26 +1,27 @@
-//! The data of op-conductor's LogCommand entries: the unsafe head, as an execution payload envelope.
+//! The data of op-conductor's LogCommand entries: the unsafe head, as an execution payload
+//! envelope.
 //!
-//! The bytes are a parent beacon block root of 32 bytes, then the payload in SSZ. There is no version byte: the
-//! length of the payload's fixed part, which is also the offset of its first variable field, identifies the form.
-//! (op-service/eth/ssz.go ExecutionPayloadEnvelope.MarshalSSZ, op-conductor/consensus/raft_fsm.go)
+//! The bytes are a parent beacon block root of 32 bytes, then the payload in SSZ. There is no
+//! version byte: the length of the payload's fixed part, which is also the offset of its first
+//! variable field, identifies the form. (op-service/eth/ssz.go ExecutionPayloadEnvelope.MarshalSSZ,
+//! op-conductor/consensus/raft_fsm.go)
 //!
-//! [`Head::peek`] looks only at the fixed part: for long logs. [`Envelope`] decodes all of it and recomputes the hash.
+//! [`Head::peek`] looks only at the fixed part: for long logs. [`Envelope`] decodes all of it and
+//! recomputes the hash.
 
 mod block;
 mod block_hash;
 mod check;
 mod envelope;
-mod hashing;
+mod hash_workers;
 mod hex;
 mod keccak;
-mod number;
 mod release;
 pub(crate) mod rlp;
 mod trie;
+mod uint;
 
 use std::fmt;
-
-use serde::Serialize;
 
 pub(crate) use block::{Block, Header, MAX_TRANSACTIONS, Withdrawal};
 pub(crate) use block_hash::{BlockHashes, withdrawals_root};
@@ -30,8 +31,9 @@ pub use envelope::{Envelope, EnvelopeError, PayloadError, RightHash};
 pub use hex::Bytes;
 pub use hex::Hash;
 pub(crate) use hex::Hex;
-pub(crate) use number::Number;
 pub use release::{RELEASES, Release, Tried, UnknownRelease};
+use serde::Serialize;
+pub(crate) use uint::Number;
 
 /// Bytes of the parent beacon block root, which comes first.
 const ROOT_LEN: usize = 32;
@@ -58,7 +60,8 @@ pub enum Version {
 }
 
 impl Version {
-    /// Length of the fixed part in bytes. (op-service/eth/ssz.go executionPayloadFixedPart and its successors)
+    /// Length of the fixed part in bytes. (op-service/eth/ssz.go executionPayloadFixedPart and its
+    /// successors)
     pub const fn fixed_len(self) -> u32 {
         match self {
             Version::V1 => 508,
@@ -117,9 +120,9 @@ pub enum NotAPayload {
 }
 
 impl Head {
-    /// Whether op-conductor sequences with this block as its unsafe head when an execution client's latest block is `latest`:
-    /// that must be the same block, or its parent, to which op-conductor posts this one. (op-conductor conductor/service.go
-    /// startSequencer)
+    /// Whether op-conductor sequences with this block as its unsafe head when an execution client's
+    /// latest block is `latest`: that must be the same block, or its parent, to which
+    /// op-conductor posts this one. (op-conductor conductor/service.go startSequencer)
     pub fn sequences_on(&self, latest: &Head) -> bool {
         let is_same = (latest.number, latest.hash) == (self.number, self.hash);
         let is_parent =

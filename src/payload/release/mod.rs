@@ -1,4 +1,5 @@
-//! The releases of op-conductor: how people call them, what is in them, and which payloads they read.
+//! The releases of op-conductor: how people call them, what is in them, and which payloads they
+//! read.
 
 #[cfg(test)]
 mod tests;
@@ -14,12 +15,14 @@ use super::Version;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Release {
-    /// Its name, such as `v0.9.4`; where no release has this code, the tag of the mono-repo's Go module.
+    /// Its name, such as `v0.9.4`; where no release has this code, the tag of the mono-repo's Go
+    /// module.
     pub name: &'static str,
-    /// Month in which it appeared, as in `2026-05`, or `by 2026-11` when it was in use then and its notes weren't found.
+    /// Month in which it appeared, as in `2026-05`, or `by 2026-11` when it was in use then and
+    /// its notes weren't found.
     pub date: &'static str,
-    /// Other releases, and tags of the mono-repo's Go module, with the same code of op-conductor, or with differences
-    /// that state and elections don't depend on.
+    /// Other releases, and tags of the mono-repo's Go module, with the same code of op-conductor,
+    /// or with differences that state and elections don't depend on.
     pub also: &'static [&'static str],
     /// The version of hashicorp/raft.
     pub raft: &'static str,
@@ -49,7 +52,8 @@ pub enum Tried {
         /// Name of that release, which was built and run.
         release: &'static str,
     },
-    /// The releases before and after it read different payloads, so nobody knows which ones it reads.
+    /// The releases before and after it read different payloads, so nobody knows which ones it
+    /// reads.
     Between {
         /// Name of the older one, which was built and run.
         release: &'static str,
@@ -93,15 +97,16 @@ impl Tried {
 
 const V3: &[Version] = &[Version::V3];
 const V3_V4: &[Version] = &[Version::V3, Version::V4];
-/// raft takes a snapshot of a state machine that holds no payload: nil pointer. (consensus/raft_fsm.go Persist, the same
-/// in all of them)
+/// raft takes a snapshot of a state machine that holds no payload: nil pointer.
+/// (consensus/raft_fsm.go Persist, the same in all of them)
 const EMPTY_SNAPSHOT: &str =
     "crashes at the first snapshot if no block has been committed (optimism #13363)";
 const V3_ONLY: &str = "supports only Ecotone payloads (V3), so it does not sequence on an Isthmus unsafe head (V4) and does not log \
      the reason";
 
-/// The releases, oldest first. What came before Ecotone has no beacon root, and none of them reads it.
-/// (op-conductor/consensus/raft_fsm.go unmarshalSSZ of each tag; the release notes for dates and names)
+/// The releases, oldest first. What came before Ecotone has no beacon root, and none of them reads
+/// it. (op-conductor/consensus/raft_fsm.go unmarshalSSZ of each tag; the release notes for dates
+/// and names)
 pub const RELEASES: [Release; 10] = [
     Release {
         also: &["v0.0.1", "v0.1.0", "v1.9.3", "v1.10.0"],
@@ -207,10 +212,11 @@ impl FromStr for Release {
 }
 
 impl Release {
-    /// The release of this name or module tag, with or without its `v`. What is before it in the name of an image or of a
-    /// repository's tag doesn't count, nor does the digest behind it.
+    /// The release of this name or module tag, with or without its `v`. What is before it in the
+    /// name of an image or of a repository's tag doesn't count, nor does the digest behind it.
     ///
-    /// A release that isn't in [`RELEASES`] is taken for the one before it there; [`Release::tried`] says so.
+    /// A release that isn't in [`RELEASES`] is taken for the one before it there;
+    /// [`Release::tried`] says so.
     pub fn find(name: &str) -> Option<Release> {
         let (name, _digest) = name.split_once('@').unwrap_or((name, ""));
         let (image, tag) = name
@@ -280,7 +286,8 @@ impl Release {
         RELEASES[7]
     }
 
-    /// The release that is built for it: itself, or the one that it is taken for; none when it can't be built.
+    /// The release that is built for it: itself, or the one that it is taken for; none when it
+    /// can't be built.
     pub fn built(&self) -> Option<Release> {
         match self.tried {
             Tried::Built { .. } => Some(*self),
@@ -336,7 +343,8 @@ struct Number {
 const RELEASED: u32 = u32::MAX;
 
 impl Number {
-    /// `v0.9.4`, `0.9.4` or `v0.10.0-rc.1`. op-conductor's own numbers begin with 0, and those of the module with 1.
+    /// `v0.9.4`, `0.9.4` or `v0.10.0-rc.1`. op-conductor's own numbers begin with 0, and those of
+    /// the module with 1.
     fn parse(name: &str) -> Option<Number> {
         let name = name.strip_prefix('v').unwrap_or(name);
         let (release, candidate) = name.split_once("-rc.").unwrap_or((name, ""));
@@ -371,7 +379,8 @@ impl fmt::Display for Number {
     }
 }
 
-/// A name that isn't in the table, for as long as the program runs: one copy of each that was asked for.
+/// A name that isn't in the table, for as long as the program runs: one copy of each that was asked
+/// for.
 fn kept(name: String) -> &'static str {
     static KEPT: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
     let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);

@@ -7,7 +7,8 @@ use std::{mem, thread};
 use super::{Block, BlockHashes, EnvelopeError, RightHash};
 use crate::report::{Finding, FindingId, Findings};
 
-/// Bytes of payloads that a thread gets at a time: it hashes a hundred times as long as it takes to wake.
+/// Bytes of payloads that a thread gets at a time: it hashes a hundred times as long as it takes to
+/// wake.
 const BATCH_LEN: usize = 512 << 10;
 /// One is ready when another ends. More than eight would wait for the one that reads.
 static THREADS: LazyLock<usize> =
@@ -24,7 +25,8 @@ pub(super) struct Hashing {
 
 /// The way to a thread, and back. It ends when they are dropped.
 ///
-/// The mutex is never locked. It keeps the public `PayloadChecker` `Sync`, which a bare `Receiver` is not.
+/// The mutex is never locked. It keeps the public `PayloadChecker` `Sync`, which a bare `Receiver`
+/// is not.
 type Worker = (mpsc::Sender<Batch>, Mutex<mpsc::Receiver<Batch>>);
 
 /// Payloads on the way there, findings on the way back. Its memory is used again.

@@ -1,7 +1,8 @@
-//! Roots of the tries that a block's header has of its lists: each item is a leaf, under the RLP of its index.
+//! Roots of the tries that a block's header has of its lists: each item is a leaf, under the RLP of
+//! its index.
 //!
-//! Nearly all of the work is hashing, and several messages are hashed in the time of one. So the nodes of one height are
-//! hashed together, those of all tries.
+//! Nearly all of the work is hashing, and several messages are hashed in the time of one. So the
+//! nodes of one height are hashed together, those of all tries.
 
 use std::ops::Range;
 
@@ -14,7 +15,8 @@ pub(super) const EMPTY_ROOT: [u8; 32] = [
     0x5b, 0x48, 0xe0, 0x1b, 0x99, 0x6c, 0xad, 0xc0, 0x01, 0x62, 0x2f, 0xb5, 0xe3, 0x63, 0xb4, 0x21,
 ];
 
-/// Bytes of nodes that are hashed at a time: few enough for the processor's cache, and so many that its lanes are seldom empty.
+/// Bytes of nodes that are hashed at a time: few enough for the processor's cache, and so many that
+/// its lanes are seldom empty.
 const AT_A_TIME: usize = 1 << 16;
 
 /// Tries that are hashed together.
@@ -129,7 +131,8 @@ impl Tries {
         self.references.clear();
     }
 
-    /// The node of the items in `range`, whose keys go on with the last `digits` hexadecimal digits of their index.
+    /// The node of the items in `range`, whose keys go on with the last `digits` hexadecimal digits
+    /// of their index.
     fn items(&mut self, items: &[&[u8]], range: Range<usize>, digits: usize) -> Node {
         let (first, last) = (range.start, range.end - 1);
         if first == last {
@@ -148,7 +151,8 @@ impl Tries {
         }
     }
 
-    /// The nodes of the items in `range` by the digit of their index that has `after` others after it.
+    /// The nodes of the items in `range` by the digit of their index that has `after` others after
+    /// it.
     fn by_digit(
         &mut self,
         items: &[&[u8]],
@@ -279,7 +283,8 @@ impl Reference {
     }
 }
 
-/// Hexadecimal digits of a key, after a half byte that says whether they are odd in number and end the key.
+/// Hexadecimal digits of a key, after a half byte that says whether they are odd in number and end
+/// the key.
 #[derive(Debug, Clone, Copy)]
 struct Path {
     /// They are the last `len` of these.
@@ -312,7 +317,8 @@ mod tests {
     use super::super::rlp::encode_list;
     use super::*;
 
-    /// A node of the keys in `pairs`, each in digits of which the first `depth` are above it, as the yellow paper has it in appendix D.
+    /// A node of the keys in `pairs`, each in digits of which the first `depth` are above it, as
+    /// the yellow paper has it in appendix D.
     fn node(pairs: &[(Vec<u8>, &[u8])], depth: usize) -> Vec<u8> {
         let (first, last) = (&pairs[0].0[depth..], &pairs[pairs.len() - 1].0[depth..]);
         let mut out = Vec::new();
