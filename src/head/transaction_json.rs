@@ -13,12 +13,12 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 use crate::payload::rlp::{Encode, encode_list};
-use crate::payload::{Hash, Hex, MAX_TRANSACTIONS, Number};
+use crate::payload::{Hash, Hex, MAX_TRANSACTIONS, Uint};
 
 type Address = Hex<[u8; 20]>;
 type Bytes = Hex<Vec<u8>>;
-type U64 = Number<8>;
-type U256 = Number<32>;
+type U64 = Uint<8>;
+type U256 = Uint<32>;
 
 // The transaction types of an OP Stack chain.
 const LEGACY: u8 = 0;

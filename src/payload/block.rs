@@ -1,32 +1,42 @@
-//! A block as SSZ has it in an envelope: its parts are found in the bytes without a copy of the transactions.
+//! Encodes and decodes a block in the SSZ format of an envelope. Transactions are borrowed, not
+//! copied.
 
 use serde::{Deserialize, Serialize};
 
-use super::{EnvelopeError, Hash, Head, Hex, Number, PayloadError, ROOT_LEN, Version, le_u32};
+use super::head::{EXTRA_DATA_OFFSET, ROOT_LEN, array_at};
+use super::{EnvelopeError, Hash, Head, Hex, PayloadError, Uint, Version};
 
-/// The most that Go decodes. (op-service/eth/ssz.go UnmarshalSSZ, maxTransactionsPerPayload, maxWithdrawalsPerPayload)
+// The limits that Go enforces when it decodes. (op-service/eth/ssz.go UnmarshalSSZ,
+// maxTransactionsPerPayload, maxWithdrawalsPerPayload)
 const MAX_EXTRA_DATA_LEN: usize = 32;
 pub(crate) const MAX_TRANSACTIONS: usize = 1 << 20;
 const MAX_WITHDRAWALS: usize = 16;
 
-/// Places of the offsets of extra data, transactions and withdrawals.
-const OFFSETS: [usize; 3] = [ROOT_LEN + 436, ROOT_LEN + 504, ROOT_LEN + 508];
+// The fields of the fixed part that hold the positions of the two lists.
+const TRANSACTIONS_OFFSET: usize = ROOT_LEN + 504;
+const WITHDRAWALS_OFFSET: usize = ROOT_LEN + 508;
 
-/// A block of Ecotone or later, and its parent beacon block root.
+/// The size of a field that holds a position in SSZ.
+const POSITION_LEN: usize = 4;
+/// The size of an encoded withdrawal.
+const WITHDRAWAL_LEN: usize = 44;
+
+/// A decoded block of Ecotone or later.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Block<'a> {
     pub(crate) header: Header,
-    /// Each of them encoded.
+    /// The transactions, each in its binary encoding.
     pub(crate) transactions: Vec<&'a [u8]>,
     pub(crate) withdrawals: Vec<Withdrawal>,
 }
 
-/// The fields of a payload that are no long lists, in the order of SSZ. JSON has them by their names in the engine API, and some by
-/// others in `eth_getBlockByNumber`.
+/// All fields of a payload except its two lists, in SSZ order.
+///
+/// The JSON names are those of the engine API. The aliases are those of `eth_getBlockByNumber`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Header {
-    /// JSON has it elsewhere.
+    /// The parent beacon block root. In JSON it is outside the payload.
     #[serde(skip)]
     pub(crate) beacon_root: Hash,
     pub(crate) parent_hash: Hash,
@@ -38,18 +48,18 @@ pub(crate) struct Header {
     #[serde(alias = "mixHash")]
     pub(crate) prev_randao: Hash,
     #[serde(rename = "blockNumber", alias = "number")]
-    pub(crate) number: Number<8>,
-    pub(crate) gas_limit: Number<8>,
-    pub(crate) gas_used: Number<8>,
-    pub(crate) timestamp: Number<8>,
+    pub(crate) number: Uint<8>,
+    pub(crate) gas_limit: Uint<8>,
+    pub(crate) gas_used: Uint<8>,
+    pub(crate) timestamp: Uint<8>,
     pub(crate) extra_data: Hex<Vec<u8>>,
     #[serde(rename = "baseFeePerGas")]
-    pub(crate) base_fee: Number<32>,
+    pub(crate) base_fee: Uint<32>,
     #[serde(rename = "blockHash", alias = "hash")]
     pub(crate) hash: Hash,
-    pub(crate) blob_gas_used: Number<8>,
-    pub(crate) excess_blob_gas: Number<8>,
-    /// Since Isthmus.
+    pub(crate) blob_gas_used: Uint<8>,
+    pub(crate) excess_blob_gas: Uint<8>,
+    /// Present since Isthmus.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) withdrawals_root: Option<Hash>,
 }
@@ -58,68 +68,85 @@ pub(crate) struct Header {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Withdrawal {
-    pub(crate) index: Number<8>,
-    pub(crate) validator_index: Number<8>,
+    pub(crate) index: Uint<8>,
+    pub(crate) validator_index: Uint<8>,
     pub(crate) address: Hex<[u8; 20]>,
-    /// In Gwei.
-    pub(crate) amount: Number<8>,
+    /// The amount in Gwei.
+    pub(crate) amount: Uint<8>,
 }
 
 impl<'a> Block<'a> {
-    /// Decodes an envelope: all that op-conductor decodes, and nothing else.
-    /// (op-service/eth/ssz.go ExecutionPayloadEnvelope.UnmarshalSSZ)
+    /// Decodes an envelope. It accepts exactly what op-conductor accepts. (op-service/eth/ssz.go
+    /// ExecutionPayloadEnvelope.UnmarshalSSZ)
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<Block<'a>, EnvelopeError> {
         let version = Head::peek(bytes)?.version;
         if matches!(version, Version::V1 | Version::V2) {
             return Err(EnvelopeError::BeforeEcotone(version));
         }
-        let part = |list, start: usize, end: usize| bytes.get(start..end).ok_or(misfit(list));
-        let [extra_data, transactions, withdrawals] =
-            OFFSETS.map(|at| ROOT_LEN + le_u32(bytes, at) as usize);
-        let extra_data = part("bytes of extra data", extra_data, transactions)?;
-        let transactions = decode_list(part("transactions", transactions, withdrawals)?)?;
-        let withdrawals = decode_withdrawals(part("withdrawals", withdrawals, bytes.len())?)?;
-        at_most("bytes of extra data", extra_data.len(), MAX_EXTRA_DATA_LEN)?;
-        at_most("transactions", transactions.len(), MAX_TRANSACTIONS)?;
-        at_most("withdrawals", withdrawals.len(), MAX_WITHDRAWALS)?;
 
-        let mut fixed = Fixed(bytes);
-        let header = Header {
-            beacon_root: fixed.hash(),
-            parent_hash: fixed.hash(),
-            fee_recipient: Hex(fixed.bytes()),
-            state_root: fixed.hash(),
-            receipts_root: fixed.hash(),
-            logs_bloom: Hex(fixed.bytes()),
-            prev_randao: fixed.hash(),
-            number: fixed.number(),
-            gas_limit: fixed.number(),
-            gas_used: fixed.number(),
-            timestamp: fixed.number(),
-            extra_data: Hex(extra_data.to_vec()),
-            base_fee: fixed.after_offsets(1).number(),
-            hash: fixed.hash(),
-            blob_gas_used: fixed.after_offsets(2).number(),
-            excess_blob_gas: fixed.number(),
-            withdrawals_root: (version == Version::V4).then(|| fixed.hash()),
-        };
+        // The three variable fields follow each other, so each one ends where the next one starts.
+        let [extra_data_start, transactions_start, withdrawals_start] =
+            [EXTRA_DATA_OFFSET, TRANSACTIONS_OFFSET, WITHDRAWALS_OFFSET]
+                .map(|field| ROOT_LEN + u32::from_le_bytes(array_at(bytes, field)) as usize);
+        let extra_data = bytes
+            .get(extra_data_start..transactions_start)
+            .ok_or(invalid_offsets("bytes of extra data"))?;
+        let transactions = bytes
+            .get(transactions_start..withdrawals_start)
+            .and_then(decode_transactions)
+            .ok_or(invalid_offsets("transactions"))?;
+        let withdrawals = bytes
+            .get(withdrawals_start..)
+            .and_then(decode_withdrawals)
+            .ok_or(invalid_offsets("withdrawals"))?;
+
+        check_count("bytes of extra data", extra_data.len(), MAX_EXTRA_DATA_LEN)?;
+        check_count("transactions", transactions.len(), MAX_TRANSACTIONS)?;
+        check_count("withdrawals", withdrawals.len(), MAX_WITHDRAWALS)?;
         Ok(Block {
-            header,
+            header: decode_header(bytes, version, extra_data),
             transactions,
             withdrawals,
         })
     }
 
-    /// The bytes of its envelope: in the form V4 if there is a withdrawals root.
+    /// Encodes the block as an envelope. The version is V4 if the block has a withdrawals root, and
+    /// V3 otherwise.
     pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut bytes = self.encode_fixed_part();
+        bytes.extend(&self.header.extra_data.0);
+
+        // A list of variable-length items starts with the position of each item.
+        let mut item_position = POSITION_LEN * self.transactions.len();
+        for transaction in &self.transactions {
+            bytes.extend(encode_position(item_position));
+            item_position += transaction.len();
+        }
+        for transaction in &self.transactions {
+            bytes.extend_from_slice(transaction);
+        }
+
+        for withdrawal in &self.withdrawals {
+            bytes.extend(withdrawal.index.to_le());
+            bytes.extend(withdrawal.validator_index.to_le());
+            bytes.extend(withdrawal.address.0);
+            bytes.extend(withdrawal.amount.to_le());
+        }
+        bytes
+    }
+
+    /// Encodes the beacon root and the fixed part, which has the positions of the variable fields.
+    fn encode_fixed_part(&self) -> Vec<u8> {
         let header = &self.header;
-        let extra_data = header.head().version.fixed_len();
-        let transactions = extra_data + len(header.extra_data.0.len());
-        let listed = self
+        let transactions_len: usize = self
             .transactions
             .iter()
-            .fold(0, |sum: u32, item| sum.saturating_add(4 + len(item.len())));
-        let withdrawals = transactions.saturating_add(listed);
+            .map(|transaction| POSITION_LEN + transaction.len())
+            .sum();
+        let extra_data_position = header.head().version.fixed_len() as usize;
+        let transactions_position = extra_data_position + header.extra_data.0.len();
+        let withdrawals_position = transactions_position + transactions_len;
+
         let mut bytes = [
             &header.beacon_root.0[..],
             &header.parent_hash.0,
@@ -132,45 +159,24 @@ impl<'a> Block<'a> {
             &header.gas_limit.to_le(),
             &header.gas_used.to_le(),
             &header.timestamp.to_le(),
-            &extra_data.to_le_bytes(),
+            &encode_position(extra_data_position),
             &header.base_fee.to_le(),
             &header.hash.0,
-            &transactions.to_le_bytes(),
-            &withdrawals.to_le_bytes(),
+            &encode_position(transactions_position),
+            &encode_position(withdrawals_position),
             &header.blob_gas_used.to_le(),
             &header.excess_blob_gas.to_le(),
-            header
-                .withdrawals_root
-                .as_ref()
-                .map_or(&[][..], |root| &root.0),
-            &header.extra_data.0,
         ]
         .concat();
-        let mut start = 4 * len(self.transactions.len());
-        for transaction in &self.transactions {
-            bytes.extend_from_slice(&start.to_le_bytes());
-            start = start.saturating_add(len(transaction.len()));
-        }
-        self.transactions
-            .iter()
-            .for_each(|transaction| bytes.extend_from_slice(transaction));
-        for Withdrawal {
-            index,
-            validator_index,
-            address,
-            amount,
-        } in &self.withdrawals
-        {
-            bytes.extend([index.to_le(), validator_index.to_le()].as_flattened());
-            bytes.extend(address.0);
-            bytes.extend(amount.to_le());
+        if let Some(root) = header.withdrawals_root {
+            bytes.extend(root.0);
         }
         bytes
     }
 }
 
 impl Header {
-    /// Identity of the block.
+    /// Returns the fields that identify the block.
     pub(crate) fn head(&self) -> Head {
         Head {
             version: if self.withdrawals_root.is_some() {
@@ -186,18 +192,47 @@ impl Header {
     }
 }
 
-/// The rest of fields whose length was checked.
-struct Fixed<'a>(&'a [u8]);
+/// Decodes the beacon root and the fixed part. The caller must have checked their length.
+fn decode_header(bytes: &[u8], version: Version, extra_data: &[u8]) -> Header {
+    let mut reader = FieldReader(bytes);
+    Header {
+        beacon_root: reader.hash(),
+        parent_hash: reader.hash(),
+        fee_recipient: Hex(reader.bytes()),
+        state_root: reader.hash(),
+        receipts_root: reader.hash(),
+        logs_bloom: Hex(reader.bytes()),
+        prev_randao: reader.hash(),
+        number: reader.uint(),
+        gas_limit: reader.uint(),
+        gas_used: reader.uint(),
+        timestamp: reader.uint(),
+        extra_data: Hex(extra_data.to_vec()),
+        base_fee: reader.skip_positions(1).uint(),
+        hash: reader.hash(),
+        blob_gas_used: reader.skip_positions(2).uint(),
+        excess_blob_gas: reader.uint(),
+        withdrawals_root: if version == Version::V4 {
+            Some(reader.hash())
+        } else {
+            None
+        },
+    }
+}
 
-impl Fixed<'_> {
+/// Reads consecutive fixed-size fields from bytes whose length has already been checked.
+struct FieldReader<'a>(&'a [u8]);
+
+impl FieldReader<'_> {
     fn bytes<const LEN: usize>(&mut self) -> [u8; LEN] {
-        let (bytes, rest) = self.0.split_first_chunk().expect("the fixed part is whole");
+        let (field, rest) = self.0.split_first_chunk().expect("the length was checked");
         self.0 = rest;
-        *bytes
+        *field
     }
 
-    fn after_offsets(&mut self, count: usize) -> &mut Self {
-        self.0 = &self.0[4 * count..];
+    /// Skips `count` fields that hold the positions of variable fields.
+    fn skip_positions(&mut self, count: usize) -> &mut Self {
+        self.0 = &self.0[POSITION_LEN * count..];
         self
     }
 
@@ -205,71 +240,72 @@ impl Fixed<'_> {
         Hash(self.bytes())
     }
 
-    fn number<const LEN: usize>(&mut self) -> Number<LEN> {
-        Number::from_le(self.bytes())
+    fn uint<const LEN: usize>(&mut self) -> Uint<LEN> {
+        Uint::from_le(self.bytes())
     }
 }
 
-/// The items of a list: an offset of 4 bytes for each, then their bytes without gaps.
-fn decode_list(bytes: &[u8]) -> Result<Vec<&[u8]>, EnvelopeError> {
-    const WRONG: EnvelopeError = misfit("transactions");
-    let Some((first, _)) = bytes.split_first_chunk() else {
-        return if bytes.is_empty() {
-            Ok(Vec::new())
-        } else {
-            Err(WRONG)
-        };
-    };
-    let (offsets, rest) = bytes
-        .get(..u32::from_le_bytes(*first) as usize)
-        .ok_or(WRONG)?
-        .as_chunks();
-    if offsets.is_empty() || !rest.is_empty() {
-        return Err(WRONG);
+/// Splits an SSZ list into its items. Returns `None` if their positions are invalid.
+///
+/// The list starts with the position of each item, so the first position is also the length of that
+/// table.
+fn decode_transactions(list: &[u8]) -> Option<Vec<&[u8]>> {
+    if list.is_empty() {
+        return Some(Vec::new());
     }
-    let starts = offsets
+    let table_len = u32::from_le_bytes(*list.first_chunk()?) as usize;
+    let (positions, remainder) = list.get(..table_len)?.as_chunks::<POSITION_LEN>();
+    if positions.is_empty() || !remainder.is_empty() {
+        return None;
+    }
+
+    let starts = positions
         .iter()
-        .map(|offset| u32::from_le_bytes(*offset) as usize);
-    let ends = starts.clone().skip(1).chain([bytes.len()]);
+        .map(|position| u32::from_le_bytes(*position) as usize);
+    let ends = starts.clone().skip(1).chain([list.len()]);
     starts
         .zip(ends)
-        .map(|(start, end)| bytes.get(start..end).ok_or(WRONG))
+        .map(|(start, end)| list.get(start..end))
         .collect()
 }
 
-fn decode_withdrawals(bytes: &[u8]) -> Result<Vec<Withdrawal>, EnvelopeError> {
-    let (withdrawals, rest) = bytes.as_chunks::<44>();
-    let decode = |bytes: &[u8; 44]| {
-        let mut fixed = Fixed(bytes);
-        Withdrawal {
-            index: fixed.number(),
-            validator_index: fixed.number(),
-            address: Hex(fixed.bytes()),
-            amount: fixed.number(),
-        }
-    };
-    match rest {
-        [] => Ok(withdrawals.iter().map(decode).collect()),
-        _ => Err(misfit("withdrawals")),
+/// Decodes a list of withdrawals. Returns `None` if it ends with an incomplete one.
+fn decode_withdrawals(list: &[u8]) -> Option<Vec<Withdrawal>> {
+    let (items, remainder) = list.as_chunks::<WITHDRAWAL_LEN>();
+    if !remainder.is_empty() {
+        return None;
+    }
+    Some(items.iter().map(decode_withdrawal).collect())
+}
+
+fn decode_withdrawal(bytes: &[u8; WITHDRAWAL_LEN]) -> Withdrawal {
+    let mut reader = FieldReader(bytes);
+    Withdrawal {
+        index: reader.uint(),
+        validator_index: reader.uint(),
+        address: Hex(reader.bytes()),
+        amount: reader.uint(),
     }
 }
 
-const fn misfit(list: &'static str) -> EnvelopeError {
+const fn invalid_offsets(list: &'static str) -> EnvelopeError {
     EnvelopeError::Undecodable(PayloadError::Offset { list })
 }
 
-fn at_most(what: &'static str, found: usize, most: usize) -> Result<(), EnvelopeError> {
-    match found <= most {
-        true => Ok(()),
-        false => Err(EnvelopeError::Undecodable(PayloadError::TooMany {
+/// Fails if a block has more than `max` of the items that `what` names.
+fn check_count(what: &'static str, found: usize, max: usize) -> Result<(), EnvelopeError> {
+    if found > max {
+        return Err(EnvelopeError::Undecodable(PayloadError::TooMany {
             what,
-            most,
+            most: max,
             found,
-        })),
+        }));
     }
+    Ok(())
 }
 
-/// A length as SSZ has it. Blocks of 4 GiB don't come in: what is read has less.
-fn len(len: usize) -> u32 {
-    u32::try_from(len).unwrap_or(u32::MAX)
+/// Encodes a position for SSZ. It cannot saturate in practice, because all inputs are limited to
+/// less than 4 GiB.
+fn encode_position(position: usize) -> [u8; POSITION_LEN] {
+    u32::try_from(position).unwrap_or(u32::MAX).to_le_bytes()
 }

@@ -1,61 +1,78 @@
-//! The hashes of blocks, computed again from their content: several blocks at once.
+//! Recomputes block hashes from the content of the blocks, several blocks at a time.
 
 use super::block::{Block, Header, Withdrawal};
 use super::keccak::keccak256_each;
 use super::rlp::{Encode, encode_list};
-use super::trie::{EMPTY_ROOT, Root, Tries};
-use super::{EnvelopeError, Hash, RightHash};
+use super::trie::{EMPTY_ROOT, TrieBatch, TrieId};
+use super::{EnvelopeError, Hash, HashMatch};
 
-/// Root of no withdrawals, which is that of an empty trie. (go-ethereum core/types/hashes.go EmptyWithdrawalsHash)
+/// The root of an empty list of withdrawals. (go-ethereum core/types/hashes.go
+/// EmptyWithdrawalsHash)
 pub(super) const EMPTY_WITHDRAWALS_ROOT: Hash = Hash(EMPTY_ROOT);
-/// keccak256(rlp([])): a block has no uncles since the merge.
+/// The hash of an empty list of uncles, `keccak256(rlp([]))`. No block has uncles since the merge.
 const EMPTY_UNCLES_HASH: [u8; 32] = [
     0x1d, 0xcc, 0x4d, 0xe8, 0xde, 0xc7, 0x5d, 0x7a, 0xab, 0x85, 0xb5, 0x67, 0xb6, 0xcc, 0xd4, 0x1a,
     0xd3, 0x12, 0x45, 0x1b, 0x94, 0x8a, 0x74, 0x13, 0xf0, 0xa1, 0x42, 0xfd, 0x40, 0xd4, 0x93, 0x47,
 ];
-/// sha256(""): a block of Isthmus lists no requests. (EIP-7685)
+/// The hash of an empty list of requests, `sha256("")`. An Isthmus block has no requests.
+/// (EIP-7685)
 const EMPTY_REQUESTS_HASH: [u8; 32] = [
     0xe3, 0xb0, 0xc4, 0x42, 0x98, 0xfc, 0x1c, 0x14, 0x9a, 0xfb, 0xf4, 0xc8, 0x99, 0x6f, 0xb9, 0x24,
     0x27, 0xae, 0x41, 0xe4, 0x64, 0x9b, 0x93, 0x4c, 0xa4, 0x95, 0x99, 0x1b, 0x78, 0x52, 0xb8, 0x55,
 ];
 
-/// Nodes of tries whose blocks are hashed together. Few are high in a trie, so those of several blocks are needed to fill the
-/// processor's vectors. A header counts as several nodes.
-const TOGETHER: usize = 1 << 10;
-const NODES_A_HEADER: usize = 16;
-/// Few encoded headers have more bytes.
-const HEADER_LEN: usize = 640;
+/// The number of trie nodes at which a batch is full.
+///
+/// The upper levels of a trie have few nodes, so it takes several blocks to fill the CPU's SIMD
+/// lanes.
+const MAX_BATCH_NODES: usize = 1024;
+/// The number of trie nodes that take about as long to hash as one header.
+const NODES_PER_HEADER: usize = 16;
+/// An upper estimate of the length of an encoded header, for preallocation.
+const TYPICAL_HEADER_LEN: usize = 640;
 
-/// Compares the hashes that blocks claim with those that their content has. A `T` says which block it is.
+/// Recomputes the hashes of a batch of blocks, and compares them with the stored hashes.
+///
+/// The caller identifies each block with a value of type `T`.
 #[derive(Debug)]
-pub(crate) struct BlockHashes<T> {
-    blocks: Vec<Added<T>>,
-    tries: Tries,
+pub(crate) struct BlockHasher<T> {
+    blocks: Vec<PendingBlock<T>>,
+    tries: TrieBatch,
 }
 
+/// A block whose tries have been added to the batch, but not yet hashed.
 #[derive(Debug)]
-struct Added<T> {
+struct PendingBlock<T> {
     id: T,
     header: Header,
-    transactions: Root,
-    withdrawals: Root,
+    transactions: TrieId,
+    withdrawals: TrieId,
 }
 
-impl<T> Default for BlockHashes<T> {
-    fn default() -> BlockHashes<T> {
-        BlockHashes {
+/// Selects how a header without a withdrawals root is hashed.
+#[derive(Clone, Copy)]
+enum ForkRules {
+    /// As op-node does: the header is from before Isthmus.
+    AsStored,
+    /// As an Isthmus header whose withdrawals root is empty, and was therefore not stored.
+    AssumeIsthmus,
+}
+
+impl<T> Default for BlockHasher<T> {
+    fn default() -> BlockHasher<T> {
+        BlockHasher {
             blocks: Vec::new(),
-            tries: Tries::default(),
+            tries: TrieBatch::default(),
         }
     }
 }
 
-impl<T: Copy> BlockHashes<T> {
-    /// Adds a block. Its bytes are not needed any more.
+impl<T: Copy> BlockHasher<T> {
+    /// Adds a block to the batch. Its transactions are not borrowed beyond this call.
     pub(crate) fn add(&mut self, id: T, block: Block<'_>) {
         let transactions = self.tries.add(&block.transactions);
-        let withdrawals = add_withdrawals(&mut self.tries, &block.withdrawals);
-        self.blocks.push(Added {
+        let withdrawals = add_withdrawals_trie(&mut self.tries, &block.withdrawals);
+        self.blocks.push(PendingBlock {
             id,
             header: block.header,
             transactions,
@@ -63,77 +80,61 @@ impl<T: Copy> BlockHashes<T> {
         });
     }
 
-    /// Whether it is time for [`BlockHashes::take`].
+    /// Returns whether the batch is large enough for an efficient [`BlockHasher::finish_batch`].
     pub(crate) fn is_full(&self) -> bool {
-        self.tries.len() + NODES_A_HEADER * self.blocks.len() > TOGETHER
+        self.tries.node_count() + NODES_PER_HEADER * self.blocks.len() > MAX_BATCH_NODES
     }
 
-    /// Results for the blocks that were added since the last time, in their order.
-    pub(crate) fn take(&mut self) -> Vec<(T, Result<RightHash, EnvelopeError>)> {
-        self.tries.hash();
-        let blocks = &self.blocks;
-        let root_of = |block: &Added<T>| {
-            block
-                .header
-                .withdrawals_root
-                .unwrap_or(Hash(self.tries.root(block.withdrawals)))
-        };
-        let computed = self.hashes(blocks.iter(), |block| {
-            (root_of(block), block.header.withdrawals_root.is_some())
-        });
-        let claims = |at: usize, hash: Hash| hash == blocks[at].header.hash;
-        let wrong: Vec<usize> = (0..blocks.len())
-            .filter(|at| !claims(*at, computed[*at]))
+    /// Checks the hash of each block in the batch, and empties the batch. The results are in the
+    /// order of the blocks.
+    pub(crate) fn finish_batch(&mut self) -> Vec<(T, Result<HashMatch, EnvelopeError>)> {
+        self.tries.hash_all();
+        let blocks: Vec<&PendingBlock<T>> = self.blocks.iter().collect();
+        let hashes = self.hash_headers(&blocks, ForkRules::AsStored);
+
+        // A mismatch may be an Isthmus block that Go stored as V3, so hash those blocks again.
+        let mismatched: Vec<&PendingBlock<T>> = self
+            .blocks
+            .iter()
+            .zip(&hashes)
+            .filter(|(block, hash)| block.header.hash != **hash)
+            .map(|(block, _)| block)
             .collect();
-        let as_isthmus = self.hashes(wrong.iter().map(|at| &blocks[*at]), |block| {
-            (
-                block
-                    .header
-                    .withdrawals_root
-                    .unwrap_or(EMPTY_WITHDRAWALS_ROOT),
-                true,
-            )
-        });
-        let mut judged = vec![Ok(RightHash::ForAll); blocks.len()];
-        for (at, hash) in wrong.into_iter().zip(as_isthmus) {
-            judged[at] = if claims(at, hash) {
-                Ok(RightHash::OnlyAsIsthmus)
+        let mut isthmus_hashes = self
+            .hash_headers(&mismatched, ForkRules::AssumeIsthmus)
+            .into_iter();
+
+        let mut results = Vec::with_capacity(self.blocks.len());
+        for (block, computed) in self.blocks.drain(..).zip(hashes) {
+            let claimed = block.header.hash;
+            let result = if computed == claimed {
+                Ok(HashMatch::ForAll)
+            } else if isthmus_hashes.next() == Some(claimed) {
+                Ok(HashMatch::OnlyAsIsthmus)
             } else {
-                Err(computed[at])
-            };
-        }
-        let judge = |(Added { id, header, .. }, judged): (&Added<T>, Result<RightHash, Hash>)| {
-            let (number, claimed) = (header.number.into(), header.hash);
-            (
-                *id,
-                judged.map_err(|computed| EnvelopeError::Hash {
-                    number,
+                Err(EnvelopeError::Hash {
+                    number: block.header.number.into(),
                     claimed,
                     computed,
-                }),
-            )
-        };
-        let judged = blocks.iter().zip(judged).map(judge).collect();
+                })
+            };
+            results.push((block.id, result));
+        }
         self.tries.clear();
-        self.blocks.clear();
-        judged
+        results
     }
 
-    /// The hashes of headers, with the withdrawals root that `form` gives and whether it is a block of Isthmus.
-    fn hashes<'a>(
-        &self,
-        blocks: impl Iterator<Item = &'a Added<T>>,
-        form: impl Fn(&Added<T>) -> (Hash, bool),
-    ) -> Vec<Hash>
-    where
-        T: 'a,
-    {
-        let (mut encoded, mut ends) = (
-            Vec::with_capacity(blocks.size_hint().0 * HEADER_LEN),
-            vec![0],
-        );
+    /// Encodes and hashes the header of each block. The tries must already be hashed.
+    fn hash_headers(&self, blocks: &[&PendingBlock<T>], rules: ForkRules) -> Vec<Hash> {
+        let mut encoded = Vec::with_capacity(blocks.len() * TYPICAL_HEADER_LEN);
+        let mut ranges = Vec::with_capacity(blocks.len());
         for block in blocks {
-            let (withdrawals_root, is_isthmus) = form(block);
+            let (withdrawals_root, is_isthmus) = match (block.header.withdrawals_root, rules) {
+                (Some(root), _) => (root, true),
+                (None, ForkRules::AssumeIsthmus) => (EMPTY_WITHDRAWALS_ROOT, true),
+                (None, ForkRules::AsStored) => (Hash(self.tries.root(block.withdrawals)), false),
+            };
+            let start = encoded.len();
             let transactions_root = self.tries.root(block.transactions);
             encode_header(
                 &block.header,
@@ -142,44 +143,47 @@ impl<T: Copy> BlockHashes<T> {
                 is_isthmus,
                 &mut encoded,
             );
-            ends.push(encoded.len());
+            ranges.push(start..encoded.len());
         }
-        let mut hashes = vec![Hash([0; 32]); ends.len() - 1];
-        keccak256_each(
-            ends.windows(2).map(|it| &encoded[it[0]..it[1]]),
-            |at, hash| hashes[at] = Hash(hash),
-        );
+
+        let mut hashes = vec![Hash::default(); blocks.len()];
+        let headers = ranges.into_iter().map(|range| &encoded[range]);
+        keccak256_each(headers, |position, hash| hashes[position] = Hash(hash));
         hashes
     }
 }
 
-/// The root that a header has of withdrawals before Isthmus.
+/// Computes the withdrawals root of a header from before Isthmus.
 pub(crate) fn withdrawals_root(withdrawals: &[Withdrawal]) -> Hash {
-    let mut tries = Tries::default();
-    let root = add_withdrawals(&mut tries, withdrawals);
-    tries.hash();
-    Hash(tries.root(root))
+    let mut tries = TrieBatch::default();
+    let trie = add_withdrawals_trie(&mut tries, withdrawals);
+    tries.hash_all();
+    Hash(tries.root(trie))
 }
 
-fn add_withdrawals(tries: &mut Tries, withdrawals: &[Withdrawal]) -> Root {
-    let encoded = withdrawals.iter().map(
-        |Withdrawal {
-             index,
-             validator_index,
-             address,
-             amount,
-         }| {
-            let mut encoded = Vec::new();
-            encode_list(&[index, validator_index, address, amount], &mut encoded);
-            encoded
-        },
+/// Adds the trie of the RLP-encoded withdrawals to `tries`.
+fn add_withdrawals_trie(tries: &mut TrieBatch, withdrawals: &[Withdrawal]) -> TrieId {
+    let encoded: Vec<Vec<u8>> = withdrawals.iter().map(encode_withdrawal).collect();
+    let items: Vec<&[u8]> = encoded.iter().map(Vec::as_slice).collect();
+    tries.add(&items)
+}
+
+fn encode_withdrawal(withdrawal: &Withdrawal) -> Vec<u8> {
+    let mut encoded = Vec::new();
+    encode_list(
+        &[
+            &withdrawal.index,
+            &withdrawal.validator_index,
+            &withdrawal.address,
+            &withdrawal.amount,
+        ],
+        &mut encoded,
     );
-    let encoded: Vec<Vec<u8>> = encoded.collect();
-    tries.add(&encoded.iter().map(Vec::as_slice).collect::<Vec<_>>())
+    encoded
 }
 
-/// Appends a header as op-node recomputes it: with a withdrawals root it is that of a block of Isthmus, which lists no
-/// requests. (op-service/eth/types.go CheckBlockHash)
+/// Appends the RLP encoding of a header, as op-node computes it. Only an Isthmus header ends with
+/// the requests hash. (op-service/eth/types.go CheckBlockHash)
 fn encode_header(
     header: &Header,
     transactions_root: [u8; 32],
@@ -195,7 +199,7 @@ fn encode_header(
         &transactions_root,
         &header.receipts_root,
         &header.logs_bloom,
-        // The difficulty, and below the nonce: nothing since the merge.
+        // The difficulty, which is zero since the merge.
         &0_u64,
         &header.number,
         &header.gas_limit,
@@ -203,6 +207,7 @@ fn encode_header(
         &header.timestamp,
         &header.extra_data,
         &header.prev_randao,
+        // The nonce, which is zero since the merge.
         &[0_u8; 8],
         &header.base_fee,
         &withdrawals_root,

@@ -1,84 +1,90 @@
-//! The payloads of a log, one after the other: the highest, and what is wrong with them.
+//! Checks the payloads of a log, and finds the highest block among them.
 
 use serde::Serialize;
 
-use super::hash_workers::Hashing;
-use super::{Head, Version, version_of};
+use super::hash_workers::HashWorkers;
+use super::head::detect_version;
+use super::{Head, Version};
 use crate::report::{Finding, FindingId, Findings};
 
-/// The highest unsafe head that a node has stored. Whether it was committed is not on disk.
+/// The highest block that a server has stored. The files do not record whether it was committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct StoredHead {
-    /// Identity of the block.
+    /// The block.
     #[serde(flatten)]
     pub head: Head,
-    /// Index of the entry; of the last entry that it covers for a snapshot.
+    /// The index of the block's log entry. For a snapshot, this is the last index that the
+    /// snapshot covers.
     pub index: u64,
-    /// Term of that entry.
+    /// The term of that entry.
     pub term: u64,
-    /// Whether it comes from a snapshot's state.bin.
+    /// Whether the block comes from a snapshot rather than from the log.
     pub in_snapshot: bool,
 }
 
-/// Checks the data of LogCommand entries.
+/// Checks the payloads of a log's command entries, in log order.
 #[derive(Debug, Default)]
 pub struct PayloadChecker {
-    /// Recomputes block hashes.
-    hashes: Option<Hashing>,
-    last: Option<Head>,
+    /// `None` if block hashes are not checked.
+    hash_workers: Option<HashWorkers>,
+    previous: Option<Head>,
     highest: Option<StoredHead>,
+    /// The payload versions that occur, in the order of their first occurrence.
     versions: Vec<Version>,
     findings: Findings,
 }
 
 impl PayloadChecker {
-    /// A checker that recomputes hashes or only looks at the fixed parts.
-    pub fn new(hashes: bool) -> PayloadChecker {
+    /// Creates a checker. Unless `check_hashes` is set, it reads only the fixed part of each
+    /// payload.
+    pub fn new(check_hashes: bool) -> PayloadChecker {
         PayloadChecker {
-            hashes: hashes.then(Hashing::default),
+            hash_workers: check_hashes.then(HashWorkers::default),
             ..PayloadChecker::default()
         }
     }
 
-    /// Takes the data of the command at `index`.
+    /// Checks the data of the command entry at `index`.
     #[inline(always)]
     pub fn push(&mut self, index: u64, term: u64, data: &[u8]) {
-        // The words are made once for a run of entries that are no payloads.
-        if version_of(data).is_ok()
-            || !self
+        // For a long run of entries that are not payloads, extend one finding rather than
+        // formatting a message for each.
+        if detect_version(data).is_err()
+            && self
                 .findings
                 .extend(FindingId::CommandNotAPayload.code(), index)
         {
-            self.take(index, term, data);
+            return;
         }
+        self.check_payload(index, term, data);
     }
 
-    /// The highest head, the forms that occur, and what was found.
+    /// Returns the highest block, the payload versions that occur, and the findings in log order.
     pub fn finish(self) -> (Option<StoredHead>, Vec<Version>, Vec<Finding>) {
-        let mut findings = [
-            self.findings.finish(),
-            self.hashes.map(Hashing::finish).unwrap_or_default(),
-        ]
-        .concat();
+        let mut findings = self.findings.finish();
+        if let Some(workers) = self.hash_workers {
+            findings.extend(workers.finish());
+        }
         findings.sort_by_key(|finding| finding.place.first_index.unwrap_or(u64::MAX));
         (self.highest, self.versions, findings)
     }
 
-    fn take(&mut self, index: u64, term: u64, data: &[u8]) {
+    /// Compares a payload with the previous one, records it, and queues it for the hash check.
+    fn check_payload(&mut self, index: u64, term: u64, data: &[u8]) {
         let head = match Head::peek(data) {
             Ok(head) => head,
             Err(reason) => {
-                return self.warn(
-                    FindingId::CommandNotAPayload,
-                    index,
-                    format!("{reason}. op-conductor ignores this entry"),
-                );
+                let message = format!("{reason}. op-conductor ignores this entry");
+                self.warn(FindingId::CommandNotAPayload, index, message);
+                return;
             }
         };
-        if let Some(last) = self.last.replace(head) {
-            self.check_chain(last, head, index);
+        if let Some(previous) = self.previous.replace(head) {
+            self.check_chain(previous, head, index);
         }
-        // op-conductor keeps the block with the highest number, not the last. (raft_fsm.go Apply)
+
+        // op-conductor keeps the block with the highest number, not the last one. (raft_fsm.go
+        // Apply)
         if self
             .highest
             .is_none_or(|highest| head.number > highest.head.number)
@@ -93,32 +99,36 @@ impl PayloadChecker {
         if !self.versions.contains(&head.version) {
             self.versions.push(head.version);
         }
-        self.hashes
-            .iter_mut()
-            .for_each(|hashes| hashes.add(index, data));
+        if let Some(workers) = &mut self.hash_workers {
+            workers.add(index, data);
+        }
     }
 
-    /// Whether a block follows the one that was stored before it.
-    fn check_chain(&mut self, last: Head, head: Head, index: u64) {
-        let (before, number) = (last.number, head.number);
-        if number < before {
+    /// Warns if `head` has a lower number than the previous block, replaces it, or does not name it
+    /// as its parent. A gap in the numbers is normal.
+    fn check_chain(&mut self, previous: Head, head: Head, index: u64) {
+        let previous_number = previous.number;
+        let number = head.number;
+        if number < previous_number {
             let message = format!(
-                "the block number decreases from {before} to {number}, and op-conductor keeps the higher block \
+                "the block number decreases from {previous_number} to {number}, and op-conductor keeps the higher block \
                      as its unsafe head"
             );
             self.warn(FindingId::BlockNumberDecreases, index, message);
-        } else if number == before && head.hash != last.hash {
+        } else if number == previous_number && head.hash != previous.hash {
             let message = format!(
                 "block {number} appears twice, first with hash {1} and then with hash {0}. Either the chain had a \
                  reorg, or the entry was modified",
-                head.hash, last.hash
+                head.hash, previous.hash
             );
             self.warn(FindingId::DuplicateBlockNumber, index, message);
-        } else if before.checked_add(1) == Some(number) && head.parent_hash != last.hash {
+        } else if previous_number.checked_add(1) == Some(number)
+            && head.parent_hash != previous.hash
+        {
             let message = format!(
-                "block {number} has the parent hash {}, but block {before} in the log has hash {}. Either the chain \
+                "block {number} has the parent hash {}, but block {previous_number} in the log has hash {}. Either the chain \
                  had a reorg, or an entry was modified",
-                head.parent_hash, last.hash
+                head.parent_hash, previous.hash
             );
             self.warn(FindingId::ParentHashMismatch, index, message);
         }
@@ -138,7 +148,9 @@ mod tests {
     const V3: &[u8] = include_bytes!("../../tests/vectors/payload/v3.ssz");
     const V4: &[u8] = include_bytes!("../../tests/vectors/payload/v4.ssz");
 
-    fn found(payloads: &[&[u8]]) -> (Option<u64>, Vec<&'static str>) {
+    /// Checks payloads from index 2 on, and returns the index of the highest block and the finding
+    /// ids.
+    fn check_payloads(payloads: &[&[u8]]) -> (Option<u64>, Vec<&'static str>) {
         let mut checker = PayloadChecker::new(true);
         for (index, payload) in (2..).zip(payloads) {
             checker.push(index, 1, payload);
@@ -148,43 +160,50 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_number_counts_and_not_the_last() {
-        assert_eq!(found(&[V3, V4]), (Some(3), vec![]));
-        assert_eq!(found(&[V4, V3]), (Some(2), vec!["PAY-004"]));
+    fn highest_block_is_chosen_by_number_not_by_position() {
+        assert_eq!(check_payloads(&[V3, V4]), (Some(3), vec![]));
+        assert_eq!(check_payloads(&[V4, V3]), (Some(2), vec!["PAY-004"]));
     }
 
     #[test]
-    fn what_is_no_payload_is_ignored_and_told() {
-        assert_eq!(found(&[b"x", V3]), (Some(3), vec!["PAY-003"]));
+    fn entry_without_a_payload_is_skipped_with_a_warning() {
+        assert_eq!(check_payloads(&[b"x", V3]), (Some(3), vec!["PAY-003"]));
     }
 
     #[test]
-    fn a_right_block_that_op_node_finds_wrong_is_a_warning() {
+    fn isthmus_block_stored_as_v3_is_a_warning() {
         let isthmus = include_bytes!("../../tests/vectors/payload/v3-isthmus.ssz");
-        assert_eq!(found(&[isthmus]), (Some(2), vec!["PAY-006"]));
+        assert_eq!(check_payloads(&[isthmus]), (Some(2), vec!["PAY-006"]));
     }
 
     #[test]
-    fn what_several_threads_find_is_in_the_order_of_the_entries_and_joined() {
-        let (count, mut changed) = ((12 << 20) / V3.len() as u64, V3.to_vec());
+    fn findings_of_several_workers_are_ordered_and_merged() {
+        let count = (12 << 20) / V3.len() as u64;
+        let mut changed = V3.to_vec();
         changed[100] ^= 1;
-        let wrong = [(3, 3), (count / 4, count / 2), (count, count)];
+        let corrupt_ranges = [(3, 3), (count / 4, count / 2), (count, count)];
         let mut checker = PayloadChecker::new(true);
         for index in 1..=count {
-            let is_wrong = wrong
+            let is_corrupt = corrupt_ranges
                 .iter()
                 .any(|(first, last)| (*first..=*last).contains(&index));
-            checker.push(index, 1, if is_wrong { &changed } else { V3 });
+            checker.push(index, 1, if is_corrupt { &changed } else { V3 });
         }
         let found: Vec<_> = checker
             .finish()
             .2
             .iter()
-            .map(|it| (it.id, it.place.first_index, it.place.last_index))
+            .map(|finding| {
+                (
+                    finding.id,
+                    finding.place.first_index,
+                    finding.place.last_index,
+                )
+            })
             .collect();
         assert_eq!(
             found,
-            wrong.map(|(first, last)| ("PAY-001", Some(first), Some(last)))
+            corrupt_ranges.map(|(first, last)| ("PAY-001", Some(first), Some(last)))
         );
     }
 
@@ -192,6 +211,6 @@ mod tests {
     fn a_changed_payload_is_an_error() {
         let mut changed = V3.to_vec();
         changed[100] ^= 1;
-        assert_eq!(found(&[&changed]), (Some(2), vec!["PAY-001"]));
+        assert_eq!(check_payloads(&[&changed]), (Some(2), vec!["PAY-001"]));
     }
 }

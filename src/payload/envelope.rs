@@ -1,20 +1,21 @@
-//! The whole envelope, as it is decoded from the bytes in a log, or made from the answer of an execution client.
+//! A validated execution payload envelope, decoded from a log entry or built from an execution
+//! client's response.
 
 use std::sync::OnceLock;
 
 use serde_json::{Value, json};
 
 use super::block::Block;
-use super::block_hash::{BlockHashes, EMPTY_WITHDRAWALS_ROOT};
+use super::block_hash::{BlockHasher, EMPTY_WITHDRAWALS_ROOT};
 use super::{Bytes, Hash, Head, NotAPayload, Version};
 
 /// A parent beacon block root and a payload of Ecotone or later.
 #[derive(Debug, Clone)]
 pub struct Envelope {
-    /// In the form V3 or V4.
+    /// The encoded envelope, in version V3 or V4.
     bytes: Vec<u8>,
     head: Head,
-    /// Made when somebody asks for them.
+    /// Copies of the transactions, created on first use.
     transactions: OnceLock<Vec<Bytes>>,
 }
 
@@ -26,20 +27,23 @@ impl PartialEq for Envelope {
 
 impl Eq for Envelope {}
 
-/// A block's hash that was recomputed and is right.
+/// Describes under which rules the recomputed hash of a block matches its stored hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RightHash {
-    /// It is what op-node recomputes from the payload.
+pub enum HashMatch {
+    /// The hash matches when it is computed as op-node computes it.
     ForAll,
-    /// It is right for an Isthmus block of a chain that never had a withdrawal. Go encodes such a block as if it
-    /// were older (op-service/eth/ssz.go inferVersion), and what it reads back has another hash to op-node.
+    /// The hash matches only if the block is treated as an Isthmus block of a chain that never had
+    /// a withdrawal.
+    ///
+    /// Go encodes such a block as V3 (op-service/eth/ssz.go inferVersion), so op-node computes a
+    /// different hash after it decodes the block again.
     OnlyAsIsthmus,
 }
 
-/// Reasons why bytes are not an envelope, or not the block that they claim to be.
+/// The reason why bytes are not a valid envelope, or do not match their block hash.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the messages document the variants")]
 pub enum EnvelopeError {
     #[error(transparent)]
     NotAPayload(#[from] NotAPayload),
@@ -57,10 +61,10 @@ pub enum EnvelopeError {
     },
 }
 
-/// Problems with the variable part of a payload.
+/// An error in the variable part of a payload.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the messages document the variants")]
 pub enum PayloadError {
     #[error("the offsets of the {list} are invalid")]
     Offset { list: &'static str },
@@ -73,7 +77,8 @@ pub enum PayloadError {
 }
 
 impl Envelope {
-    /// Decodes an envelope of Ecotone or later: all that op-conductor decodes, and nothing else.
+    /// Decodes an envelope of Ecotone or later. It accepts exactly what op-conductor accepts, and
+    /// does not check the block hash.
     pub fn decode(bytes: &[u8]) -> Result<Envelope, EnvelopeError> {
         let head = Block::decode(bytes)?.header.head();
         Ok(Envelope {
@@ -83,8 +88,10 @@ impl Envelope {
         })
     }
 
-    /// The bytes as op-conductor's state machine stores them: in the form V3 if nothing was ever withdrawn from the
-    /// chain, even of a payload that was decoded as V4. (op-service/eth/ssz.go inferVersion, MarshalSSZ)
+    /// Encodes the envelope as op-conductor's state machine stores it.
+    ///
+    /// If the withdrawals root is empty, the result is V3 even if the envelope was decoded from V4.
+    /// (op-service/eth/ssz.go inferVersion, MarshalSSZ)
     pub fn encode(&self) -> Vec<u8> {
         let mut block = self.block();
         match block.header.withdrawals_root {
@@ -96,12 +103,13 @@ impl Envelope {
         }
     }
 
-    /// The envelope of a block that comes in another form.
+    /// Creates the envelope of `block`, which must be within op-conductor's limits.
     pub(crate) fn new(block: &Block<'_>) -> Result<Envelope, EnvelopeError> {
         Envelope::decode(&block.encode())
     }
 
-    /// An empty block on top of this one, with its hash, for tests and the gate: no chain has executed it.
+    /// Returns an empty child of this block with a valid hash, for tests and `gate`. No execution
+    /// client has executed it.
     pub fn child(&self) -> Result<Envelope, EnvelopeError> {
         let mut block = self.block();
         let header = &mut block.header;
@@ -109,15 +117,15 @@ impl Envelope {
         header.number = u64::from(header.number).saturating_add(1).into();
         header.timestamp = u64::from(header.timestamp).saturating_add(2).into();
         block.transactions.clear();
-        // It still claims the hash of its parent.
+        // The block still has its parent's hash, so the check fails and reports the correct one.
         if let Err(EnvelopeError::Hash { computed, .. }) = check_hash(block.clone()) {
             block.header.hash = computed;
         }
         Envelope::new(&block)
     }
 
-    /// The JSON that op-conductor's `conductor_commitUnsafePayload` takes. (op-service/eth/types.go
-    /// ExecutionPayloadEnvelope)
+    /// Returns the JSON form that the RPC `conductor_commitUnsafePayload` accepts.
+    /// (op-service/eth/types.go ExecutionPayloadEnvelope)
     pub fn to_json(&self) -> serde_json::Result<Value> {
         let Block {
             header,
@@ -133,36 +141,41 @@ impl Envelope {
         Ok(json!({"executionPayload": payload, "parentBeaconBlockRoot": header.beacon_root}))
     }
 
-    /// Identity of the block.
+    /// Returns the fields that identify the block.
     pub fn head(&self) -> Head {
         self.head
     }
 
-    /// The transactions, each encoded.
+    /// Returns the transactions, each in its binary encoding.
     pub fn transactions(&self) -> &[Bytes] {
         self.transactions.get_or_init(|| {
             self.block()
                 .transactions
                 .into_iter()
-                .map(|it| Bytes(it.into()))
+                .map(|transaction| Bytes(transaction.into()))
                 .collect()
         })
     }
 
-    /// Recomputes the block's hash from its content and compares it with what it claims.
-    pub fn check_hash(&self) -> Result<RightHash, EnvelopeError> {
+    /// Recomputes the block's hash from its content and compares it with the stored hash.
+    pub fn check_hash(&self) -> Result<HashMatch, EnvelopeError> {
         check_hash(self.block())
     }
 
     fn block(&self) -> Block<'_> {
-        Block::decode(&self.bytes).expect("each constructor has decoded it")
+        Block::decode(&self.bytes).expect("the constructor validated the bytes")
     }
 }
 
-fn check_hash(block: Block<'_>) -> Result<RightHash, EnvelopeError> {
-    let mut hashes = BlockHashes::default();
-    hashes.add((), block);
-    hashes.take().pop().expect("one was added").1
+/// Checks the hash of a single block.
+fn check_hash(block: Block<'_>) -> Result<HashMatch, EnvelopeError> {
+    let mut hasher = BlockHasher::default();
+    hasher.add((), block);
+    let ((), result) = hasher
+        .finish_batch()
+        .pop()
+        .expect("the batch has one block");
+    result
 }
 
 #[cfg(test)]
@@ -170,10 +183,11 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::payload::{Hex, Number, ROOT_LEN, Withdrawal};
+    use crate::payload::head::ROOT_LEN;
+    use crate::payload::{Hex, Uint, Withdrawal};
 
-    /// Made by op-service/eth and op-geth; see tests/vectors/payload/README.md.
-    const GO: [&[u8]; 6] = [
+    /// These were written by op-service/eth and op-geth. See tests/vectors/payload/README.md.
+    const GO_ENVELOPES: [&[u8]; 6] = [
         include_bytes!("../../tests/vectors/payload/v3.ssz"),
         include_bytes!("../../tests/vectors/payload/v4.ssz"),
         include_bytes!("../../tests/vectors/payload/v4-3-txs.ssz"),
@@ -183,14 +197,17 @@ mod tests {
     ];
     /// A block of Isthmus that Go encodes as V3.
     const V3_ISTHMUS: &[u8] = include_bytes!("../../tests/vectors/payload/v3-isthmus.ssz");
-    /// Offset at which the fixed parts of V3 and V4 differ.
-    const WITHDRAWALS_ROOT: usize = ROOT_LEN + 528;
+    /// The offset of the field that V4 adds to the fixed part.
+    const WITHDRAWALS_ROOT_OFFSET: usize = ROOT_LEN + 528;
 
-    /// The same block with the root in it that Go leaves out.
+    /// Returns `V3_ISTHMUS` as V4, by inserting the empty withdrawals root that Go omits.
     fn isthmus_as_v4() -> Vec<u8> {
         let mut bytes = V3_ISTHMUS.to_vec();
-        bytes.splice(WITHDRAWALS_ROOT..WITHDRAWALS_ROOT, EMPTY_WITHDRAWALS_ROOT.0);
-        for offset in [436, 504, 508].map(|at| ROOT_LEN + at) {
+        bytes.splice(
+            WITHDRAWALS_ROOT_OFFSET..WITHDRAWALS_ROOT_OFFSET,
+            EMPTY_WITHDRAWALS_ROOT.0,
+        );
+        for offset in [436, 504, 508].map(|field| ROOT_LEN + field) {
             let moved = u32::from_le_bytes(bytes[offset..offset + 4].try_into().unwrap()) + 32;
             bytes[offset..offset + 4].copy_from_slice(&moved.to_le_bytes());
         }
@@ -198,8 +215,8 @@ mod tests {
     }
 
     #[test]
-    fn a_child_stands_on_its_parent_and_has_its_own_hash() {
-        for bytes in GO {
+    fn child_extends_its_parent_and_has_a_valid_hash() {
+        for bytes in GO_ENVELOPES {
             let parent = Envelope::decode(bytes).unwrap();
             let child = parent.child().unwrap();
             assert_eq!(
@@ -208,7 +225,7 @@ mod tests {
             );
             assert_eq!(
                 (child.check_hash(), child.transactions().len()),
-                (Ok(RightHash::ForAll), 0)
+                (Ok(HashMatch::ForAll), 0)
             );
             assert_eq!(
                 child.to_json().unwrap()["executionPayload"]["blockHash"],
@@ -218,15 +235,18 @@ mod tests {
     }
 
     #[test]
-    fn the_json_is_that_of_the_engine_api() {
+    fn json_matches_the_engine_api() {
         let go: [&str; 3] = [
             include_str!("../../tests/vectors/payload/v3.engine.json"),
             include_str!("../../tests/vectors/payload/v4-3-txs.engine.json"),
             include_str!("../../tests/vectors/payload/v4-base-fee.engine.json"),
         ];
-        for (bytes, go) in [GO[0], GO[2], GO[5]].into_iter().zip(go) {
+        for (bytes, go) in [GO_ENVELOPES[0], GO_ENVELOPES[2], GO_ENVELOPES[5]]
+            .into_iter()
+            .zip(go)
+        {
             let mut go: Value = serde_json::from_str(go).unwrap();
-            // What other forks have.
+            // Go writes null for the fields of other forks.
             go["executionPayload"]
                 .as_object_mut()
                 .unwrap()
@@ -237,73 +257,78 @@ mod tests {
     }
 
     #[test]
-    fn payloads_of_go_decode_encode_and_have_their_hash() {
-        for (bytes, transactions) in GO.into_iter().zip([1, 1, 3, 0, 9, 1]) {
+    fn envelopes_from_go_round_trip_and_have_valid_hashes() {
+        for (bytes, transactions) in GO_ENVELOPES.into_iter().zip([1, 1, 3, 0, 9, 1]) {
             let envelope = Envelope::decode(bytes).unwrap();
             assert_eq!(envelope.encode(), bytes);
             assert_eq!(envelope.transactions().len(), transactions);
-            assert_eq!(envelope.check_hash(), Ok(RightHash::ForAll));
+            assert_eq!(envelope.check_hash(), Ok(HashMatch::ForAll));
         }
     }
 
-    /// op-service/eth CheckBlockHash finds another hash in these bytes: see the recipe.
+    /// Go's CheckBlockHash computes a different hash for these bytes. See
+    /// tests/vectors/payload/README.md.
     #[test]
-    fn an_isthmus_block_without_withdrawals_has_its_hash_though_go_stores_it_as_v3() {
+    fn isthmus_block_stored_as_v3_matches_only_as_isthmus() {
         let envelope = Envelope::decode(V3_ISTHMUS).unwrap();
         assert_eq!(envelope.head().version, Version::V3);
         assert_eq!(envelope.encode(), V3_ISTHMUS);
-        assert_eq!(envelope.check_hash(), Ok(RightHash::OnlyAsIsthmus));
+        assert_eq!(envelope.check_hash(), Ok(HashMatch::OnlyAsIsthmus));
     }
 
     #[test]
-    fn v4_with_the_root_of_no_withdrawals_decodes_and_is_encoded_as_v3() {
+    fn v4_with_an_empty_withdrawals_root_is_encoded_as_v3() {
         let envelope = Envelope::decode(&isthmus_as_v4()).unwrap();
         assert_eq!(envelope.head().version, Version::V4);
-        assert_eq!(envelope.check_hash(), Ok(RightHash::ForAll));
+        assert_eq!(envelope.check_hash(), Ok(HashMatch::ForAll));
         assert_eq!(envelope.encode(), V3_ISTHMUS);
     }
 
+    /// Applies `change` to a valid block, and returns whether the result can be encoded and
+    /// decoded.
+    fn decode_with(change: fn(&mut Block<'_>)) -> Result<(), EnvelopeError> {
+        let mut block = Block::decode(GO_ENVELOPES[0]).unwrap();
+        change(&mut block);
+        Envelope::new(&block).map(|_| ())
+    }
+
+    fn too_many(what: &'static str, most: usize, found: usize) -> Result<(), EnvelopeError> {
+        Err(EnvelopeError::Undecodable(PayloadError::TooMany {
+            what,
+            most,
+            found,
+        }))
+    }
+
     #[test]
-    fn what_go_finds_too_much_is_undecodable() {
-        let with = |change: fn(&mut Block<'_>)| {
-            let mut block = Block::decode(GO[0]).unwrap();
-            change(&mut block);
-            Envelope::new(&block).map(|_| ())
-        };
+    fn limits_on_extra_data_and_withdrawals_match_go() {
         const WITHDRAWAL: Withdrawal = Withdrawal {
-            index: Number([1; 8]),
-            validator_index: Number([2; 8]),
+            index: Uint([1; 8]),
+            validator_index: Uint([2; 8]),
             address: Hex([3; 20]),
-            amount: Number([4; 8]),
-        };
-        let too_many = |what, most, found| {
-            Err(EnvelopeError::Undecodable(PayloadError::TooMany {
-                what,
-                most,
-                found,
-            }))
+            amount: Uint([4; 8]),
         };
         assert_eq!(
-            with(|block| block.header.extra_data = Hex(vec![1; 32])),
+            decode_with(|block| block.header.extra_data = Hex(vec![1; 32])),
             Ok(())
         );
         assert_eq!(
-            with(|block| block.header.extra_data = Hex(vec![1; 33])),
+            decode_with(|block| block.header.extra_data = Hex(vec![1; 33])),
             too_many("bytes of extra data", 32, 33)
         );
         assert_eq!(
-            with(|block| block.withdrawals = vec![WITHDRAWAL; 16]),
+            decode_with(|block| block.withdrawals = vec![WITHDRAWAL; 16]),
             Ok(())
         );
         assert_eq!(
-            with(|block| block.withdrawals = vec![WITHDRAWAL; 17]),
+            decode_with(|block| block.withdrawals = vec![WITHDRAWAL; 17]),
             too_many("withdrawals", 16, 17)
         );
     }
 
     #[test]
-    fn a_changed_block_has_another_hash() {
-        let mut bytes = GO[0].to_vec();
+    fn modified_block_fails_the_hash_check() {
+        let mut bytes = GO_ENVELOPES[0].to_vec();
         bytes[ROOT_LEN + 404] ^= 1;
         let error = Envelope::decode(&bytes).unwrap().check_hash().unwrap_err();
         assert!(
@@ -314,7 +339,7 @@ mod tests {
 
     #[test]
     fn blocks_before_ecotone_are_refused() {
-        let mut bytes = GO[0].to_vec();
+        let mut bytes = GO_ENVELOPES[0].to_vec();
         bytes[468..472].copy_from_slice(&512_u32.to_le_bytes());
         assert_eq!(
             Envelope::decode(&bytes),
@@ -324,14 +349,19 @@ mod tests {
 
     proptest! {
         #[test]
-        fn damaged_payloads_never_panic(which in 0..GO.len(), at in any::<usize>(), byte in any::<u8>(), cut in any::<usize>()) {
-            let mut bytes = GO[which].to_vec();
-            let at = at % bytes.len();
-            let changed = bytes[at] != byte;
-            bytes[at] = byte;
+        fn any_changed_byte_or_truncation_is_detected(
+            which in 0..GO_ENVELOPES.len(),
+            offset in any::<usize>(),
+            byte in any::<u8>(),
+            truncated_len in any::<usize>(),
+        ) {
+            let mut bytes = GO_ENVELOPES[which].to_vec();
+            let offset = offset % bytes.len();
+            let changed = bytes[offset] != byte;
+            bytes[offset] = byte;
             let passes = Envelope::decode(&bytes).and_then(|envelope| envelope.check_hash()).is_ok();
-            prop_assert_eq!(passes, !changed, "byte {} of {}", at, which);
-            bytes.truncate(cut % bytes.len());
+            prop_assert_eq!(passes, !changed, "byte {} of {}", offset, which);
+            bytes.truncate(truncated_len % bytes.len());
             prop_assert!(Envelope::decode(&bytes).is_err());
         }
     }

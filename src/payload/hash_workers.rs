@@ -1,137 +1,183 @@
-//! The hashes of a log's blocks, computed again on all processors while one thread reads on.
+//! Checks the block hashes of a log on worker threads, while the calling thread continues to read.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::{LazyLock, Mutex, PoisonError, mpsc};
 use std::{mem, thread};
 
-use super::{Block, BlockHashes, EnvelopeError, RightHash};
+use super::{Block, BlockHasher, EnvelopeError, HashMatch};
 use crate::report::{Finding, FindingId, Findings};
 
-/// Bytes of payloads that a thread gets at a time: it hashes a hundred times as long as it takes to
-/// wake.
-const BATCH_LEN: usize = 512 << 10;
-/// One is ready when another ends. More than eight would wait for the one that reads.
-static THREADS: LazyLock<usize> =
-    LazyLock::new(|| thread::available_parallelism().map_or(1, |it| it.get().min(7) + 1));
+/// The number of payload bytes that a worker receives at a time. Hashing them takes about a hundred
+/// times as long as waking the thread.
+const BATCH_LEN: usize = 512 * 1024;
 
-/// Takes payloads in the order of their entries, and finds those that aren't what they claim to be.
+/// The number of workers: one more than there are CPUs, so that a batch is ready whenever another
+/// one finishes. A single reader cannot keep more than eight busy.
+static MAX_WORKERS: LazyLock<usize> =
+    LazyLock::new(|| thread::available_parallelism().map_or(1, |cpus| cpus.get().min(7) + 1));
+
+/// Checks the hashes of payloads in batches, and collects the findings in log order.
 #[derive(Debug, Default)]
-pub(super) struct Hashing {
-    batch: Batch,
-    /// Threads that have a batch, the one with the oldest first.
-    busy: VecDeque<Worker>,
+pub(super) struct HashWorkers {
+    /// The batch that is being filled.
+    current_batch: Batch,
+    /// The workers that are checking a batch, ordered from the oldest batch to the newest.
+    busy_workers: VecDeque<Worker>,
     findings: Findings,
 }
 
-/// The way to a thread, and back. It ends when they are dropped.
-///
-/// The mutex is never locked. It keeps the public `PayloadChecker` `Sync`, which a bare `Receiver`
-/// is not.
-type Worker = (mpsc::Sender<Batch>, Mutex<mpsc::Receiver<Batch>>);
-
-/// Payloads on the way there, findings on the way back. Its memory is used again.
-#[derive(Debug, Default)]
-struct Batch {
-    bytes: Vec<u8>,
-    /// The index of each entry, and where its payload is in `bytes`.
-    entries: Vec<(u64, std::ops::Range<usize>)>,
-    hashes: BlockHashes<u64>,
-    judged: Vec<(u64, Result<RightHash, EnvelopeError>)>,
-}
-
-impl Hashing {
+impl HashWorkers {
+    /// Adds the payload of the entry at `index`. This blocks if the batch is full and all workers
+    /// are busy.
     pub(super) fn add(&mut self, index: u64, payload: &[u8]) {
-        let Batch { bytes, entries, .. } = &mut self.batch;
-        entries.push((index, bytes.len()..bytes.len() + payload.len()));
-        bytes.extend_from_slice(payload);
-        if bytes.len() < BATCH_LEN {
+        self.current_batch.push(index, payload);
+        if self.current_batch.bytes.len() < BATCH_LEN {
             return;
         }
-        let full = mem::take(&mut self.batch);
-        let new = (self.busy.len() < *THREADS).then(start).flatten();
-        // Where no thread can be started, this one does it.
-        let Some(worker) = new.or_else(|| self.take_oldest()) else {
-            return self.take(full.judge());
-        };
-        worker.0.send(full).expect("it waits for a batch");
-        self.busy.push_back(worker);
+
+        let mut batch = mem::take(&mut self.current_batch);
+        if let Some(worker) = self.acquire_worker() {
+            worker
+                .requests
+                .send(batch)
+                .expect("the worker runs until its channel is closed");
+            self.busy_workers.push_back(worker);
+        } else {
+            // The host cannot start a thread, so do the work here.
+            batch.check();
+            self.collect_results(batch);
+        }
     }
 
+    /// Checks the remaining payloads, waits for all workers, and returns the findings.
     pub(super) fn finish(mut self) -> Vec<Finding> {
-        let last = mem::take(&mut self.batch).judge();
-        while self.take_oldest().is_some() {}
-        self.take(last);
+        let mut last_batch = mem::take(&mut self.current_batch);
+        last_batch.check();
+        while self.wait_for_oldest_worker().is_some() {}
+        self.collect_results(last_batch);
         self.findings.finish()
     }
 
-    /// Waits for the oldest batch, and gives its thread.
-    fn take_oldest(&mut self) -> Option<Worker> {
-        let mut worker = self.busy.pop_front()?;
-        let receiver = worker.1.get_mut().unwrap_or_else(PoisonError::into_inner);
-        self.take(receiver.recv().expect("it gives each batch back"));
+    /// Returns an idle worker, by starting a new one or by waiting for a busy one. Returns `None`
+    /// if neither is possible.
+    fn acquire_worker(&mut self) -> Option<Worker> {
+        if self.busy_workers.len() < *MAX_WORKERS
+            && let Some(worker) = Worker::spawn()
+        {
+            return Some(worker);
+        }
+        self.wait_for_oldest_worker()
+    }
+
+    /// Waits for the oldest batch, collects its results, and returns its now idle worker.
+    fn wait_for_oldest_worker(&mut self) -> Option<Worker> {
+        let mut worker = self.busy_workers.pop_front()?;
+        let responses = worker
+            .responses
+            .get_mut()
+            .unwrap_or_else(PoisonError::into_inner);
+        self.collect_results(responses.recv().expect("the worker returns every batch"));
         Some(worker)
     }
 
-    /// Takes the findings of a batch, and its room for the next.
-    fn take(&mut self, mut batch: Batch) {
-        let found = batch
-            .judged
-            .drain(..)
-            .filter_map(|(index, it)| Some(finding(it)?.at_index(index)));
-        found.for_each(|finding| self.findings.add(finding));
-        self.batch = batch;
+    /// Records the findings of a checked batch, and reuses its memory as the current batch.
+    fn collect_results(&mut self, mut batch: Batch) {
+        for (index, result) in batch.results.drain(..) {
+            if let Some(finding) = finding_for(result) {
+                self.findings.add(finding.at_index(index));
+            }
+        }
+        self.current_batch = batch;
     }
 }
 
-fn start() -> Option<Worker> {
-    let ((there, batches), (judged, back)) = (mpsc::channel(), mpsc::channel());
-    let work = move || {
-        batches
-            .iter()
-            .try_for_each(|batch: Batch| judged.send(batch.judge()).ok())
-    };
-    thread::Builder::new()
-        .spawn(work)
-        .ok()
-        .map(|_| (there, Mutex::new(back)))
+/// The channels to and from a thread that checks batches. The thread ends when they are dropped.
+#[derive(Debug)]
+struct Worker {
+    requests: mpsc::Sender<Batch>,
+    /// The mutex is never locked. It keeps the public `PayloadChecker` `Sync`, which a bare
+    /// `Receiver` is not.
+    responses: Mutex<mpsc::Receiver<Batch>>,
+}
+
+impl Worker {
+    /// Returns `None` if the operating system refuses to start a thread.
+    fn spawn() -> Option<Worker> {
+        let (request_sender, request_receiver) = mpsc::channel::<Batch>();
+        let (response_sender, response_receiver) = mpsc::channel();
+        thread::Builder::new()
+            .spawn(move || {
+                for mut batch in request_receiver {
+                    batch.check();
+                    if response_sender.send(batch).is_err() {
+                        break;
+                    }
+                }
+            })
+            .ok()?;
+        Some(Worker {
+            requests: request_sender,
+            responses: Mutex::new(response_receiver),
+        })
+    }
+}
+
+/// Carries payloads to a worker, and their results back.
+#[derive(Debug, Default)]
+struct Batch {
+    /// The concatenated payloads.
+    bytes: Vec<u8>,
+    /// The log index of each payload, and its range in `bytes`.
+    payloads: Vec<(u64, Range<usize>)>,
+    hasher: BlockHasher<u64>,
+    /// The log index of each checked payload, and its result.
+    results: Vec<(u64, Result<HashMatch, EnvelopeError>)>,
 }
 
 impl Batch {
-    fn judge(mut self) -> Batch {
-        for (index, place) in self.entries.drain(..) {
-            match Block::decode(&self.bytes[place]) {
-                Ok(block) => self.hashes.add(index, block),
-                Err(error) => self.judged.push((index, Err(error))),
+    fn push(&mut self, index: u64, payload: &[u8]) {
+        let start = self.bytes.len();
+        self.bytes.extend_from_slice(payload);
+        self.payloads.push((index, start..self.bytes.len()));
+    }
+
+    /// Decodes and hashes all payloads, and replaces them with their results.
+    fn check(&mut self) {
+        for (index, range) in self.payloads.drain(..) {
+            match Block::decode(&self.bytes[range]) {
+                Ok(block) => self.hasher.add(index, block),
+                Err(error) => self.results.push((index, Err(error))),
             }
-            if self.hashes.is_full() {
-                self.judged.extend(self.hashes.take());
+            if self.hasher.is_full() {
+                self.results.extend(self.hasher.finish_batch());
             }
         }
-        self.judged.extend(self.hashes.take());
+        self.results.extend(self.hasher.finish_batch());
         self.bytes.clear();
-        self
     }
 }
 
-fn finding(judged: Result<RightHash, EnvelopeError>) -> Option<Finding> {
-    Some(match judged {
-        Ok(RightHash::ForAll) => return None,
-        Ok(RightHash::OnlyAsIsthmus) => {
-            let message = "this Isthmus block is stored as payload V3 because the chain has never had a withdrawal. The leader \
-                 can build on it, but op-node rejects it if op-conductor posts it to an execution client that is \
-                 behind";
-            Finding::warning(FindingId::IsthmusBlockInV3, message)
+/// Converts the result for one payload into a finding. Returns `None` if the payload is valid.
+fn finding_for(result: Result<HashMatch, EnvelopeError>) -> Option<Finding> {
+    match result {
+        Ok(HashMatch::ForAll) => None,
+        Ok(HashMatch::OnlyAsIsthmus) => {
+            let message = "this Isthmus block is stored as payload V3 because the chain has never \
+                 had a withdrawal. The leader can build on it, but op-node rejects it if \
+                 op-conductor posts it to an execution client that is behind";
+            Some(Finding::warning(FindingId::IsthmusBlockInV3, message))
         }
         Err(error @ EnvelopeError::Hash { .. }) => {
             let message = format!(
                 "{error}. The entry is corrupt, so execution clients will reject this block"
             );
             let hint = "run `log diff` to compare the entry with another server's log";
-            Finding::error(FindingId::BlockHashMismatch, message).hint(hint)
+            Some(Finding::error(FindingId::BlockHashMismatch, message).hint(hint))
         }
-        Err(error) => Finding::warning(
-            FindingId::CommandNotAPayload,
-            format!("{error}. op-conductor ignores this entry"),
-        ),
-    })
+        Err(error) => {
+            let message = format!("{error}. op-conductor ignores this entry");
+            Some(Finding::warning(FindingId::CommandNotAPayload, message))
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! Bytes that people and JSON see as hexadecimal digits, after `0x`.
+//! Byte strings that are displayed and serialized as `0x`-prefixed hexadecimal.
 
 use std::fmt;
 use std::ops::Deref;
@@ -12,11 +12,12 @@ use super::rlp::Encode;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Hash(#[serde(with = "const_hex")] pub [u8; 32]);
 
-/// Some bytes, printed as `0x` and two digits for each.
+/// A byte string of any length, printed as `0x` and two digits per byte.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize)]
 pub struct Bytes(#[serde(serialize_with = "const_hex::serialize")] pub(super) Box<[u8]>);
 
-/// Bytes in JSON, with or without `0x`: a `Vec`, or an array when their number is known.
+/// A `Vec<u8>` or byte array that JSON represents in hexadecimal. The `0x` prefix is optional on
+/// input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound(
     serialize = "T: AsRef<[u8]>",

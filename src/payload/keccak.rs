@@ -1,116 +1,120 @@
-//! Keccak-256 of several messages at once, one in each lane of the processor's vectors.
+//! Computes Keccak-256 hashes of several messages at once, one message per SIMD lane.
 
 use hybrid_array::Array;
 use keccak::{Backend, BackendClosure, Keccak, State1600};
 
-/// Bytes that a state takes in before it is permuted.
+/// The number of message bytes that the state absorbs before each permutation.
 const RATE: usize = 136;
+const INITIAL_STATE: State1600 = [0; 25];
 
-/// Calls `done` with the number of each message and its hash, in any order.
+/// Hashes all `messages`, and calls `on_hash` with the position and the hash of each, in any order.
 pub(super) fn keccak256_each<'a>(
     messages: impl Iterator<Item = &'a [u8]>,
-    done: impl FnMut(usize, [u8; 32]),
+    on_hash: impl FnMut(usize, [u8; 32]),
 ) {
-    Keccak::new().with_backend(Messages {
-        messages: messages.enumerate(),
-        done,
-    });
+    Keccak::new().with_backend(ParallelHasher { messages, on_hash });
 }
 
-/// The hash of one message.
+/// Returns the hash of one message.
 pub(super) fn keccak256(message: &[u8]) -> [u8; 32] {
-    let mut hash = [0; 32];
-    keccak256_each(std::iter::once(message), |_, its| hash = its);
-    hash
+    let mut result = [0; 32];
+    keccak256_each(std::iter::once(message), |_, hash| result = hash);
+    result
 }
 
-struct Messages<M, D> {
-    messages: M,
-    done: D,
-}
-
-/// A message that is being hashed.
+/// A message that occupies one SIMD lane while it is hashed.
 struct Lane<'a> {
-    number: usize,
-    rest: &'a [u8],
-    /// The rest was taken in, and the next permutation gives the hash.
-    ends: bool,
+    /// The position of the message in the input.
+    position: usize,
+    /// The bytes that have not been absorbed yet.
+    remaining: &'a [u8],
+    /// Whether the last block has been absorbed, so that the next permutation yields the hash.
+    is_padded: bool,
 }
 
 impl Lane<'_> {
-    fn absorb(&mut self, state: &mut State1600) {
-        if let Some((block, rest)) = self.rest.split_first_chunk() {
-            add(state, block);
-            self.rest = rest;
+    /// Absorbs the next block of the message. The last block is padded as in the original Keccak,
+    /// which differs from SHA-3.
+    fn absorb_next_block(&mut self, state: &mut State1600) {
+        if let Some((block, rest)) = self.remaining.split_first_chunk() {
+            xor_into_state(state, block);
+            self.remaining = rest;
         } else {
-            let mut last = [0; RATE];
-            last[..self.rest.len()].copy_from_slice(self.rest);
-            last[self.rest.len()] = 1;
-            last[RATE - 1] |= 0x80;
-            add(state, &last);
-            self.ends = true;
+            let mut last_block = [0; RATE];
+            last_block[..self.remaining.len()].copy_from_slice(self.remaining);
+            last_block[self.remaining.len()] = 0x01;
+            last_block[RATE - 1] |= 0x80;
+            xor_into_state(state, &last_block);
+            self.is_padded = true;
         }
     }
 }
 
-/// Moves the stack to the top of a page of memory. The permutation keeps its vectors below that, without aligning them: across two
-/// pages it takes half as long again, and a thread's stack is at the same place in each run.
-#[repr(align(4096))]
-struct OnTop<T>(T);
-
-/// Calls from a frame of 16 bytes, below which those vectors are aligned: a seventh less time.
-#[inline(never)]
-fn apart<T>(permute: fn(&mut T), states: &mut T) {
-    permute(states);
-    std::hint::black_box(());
-}
-
-fn add(state: &mut State1600, block: &[u8; RATE]) {
+fn xor_into_state(state: &mut State1600, block: &[u8; RATE]) {
     for (word, bytes) in state.iter_mut().zip(block.as_chunks().0) {
         *word ^= u64::from_le_bytes(*bytes);
     }
 }
 
-impl<'a, M: Iterator<Item = (usize, &'a [u8])>, D: FnMut(usize, [u8; 32])> BackendClosure
-    for Messages<M, D>
+/// Returns the first 32 bytes of the state, which are the hash.
+fn extract_hash(state: &State1600) -> [u8; 32] {
+    let mut hash = [0; 32];
+    for (bytes, word) in hash.as_chunks_mut().0.iter_mut().zip(state) {
+        *bytes = word.to_le_bytes();
+    }
+    hash
+}
+
+/// The arguments of [`keccak256_each`]. The `keccak` crate calls this with the best backend for the
+/// CPU.
+struct ParallelHasher<M, F> {
+    messages: M,
+    on_hash: F,
+}
+
+impl<'a, M, F> BackendClosure for ParallelHasher<M, F>
+where
+    M: Iterator<Item = &'a [u8]>,
+    F: FnMut(usize, [u8; 32]),
 {
+    /// Absorbs one block in each lane and permutes all lanes together, until all messages are
+    /// hashed. A lane takes the next message as soon as its own is finished.
     #[inline]
-    fn call_once<B: Backend>(self) {
-        let Messages { messages, mut done } = self;
-        let mut messages = messages.map(|(number, rest)| Lane {
-            number,
-            rest,
-            ends: false,
+    fn call_once<B: Backend>(mut self) {
+        let mut waiting = self.messages.enumerate().map(|(position, remaining)| Lane {
+            position,
+            remaining,
+            is_padded: false,
         });
-        let (permute_all, permute_one) = (B::get_par_f1600(), B::get_f1600());
-        let OnTop(states) = &mut OnTop(Array::<State1600, B::ParSize1600>::from_fn(|_| [0; 25]));
-        let mut lanes: Array<Option<Lane<'a>>, B::ParSize1600> =
-            Array::from_fn(|_| messages.next());
+        let mut lanes = Array::<Option<Lane<'a>>, B::ParSize1600>::from_fn(|_| waiting.next());
+        let mut states = Array::<State1600, B::ParSize1600>::from_fn(|_| INITIAL_STATE);
+        let permute_all = B::get_par_f1600();
+        let permute_one = B::get_f1600();
+
         loop {
-            let (mut busy, mut last_busy) = (0, 0);
-            for (at, (lane, state)) in lanes.iter_mut().zip(&mut *states).enumerate() {
-                if let Some(lane) = lane {
-                    lane.absorb(state);
-                    (busy, last_busy) = (busy + 1, at);
+            let mut active_count = 0;
+            let mut last_active = 0;
+            for (index, slot) in lanes.iter_mut().enumerate() {
+                if let Some(lane) = slot {
+                    lane.absorb_next_block(&mut states[index]);
+                    active_count += 1;
+                    last_active = index;
                 }
             }
-            match busy {
+
+            match active_count {
                 0 => return,
-                1 => permute_one(&mut states[last_busy]),
-                _ => apart(permute_all, states),
+                1 => permute_one(&mut states[last_active]),
+                _ => permute_all(&mut states),
             }
-            for (lane, state) in lanes.iter_mut().zip(&mut *states) {
-                if let Some(Lane {
-                    number, ends: true, ..
-                }) = lane
+
+            for (slot, state) in lanes.iter_mut().zip(&mut states) {
+                if let Some(lane) = slot
+                    && lane.is_padded
                 {
-                    let mut hash = [0; 32];
-                    for (bytes, word) in hash.as_chunks_mut().0.iter_mut().zip(&*state) {
-                        *bytes = word.to_le_bytes();
-                    }
-                    done(*number, hash);
-                    *state = [0; 25];
-                    *lane = messages.next();
+                    (self.on_hash)(lane.position, extract_hash(state));
+                    *state = INITIAL_STATE;
+                    *slot = waiting.next();
                 }
             }
         }
@@ -122,22 +126,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hashes_are_those_of_ethereum() {
-        let hash = |message: &str| const_hex::encode(keccak256(message.as_bytes()));
+    fn hashes_match_the_ethereum_test_vectors() {
         assert_eq!(
-            hash(""),
+            const_hex::encode(keccak256(b"")),
             "c5d2460186f7233c927e7db2dcc703c0e500b653ca82273b7bfad8045d85a470"
         );
         assert_eq!(
-            hash("abc"),
+            const_hex::encode(keccak256(b"abc")),
             "4e03657aea45a94fc7d47ba826c8d667c0d1e6e33a64a036ec44f58fa12d6c45"
         );
     }
 
     #[test]
-    fn a_message_has_the_same_hash_whatever_is_hashed_beside_it() {
+    fn hashing_in_a_batch_equals_hashing_alone() {
         let bytes: Vec<u8> = (0..5_000_u32)
-            .map(|at| at.to_le_bytes()[0] ^ 0x5a)
+            .map(|offset| offset.to_le_bytes()[0] ^ 0x5a)
             .collect();
         for count in 0..40 {
             let messages = (0..count).map(|number| &bytes[number..number + number * 137 % 1_100]);

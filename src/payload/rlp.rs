@@ -1,6 +1,14 @@
-//! RLP, the encoding of all that Ethereum hashes: strings of bytes, and lists.
+//! Encodes byte strings and lists in RLP, the format in which Ethereum hashes headers, transactions
+//! and trie nodes.
 
-use super::Number;
+use super::Uint;
+
+/// The first byte of an empty string. A single byte below this value encodes as itself.
+pub(super) const STRING_PREFIX: u8 = 0x80;
+/// The first byte of an empty list.
+const LIST_PREFIX: u8 = 0xc0;
+/// The greatest length that fits in the first byte.
+const MAX_SHORT_LEN: usize = 55;
 
 /// A value that RLP can encode.
 pub(crate) trait Encode {
@@ -10,17 +18,18 @@ pub(crate) trait Encode {
 
 impl Encode for u64 {
     fn encode(&self, out: &mut Vec<u8>) {
-        Number::from(*self).encode(out);
+        Uint::from(*self).encode(out);
     }
 }
 
 impl Encode for [u8] {
     #[inline(always)]
     fn encode(&self, out: &mut Vec<u8>) {
-        if let [byte @ 0..0x80] = self {
-            return out.push(*byte);
+        if let [byte @ 0..STRING_PREFIX] = self {
+            out.push(*byte);
+            return;
         }
-        head(0x80, self.len(), out);
+        encode_header(STRING_PREFIX, self.len(), out);
         out.extend_from_slice(self);
     }
 }
@@ -37,7 +46,7 @@ impl<const LEN: usize> Encode for [u8; LEN] {
     }
 }
 
-/// A flag is the number 0 or 1.
+/// A boolean is encoded as the number 0 or 1.
 impl Encode for bool {
     fn encode(&self, out: &mut Vec<u8>) {
         u64::from(*self).encode(out);
@@ -50,45 +59,55 @@ impl<T: Encode> Encode for Vec<T> {
     }
 }
 
-/// Appends the list of `fields` to `out`.
+/// Appends the encoding of a list of `fields` to `out`.
 pub(crate) fn encode_list(fields: &[&dyn Encode], out: &mut Vec<u8>) {
     encode_items(fields.iter().copied(), out);
 }
 
+/// Appends a list. The length is known only after the items are encoded, so the header is appended
+/// last and then rotated to the front.
 fn encode_items<'a>(items: impl Iterator<Item = &'a dyn Encode>, out: &mut Vec<u8>) {
     let start = out.len();
-    items.for_each(|item| item.encode(out));
-    let len = out.len() - start;
-    list_head(len, out);
-    out[start..].rotate_left(len);
+    for item in items {
+        item.encode(out);
+    }
+    let items_len = out.len() - start;
+    encode_list_header(items_len, out);
+    out[start..].rotate_left(items_len);
 }
 
-/// The length of a string's encoding.
-pub(super) fn string_len(string: &[u8]) -> usize {
+/// Returns the length of the encoding of `string`.
+pub(super) fn encoded_string_len(string: &[u8]) -> usize {
     match string {
-        [0..0x80] => 1,
-        _ => 1 + len_bytes(string.len()) + string.len(),
+        [0..STRING_PREFIX] => 1,
+        _ => 1 + length_field_size(string.len()) + string.len(),
     }
 }
 
-/// Appends what comes before the encoded items of a list, which have `len` bytes.
+/// Appends the header of a list whose encoded items have `items_len` bytes.
 #[inline]
-pub(super) fn list_head(len: usize, out: &mut Vec<u8>) {
-    head(0xc0, len, out);
+pub(super) fn encode_list_header(items_len: usize, out: &mut Vec<u8>) {
+    encode_header(LIST_PREFIX, items_len, out);
 }
 
+/// Appends the header of a string or list. A short length is added to the prefix, and a long one
+/// follows it in big-endian order.
 #[inline(always)]
-fn head(kind: u8, len: usize, out: &mut Vec<u8>) {
-    let count = len_bytes(len);
-    out.push(kind + low_byte(if count == 0 { len } else { 55 + count }));
-    (0..count)
-        .rev()
-        .for_each(|byte| out.push(low_byte(len >> (8 * byte))));
+fn encode_header(prefix: u8, len: usize, out: &mut Vec<u8>) {
+    if len <= MAX_SHORT_LEN {
+        out.push(prefix + low_byte(len));
+        return;
+    }
+    let field_size = length_field_size(len);
+    out.push(prefix + low_byte(MAX_SHORT_LEN + field_size));
+    for byte_index in (0..field_size).rev() {
+        out.push(low_byte(len >> (8 * byte_index)));
+    }
 }
 
-/// Bytes of a length that has no room in the first one.
-fn len_bytes(len: usize) -> usize {
-    if len < 56 {
+/// Returns the number of bytes after the prefix that hold `len`. A short length needs none.
+fn length_field_size(len: usize) -> usize {
+    if len <= MAX_SHORT_LEN {
         0
     } else {
         len.ilog2() as usize / 8 + 1
@@ -111,7 +130,7 @@ mod tests {
 
     /// The examples of ethereum.org's page on RLP.
     #[test]
-    fn strings_numbers_and_lists_are_encoded_as_ethereum_does() {
+    fn encoding_matches_the_ethereum_examples() {
         assert_eq!(encoded(b"dog"), "83646f67");
         assert_eq!(encoded(&vec![*b"cat", *b"dog"]), "c88363617483646f67");
         assert_eq!(encoded(b""), "80");
@@ -127,8 +146,8 @@ mod tests {
     }
 
     #[test]
-    fn a_length_has_as_many_bytes_as_it_needs() {
-        for (len, head) in [
+    fn header_uses_the_shortest_length_field() {
+        for (len, header) in [
             (55, "b7"),
             (56, "b838"),
             (255, "b8ff"),
@@ -137,10 +156,10 @@ mod tests {
         ] {
             let string = vec![0x80; len];
             assert!(
-                encoded(&&string[..]).starts_with(&format!("{head}80")),
+                encoded(&&string[..]).starts_with(&format!("{header}80")),
                 "{len} bytes"
             );
-            assert_eq!(string_len(&string), head.len() / 2 + len);
+            assert_eq!(encoded_string_len(&string), header.len() / 2 + len);
         }
     }
 }

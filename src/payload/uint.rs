@@ -1,4 +1,5 @@
-//! Numbers of blocks and transactions, in JSON and in RLP.
+//! Fixed-size unsigned integers, as they appear in blocks and transactions, with their JSON, RLP
+//! and SSZ forms.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,96 +9,103 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::rlp::Encode;
 
-/// An unsigned integer, its highest byte first.
+/// An unsigned integer of `BYTES` bytes, stored in big-endian order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Number<const BYTES: usize>(pub(crate) [u8; BYTES]);
+pub(crate) struct Uint<const BYTES: usize>(pub(crate) [u8; BYTES]);
 
-impl<const BYTES: usize> Number<BYTES> {
-    pub(crate) const ZERO: Number<BYTES> = Number([0; BYTES]);
+impl<const BYTES: usize> Uint<BYTES> {
+    pub(crate) const ZERO: Uint<BYTES> = Uint([0; BYTES]);
 
-    /// From bytes of which the lowest comes first, and to them, as SSZ has them.
-    pub(super) fn from_le(mut bytes: [u8; BYTES]) -> Number<BYTES> {
+    /// Converts from little-endian bytes, as SSZ stores them.
+    pub(super) fn from_le(mut bytes: [u8; BYTES]) -> Uint<BYTES> {
         bytes.reverse();
-        Number(bytes)
+        Uint(bytes)
     }
 
-    pub(super) fn to_le(self) -> [u8; BYTES] {
-        Number::from_le(self.0).0
+    /// Converts to little-endian bytes.
+    pub(super) fn to_le(mut self) -> [u8; BYTES] {
+        self.0.reverse();
+        self.0
     }
 
-    fn without_zeros(&self) -> &[u8] {
-        &self.0[self.0.iter().take_while(|byte| **byte == 0).count()..]
+    /// Returns the big-endian bytes without leading zeros.
+    fn significant_bytes(&self) -> &[u8] {
+        let zero_count = self.0.iter().take_while(|byte| **byte == 0).count();
+        &self.0[zero_count..]
     }
 }
 
-impl From<Number<8>> for u64 {
-    fn from(number: Number<8>) -> u64 {
+impl From<Uint<8>> for u64 {
+    fn from(number: Uint<8>) -> u64 {
         u64::from_be_bytes(number.0)
     }
 }
 
-impl From<u64> for Number<8> {
-    fn from(number: u64) -> Number<8> {
-        Number(number.to_be_bytes())
+impl From<u64> for Uint<8> {
+    fn from(number: u64) -> Uint<8> {
+        Uint(number.to_be_bytes())
     }
 }
 
-impl<const BYTES: usize> Encode for Number<BYTES> {
+impl<const BYTES: usize> Encode for Uint<BYTES> {
     fn encode(&self, out: &mut Vec<u8>) {
-        self.without_zeros().encode(out);
+        self.significant_bytes().encode(out);
     }
 }
 
-/// As JSON-RPC has quantities: `0x` and hexadecimal digits, the first of them not 0.
-impl<const BYTES: usize> fmt::Display for Number<BYTES> {
+/// Formats a JSON-RPC quantity: `0x` and hexadecimal digits without leading zeros.
+impl<const BYTES: usize> fmt::Display for Uint<BYTES> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let digits = const_hex::encode(self.without_zeros());
+        let digits = const_hex::encode(self.significant_bytes());
         let digits = digits.trim_start_matches('0');
         write!(f, "0x{}", if digits.is_empty() { "0" } else { digits })
     }
 }
 
-impl<const BYTES: usize> Serialize for Number<BYTES> {
+impl<const BYTES: usize> Serialize for Uint<BYTES> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
 }
 
-/// Not digits, or too many.
+/// The error for text that has an invalid digit or overflows the integer.
 #[derive(Debug)]
-pub(crate) struct NotANumber;
+pub(crate) struct ParseUintError;
 
-/// Hexadecimal digits after `0x`, or decimal ones.
-impl<const BYTES: usize> FromStr for Number<BYTES> {
-    type Err = NotANumber;
+/// Parses a decimal number, or a hexadecimal one with the prefix `0x`.
+impl<const BYTES: usize> FromStr for Uint<BYTES> {
+    type Err = ParseUintError;
 
-    fn from_str(text: &str) -> Result<Number<BYTES>, NotANumber> {
+    fn from_str(text: &str) -> Result<Uint<BYTES>, ParseUintError> {
         let (digits, radix) = match text.strip_prefix("0x").or(text.strip_prefix("0X")) {
             Some(digits) => (digits, 16),
             None => (text, 10),
         };
-        let mut number = Number::ZERO;
+        let mut number = Uint::ZERO;
         for digit in digits.chars() {
-            let mut carry = digit.to_digit(radix).ok_or(NotANumber)?;
+            // Compute `number * radix + digit`, starting at the least significant byte.
+            let mut carry = digit.to_digit(radix).ok_or(ParseUintError)?;
             for byte in number.0.iter_mut().rev() {
-                let [low, rest @ ..] = (carry + u32::from(*byte) * radix).to_le_bytes();
-                (*byte, carry) = (low, u32::from(rest[0]));
+                let sum = carry + u32::from(*byte) * radix;
+                *byte = sum.to_le_bytes()[0];
+                carry = sum >> 8;
             }
             if carry > 0 {
-                return Err(NotANumber);
+                return Err(ParseUintError);
             }
         }
         Ok(number)
     }
 }
 
-/// A number or text. Clients print quantities as text; files that people write have either.
-impl<'de, const BYTES: usize> Deserialize<'de> for Number<BYTES> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Number<BYTES>, D::Error> {
-        struct NumberVisitor<const BYTES: usize>;
+/// Accepts a JSON string, as execution clients write it, or a JSON number, as hand-written files
+/// may have it.
+impl<'de, const BYTES: usize> Deserialize<'de> for Uint<BYTES> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Uint<BYTES>, D::Error> {
+        struct UintVisitor<const BYTES: usize>;
 
-        impl<const BYTES: usize> Visitor<'_> for NumberVisitor<BYTES> {
-            type Value = Number<BYTES>;
+        impl<const BYTES: usize> Visitor<'_> for UintVisitor<BYTES> {
+            type Value = Uint<BYTES>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 write!(
@@ -106,20 +114,20 @@ impl<'de, const BYTES: usize> Deserialize<'de> for Number<BYTES> {
                 )
             }
 
-            fn visit_u64<E: Error>(self, number: u64) -> Result<Number<BYTES>, E> {
+            fn visit_u64<E: Error>(self, number: u64) -> Result<Uint<BYTES>, E> {
                 number
                     .to_string()
                     .parse()
-                    .map_err(|NotANumber| E::invalid_value(Unexpected::Unsigned(number), &self))
+                    .map_err(|ParseUintError| E::invalid_value(Unexpected::Unsigned(number), &self))
             }
 
-            fn visit_str<E: Error>(self, text: &str) -> Result<Number<BYTES>, E> {
+            fn visit_str<E: Error>(self, text: &str) -> Result<Uint<BYTES>, E> {
                 text.parse()
-                    .map_err(|NotANumber| E::invalid_value(Unexpected::Str(text), &self))
+                    .map_err(|ParseUintError| E::invalid_value(Unexpected::Str(text), &self))
             }
         }
 
-        deserializer.deserialize_any(NumberVisitor)
+        deserializer.deserialize_any(UintVisitor)
     }
 }
 
@@ -131,28 +139,30 @@ mod tests {
 
     proptest! {
         #[test]
-        fn numbers_are_read_in_both_forms_and_printed_as_quantities(number in any::<u128>(), shift in 0..128_u32) {
+        fn decimal_and_hex_parse_and_display_as_a_quantity(number in any::<u128>(), shift in 0..128_u32) {
             let number: u128 = number >> shift;
-            let mut expected = Number([0; 32]);
+            let mut expected = Uint([0; 32]);
             expected.0[16..].copy_from_slice(&number.to_be_bytes());
             for text in [format!("{number:#x}"), number.to_string(), format!("0X000{number:X}")] {
-                prop_assert_eq!(text.parse::<Number<32>>().ok(), Some(expected), "{}", text);
-                prop_assert_eq!(text.parse::<Number<8>>().ok().map(u64::from), u64::try_from(number).ok(), "{}", text);
+                prop_assert_eq!(text.parse::<Uint<32>>().ok(), Some(expected), "{}", text);
+                prop_assert_eq!(text.parse::<Uint<8>>().ok().map(u64::from), u64::try_from(number).ok(), "{}", text);
             }
             prop_assert_eq!(expected.to_string(), format!("{number:#x}"));
         }
     }
 
+    fn parse(json: &str) -> serde_json::Result<u64> {
+        serde_json::from_str::<Uint<8>>(json).map(u64::from)
+    }
+
     #[test]
-    fn json_has_numbers_as_text_or_as_they_are() {
-        let parse = |json: &str| serde_json::from_str::<Number<8>>(json).map(u64::from);
-        let all = u64::MAX;
+    fn json_strings_and_numbers_are_accepted() {
         for (json, number) in [
             ("7", 7),
             ("\"0x10\"", 16),
             ("\"10\"", 10),
             ("\"0x\"", 0),
-            ("18446744073709551615", all),
+            ("18446744073709551615", u64::MAX),
         ] {
             assert_eq!(parse(json).unwrap(), number, "{json}");
         }

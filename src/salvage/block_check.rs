@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 
 use crate::bolt::{self, Reader};
-use crate::payload::{Block, BlockHashes, Envelope, Head, PayloadChecker};
+use crate::payload::{Block, BlockHasher, Envelope, Head, PayloadChecker};
 use crate::raft::codec::{decode_configuration, decode_log, decode_peers};
 use crate::raft::{Index, LOGS_BUCKET, Log, LogType, Term};
 use crate::report::{Finding, FindingId};
@@ -45,7 +45,7 @@ struct BlockChecker {
     non_blocks: BTreeMap<Index, Term>,
     chain: PayloadChecker,
     /// Blocks that wait to be hashed in one batch.
-    pending_hashes: BlockHashes<(Index, Term)>,
+    pending_hashes: BlockHasher<(Index, Term)>,
 }
 
 impl BlockChecker {
@@ -67,7 +67,7 @@ impl BlockChecker {
     }
 
     fn check_pending_hashes(&mut self) {
-        for ((index, term), hash_check) in self.pending_hashes.take() {
+        for ((index, term), hash_check) in self.pending_hashes.finish_batch() {
             let integrity = if hash_check.is_ok() {
                 EntryIntegrity::ValidBlock
             } else {

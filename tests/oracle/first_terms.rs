@@ -1,12 +1,12 @@
-//! What the form of generated state keeps from getting lost, with real raft: a server that is bootstrapped anew on an empty disk, one that
-//! another release generates anew, also after the cluster has grown, and a first start of mixed releases.
+//! What the form of generated state keeps from getting lost, with real raft: a server that is
+//! bootstrapped anew on an empty disk, one that another release generates anew, also after the
+//! cluster has grown, and a first start of mixed releases.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
 use op_conductor_init::cluster::{ClusterSpec, SpecText};
 use op_conductor_init::gate::testing::{ChainHead, ConductorImage, Conductors, Site};
@@ -37,11 +37,13 @@ use By::{Earlier, Us};
 /// Situations in which some forms of generated state lose everything.
 #[derive(Debug, Clone, Copy)]
 enum Case {
-    /// One of three lost its disk, and was started alone so many times with --raft.bootstrap=true before the others reached it.
+    /// One of three lost its disk, and was started alone so many times with --raft.bootstrap=true
+    /// before the others reached it.
     Bootstrapped(By, u64),
     /// A cluster of three has run, and one of its servers is generated anew.
     Anew(By, By, u64),
-    /// A cluster grew from so many servers to so many. The disk of its first leader is lost, others go on, and it is generated anew.
+    /// A cluster grew from so many servers to so many. The disk of its first leader is lost, others
+    /// go on, and it is generated anew.
     Grown(By, By, u64, u64),
     /// Three servers start for the first time.
     First([By; 3]),
@@ -112,7 +114,8 @@ fn generate(by: By, number: u64, count: u64, dir: &Path) {
     fs::write(dir.join(STABLE_FILE), files.stable).unwrap();
 }
 
-/// Writes what raft's own bootstrap and so many starts leave on a server that is alone: an election each, and its entry.
+/// Writes what raft's own bootstrap and so many starts leave on a server that is alone: an election
+/// each, and its entry.
 fn bootstrap(number: u64, starts: u64, dir: &Path) {
     let member = json!({"suffrage": 0, "id": id(number), "address": address(number)});
     let mut log =
@@ -151,7 +154,8 @@ fn add(number: u64) -> Value {
 }
 
 impl Case {
-    /// What went wrong: acknowledged blocks that are lost, servers that stay apart, another first leader.
+    /// What went wrong: acknowledged blocks that are lost, servers that stay apart, another first
+    /// leader.
     fn harm(self, oracle: &mut Oracle<'_>) -> Option<Value> {
         let place = temp_dir();
         let (dir, mut acked) = (place.path(), json!([]));
@@ -207,7 +211,8 @@ impl Case {
             }
         };
         let is_first = !matches!(self, Case::First(_)) || booted["first"] == "n1";
-        // By the logs: a server that was alone has applied indexes that the cluster's entries replaced, and applies none twice.
+        // By the logs: a server that was alone has applied indexes that the cluster's entries
+        // replaced, and applies none twice.
         let servers: Vec<PathBuf> = fs::read_dir(dir)
             .unwrap()
             .map(|it| it.unwrap().path())
@@ -254,9 +259,10 @@ fn no_acknowledged_block_is_lost_where_other_forms_lose_them() {
     assert!(harm.is_empty(), "{harm:#?}");
 }
 
-/// The negative control: what releases up to 0.3.0 wrote loses blocks in the first case, and the test sees it.
+/// The negative control: what releases up to 0.3.0 wrote loses blocks in the first case, and the
+/// test sees it.
 #[test]
-fn the_form_of_earlier_releases_loses_blocks_to_a_server_that_was_bootstrapped_anew() {
+fn the_form_to_legacy_plan_loses_blocks_to_a_server_that_was_bootstrapped_anew() {
     assert_eq!(run(&[Case::Bootstrapped(Earlier, 1)]).len(), 1);
 }
 
@@ -293,7 +299,8 @@ async fn answers(
     }
 }
 
-/// The first case with unmodified op-conductors: s3 loses its disk, keeps --raft.bootstrap=true, and is restarted once more.
+/// The first case with unmodified op-conductors: s3 loses its disk, keeps --raft.bootstrap=true,
+/// and is restarted once more.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_op_conductor_that_is_bootstrapped_anew_learns_the_members() {
     let _slot = SLOTS.acquire_many(2).await.unwrap();

@@ -1,13 +1,18 @@
+//! Tests of the release table and of looking up releases.
+
 use super::*;
 
 #[test]
 fn isthmus_payloads_need_a_newer_release() {
-    assert_eq!(Release::that_read(Version::V4), "v0.5.1-rc.3 and later");
-    assert_eq!(Release::that_read(Version::V2), "none");
+    assert_eq!(
+        Release::describe_readers(Version::V4),
+        "v0.5.1-rc.3 and later"
+    );
+    assert_eq!(Release::describe_readers(Version::V2), "none");
 }
 
 #[test]
-fn what_a_release_reads_later_ones_read_too() {
+fn later_releases_read_every_payload_version_of_earlier_ones() {
     for pair in RELEASES.windows(2) {
         assert!(
             pair[0]
@@ -21,10 +26,10 @@ fn what_a_release_reads_later_ones_read_too() {
 }
 
 #[test]
-fn each_name_is_that_of_one_release() {
+fn names_and_aliases_are_unique() {
     let mut all: Vec<&str> = RELEASES
         .iter()
-        .flat_map(|it| it.also.iter().copied().chain([it.name]))
+        .flat_map(|release| release.names())
         .collect();
     let count = all.len();
     all.sort_unstable();
@@ -33,10 +38,12 @@ fn each_name_is_that_of_one_release() {
 }
 
 #[test]
-fn the_newest_is_the_last_that_has_a_name_of_its_own_and_can_be_built() {
-    let is_own = |release: &&Release| matches!(release.tried, Tried::Built { module, .. } if module != release.name);
+fn newest_is_the_last_buildable_release_with_its_own_version_number() {
+    let expected = RELEASES.iter().rfind(|release| {
+        matches!(release.tried, TestStatus::Built { module, .. } if module != release.name)
+    });
     const NEWEST: Release = Release::newest();
-    assert_eq!(RELEASES.iter().rfind(is_own), Some(&NEWEST));
+    assert_eq!(expected, Some(&NEWEST));
 }
 
 #[test]
@@ -63,18 +70,18 @@ fn a_release_is_found_by_any_of_its_names() {
 }
 
 #[test]
-fn a_release_reads_what_it_reads_and_one_in_a_gap_may_read_all() {
+fn release_between_two_formats_is_assumed_to_read_the_newer_one() {
     for name in ["v0.5.1-rc.3", "v0.7.0", "v1.11.0"] {
         let release = Release::find(name).unwrap();
         assert!(
-            release.can_read(Version::V4) && !matches!(release.tried, Tried::Between { .. }),
+            release.can_read(Version::V4) && !matches!(release.tried, TestStatus::Between { .. }),
             "{name}"
         );
     }
     assert!(!Release::find("v1.10.0").unwrap().can_read(Version::V4));
     for name in ["v0.2.0", "v0.5.0", "v1.10.3"] {
         let release = Release::find(name).unwrap();
-        let tried = Tried::Between {
+        let tried = TestStatus::Between {
             release: "v0.1.0-rc.1",
         };
         assert_eq!(
@@ -88,39 +95,52 @@ fn a_release_reads_what_it_reads_and_one_in_a_gap_may_read_all() {
 }
 
 #[test]
-fn what_was_not_tried_names_a_release_that_was() {
+fn every_stand_in_is_a_tested_release() {
     for nearest in RELEASES
         .iter()
         .filter_map(|release| release.tried.stand_in())
     {
         assert!(
-            matches!(Release::find(nearest).unwrap().tried, Tried::Built { .. }),
+            matches!(
+                Release::find(nearest).unwrap().tried,
+                TestStatus::Built { .. }
+            ),
             "{nearest}"
         );
     }
 }
 
 #[test]
-fn a_release_between_two_known_ones_has_the_code_of_the_older() {
-    let stand_in = |name: &str| {
-        let release = Release::find(name)?;
-        Some((
-            release.name,
-            release.tried,
-            release.built().map(|it| it.name),
-        ))
-    };
-    let before = |name, release| Some((name, Tried::Before { release }, Some(release)));
-    let like = |name, release| Some((name, Tried::Like { release }, None));
-    assert_eq!(stand_in("0.9.5"), before("v0.9.5", "v0.9.4"));
-    assert_eq!(
-        stand_in("op-conductor:v0.9.6-rc.2"),
-        before("v0.9.6-rc.2", "v0.9.4")
-    );
-    assert_eq!(stand_in("v1.19.3"), before("v1.19.3", "v0.9.4"));
-    assert_eq!(stand_in("v0.9.1"), like("v0.9.1", "v0.9.3"));
-    assert_eq!(stand_in("v0.10.0"), like("v0.10.0", "v1.19.6"));
-    assert_eq!(stand_in("v1.20.2"), like("v1.20.2", "v1.19.6"));
+fn unknown_release_is_assumed_to_behave_like_the_previous_one() {
+    let like_v0_9_4 = TestStatus::Before { release: "v0.9.4" };
+    let like_v0_9_3 = TestStatus::Like { release: "v0.9.3" };
+    let like_v1_19_6 = TestStatus::Like { release: "v1.19.6" };
+    for (input, name, status, built_name) in [
+        ("0.9.5", "v0.9.5", like_v0_9_4, Some("v0.9.4")),
+        (
+            "op-conductor:v0.9.6-rc.2",
+            "v0.9.6-rc.2",
+            like_v0_9_4,
+            Some("v0.9.4"),
+        ),
+        ("v1.19.3", "v1.19.3", like_v0_9_4, Some("v0.9.4")),
+        ("v0.9.1", "v0.9.1", like_v0_9_3, None),
+        ("v0.10.0", "v0.10.0", like_v1_19_6, None),
+        ("v1.20.2", "v1.20.2", like_v1_19_6, None),
+    ] {
+        let release = Release::find(input).unwrap();
+        assert_eq!(release.name, name);
+        assert_eq!(release.tried, status, "{input}");
+        assert_eq!(
+            release.built().map(|built| built.name),
+            built_name,
+            "{input}"
+        );
+    }
+}
+
+#[test]
+fn invalid_or_too_old_version_is_not_found() {
     for unknown in [
         "v0.0.0",
         "v0.9",
@@ -130,11 +150,12 @@ fn a_release_between_two_known_ones_has_the_code_of_the_older() {
         "latest",
         "",
     ] {
-        assert_eq!(stand_in(unknown), None, "{unknown}");
+        assert_eq!(Release::find(unknown), None, "{unknown}");
     }
 }
 
-fn cells(release: Release) -> String {
+/// Formats a release as its row in docs/reference/compatibility.md.
+fn markdown_row(release: Release) -> String {
     let also = release
         .also
         .iter()
@@ -148,12 +169,12 @@ fn cells(release: Release) -> String {
         .map(ToString::to_string)
         .collect::<Vec<_>>()
         .join(", ");
-    let (from, with) = match release.tried {
-        Tried::Built { module, with } => (module.to_owned(), with.unwrap_or_default()),
-        Tried::Before { release } | Tried::Between { release } => {
+    let (source, differences) = match release.tried {
+        TestStatus::Built { module, with } => (module.to_owned(), with.unwrap_or_default()),
+        TestStatus::Before { release } | TestStatus::Between { release } => {
             (format!("assumed to be {release}"), "")
         }
-        Tried::Like { release } => (format!("unavailable, closest is {release}"), ""),
+        TestStatus::Like { release } => (format!("unavailable, closest is {release}"), ""),
     };
     let Release {
         name,
@@ -162,16 +183,16 @@ fn cells(release: Release) -> String {
         store,
         ..
     } = release;
-    format!("| {name} | {also} | {date} | {raft} | {store} | {reads} | {from} | {with} |")
+    format!("| {name} | {also} | {date} | {raft} | {store} | {reads} | {source} | {differences} |")
         .replace("|  |", "| |")
 }
 
 #[test]
-fn the_table_in_the_docs_is_that_of_the_code() {
+fn documented_table_matches_the_code() {
     let docs = include_str!("../../../docs/reference/compatibility.md");
     let rows: Vec<&str> = docs
         .lines()
         .filter(|line| line.starts_with("| v"))
         .collect();
-    assert_eq!(rows, RELEASES.map(cells));
+    assert_eq!(rows, RELEASES.map(markdown_row));
 }

@@ -426,7 +426,7 @@ fn next_block<R: bolt::ReadAt>(
 mod tests {
     use super::*;
     use crate::bolt::Db;
-    use crate::payload::BLOCK_NUMBER;
+    use crate::payload::BLOCK_NUMBER_OFFSET;
     use crate::raft::codec::encode_log;
     use crate::raft::{AppendedAt, LogType};
 
@@ -542,7 +542,8 @@ mod tests {
         for offset in 0..60_u64 {
             let mut payload = include_bytes!("../../../tests/vectors/payload/v3.ssz").to_vec();
             let block = if offset == 31 { 1030 } else { 1000 + offset };
-            payload[BLOCK_NUMBER..BLOCK_NUMBER + 8].copy_from_slice(&block.to_le_bytes());
+            payload[BLOCK_NUMBER_OFFSET..BLOCK_NUMBER_OFFSET + 8]
+                .copy_from_slice(&block.to_le_bytes());
 
             let index = Index(first + offset);
             let mut log = if offset.is_multiple_of(7) {

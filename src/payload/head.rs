@@ -1,0 +1,228 @@
+//! Reads the version and the identity of a block from the fixed part of its envelope.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use super::Hash;
+
+/// The length of the parent beacon block root, which precedes the payload.
+pub(super) const ROOT_LEN: usize = 32;
+
+// The offsets of fields in the envelope. (op-service/eth/ssz.go)
+const PARENT_HASH_OFFSET: usize = ROOT_LEN;
+pub(crate) const BLOCK_NUMBER_OFFSET: usize = ROOT_LEN + 404;
+const TIMESTAMP_OFFSET: usize = ROOT_LEN + 428;
+/// This field holds the position of the extra data, which equals the length of the fixed part.
+pub(super) const EXTRA_DATA_OFFSET: usize = ROOT_LEN + 436;
+const BLOCK_HASH_OFFSET: usize = ROOT_LEN + 472;
+
+/// The length of an envelope with the shortest fixed part.
+const MIN_LEN: usize = ROOT_LEN + 508;
+
+/// The version of an execution payload, which depends on the OP Stack hard fork.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+pub enum Version {
+    /// The original version, from Bedrock.
+    V1,
+    /// Canyon added withdrawals.
+    V2,
+    /// Ecotone added blob gas and the parent beacon block root.
+    V3,
+    /// Isthmus added the withdrawals root.
+    V4,
+}
+
+impl Version {
+    /// Returns the length of the fixed part, in bytes. (op-service/eth/ssz.go
+    /// executionPayloadFixedPart and its successors)
+    pub const fn fixed_len(self) -> u32 {
+        match self {
+            Version::V1 => 508,
+            Version::V2 => 512,
+            Version::V3 => 528,
+            Version::V4 => 560,
+        }
+    }
+
+    const ALL: [Version; 4] = [Version::V1, Version::V2, Version::V3, Version::V4];
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self, f)
+    }
+}
+
+/// The fields that identify a block and its place in the chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct Head {
+    /// The version of the payload.
+    pub version: Version,
+    /// The block number.
+    pub number: u64,
+    /// The block hash as stored. [`Envelope::check_hash`](super::Envelope::check_hash) validates
+    /// it.
+    pub hash: Hash,
+    /// The hash of the parent block.
+    pub parent_hash: Hash,
+    /// The time of the block, in seconds since the Unix epoch.
+    pub timestamp: u64,
+}
+
+/// The reason why bytes are not an execution payload envelope.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages document the variants")]
+pub enum NotAPayload {
+    #[error("the data is too short for an execution payload ({len} bytes, minimum {MIN_LEN})")]
+    Short { len: usize },
+    #[error(
+        "the data is not an execution payload, because its fixed-size part has {found} bytes instead of 508, 512, \
+         528 or 560 (read at offset 468)"
+    )]
+    FixedLen { found: u32 },
+    #[error("the execution payload is truncated ({len} bytes, but {version} needs at least {end})")]
+    Cut {
+        len: usize,
+        version: Version,
+        end: usize,
+    },
+    #[error(
+        "the execution payload starts with a version byte, a format that op-conductor used before 2024-01-20 and \
+         that no current release can read"
+    )]
+    VersionByte,
+}
+
+impl Head {
+    /// Returns whether op-conductor starts sequencing if this block is its unsafe head and `latest`
+    /// is the execution client's latest block.
+    ///
+    /// `latest` must be the same block, or its parent. In the second case op-conductor first posts
+    /// this block to op-node. (op-conductor conductor/service.go startSequencer)
+    pub fn sequences_on(&self, latest: &Head) -> bool {
+        let is_same = latest.number == self.number && latest.hash == self.hash;
+        let is_parent =
+            latest.number.checked_add(1) == Some(self.number) && latest.hash == self.parent_hash;
+        is_same || is_parent
+    }
+
+    /// Reads the number, hashes and timestamp from an encoded envelope. The variable part and the
+    /// block hash are not validated.
+    #[inline]
+    pub fn peek(bytes: &[u8]) -> Result<Head, NotAPayload> {
+        let version = detect_version(bytes)?;
+        let end = ROOT_LEN + version.fixed_len() as usize;
+        if bytes.len() < end {
+            return Err(NotAPayload::Cut {
+                len: bytes.len(),
+                version,
+                end,
+            });
+        }
+        Ok(Head {
+            version,
+            number: u64::from_le_bytes(array_at(bytes, BLOCK_NUMBER_OFFSET)),
+            hash: Hash(array_at(bytes, BLOCK_HASH_OFFSET)),
+            parent_hash: Hash(array_at(bytes, PARENT_HASH_OFFSET)),
+            timestamp: u64::from_le_bytes(array_at(bytes, TIMESTAMP_OFFSET)),
+        })
+    }
+
+    /// Returns the block's timestamp as a date and time, or `None` if it is out of range.
+    pub fn time(&self) -> Option<jiff::Timestamp> {
+        jiff::Timestamp::from_second(i64::try_from(self.timestamp).ok()?).ok()
+    }
+}
+
+impl fmt::Display for Head {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "block {} {} ({})", self.number, self.hash, self.version)?;
+        if let Some(time) = self.time() {
+            write!(f, " of {time}")?;
+        }
+        Ok(())
+    }
+}
+
+/// Determines the version of an envelope from the length of its fixed part.
+#[inline(always)]
+pub(super) fn detect_version(bytes: &[u8]) -> Result<Version, NotAPayload> {
+    if bytes.len() < MIN_LEN {
+        return Err(NotAPayload::Short { len: bytes.len() });
+    }
+    let fixed_len = u32::from_le_bytes(array_at(bytes, EXTRA_DATA_OFFSET));
+    match Version::ALL
+        .into_iter()
+        .find(|version| version.fixed_len() == fixed_len)
+    {
+        Some(version) => Ok(version),
+        None if has_version_byte(bytes) => Err(NotAPayload::VersionByte),
+        None => Err(NotAPayload::FixedLen { found: fixed_len }),
+    }
+}
+
+/// Detects op-conductor's earliest format, which had a version byte in place of the beacon root.
+fn has_version_byte(bytes: &[u8]) -> bool {
+    let fixed_len = u32::from_le_bytes(array_at(bytes, EXTRA_DATA_OFFSET - ROOT_LEN + 1));
+    match bytes[0] {
+        0 => fixed_len == Version::V1.fixed_len(),
+        1 => fixed_len == Version::V2.fixed_len(),
+        _ => false,
+    }
+}
+
+/// Returns the `LEN` bytes at `offset`. The caller must have checked the length of `bytes`.
+pub(super) fn array_at<const LEN: usize>(bytes: &[u8], offset: usize) -> [u8; LEN] {
+    bytes[offset..offset + LEN]
+        .try_into()
+        .expect("the range has LEN bytes")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// These were written by op-service/eth and op-geth. See tests/vectors/payload/README.md.
+    const V3: &[u8] = include_bytes!("../../tests/vectors/payload/v3.ssz");
+    const V4: &[u8] = include_bytes!("../../tests/vectors/payload/v4.ssz");
+
+    #[test]
+    fn peek_reads_the_identity_of_the_block() {
+        let head = Head::peek(V3).unwrap();
+        assert_eq!(
+            (head.version, head.number, head.timestamp),
+            (Version::V3, 100, 0x6553_f100)
+        );
+        assert_eq!(
+            head.hash.to_string(),
+            "0xe3ce35f52438d7c1d40f27a23745c2e694d07a2a4f2dc074b9682f41e339f96d"
+        );
+        assert_eq!(head.time().unwrap().to_string(), "2023-11-14T22:13:20Z");
+        let child = Head::peek(V4).unwrap();
+        assert_eq!(
+            (child.version, child.number, child.parent_hash),
+            (Version::V4, 101, head.hash)
+        );
+    }
+
+    #[test]
+    fn peek_reports_why_bytes_are_not_a_payload() {
+        assert_eq!(Head::peek(b"counter+1"), Err(NotAPayload::Short { len: 9 }));
+        let mut other = V3.to_vec();
+        other[EXTRA_DATA_OFFSET..EXTRA_DATA_OFFSET + 4].copy_from_slice(&680_u32.to_le_bytes());
+        assert_eq!(
+            Head::peek(&other),
+            Err(NotAPayload::FixedLen { found: 680 })
+        );
+        let truncated = NotAPayload::Cut {
+            len: 559,
+            version: Version::V3,
+            end: 560,
+        };
+        assert_eq!(Head::peek(&V3[..559]), Err(truncated));
+        let mut old = vec![0; 600];
+        old[437..441].copy_from_slice(&508_u32.to_le_bytes());
+        assert_eq!(Head::peek(&old), Err(NotAPayload::VersionByte));
+    }
+}
