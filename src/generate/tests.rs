@@ -316,7 +316,7 @@ fn state_from_an_earlier_release_counts_as_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let spec = parse_spec(&THREE_SERVERS);
     let plan = Plan::new(&spec);
-    let earlier = plan.of_earlier_releases();
+    let earlier = plan.to_legacy_plan();
     write(
         &earlier,
         Root::open(dir.path(), None, Duration::ZERO).unwrap(),

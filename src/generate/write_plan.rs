@@ -52,7 +52,7 @@ impl WritePlan {
 
         let comparer = PlanComparer {
             plan,
-            legacy_plan: &plan.of_earlier_releases(),
+            legacy_plan: &plan.to_legacy_plan(),
             root,
             options,
         };

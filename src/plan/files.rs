@@ -1,20 +1,21 @@
-//! A node's plan as the bytes of its two stores.
+//! Encodes the plan of one server as its two bolt databases.
 
 use super::NodePlan;
 use crate::bolt::{Db, Error};
 use crate::raft::{CONF_BUCKET, LOGS_BUCKET, codec};
 
-/// The two stores of one node.
+/// The contents of one server's two database files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StateFiles {
-    /// raft-log.db.
+    /// The contents of `raft-log.db`.
     pub log: Vec<u8>,
-    /// raft-stable.db.
+    /// The contents of `raft-stable.db`.
     pub stable: Vec<u8>,
 }
 
 impl NodePlan<'_> {
-    /// Makes the calls as raft-boltdb would: the files have the very bytes that it writes.
+    /// Builds both databases with the same transactions as raft-boltdb, so that they are
+    /// byte-identical to its files.
     pub fn files(&self, page_size: usize) -> Result<StateFiles, Error> {
         let mut log = new_store(page_size)?;
         let mut tx = log.begin()?;
@@ -39,7 +40,8 @@ impl NodePlan<'_> {
     }
 }
 
-/// Both stores have both buckets. (raft-boltdb v2/bolt_store.go initialize)
+/// Creates an empty database. raft-boltdb creates both buckets in both of its stores. (raft-boltdb
+/// v2/bolt_store.go initialize)
 fn new_store(page_size: usize) -> Result<Db<Vec<u8>>, Error> {
     let mut db = Db::create(Vec::new(), page_size)?;
     let mut tx = db.begin()?;

@@ -1,70 +1,87 @@
-//! The state that a whole cluster starts from: who wins its first election, and why that is safe.
+//! Computes the initial log and vote of each server, so that a chosen server wins the first
+//! election.
 //!
-//! There are two entrances: [`Plan::new`] for a cluster that has never run, and [`Plan::recovered`] for one that has.
+//! Use [`Plan::new`] for a new cluster, and [`Plan::recovered`] for a cluster that has run before.
 //!
-//! # The named plan
+//! # The named election
 //!
-//! n voters, the leader L, the initial term T0, the other voters numbered i = 1 to n-1 in the order of the ids:
+//! Let the cluster have n voters, the initial leader L and the initial term T0. The other voters
+//! are numbered i = 1 to n-1, in the order of their ids. The servers get these logs:
 //!
 //! ```text
-//! index   on L                             on follower i                                      on a nonvoter
-//! 1       Configuration of all, term T0    the same bytes                                     the same bytes
-//! 2       Command, the payload, term T0    the same bytes                                     the same bytes
-//! last    Configuration of all,            Configuration, i itself a nonvoter, term T0+i      -
-//!         term T0+n, at least T0+3
+//! index  L                          follower i                          nonvoter
+//! 1      all members, term T0       the same entry                      the same entry
+//! 2      the unsafe head, term T0   the same entry                      the same entry
+//! last   all members, term T0+n     i as a nonvoter, term T0+i          (none)
+//!        (but at least T0+3)
 //!
-//! CurrentTerm = LastVoteTerm = T0+n+1000, LastVoteCand = L's address, on all
+//! On all servers: CurrentTerm = LastVoteTerm = T0+n+1000, LastVoteCand = L's address
 //! ```
 //!
-//! Index 2 is there only with an unsafe head: without it op-conductor leads, but has nothing to sequence on.
+//! Entry 2 exists only if the plan has an unsafe head. Without one, op-conductor elects a leader
+//! but cannot produce blocks.
 //!
-//! A node takes the last configuration of its log for its own, committed or not, and does not campaign unless it is a
-//! voter there (hashicorp/raft raft.go runFollower). So no follower campaigns, and L does. A voter's own suffrage is
-//! never looked at when it is asked for its vote (requestVote), the candidate must be a voter in its configuration, which
-//! L is in all of them, and L's last entry has the highest term. So L gets every vote, wins in the term after CurrentTerm, and its
-//! entries overwrite the followers' last ones: then all are voters of one configuration.
+//! A server uses the last configuration in its log, whether or not it is committed, and starts an
+//! election only if it is a voter in that configuration (hashicorp/raft raft.go runFollower). So L
+//! is the only candidate. Every follower votes for L, for three reasons (raft.go requestVote): a
+//! server does not check its own suffrage before it votes, L is a voter in every configuration, and
+//! L's last entry has the highest term. L wins in the term after `CurrentTerm`, and overwrites the
+//! followers' last entries. All servers then have the same configuration.
 //!
-//! # A server that is bootstrapped anew
+//! # A server that is bootstrapped again
 //!
-//! raft's own bootstrap writes entry 1 of term 1, with one member, and raft compares only index and term. So a server that comes
-//! back on an empty disk with `--raft.bootstrap=true` keeps its own entry 1, where the cluster has the members. Three rules keep it
-//! from leading alone later, and each was needed when it was tried with real raft:
+//! Raft's own bootstrap writes entry 1 with term 1 and a single member, and Raft compares entries
+//! only by index and term. So a server that restarts on an empty disk with `--raft.bootstrap=true`
+//! keeps its own entry 1 in place of the cluster's configuration. Three rules prevent it from later
+//! leading alone. Tests with real Raft showed that each is needed.
 //!
-//! - L's last entry has the members once more, and reaches that server. Its term is above its index: a lone server appends one entry
-//!   a start, so its entry i has at most term i, and the two are never taken for one.
-//! - What the cluster appends has terms above 1000, which no lone server reaches.
-//! - L's last entry ranks as the Noop of term T0+n did that releases up to 0.3.0 wrote in its place. With a higher term, a server
-//!   that is generated anew in a cluster of theirs would win, and take away all blocks.
+//! - L's last entry repeats the full configuration, and is replicated to that server. Its term is
+//!   greater than its index. A lone server appends one entry per start, so its entry i has at most
+//!   term i, and the two entries are never mistaken for each other.
+//! - The entries that the cluster appends have terms above 1000, which a lone server never reaches.
+//! - L's last entry has the same term and index as the no-op entry that releases up to 0.3.0 wrote
+//!   in its place. With a higher term, a server that is regenerated for a cluster of those releases
+//!   would win an election and discard all blocks.
 //!
 //! # Why it is safe
 //!
-//! raft itself would not write this history: its leader commits an entry of its own before it changes the configuration,
-//! and the configurations of two followers differ in two servers, so that their majorities need not meet. Neither
-//! matters. Votes and commits are counted by candidates and leaders, each by its own configuration, and follower i is
-//! neither while its odd configuration is its last: a nonvoter there, it does not campaign by itself, and it is told to
-//! (TimeoutNow) only once it has all of the leader's entries, when its own last one is gone. Nor does that entry ever
-//! reach another node, since only a leader sends entries. So all counting is done by the configuration at index 1. And
-//! no two plan entries of one index and term differ, so raft's log matching holds from the start.
+//! Raft itself would never write these logs. A real leader commits an entry of its own before it
+//! changes the configuration. Also, the configurations of two followers differ in two servers, so
+//! their majorities need not overlap.
 //!
-//! # What it costs
+//! Neither point matters, because only candidates and leaders count votes and commits, each by its
+//! own configuration. Follower i is neither of these while its special configuration is its last
+//! entry. It does not start an election as a nonvoter, and a leader asks it to start one
+//! (TimeoutNow) only after it has all of the leader's entries, which replace the special one. That
+//! entry never reaches another server either, because only a leader sends entries. All counting
+//! therefore uses the configuration at index 1. Finally, entries with the same index and term are
+//! identical on all servers, so Raft's log matching property holds from the start.
 //!
-//! If L never starts, nobody campaigns and the cluster waits. A follower that heard nothing can't tell "L won, then
-//! died" from "L never came", so no plan that guarantees L avoids this. Nothing is committed then: start L, or generate
-//! again with another leader, for all nodes and L's old directory too.
+//! # The cost
 //!
-//! # The open plan
+//! If L never starts, no election starts and the cluster waits. A follower that has received
+//! nothing cannot distinguish a leader that won and then failed from one that never started, so no
+//! plan that guarantees L's victory can avoid this. Nothing has been committed at that point.
+//! Either start L, or generate the state again with another leader for all servers, including L.
 //!
-//! Index 1 only, CurrentTerm T0, and L's vote for itself on L: what raft's own bootstrap writes. Any voter may win. It has no later
-//! entry that would reach a server that is bootstrapped anew, until a member changes.
+//! # The open election
 //!
-//! # The recovery plan
+//! Each server gets only entry 1 and `CurrentTerm` T0, and L also gets a vote for itself. That is
+//! what Raft's own bootstrap writes, and any voter can win. Until the membership changes, there is
+//! no later configuration entry that would correct a server that is bootstrapped again.
 //!
-//! The named plan on a snapshot above everything that was ever stored, with a Noop of term T0+n at its end: see [`recovered`].
+//! # Recovery
+//!
+//! A recovery uses the named election on top of a snapshot whose index is above all that the
+//! cluster ever stored. L's last entry is then a no-op with term T0+n. See [`recovered`].
 
 mod files;
 pub mod recovered;
 
 use std::borrow::Cow;
+
+pub use files::StateFiles;
+pub use recovered::{Error, Snapshot};
 
 use crate::cluster::{ClusterSpec, Election};
 use crate::raft::{
@@ -73,104 +90,111 @@ use crate::raft::{
 };
 use crate::state::TERM_DISTANCE;
 
-pub use files::StateFiles;
-pub use recovered::{Error, Snapshot};
+/// The lowest distance between the initial term and the term of the leader's last entry. It keeps
+/// that term above the entry's index, which is at most 3.
+const MIN_LEADER_TERM_OFFSET: u64 = 3;
 
-/// Initial state of each node of a cluster.
+/// The initial state of all servers of a cluster.
 #[derive(Debug, Clone)]
 pub struct Plan<'a> {
     spec: &'a ClusterSpec,
-    /// Encoded configuration of all members: the data of the first entry, shared by all nodes.
-    members: Vec<u8>,
-    /// Offset of each member's suffrage in it.
-    suffrages: Vec<usize>,
-    /// The unsafe head, as op-conductor's state machine stores it, shared by all nodes: the data of index 2, or the state of
-    /// the snapshot.
+    /// The encoded configuration of all members, which is the data of every server's first entry.
+    encoded_configuration: Vec<u8>,
+    /// For each member, the offset of its suffrage byte in `encoded_configuration`.
+    suffrage_offsets: Vec<usize>,
+    /// The encoded unsafe head. It is stored in entry 2, or in the snapshot if there is one.
     payload: Option<&'a [u8]>,
-    /// Last index of the snapshot below the log; 0 without one.
-    base: Index,
-    /// What the leader's log ends with in a named election.
-    end: End,
+    /// The index of the snapshot that precedes the log. Only a recovery has one.
+    snapshot_index: Option<Index>,
+    leader_entry: LeaderEntry,
 }
 
-/// The leader's last entry.
+/// The kind of the initial leader's last entry in a named election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum End {
-    /// All members once more.
-    Members,
-    /// Nothing: in a recovery, and in what `generate` wrote up to 0.3.0.
+enum LeaderEntry {
+    /// The configuration of all members, repeated.
+    Configuration,
+    /// A no-op. A recovery uses this, and so did `generate` up to release 0.3.0.
     Noop,
 }
 
-/// Role of a node in the first election.
+/// The role of a server in the first election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// The named leader.
+    /// The initial leader.
     Leader,
-    /// Another voter, numbered from 1 in the order of the ids.
+    /// Another voter. Followers are numbered from 1, in the order of their ids.
     Follower(u64),
-    /// Never campaigns.
+    /// A server that neither votes nor starts elections.
     Nonvoter,
 }
 
-/// The calls that make one node's stores, in their order: all entries in one StoreLogs, then each stable key in a
-/// transaction of its own. The order is part of the files' bytes.
+/// The content of one server's two stores.
+///
+/// All entries are written in one transaction, and then each stable key in a transaction of its
+/// own. This order determines the bytes of the files.
 #[derive(Debug)]
 pub struct NodePlan<'a> {
     /// The server that the stores belong to.
     pub server: &'a Server,
-    /// Its role in the first election.
+    /// The server's role in the first election.
     pub role: Role,
-    /// The log, from index 1, or from the one after the snapshot.
+    /// The log, from index 1 or from the index after the snapshot.
     pub entries: Vec<Log<'a>>,
-    /// Stable keys and values.
+    /// The keys and values of the stable store.
     pub stable: Vec<(&'static str, Vec<u8>)>,
 }
 
 impl<'a> Plan<'a> {
-    /// Plans the first election of a cluster.
+    /// Plans the first election of a new cluster.
     pub fn new(spec: &'a ClusterSpec) -> Plan<'a> {
-        let (mut members, mut suffrages) = (Vec::new(), Vec::new());
-        codec::encode_members(spec.configuration(), &mut members, |at| suffrages.push(at));
+        let mut encoded_configuration = Vec::new();
+        let mut suffrage_offsets = Vec::new();
+        codec::encode_members(spec.configuration(), &mut encoded_configuration, |offset| {
+            suffrage_offsets.push(offset)
+        });
         Plan {
             spec,
-            members,
-            suffrages,
+            encoded_configuration,
+            suffrage_offsets,
             payload: None,
-            base: Index(0),
-            end: End::Members,
+            snapshot_index: None,
+            leader_entry: LeaderEntry::Configuration,
         }
     }
 
-    /// The same as releases up to 0.3.0 wrote it.
-    pub(crate) fn of_earlier_releases(&self) -> Plan<'a> {
+    /// Returns the plan that releases up to 0.3.0 wrote for the same cluster.
+    pub(crate) fn to_legacy_plan(&self) -> Plan<'a> {
         Plan {
-            end: End::Noop,
+            leader_entry: LeaderEntry::Noop,
             ..self.clone()
         }
     }
 
-    /// Plans the first election of a cluster that is recovered: [`recovered`] says how. Its initial term must be above all
-    /// terms that any of its servers ever had, and `index` above all indexes. `head` is the unsafe head that all start
-    /// from: the bytes of an execution payload envelope.
+    /// Plans the first election after a recovery, as described in [`recovered`].
+    ///
+    /// The spec's initial term must be above every term that any server of the cluster ever had,
+    /// and `index` above every index. `head` is the encoded payload envelope from which all servers
+    /// start.
     ///
     /// # Errors
-    /// Fails if the index is 0, or leaves no room for the entries to come.
+    /// Fails if `index` is 0, or too high for further entries.
     pub fn recovered(
         spec: &'a ClusterSpec,
         index: Index,
         head: &'a [u8],
     ) -> Result<Plan<'a>, Error> {
-        recovered::check_index(index)?;
+        recovered::check_snapshot_index(index)?;
         Ok(Plan {
             payload: Some(head),
-            base: index,
-            end: End::Noop,
+            snapshot_index: Some(index),
+            leader_entry: LeaderEntry::Noop,
             ..Plan::new(spec)
         })
     }
 
-    /// The same with an unsafe head at index 2 of every node: the bytes of an execution payload envelope.
+    /// Sets the unsafe head, as an encoded payload envelope. Without one, the cluster elects a
+    /// leader but cannot produce blocks.
     #[must_use]
     pub fn with_payload(self, payload: &'a [u8]) -> Plan<'a> {
         Plan {
@@ -179,28 +203,65 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// The unsafe head, when there is one.
+    /// Returns the encoded unsafe head, if the plan has one.
     pub fn payload(&self) -> Option<&'a [u8]> {
         self.payload
     }
 
-    /// The cluster it is for.
+    /// Returns the cluster that the plan is for.
     pub fn spec(&self) -> &'a ClusterSpec {
         self.spec
     }
 
-    /// The snapshot that every node of a recovered cluster starts from.
+    /// Returns the snapshot from which every server starts. Only the plan of a recovery has one.
     pub fn snapshot(&self) -> Option<Snapshot<'a>> {
-        (self.base > Index(0))
-            .then(|| Snapshot::new(self.spec, self.base, self.payload.unwrap_or_default()))
+        Some(Snapshot::new(
+            self.spec,
+            self.snapshot_index?,
+            self.payload.unwrap_or_default(),
+        ))
     }
 
-    /// CurrentTerm of every node; the first election is held in the term after it.
+    /// Returns the `CurrentTerm` of every server. The first election takes place in the next term.
     pub fn final_term(&self) -> Term {
-        match (self.spec.election(), self.end) {
-            (Election::Named, End::Members) => self.term_after(self.voter_count() + TERM_DISTANCE),
-            (Election::Named, End::Noop) => self.term_after(self.voter_count()),
+        match (self.spec.election(), self.leader_entry) {
+            (Election::Named, LeaderEntry::Configuration) => {
+                self.initial_term_plus(self.voter_count() + TERM_DISTANCE)
+            }
+            (Election::Named, LeaderEntry::Noop) => self.initial_term_plus(self.voter_count()),
             (Election::Open, _) => self.spec.initial_term(),
+        }
+    }
+
+    /// Returns the plan of each server, in the order of the ids. Each is built on demand, because
+    /// those of a large cluster do not fit in memory together.
+    pub fn nodes(&self) -> impl Iterator<Item = NodePlan<'_>> {
+        self.roles().map(|(server, role)| self.node(server, role))
+    }
+
+    /// Returns each server with its role, in the order of the ids.
+    pub(crate) fn roles(&self) -> impl Iterator<Item = (&Server, Role)> {
+        let mut follower_count = 0;
+        self.spec.configuration().servers.iter().map(move |server| {
+            let role = if server.suffrage != Suffrage::Voter {
+                Role::Nonvoter
+            } else if server.id == self.spec.leader().id {
+                Role::Leader
+            } else {
+                follower_count += 1;
+                Role::Follower(follower_count)
+            };
+            (server.as_ref(), role)
+        })
+    }
+
+    /// Returns the plan of one server, given the role that [`Plan::roles`] assigns to it.
+    pub(crate) fn node<'s>(&'s self, server: &'s Server, role: Role) -> NodePlan<'s> {
+        NodePlan {
+            server,
+            role,
+            entries: self.log_entries(server, role),
+            stable: self.stable_pairs(role),
         }
     }
 
@@ -208,76 +269,45 @@ impl<'a> Plan<'a> {
         self.spec.configuration().voters().count() as u64
     }
 
-    /// The term that is `distance` above the initial one, with room for an election after it.
-    fn term_after(&self, distance: u64) -> Term {
-        Term(
-            self.spec
-                .initial_term()
-                .0
-                .saturating_add(distance)
-                .min(LAST_NUMBER - 1),
-        )
+    /// Adds `offset` to the initial term, but always leaves one term for the first election.
+    fn initial_term_plus(&self, offset: u64) -> Term {
+        let term = self.spec.initial_term().0.saturating_add(offset);
+        Term(term.min(LAST_NUMBER - 1))
     }
 
-    /// Each node in the order of the ids, made when it is asked for: a large cluster doesn't fit in memory at once.
-    pub fn nodes(&self) -> impl Iterator<Item = NodePlan<'_>> {
-        self.roles().map(|(server, role)| self.node(server, role))
-    }
-
-    /// Role of each server, in the order of the ids.
-    pub(crate) fn roles(&self) -> impl Iterator<Item = (&Server, Role)> {
-        let mut followers = 0;
-        self.spec.configuration().servers.iter().map(move |server| {
-            let role = if server.suffrage != Suffrage::Voter {
-                Role::Nonvoter
-            } else if server.id == self.spec.leader().id {
-                Role::Leader
-            } else {
-                followers += 1;
-                Role::Follower(followers)
-            };
-            (&**server, role)
-        })
-    }
-
-    /// The node of a server that is for `role`.
-    pub(crate) fn node<'s>(&'s self, server: &'s Server, role: Role) -> NodePlan<'s> {
-        NodePlan {
-            server,
-            role,
-            entries: self.entries(server, role),
-            stable: self.stable(role),
-        }
-    }
-
-    fn entries(&self, server: &Server, role: Role) -> Vec<Log<'_>> {
-        let (Term(initial_term), Index(base)) = (self.spec.initial_term(), self.base);
-        let mut entries = vec![log(
-            base + 1,
+    /// Builds a server's log: the entries that all servers share, and the one that decides the
+    /// election.
+    fn log_entries(&self, server: &Server, role: Role) -> Vec<Log<'_>> {
+        let initial_term = self.spec.initial_term();
+        let first_index = self.snapshot_index.map_or(1, |index| index.0 + 1);
+        let mut entries = vec![configuration_entry(
+            Index(first_index),
             initial_term,
-            LogType::Configuration,
-            Some(Cow::Borrowed(&self.members)),
+            Cow::Borrowed(&self.encoded_configuration),
         )];
-        // A recovered cluster has its head in the snapshot.
-        let payload = self.payload.filter(|_| base == 0);
-        entries.extend(payload.map(|payload| {
-            log(
-                2,
+
+        // After a recovery, the unsafe head is in the snapshot instead.
+        if self.snapshot_index.is_none()
+            && let Some(payload) = self.payload
+        {
+            entries.push(Log::new(
+                Index(2),
                 initial_term,
                 LogType::Command,
                 Some(Cow::Borrowed(payload)),
-            )
-        }));
-        let last = base + entries.len() as u64 + 1;
+            ));
+        }
+
+        let last_index = Index(first_index + entries.len() as u64);
         match (self.spec.election(), role) {
-            (Election::Named, Role::Leader) => entries.push(self.leaders_last(last)),
+            (Election::Named, Role::Leader) => entries.push(self.last_entry_of_leader(last_index)),
             (Election::Named, Role::Follower(number)) => {
-                let data = self.members_without_vote(server);
-                entries.push(log(
-                    last,
-                    initial_term + number,
-                    LogType::Configuration,
-                    Some(Cow::Owned(data)),
+                let term = Term(initial_term.0 + number);
+                let configuration = self.configuration_with_demoted(server);
+                entries.push(configuration_entry(
+                    last_index,
+                    term,
+                    Cow::Owned(configuration),
                 ));
             }
             (Election::Open, _) | (_, Role::Nonvoter) => {}
@@ -285,53 +315,45 @@ impl<'a> Plan<'a> {
         entries
     }
 
-    fn leaders_last(&self, index: u64) -> Log<'_> {
-        match self.end {
-            End::Members => {
-                let term = self.term_after(self.voter_count().max(3));
-                log(
-                    index,
-                    term.0,
-                    LogType::Configuration,
-                    Some(Cow::Borrowed(&self.members)),
-                )
+    /// Builds the entry whose term is higher than that of every follower's last entry.
+    fn last_entry_of_leader(&self, index: Index) -> Log<'_> {
+        match self.leader_entry {
+            LeaderEntry::Configuration => {
+                let term = self.initial_term_plus(self.voter_count().max(MIN_LEADER_TERM_OFFSET));
+                configuration_entry(index, term, Cow::Borrowed(&self.encoded_configuration))
             }
-            End::Noop => log(index, self.final_term().0, LogType::Noop, None),
+            LeaderEntry::Noop => Log::new(index, self.final_term(), LogType::Noop, None),
         }
     }
 
-    /// Encoded configuration in which `server` is a nonvoter, and all else is the same.
-    fn members_without_vote(&self, server: &Server) -> Vec<u8> {
-        let mut members = self.members.clone();
-        let mut servers = self
-            .spec
-            .configuration()
-            .servers
-            .iter()
-            .zip(&self.suffrages);
-        if let Some((_, at)) = servers.find(|(it, _)| it.id == server.id) {
-            members[*at] = Suffrage::Nonvoter.to_byte();
+    /// Returns the encoded configuration with `server` changed to a nonvoter.
+    fn configuration_with_demoted(&self, server: &Server) -> Vec<u8> {
+        let mut encoded = self.encoded_configuration.clone();
+        let members = &self.spec.configuration().servers;
+        if let Some(position) = members.iter().position(|member| member.id == server.id) {
+            encoded[self.suffrage_offsets[position]] = Suffrage::Nonvoter.to_byte();
         }
-        members
+        encoded
     }
 
-    fn stable(&self, role: Role) -> Vec<(&'static str, Vec<u8>)> {
+    /// Returns the current term and the vote of a server. In an open election, only the initial
+    /// leader has a vote.
+    fn stable_pairs(&self, role: Role) -> Vec<(&'static str, Vec<u8>)> {
         let term = self.final_term().0.to_be_bytes().to_vec();
-        let mut stable = vec![(CURRENT_TERM, term.clone())];
+        let mut pairs = vec![(CURRENT_TERM, term.clone())];
         if self.spec.election() == Election::Named || role == Role::Leader {
-            stable.push((LAST_VOTE_TERM, term));
-            // The address, not the id. (hashicorp/raft raft.go persistVote)
-            stable.push((
-                LAST_VOTE_CAND,
-                self.spec.leader().address.clone().into_bytes(),
-            ));
+            // Raft records the candidate's address, not its id. (hashicorp/raft raft.go
+            // persistVote)
+            let candidate = self.spec.leader().address.clone().into_bytes();
+            pairs.push((LAST_VOTE_TERM, term));
+            pairs.push((LAST_VOTE_CAND, candidate));
         }
-        stable
+        pairs
     }
 }
 
 impl NodePlan<'_> {
-    /// The stable keys as raft will read them.
+    /// Returns the term and vote as Raft will read them from the stable store.
     pub fn stable_state(&self) -> StableState {
         let mut state = StableState::default();
         for (key, value) in &self.stable {
@@ -343,7 +365,8 @@ impl NodePlan<'_> {
     }
 }
 
-/// An entry as no leader appended it: with the zero time, as raft's BootstrapCluster does.
-fn log(index: u64, term: u64, kind: LogType, data: Option<Cow<'_, [u8]>>) -> Log<'_> {
-    Log::new(Index(index), Term(term), kind, data)
+/// Creates a configuration entry. Like Raft's `BootstrapCluster`, it leaves the append time at
+/// zero.
+fn configuration_entry(index: Index, term: Term, encoded: Cow<'_, [u8]>) -> Log<'_> {
+    Log::new(index, term, LogType::Configuration, Some(encoded))
 }

@@ -1,40 +1,46 @@
-//! A cluster that has run, and starts again from one head: a snapshot above everything, and the named plan on it.
+//! The plan for a recovery: a snapshot with the unsafe head, followed by the entries of a named
+//! election.
 //!
-//! S is above every index and T0 above every term that any server of the cluster ever stored; n voters, the leader L,
-//! the other voters numbered i = 1 to n-1 in the order of the members:
+//! Let S be above every index, and T0 above every term, that any server of the cluster ever stored.
+//! There are n voters: the initial leader L, and followers numbered i = 1 to n-1 in the order of
+//! the members.
 //!
 //! ```text
-//!                        on L                            on follower i                           on a nonvoter
-//! snapshots/T0-S-0       the head, all members           the same bytes                          the same bytes
-//! index S+1              Configuration of all, term T0   the same bytes                          the same bytes
-//! index S+2              Noop, term T0+n                 Configuration, i a nonvoter, term T0+i  -
+//!                   L                       follower i                    nonvoter
+//! snapshots/T0-S-0  the head, all members   the same snapshot             the same snapshot
+//! index S+1         all members, term T0    the same entry                the same entry
+//! index S+2         no-op, term T0+n        i as a nonvoter, term T0+i    (none)
 //!
-//! CurrentTerm = LastVoteTerm = T0+n, LastVoteCand = L's address, on all
+//! On all servers: CurrentTerm = LastVoteTerm = T0+n, LastVoteCand = L's address
 //! ```
 //!
-//! op-conductor's state machine is one block, so the head is all that has to come through. No entry is copied: with the
-//! base's log copied the head could not be lowered, and appending to each survivor's own log loses entries.
+//! op-conductor's state machine is a single block, so the unsafe head is all that must be
+//! preserved. No log entry is copied. Copying the source server's log would make it impossible to
+//! choose a lower head, and appending to each survivor's own log would lose entries.
 //!
-//! The snapshot is above everything, so that an old directory that is started as a member by mistake is behind, and is
-//! sent the snapshot: with one at the base's last entry it would match there, get no snapshot and keep its old head.
-//! Index S+1 must be in the log: a follower looks up the entry before the leader's first one in its log, not in its
-//! snapshot, unless that is its last (hashicorp/raft raft.go appendEntries). With the configuration in the snapshot alone,
-//! each follower's demotion would be at S+1, nothing at S could be looked up, and nothing would ever commit.
+//! The snapshot is above every old index in case an old directory is started as a member by
+//! mistake. That server is then behind, and receives the snapshot. If the snapshot were at the
+//! source server's last index, the old log would match it, and the server would keep its old head.
+//!
+//! Index S+1 must be in the log. A follower looks up the entry that precedes the leader's first one
+//! in its log, and uses its snapshot only if that is its last entry (hashicorp/raft raft.go
+//! appendEntries). If only the snapshot had the configuration, each follower's demotion would be at
+//! S+1, the lookup of S would fail, and nothing could ever be committed.
 
 use crate::cluster::ClusterSpec;
 use crate::raft::{
     Index, LAST_NUMBER, META_FILE, STATE_FILE, SnapshotMeta, checksum, codec, encode_meta,
 };
 
-/// Reasons why a plan can't be made.
+/// The reason why a snapshot index cannot be used for a recovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what the fields are")]
+#[expect(missing_docs, reason = "the messages document the fields")]
 pub enum Error {
-    /// The entries after the snapshot would have no index.
+    /// The indexes of the entries after the snapshot would overflow.
     #[error("expected an index of at most {max}, so that the cluster can continue, found {index}")]
     IndexTooHigh { index: Index, max: Index },
-    /// raft takes index 0 for no snapshot.
+    /// Raft treats index 0 as the absence of a snapshot.
     #[error("expected an index of at least 1, found 0")]
     ZeroIndex,
 }
@@ -42,16 +48,17 @@ pub enum Error {
 /// The snapshot that all servers of a recovered cluster start from. It is the same on each of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot<'a> {
-    /// Its metadata, which raft reads.
+    /// The content of meta.json.
     pub meta: SnapshotMeta,
     /// The content of state.bin: the unsafe head.
     pub state: &'a [u8],
 }
 
 impl<'a> Snapshot<'a> {
+    /// Creates the snapshot at `index`, with the members and the initial term of `spec`.
     pub(super) fn new(spec: &ClusterSpec, index: Index, state: &'a [u8]) -> Snapshot<'a> {
         let term = spec.initial_term();
-        // raft puts the time last; 0 makes the bytes the same wherever they are made.
+        // Raft ends the id with a timestamp. Using 0 makes the snapshot identical on every host.
         let id = format!("{term}-{index}-0");
         let configuration = spec.configuration().clone();
         let mut peers = Vec::new();
@@ -71,7 +78,7 @@ impl<'a> Snapshot<'a> {
         Snapshot { meta, state }
     }
 
-    /// Its files: name and content.
+    /// Returns the name and content of each file in the snapshot's directory.
     pub fn files(&self) -> [(&'static str, Vec<u8>); 2] {
         [
             (META_FILE, encode_meta(&self.meta)),
@@ -80,8 +87,8 @@ impl<'a> Snapshot<'a> {
     }
 }
 
-/// Two entries follow the snapshot, and then those of the cluster's life.
-pub(super) fn check_index(index: Index) -> Result<(), Error> {
+/// Checks that `index` is not 0, and leaves space for the two entries that follow the snapshot.
+pub(super) fn check_snapshot_index(index: Index) -> Result<(), Error> {
     let max = Index(LAST_NUMBER - 2);
     match index {
         Index(0) => Err(Error::ZeroIndex),
@@ -98,24 +105,28 @@ mod tests {
 
     const HEAD: &[u8] = b"the head";
 
+    /// Returns a configuration of `node-0`, `node-1` and so on, in which the voters come first.
     fn members(voters: usize, nonvoters: usize) -> Configuration {
-        let server = |number: usize| Server {
-            suffrage: if number < voters {
-                Suffrage::Voter
-            } else {
-                Suffrage::Nonvoter
-            },
-            id: format!("node-{number}"),
-            address: format!("node-{number}.example:50050"),
-        };
-        Configuration::from_iter((0..voters + nonvoters).map(server))
+        (0..voters + nonvoters)
+            .map(|number| Server {
+                suffrage: if number < voters {
+                    Suffrage::Voter
+                } else {
+                    Suffrage::Nonvoter
+                },
+                id: format!("node-{number}"),
+                address: format!("node-{number}.example:50050"),
+            })
+            .collect()
     }
 
     fn spec(voters: usize, nonvoters: usize, leader: &str, term: u64) -> ClusterSpec {
         ClusterSpec::from_members(&members(voters, nonvoters), leader, Term(term)).unwrap()
     }
 
-    fn line(log: &Log<'_>) -> String {
+    /// Formats an entry as `INDEX/TERM TYPE`. For a configuration, ` -ID` is appended for each
+    /// nonvoter.
+    fn describe_entry(log: &Log<'_>) -> String {
         let demoted = match log.kind {
             LogType::Configuration => {
                 let decoded = codec::decode_configuration(log.data.as_deref().unwrap()).unwrap();
@@ -130,14 +141,14 @@ mod tests {
         format!("{}/{} {}{demoted}", log.index, log.term, log.kind)
     }
 
-    /// A base that ends at term 6 and index 67, CurrentTerm 6: run on op-conductor v1.19.0.
+    /// The source server ends at index 67 in term 6. This plan was run on op-conductor v1.19.0.
     #[test]
-    fn the_example_has_these_entries() {
+    fn leader_gets_a_noop_and_followers_demote_themselves() {
         let spec = spec(3, 0, "node-1", 7);
         let plan = Plan::recovered(&spec, Index(68), HEAD).unwrap();
         let entries: Vec<Vec<String>> = plan
             .nodes()
-            .map(|node| node.entries.iter().map(line).collect())
+            .map(|node| node.entries.iter().map(describe_entry).collect())
             .collect();
         assert_eq!(
             entries[0],
@@ -159,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn the_snapshot_is_above_everything_and_has_all_members() {
+    fn snapshot_has_the_head_and_all_members() {
         let spec = spec(3, 1, "node-1", 7);
         let plan = Plan::recovered(&spec, Index(68), HEAD).unwrap();
         let Snapshot { meta, state } = plan.snapshot().unwrap();
@@ -181,51 +192,64 @@ mod tests {
         assert_eq!(meta.crc, checksum(HEAD));
         assert!(
             Plan::new(&spec).snapshot().is_none(),
-            "a new cluster has nothing to go on from"
+            "a new cluster has no snapshot"
         );
     }
 
     #[test]
-    fn a_nonvoter_has_the_members_alone_and_one_voter_needs_no_demotion() {
+    fn nonvoter_gets_only_the_configuration() {
         let spec = spec(1, 1, "node-0", 2);
         let plan = Plan::recovered(&spec, Index(1), HEAD).unwrap();
         let nodes: Vec<_> = plan.nodes().collect();
         assert_eq!(
-            nodes[0].entries.iter().map(line).collect::<Vec<_>>(),
+            nodes[0]
+                .entries
+                .iter()
+                .map(describe_entry)
+                .collect::<Vec<_>>(),
             ["2/2 Configuration -node-1", "3/3 Noop"]
         );
         assert_eq!(nodes[1].role, Role::Nonvoter);
         assert_eq!(
-            nodes[1].entries.iter().map(line).collect::<Vec<_>>(),
+            nodes[1]
+                .entries
+                .iter()
+                .map(describe_entry)
+                .collect::<Vec<_>>(),
             ["2/2 Configuration -node-1"]
         );
         assert_eq!(nodes[1].stable_state().term(), Term(3));
     }
 
     #[test]
-    fn the_same_plan_has_the_same_bytes() {
+    fn plan_is_deterministic() {
         let spec = spec(3, 1, "node-2", 7);
-        let make = || {
-            let plan = Plan::recovered(&spec, Index(68), HEAD).unwrap();
-            let files: Vec<_> = plan.nodes().map(|node| node.files(4096).unwrap()).collect();
-            (files, plan.snapshot().unwrap().files())
-        };
-        assert_eq!(make(), make());
+        let first = Plan::recovered(&spec, Index(68), HEAD).unwrap();
+        let second = Plan::recovered(&spec, Index(68), HEAD).unwrap();
+
+        assert_eq!(
+            first.snapshot().unwrap().files(),
+            second.snapshot().unwrap().files()
+        );
+        for (a, b) in first.nodes().zip(second.nodes()) {
+            assert_eq!(a.files(4096).unwrap(), b.files(4096).unwrap());
+        }
     }
 
     #[test]
-    fn an_index_without_room_after_it_is_refused() {
+    fn snapshot_index_must_be_positive_and_leave_space_for_two_entries() {
         let spec = spec(1, 0, "node-0", 2);
-        let refused = |index| Plan::recovered(&spec, Index(index), HEAD).unwrap_err();
         let max = Index(LAST_NUMBER - 2);
-        assert_eq!(refused(0), Error::ZeroIndex);
-        assert_eq!(
-            refused(u64::MAX),
-            Error::IndexTooHigh {
-                index: Index(u64::MAX),
-                max
-            }
-        );
         assert!(Plan::recovered(&spec, max, HEAD).is_ok());
+
+        let index = Index(u64::MAX);
+        assert_eq!(
+            Plan::recovered(&spec, index, HEAD).unwrap_err(),
+            Error::IndexTooHigh { index, max }
+        );
+        assert_eq!(
+            Plan::recovered(&spec, Index(0), HEAD).unwrap_err(),
+            Error::ZeroIndex
+        );
     }
 }
