@@ -1,4 +1,5 @@
-//! What Kubernetes makes of the manifests, as far as deploy/ uses it: variables, volumes, and the jobs' calls of kubectl.
+//! What Kubernetes makes of the manifests, as far as deploy/ uses it: variables, volumes, and the
+//! jobs' calls of kubectl.
 
 use std::collections::BTreeMap;
 
@@ -66,7 +67,8 @@ impl Launch {
             .collect()
     }
 
-    /// A container of a pod with this `spec`; `claim` is the name of a volume's claim that isn't in the pod's description.
+    /// A container of a pod with this `spec`; `claim` is the name of a volume's claim that isn't in
+    /// the pod's description.
     fn of(
         spec: &Value,
         name: &str,

@@ -11,8 +11,9 @@ const BOLT: &str = "github.com/boltdb/bolt";
 const BBOLT: &str = "go.etcd.io/bbolt";
 const RAFT: &str = "github.com/hashicorp/raft";
 
-/// Phrases of docs/runbooks/log-messages.md that are not in the source of this release: descriptions of symptoms,
-/// errors of Go and the operating system, a stack frame, and messages of other releases.
+/// Phrases of docs/runbooks/log-messages.md that are not in the source of this release:
+/// descriptions of symptoms, errors of Go and the operating system, a stack frame, and messages of
+/// other releases.
 const NOT_UPSTREAMS: &[&str] = &[
     "conductor paused",
     "sequencer down",

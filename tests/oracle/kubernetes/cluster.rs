@@ -62,8 +62,9 @@ fn docker_does(arguments: &[&str]) -> String {
     printed
 }
 
-/// An image with the command as it was built here, and with directories of which a new volume gets owner, mode and content:
-/// `/data` and `/backups` are as Kubernetes mounts them for a group, and `/chain` has the chain's files.
+/// An image with the command as it was built here, and with directories of which a new volume gets
+/// owner, mode and content: `/data` and `/backups` are as Kubernetes mounts them for a group, and
+/// `/chain` has the chain's files.
 pub(super) fn import_tool(name: &str) {
     let binary = env!("CARGO_BIN_EXE_op-conductor-init");
     let libraries = Command::new("ldd").arg(binary).output().unwrap();
@@ -311,7 +312,8 @@ impl Life {
         (code, said.split_whitespace().collect::<Vec<_>>().join(" "))
     }
 
-    /// Starts pods at the same time, each with its init container as often as that fails; what those said at last.
+    /// Starts pods at the same time, each with its init container as often as that fails; what
+    /// those said at last.
     pub(super) fn start(&mut self, pods: &[&str]) -> String {
         for pod in pods {
             self.volumes.insert(format!("{}-data-{pod}", self.name));
@@ -435,7 +437,8 @@ impl Life {
         }
     }
 
-    /// One server leads and sequences, has the last block that was acknowledged, and takes the next ones; the leader.
+    /// One server leads and sequences, has the last block that was acknowledged, and takes the next
+    /// ones; the leader.
     pub(super) fn goes_on(&mut self) -> String {
         let leader = self.leader();
         let expected = json!(self.block.head().hash.to_string());
@@ -487,7 +490,8 @@ impl Life {
         }
     }
 
-    /// Commits the next block through whoever leads, and gives it to all execution clients, as gossip does.
+    /// Commits the next block through whoever leads, and gives it to all execution clients, as
+    /// gossip does.
     fn commit(&mut self) {
         let block = self.block.child().unwrap();
         let params = json!([block.to_json().unwrap()]);

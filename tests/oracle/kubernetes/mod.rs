@@ -1,6 +1,6 @@
-//! The life of pods, played as deploy/kubernetes says: each container has the command, the variables, the user and the volumes
-//! of the manifests, and op-conductor is unmodified. After each event one server leads and sequences, and every block that was
-//! acknowledged is still there.
+//! The life of pods, played as deploy/kubernetes says: each container has the command, the
+//! variables, the user and the volumes of the manifests, and op-conductor is unmodified. After each
+//! event one server leads and sequences, and every block that was acknowledged is still there.
 
 mod cluster;
 mod kubelet;
@@ -56,7 +56,8 @@ fn objects() -> Vec<Value> {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-/// Runs a command of kubectl's own code on our stateful set, which has so many ready pods; what it complains of.
+/// Runs a command of kubectl's own code on our stateful set, which has so many ready pods; what it
+/// complains of.
 fn kubectl(ready: usize, arguments: &[&str]) -> Result<(), String> {
     let mut command = Command::new(&*PROGRAM);
     command.args([
@@ -337,7 +338,8 @@ fn pods_live_and_no_acknowledged_block_is_lost() {
     life.end();
 }
 
-/// The same events in an order that nobody thought of: `LIFE_EVENTS` sets how many, and `LIFE_SEED` which.
+/// The same events in an order that nobody thought of: `LIFE_EVENTS` sets how many, and `LIFE_SEED`
+/// which.
 #[test]
 fn pods_live_in_any_order() {
     let seed = number("LIFE_SEED", 1);

@@ -1,5 +1,5 @@
-//! A chain on one sequencer, and two servers that are to join it: unmodified programs on this machine, each server at an
-//! address of its own, so that all have the ports that people use.
+//! A chain on one sequencer, and two servers that are to join it: unmodified programs on this
+//! machine, each server at an address of its own, so that all have the ports that people use.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -211,7 +211,8 @@ impl Devnet {
         }
     }
 
-    /// Sends transactions to all clients, some each second: without them, two sequencers make the same blocks.
+    /// Sends transactions to all clients, some each second: without them, two sequencers make the
+    /// same blocks.
     fn pay(&self) {
         let payments = Command::new(binary("payments"))
             .arg("5000")

@@ -1,4 +1,5 @@
-//! The cluster that works all the time: blocks are committed, leadership moves, and nodes are stopped and killed.
+//! The cluster that works all the time: blocks are committed, leadership moves, and nodes are
+//! stopped and killed.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,7 +18,8 @@ use crate::common::{SplitMix, nothing_left};
 
 pub(super) const IDS: [&str; 3] = ["s1", "s2", "s3"];
 pub(super) const RELEASE: &str = "v0.9.4";
-/// Snapshots are taken all the time, and little log is kept: a node that was away for some seconds is sent one.
+/// Snapshots are taken all the time, and little log is kept: a node that was away for some seconds
+/// is sent one.
 const FLAGS: [&str; 3] = [
     "--raft.snapshot-interval=5s",
     "--raft.snapshot-threshold=32",
@@ -124,7 +126,8 @@ impl Cluster {
         events
     }
 
-    /// Commits a block after the other, through whoever leads, and gives it to all execution clients, as gossip does.
+    /// Commits a block after the other, through whoever leads, and gives it to all execution
+    /// clients, as gossip does.
     pub(super) async fn commits_until(&self, end: Instant) {
         let mut leader = self.leader().await;
         while Instant::now() < end {

@@ -1,6 +1,7 @@
-//! Broken clusters, mended by following the next steps of `verify` exactly. Then they boot for real: a leader commits,
-//! every member follows it, and it has everything that a quorum had. ADVICE_CLUSTERS and CLUSTER_SEED in the environment run more random ones,
-//! or others; ADVICE_KEEP names a directory for those that were not mended.
+//! Broken clusters, mended by following the next steps of `verify` exactly. Then they boot for
+//! real: a leader commits, every member follows it, and it has everything that a quorum had.
+//! ADVICE_CLUSTERS and CLUSTER_SEED in the environment run more random ones, or others; ADVICE_KEEP
+//! names a directory for those that were not mended.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -155,7 +156,8 @@ fn empty_two(state: &Path) {
     }
 }
 
-/// What a journal has of a directory: its inode, how many files and bytes there are, and when the newest was written.
+/// What a journal has of a directory: its inode, how many files and bytes there are, and when the
+/// newest was written.
 fn identity(path: &Path) -> Value {
     fn add(path: &Path, total: &mut (u64, u64, i64)) {
         let metadata = fs::metadata(path).unwrap();
@@ -177,7 +179,8 @@ fn identity(path: &Path) -> Value {
     json!({"inode": inode, "file_count": total.0, "total_len": total.1, "written_ns": total.2})
 }
 
-/// As a replacement of n1 and n2 by copies leaves them when the machine stops after the first of two swaps.
+/// As a replacement of n1 and n2 by copies leaves them when the machine stops after the first of
+/// two swaps.
 fn replace_by_half(state: &Path) {
     let stage = state.join(".op-conductor-init-half");
     let [new, old] = ["new", "old"].map(|name| stage.join(name));
@@ -241,8 +244,8 @@ fn shell(dir: &Path, command: &str) -> (bool, Vec<u8>, String) {
     )
 }
 
-/// Somebody who does what `verify` says, and knows only whether the servers that aren't here run, each server's address, and the newest block of
-/// the execution clients, which is in head.ssz.
+/// Somebody who does what `verify` says, and knows only whether the servers that aren't here run,
+/// each server's address, and the newest block of the execution clients, which is in head.ssz.
 struct Follower<'a> {
     dir: &'a Path,
     others_run: bool,
@@ -507,8 +510,9 @@ enum Scenario {
     TwoFaults,
 }
 
-/// Breaks a random cluster, repairs it as `verify` says, and boots it. It must elect a leader, and continue at the newest acknowledged block
-/// that any disk had. Returns `None` for a history that does not fit the scenario.
+/// Breaks a random cluster, repairs it as `verify` says, and boots it. It must elect a leader, and
+/// continue at the newest acknowledged block that any disk had. Returns `None` for a history that
+/// does not fit the scenario.
 fn random(
     oracle: &mut Oracle<'_>,
     blocks: &[u8],
@@ -659,7 +663,8 @@ fn repairs_random_clusters(scenarios: &[Scenario]) {
             while outcomes.lock().unwrap().len() < count {
                 let seed = seed.fetch_add(1, Ordering::Relaxed);
                 let outcome = random(&mut oracle, &bytes, seed, scenario);
-                // Timers make another history of one seed each time, and a few of all histories aren't mended (docs/development/differential-testing.md).
+                // Timers make another history of one seed each time, and a few of all histories
+                // aren't mended (docs/development/differential-testing.md).
                 if matches!(outcome, Some(Err(_)))
                     && matches!(random(&mut oracle, &bytes, seed, scenario), Some(Err(_)))
                 {

@@ -1,19 +1,21 @@
-//! Unmodified op-conductors at work for minutes or hours, while the command looks at their state, copies it, restores and
-//! recovers the copies, in random order. Every answer is compared with what the leaders acknowledged.
+//! Unmodified op-conductors at work for minutes or hours, while the command looks at their state,
+//! copies it, restores and recovers the copies, in random order. Every answer is compared with what
+//! the leaders acknowledged.
 //!
-//! `SOAK_MINUTES` sets how long it takes, and `SOAK_SEED` the order. Tests begin in the order of their names, so this one doesn't
-//! end long after the others.
+//! `SOAK_MINUTES` sets how long it takes, and `SOAK_SEED` the order. Tests begin in the order of
+//! their names, so this one doesn't end long after the others.
 
+mod checker;
 mod cluster;
-mod looks;
 
 use std::time::Duration;
 
+use tokio::time::Instant;
+
+use self::checker::Looks;
 use self::cluster::{Cluster, IDS, RELEASE};
-use self::looks::Looks;
 use crate::common::{SLOTS, SplitMix, number};
 use crate::recover::conductor::Booted;
-use tokio::time::Instant;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_answer_lacks_what_a_working_cluster_acknowledged() {

@@ -1,4 +1,5 @@
-//! The calls of docs/guides/operations.md, as they stand there, change a cluster of real op-conductors that runs.
+//! The calls of docs/guides/operations.md, as they stand there, change a cluster of real
+//! op-conductors that runs.
 
 use std::path::Path;
 use std::process::Command;
@@ -17,7 +18,8 @@ const PATIENCE: Duration = Duration::from_secs(40);
 const PAUSE: Duration = Duration::from_millis(100);
 const RELEASE: &str = "v0.9.4";
 
-/// The calls to the leader under a heading of the page: method, and parameters with the names of this test.
+/// The calls to the leader under a heading of the page: method, and parameters with the names of
+/// this test.
 fn calls(heading: &str, moved_to: &str) -> Vec<(String, Value)> {
     let section = PAGE
         .split(&format!("\n## {heading}\n"))
@@ -114,7 +116,8 @@ impl Cluster {
                     .map_err(|error| format!("{error:?}"))
                 {
                     Ok(answer) => break answer,
-                    // The leader asked for a server's name while it was gone, and that question isn't answered yet.
+                    // The leader asked for a server's name while it was gone, and that question
+                    // isn't answered yet.
                     Err(error) if error.contains("dial tcp: lookup ") && Instant::now() < end => {
                         sleep(PAUSE).await
                     }

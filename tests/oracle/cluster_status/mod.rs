@@ -1,4 +1,5 @@
-//! `verify` without anything else, beside three real servers: what it says, and what its commands do, run as they stand.
+//! `verify` without anything else, beside three real servers: what it says, and what its commands
+//! do, run as they stand.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,7 +24,8 @@ const MOST_STEPS: usize = 20;
 const SYSTEMCTL: &str =
     "#!/bin/sh\ncd \"${0%/*}\"\ncase $1 in show) cat unit;; *) echo \"$@\" >>started;; esac\n";
 
-/// `verify` sees all op-conductors of a machine: so the test starts itself again as the first process of a namespace, where there are only its own.
+/// `verify` sees all op-conductors of a machine: so the test starts itself again as the first
+/// process of a namespace, where there are only its own.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_answers_are_true_and_their_commands_help() {
     if std::process::id() == 1 {
@@ -33,7 +35,8 @@ async fn the_answers_are_true_and_their_commands_help() {
     let _slots = SLOTS.acquire_many(4).await.unwrap();
     let mut command = Command::new("unshare");
     command.args(["--pid", "--fork", "--kill-child", "--mount-proc"]);
-    // Execution clients listen on all addresses: with a network of its own, no other run has their ports.
+    // Execution clients listen on all addresses: with a network of its own, no other run has their
+    // ports.
     command.args([
         "--net",
         "sh",
@@ -45,7 +48,7 @@ async fn the_answers_are_true_and_their_commands_help() {
     command.args([
         "--exact",
         "--nocapture",
-        "live::the_answers_are_true_and_their_commands_help",
+        "cluster_status::the_answers_are_true_and_their_commands_help",
     ]);
     let output = tokio::task::spawn_blocking(move || command.output())
         .await
@@ -96,7 +99,8 @@ impl Cluster {
         let rollup = it.devnet.path().join("rollup.json").display().to_string();
         for (server, host) in hosts.iter().enumerate() {
             it.start_node(host);
-            // op-conductor crashes at a snapshot without a block, and the first one is there only after some elections.
+            // op-conductor crashes at a snapshot without a block, and the first one is there only
+            // after some elections.
             let words = format!(
                 "--raft.server.id=s{server} --raft.storage.dir={state} --raft.bootstrap=false --consensus.addr={host} \
                  --consensus.port=50050 --consensus.advertised={host}:50050 --rpc.addr={host} --rpc.port=8547 \
@@ -166,7 +170,8 @@ impl Cluster {
         (code, text.to_owned(), live["step"].clone())
     }
 
-    /// Looks until the answer has this exit status and all these words. On a busy machine somebody may be late, which it then says.
+    /// Looks until the answer has this exit status and all these words. On a busy machine somebody
+    /// may be late, which it then says.
     fn says(&self, status: i32, words: &[&str]) -> Value {
         wait_for(&format!("{words:?}"), || {
             let (code, text, step) = self.look();
@@ -193,8 +198,8 @@ impl Cluster {
         });
     }
 
-    /// Lets the process `keeper` of another program run the op-conductor of `host`. The command that puts its databases back must end
-    /// nothing else.
+    /// Lets the process `keeper` of another program run the op-conductor of `host`. The command
+    /// that puts its databases back must end nothing else.
     fn is_kept_by(&mut self, keeper: Pid, host: &str) {
         self.delete_databases(host);
         let step = self.says(
@@ -382,7 +387,8 @@ const GOES_ON: &str = "The chain goes on: ";
 const STANDS: &str = "THE CHAIN STANDS STILL";
 const ALONE: &str = "If no other sequencer makes blocks for this chain";
 
-/// Each is brought about on a chain that goes on, whose followers are named. Then the printed commands make all well again.
+/// Each is brought about on a chain that goes on, whose followers are named. Then the printed
+/// commands make all well again.
 type Situation = fn(&mut Cluster, &str, &str);
 
 const SITUATIONS: [(&str, Situation); 23] = [
@@ -765,7 +771,8 @@ fn situations() {
     beside_a_double(&it);
 }
 
-/// A second chain with the same ids and addresses, in a network of its own, whose blocks are 6 s apart.
+/// A second chain with the same ids and addresses, in a network of its own, whose blocks are 6 s
+/// apart.
 fn beside_a_double(it: &Cluster) {
     let [has_paused, was_seen] = [(); 2].map(|()| std::sync::mpsc::channel());
     let (pauses, is_seen) = (has_paused.0, was_seen.1);

@@ -1,5 +1,6 @@
-//! docs/guides/migrate-to-ha.md and docs/guides/operations.md: their commands, taken out of the pages and run on real programs, from one sequencer to
-//! three, back, and there again; then what people do most with three.
+//! docs/guides/migrate-to-ha.md and docs/guides/operations.md: their commands, taken out of the
+//! pages and run on real programs, from one sequencer to three, back, and there again; then what
+//! people do most with three.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,12 +15,13 @@ use serde_json::{Value, json};
 use crate::common::{SLOTS, number};
 use crate::devnet::{Devnet, PATIENCE, ask, wait_for};
 
-/// What a reader types in place of a program that runs for long: noted here, and started when the commands have ended.
+/// What a reader types in place of a program that runs for long: noted here, and started when the
+/// commands have ended.
 const SHIM: &str =
     "#!/bin/sh\n{ printf '%s\\t' \"$HOST\" \"${0##*/}\" \"$@\"; echo; } >>\"$STARTED\"\n";
 
-/// A code block of a guide. The paragraph before the block names the servers to run it on, as in `**on seq-1**`, and the
-/// expected output after the words "the response contains".
+/// A code block of a guide. The paragraph before the block names the servers to run it on, as in
+/// `**on seq-1**`, and the expected output after the words "the response contains".
 pub(crate) struct Block<'a> {
     pub commands: &'a str,
     answer: Option<&'a str>,
@@ -340,7 +342,8 @@ fn there_and_back() {
     }
 }
 
-/// docs/guides/operations.md on the three servers: the lead moves, each is restarted, and then all at once.
+/// docs/guides/operations.md on the three servers: the lead moves, each is restarted, and then all
+/// at once.
 fn operate(reader: &mut Reader, arrivals: &[Arrivals; 3]) {
     let page = fs::read_to_string("docs/guides/operations.md").unwrap();
     reader.names = blocks(&page, "# Operate a cluster")[0].commands.to_owned();

@@ -1,5 +1,5 @@
-//! What curl does with the settings of tests/vectors/proxies.txt, which `src/head/proxy.rs` is held against too. All is on this
-//! machine: curl is told to connect here, whatever it is asked for.
+//! What curl does with the settings of tests/vectors/proxies.txt, which `src/head/proxy.rs` is held
+//! against too. All is on this machine: curl is told to connect here, whatever it is asked for.
 
 use std::io::{Read, Write};
 use std::net::TcpListener;

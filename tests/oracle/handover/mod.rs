@@ -1,5 +1,5 @@
-//! `handover` on real programs, which fail at the worst moments; and the rules of op-node and op-conductor on which it rests
-//! (docs/development/upstream-contracts.md).
+//! `handover` on real programs, which fail at the worst moments; and the rules of op-node and
+//! op-conductor on which it rests (docs/development/upstream-contracts.md).
 
 use std::fs;
 use std::process::Command;
@@ -16,7 +16,7 @@ use serde_json::json;
 
 use crate::common::SLOTS;
 use crate::devnet::{Devnet, ask, refusal, wait_for};
-use crate::one_to_three::{Arrivals, Reader, blocks, longest, nothing_is_lost, watch};
+use crate::migration_guide::{Arrivals, Reader, blocks, longest, nothing_is_lost, watch};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const LIMITS: Limits = Limits {
@@ -105,7 +105,8 @@ impl Site {
         outcome
     }
 
-    /// The chain goes on for all that run; the longest time without a block since then, on the server that only follows.
+    /// The chain goes on for all that run; the longest time without a block since then, on the
+    /// server that only follows.
     fn goes_on(&self, since: Instant, what: &str) {
         let newest = || *self.arrivals[2].lock().unwrap().last_key_value().unwrap().0;
         // After a gap several blocks come at once, and not each of them is seen.
@@ -301,7 +302,8 @@ fn faults() {
     nothing_is_lost(&site.arrivals[0], &format!("http://{host}:8545"));
 }
 
-/// The first server becomes a cluster of its own, which gets the sequencer from the other two, and gives it back.
+/// The first server becomes a cluster of its own, which gets the sequencer from the other two, and
+/// gives it back.
 fn between_clusters(site: &mut Site, alone: &[String]) {
     let [host, other] = [0, 1].map(|server| site.reader.devnet.server(server));
     ask(

@@ -1,5 +1,6 @@
-//! Execution clients and raft's state that disagree: a chain of real programs stands still, and goes on by the commands of
-//! docs/guides/operations.md to which op-conductor's log leads, or by those of `verify --execution-rpc`.
+//! Execution clients and raft's state that disagree: a chain of real programs stands still, and
+//! goes on by the commands of docs/guides/operations.md to which op-conductor's log leads, or by
+//! those of `verify --execution-rpc`.
 
 use std::fs;
 use std::process::Command;
@@ -163,8 +164,9 @@ impl Cluster {
                     self.0.path().join("raft-state").display()
                 ),
             ];
-            // By itself, op-conductor moves the leadership only when the newest block is a minute old. It keeps as many entries
-            // as by default: each leader that can't go on adds one, and with the devnet's few the blocks are soon out of the log.
+            // By itself, op-conductor moves the leadership only when the newest block is a minute
+            // old. It keeps as many entries as by default: each leader that can't go on
+            // adds one, and with the devnet's few the blocks are soon out of the log.
             let common = "--raft.bootstrap=false --consensus.port=50050 --rpc.port=8547 \
                           --rollup.config=rollup.json --healthcheck.interval=1 --healthcheck.unsafe-interval=60 \
                           --healthcheck.min-peer-count=1 --raft.trailing-logs=10240";
@@ -191,8 +193,8 @@ impl Cluster {
             .sum()
     }
 
-    /// Waits until op-conductor says more than `before` why it doesn't sequence. False when there is a block above `last`: raft has moved
-    /// the leadership to a server that can go on.
+    /// Waits until op-conductor says more than `before` why it doesn't sequence. False when there
+    /// is a block above `last`: raft has moved the leadership to a server that can go on.
     fn stands_still(&self, before: usize, last: u64) -> bool {
         let has_gone_on = || {
             SERVERS
@@ -219,8 +221,8 @@ impl Cluster {
         leader
     }
 
-    /// Takes the last three blocks from the execution clients of these servers, while nobody sequences; the last one, and whether the
-    /// chain stands still then.
+    /// Takes the last three blocks from the execution clients of these servers, while nobody
+    /// sequences; the last one, and whether the chain stands still then.
     fn set_back(&mut self, servers: &[usize], next_leader: Option<usize>) -> ((u64, String), bool) {
         self.on_conductors("conductor_pause");
         let leader = self.leader();
@@ -330,7 +332,8 @@ impl Cluster {
         let mut commands: Vec<&str> = actions
             .filter_map(|action| action["command"].as_str())
             .collect();
-        // `verify` offers two alternatives, a replay of the missing blocks and a reorg. This case follows the reorg.
+        // `verify` offers two alternatives, a replay of the missing blocks and a reorg. This case
+        // follows the reorg.
         commands.retain(|command| !command.contains("admin_postUnsafePayload"));
         assert!(!commands.is_empty(), "{steps:#?}");
         commands

@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::common::state::run;
-use crate::common::{number, oracle};
 use op_conductor_init::raft::Index;
 use op_conductor_init::state::entries::Entries;
 use serde_json::Value;
+
+use crate::common::state::run;
+use crate::common::{number, oracle};
 
 /// A writer that is ended with the test.
 struct Writer(Child);

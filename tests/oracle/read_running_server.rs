@@ -1,12 +1,13 @@
-//! The state of a running node: a real raft store appends and deletes all the time, and holds its locks, while the
-//! built command looks at it again and again.
+//! The state of a running node: a real raft store appends and deletes all the time, and holds its
+//! locks, while the built command looks at it again and again.
 
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::common::{number, oracle};
 use serde_json::Value;
+
+use crate::common::{number, oracle};
 
 /// A writer that is ended with the test.
 struct Writer(Child);
@@ -60,7 +61,8 @@ fn last_index(directory: &Path) -> u64 {
     info["nodes"][0]["last_index"].as_u64().unwrap_or(0)
 }
 
-/// The finding of a log that is cut in front without a snapshot, and the entries that its writer keeps.
+/// The finding of a log that is cut in front without a snapshot, and the entries that its writer
+/// keeps.
 const CUT: &str = "RAFT-015";
 const KEPT: u64 = 2000;
 
@@ -110,7 +112,8 @@ fn look(directory: &Path, known: &[&str]) {
                         .unwrap()
                 };
                 let indexes: Vec<u64> = stdout.lines().map(index).collect();
-                // A reader that the cut overtakes goes on at the new front: then all that the writer keeps follows.
+                // A reader that the cut overtakes goes on at the new front: then all that the
+                // writer keeps follows.
                 let is_front = |index: u64| {
                     known.contains(&CUT) && indexes.last() >= Some(&(index + KEPT - 1))
                 };

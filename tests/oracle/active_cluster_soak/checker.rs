@@ -131,7 +131,8 @@ impl Looks<'_> {
         serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{args:?}: {error}: {stdout}"))
     }
 
-    /// The servers in a directory, by `info`. They have the block with the number `least`, or a later one, on a quorum.
+    /// The servers in a directory, by `info`. They have the block with the number `least`, or a
+    /// later one, on a quorum.
     async fn servers(&mut self, directory: &Path, least: u64) -> Value {
         let mut info = self.ask(&["info", "--state-dir", text(directory)]).await;
         let servers = info["nodes"].take();
@@ -184,7 +185,8 @@ impl Looks<'_> {
     async fn verify(&mut self) {
         let (state, least) = (self.cluster.state(), self.acknowledged());
         let mut report = self.report(&state).await;
-        // A leader that was killed may have appended an entry that nobody else has, until another one appends.
+        // A leader that was killed may have appended an entry that nobody else has, until another
+        // one appends.
         let (end, is_alone) = (Instant::now() + A_NEW_LEADER, |finding: &Value| {
             finding["id"] == "CLUSTER-015"
         });
@@ -245,7 +247,8 @@ impl Looks<'_> {
         let entry = |line: &str| number(&serde_json::from_str::<Value>(line).unwrap()["index"]);
         let indexes: Vec<u64> = export.lines().map(entry).collect();
         let after = self.ask(&["info", "--state-dir", text(&state)]).await;
-        // A server that was sent a snapshot keeps the entries from before, and misses some that the snapshot has.
+        // A server that was sent a snapshot keeps the entries from before, and misses some that the
+        // snapshot has.
         let snapshot = after["nodes"][0]["snapshots"][0]["index"]
             .as_u64()
             .unwrap_or(0);
