@@ -1,7 +1,10 @@
-//! Backups of running nodes: a real raft store is written to all the time, and holds its locks.
+//! Tests `backup` on a running server, whose stores are locked and change all the time.
+//!
+//! The environment variable `BACKUPS` sets the number of backups per test, and `LONG_MIB` sets the
+//! size of the long log.
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use op_conductor_init::raft::Index;
@@ -10,141 +13,142 @@ use serde_json::Value;
 
 use crate::common::state::run;
 use crate::common::{number, oracle};
+use crate::store_writer::{StoreWriter, hammer_command};
 
-/// A writer that is ended with the test.
-struct Writer(Child);
+const SERVER_ID: &str = "a";
 
-impl Drop for Writer {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+#[test]
+fn backups_of_short_log_are_valid_with_commit_every_2_ms() {
+    assert_backups_of_busy_server_are_valid(8, "2ms");
+}
+
+#[test]
+fn backups_of_long_log_are_valid_with_commit_every_50_ms() {
+    assert_backups_of_busy_server_are_valid(number("LONG_MIB", 64), "50ms");
+}
+
+/// Takes several backups of a server during continuous writes, and checks each backup.
+fn assert_backups_of_busy_server_are_valid(log_size_mib: u64, commit_interval: &str) {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let server_dir = temp_dir.path().join(SERVER_ID);
+    let backups_dir = temp_dir.path().join("backups");
+    fill_log(&server_dir, log_size_mib);
+    let writer = start_writer(&server_dir, commit_interval);
+    let index_before = last_index(&server_dir);
+
+    let mut backups = Vec::new();
+    for _ in 0..number("BACKUPS", 5) {
+        let report = run_backup(&server_dir, &backups_dir);
+        let backup = PathBuf::from(report["backup"].as_str().unwrap());
+        assert_eq!(report["manifest"]["nodes"][0]["running"], true);
+        assert_backup_is_valid(&backup);
+        backups.push(backup);
+    }
+    assert!(
+        last_index(&server_dir) > index_before,
+        "the writer made no progress"
+    );
+
+    drop(writer);
+    for backup in &backups {
+        assert_log_is_prefix(&backup.join(SERVER_ID), &server_dir);
     }
 }
 
-fn hammer(dir: &Path, more: &[&str]) -> Command {
-    let mut command = Command::new(oracle("1.7.3"));
-    command
-        .args(["hammer", "--dir", dir.to_str().unwrap()])
-        .args(more)
-        .stdout(Stdio::null());
-    command
-}
-
-/// Fills the log of `a` to about `mib`, and goes on writing to it.
-fn hammered(directory: &Path, mib: u64, interval: &str) -> Writer {
-    let dir = directory.join("a");
-    while dir.join("raft-log.db").metadata().map_or(0, |it| it.len()) < mib << 20 {
+/// Appends entries until the log file has at least this size.
+fn fill_log(server_dir: &Path, size_mib: u64) {
+    let log_path = server_dir.join("raft-log.db");
+    while log_path.metadata().map_or(0, |metadata| metadata.len()) < size_mib << 20 {
+        let flags = ["--run-for", "500ms", "--interval", "0", "--batch", "512"];
         assert!(
-            hammer(
-                &dir,
-                &["--run-for", "500ms", "--interval", "0", "--batch", "512"]
-            )
-            .status()
-            .unwrap()
-            .success()
+            hammer_command(server_dir, &flags)
+                .status()
+                .unwrap()
+                .success()
         );
     }
-    let writer = Writer(
-        hammer(&dir, &["--run-for", "3600s", "--interval", interval])
-            .spawn()
-            .unwrap(),
+}
+
+/// Starts a writer, and waits until it has appended ten entries.
+fn start_writer(server_dir: &Path, commit_interval: &str) -> StoreWriter {
+    let writer = StoreWriter::spawn(
+        server_dir,
+        &["--run-for", "3600s", "--interval", commit_interval],
     );
-    let end = Instant::now() + Duration::from_secs(20);
-    let before = last(&dir);
-    while last(&dir) < before + 10 {
-        assert!(Instant::now() < end, "the writer writes");
+    let deadline = Instant::now() + Duration::from_secs(20);
+    let index_before = last_index(server_dir);
+    while last_index(server_dir) < index_before + 10 {
+        assert!(Instant::now() < deadline, "the writer made no progress");
         std::thread::sleep(Duration::from_millis(50));
     }
     writer
 }
 
-fn last(dir: &Path) -> u64 {
-    Entries::open(dir, Index(0))
+/// Returns the index of a server's last log entry, or 0 if the log is empty.
+fn last_index(server_dir: &Path) -> u64 {
+    let bounds = Entries::open(server_dir, Index(0))
         .unwrap()
         .bounds()
-        .unwrap()
-        .map_or(0, |(_, last)| last.0)
+        .unwrap();
+    bounds.map_or(0, |(_, last)| last.0)
 }
 
-fn backup(dir: &Path, to: &Path) -> (PathBuf, Value) {
-    let flags = [
+/// Runs `backup`, which must succeed, and returns its JSON report.
+fn run_backup(server_dir: &Path, backups_dir: &Path) -> Value {
+    let (code, stdout, stderr) = run(&[
         "backup",
         "--format",
         "json",
         "--state-dir",
-        dir.to_str().unwrap(),
-    ];
-    let (code, stdout, stderr) =
-        run(&[&flags[..], &["--backup-dir", to.to_str().unwrap()]].concat());
+        server_dir.to_str().unwrap(),
+        "--backup-dir",
+        backups_dir.to_str().unwrap(),
+    ]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let made: Value = serde_json::from_str(&stdout).unwrap();
-    (PathBuf::from(made["backup"].as_str().unwrap()), made)
+    serde_json::from_str(&stdout).unwrap()
 }
 
-/// Sees that raft reads the copy to its end, and that the tool finds nothing.
-fn opens_in_raft(copy: &Path) {
-    let (code, stdout, stderr) = run(&["backups", "verify", copy.to_str().unwrap()]);
+/// Asserts that a backup passes `backups verify` and bbolt's own check, and that real Raft reads
+/// its log to the end.
+fn assert_backup_is_valid(backup: &Path) {
+    let (code, stdout, stderr) = run(&["backups", "verify", backup.to_str().unwrap()]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let node = copy.join("a");
-    let files = ["raft-log.db", "raft-stable.db"].map(|file| node.join(file));
+
+    let server_dir = backup.join(SERVER_ID);
+    let databases = ["raft-log.db", "raft-stable.db"].map(|name| server_dir.join(name));
     let check = Command::new(oracle("1.7.3"))
         .arg("check")
-        .args(&files)
+        .args(&databases)
         .output()
         .unwrap();
     assert!(check.status.success(), "{check:?}");
+
     let read = Command::new(oracle("1.7.3"))
-        .args(["read", "--quiet", "--dir", node.to_str().unwrap()])
+        .args(["read", "--quiet", "--dir", server_dir.to_str().unwrap()])
         .output()
         .unwrap();
     let state: Value =
         serde_json::from_slice(&read.stdout).unwrap_or_else(|error| panic!("{error}: {read:?}"));
     assert!(state["log"].get("error").is_none(), "{state:#}");
-    assert_eq!(state["log"]["last"].as_u64().unwrap(), last(&node));
+    assert_eq!(
+        state["log"]["last"].as_u64().unwrap(),
+        last_index(&server_dir)
+    );
 }
 
-/// Sees that the copy's entries are the first that were ever written.
-fn is_a_prefix(copy: &Path, whole: &Path) {
-    let (mut copied, mut written) = (
-        Entries::open(&copy.join("a"), Index(0)).unwrap(),
-        Entries::open(whole, Index(0)).unwrap(),
-    );
-    let mut next = 1;
+/// Asserts that the log in `copy_dir` is a non-empty prefix of the log in `original_dir`.
+fn assert_log_is_prefix(copy_dir: &Path, original_dir: &Path) {
+    let mut copied = Entries::open(copy_dir, Index(0)).unwrap();
+    let mut original = Entries::open(original_dir, Index(0)).unwrap();
+    let mut next_index = 1;
     while let Some((index, bytes)) = copied.next_bytes().unwrap() {
-        assert_eq!(index, Index(next));
+        assert_eq!(index, Index(next_index));
         assert_eq!(
-            written.next_bytes().unwrap(),
+            original.next_bytes().unwrap(),
             Some((index, bytes)),
             "entry {index}"
         );
-        next += 1;
+        next_index += 1;
     }
-    assert!(next > 1, "there are entries");
-}
-
-fn backups_of_a_busy_node(mib: u64, interval: &str) {
-    let directory = tempfile::tempdir().unwrap();
-    let (dir, to) = (directory.path().join("a"), directory.path().join("backups"));
-    let writer = hammered(directory.path(), mib, interval);
-    let before = last(&dir);
-    let mut made = Vec::new();
-    for _ in 0..number("BACKUPS", 5) {
-        let (copy, answer) = backup(&dir, &to);
-        assert_eq!(answer["manifest"]["nodes"][0]["running"], true);
-        opens_in_raft(&copy);
-        made.push(copy);
-    }
-    assert!(last(&dir) > before, "the writer went on");
-    drop(writer);
-    made.iter().for_each(|copy| is_a_prefix(copy, &dir));
-}
-
-#[test]
-fn a_short_log_with_a_commit_every_2_ms_is_backed_up_again_and_again() {
-    backups_of_a_busy_node(8, "2ms");
-}
-
-#[test]
-fn a_longer_log_with_a_commit_every_50_ms_is_backed_up_again_and_again() {
-    backups_of_a_busy_node(number("LONG_MIB", 64), "50ms");
+    assert!(next_index > 1, "the copied log is empty");
 }

@@ -1,5 +1,7 @@
-//! What curl does with the settings of tests/vectors/proxies.txt, which `src/head/proxy.rs` is held
-//! against too. All is on this machine: curl is told to connect here, whatever it is asked for.
+//! Checks tests/vectors/proxies.txt against curl. The table says which proxy the environment
+//! variables select for a URL, and a unit test checks our HTTP client against the same table.
+//!
+//! No request leaves this host, because `--connect-to` sends every connection to a local server.
 
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -7,86 +9,129 @@ use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-const SETTINGS: &str = include_str!("../vectors/proxies.txt");
+const PROXY_TABLE: &str = include_str!("../vectors/proxies.txt");
 
-/// A server that is each proxy and each host, and what it was sent first.
-fn server() -> (u16, Receiver<String>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let (sender, asked) = channel();
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            let mut buffer = [0; 4096];
-            let len = stream.read(&mut buffer).unwrap_or(0);
-            let _ = stream.write_all(
-                b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n",
-            );
-            if sender
-                .send(String::from_utf8_lossy(&buffer[..len]).into_owned())
-                .is_err()
-            {
-                return;
-            }
-        }
-    });
-    (port, asked)
-}
+/// The name of each proxy in the table, and its credentials `NAME:x` in base64.
+const PROXY_CREDENTIALS: [(&str, &str); 3] = [
+    ("one", "b25lOng="),
+    ("two", "dHdvOng="),
+    ("all", "YWxsOng="),
+];
 
 #[test]
-fn curl_goes_where_the_table_of_proxies_says() {
-    let (port, asked) = server();
-    let mut count = 0;
-    for line in SETTINGS
-        .lines()
-        .filter(|line| !line.is_empty() && !line.starts_with('#'))
-    {
-        let mut parts = line.split(" | ");
-        let expected = parts.next().unwrap();
-        let expected = expected
-            .split_once("curl: ")
-            .map_or(expected, |(_, of_curl)| of_curl);
-        let mut variables: Vec<(&str, &str)> =
-            parts.filter_map(|part| part.split_once('=')).collect();
-        let (_, url) = variables.pop().unwrap();
-        let variables = variables.into_iter().map(|(name, value)| match value {
-            "one" | "two" | "all" => (name, format!("http://{value}:x@127.0.0.1:{port}")),
-            value => (name, value.to_owned()),
-        });
-        let here = format!("::127.0.0.1:{port}");
-        let flags = [
-            "-q",
-            "--silent",
-            "--insecure",
-            "--max-time",
-            "5",
-            "--connect-to",
-            &here,
-            url,
-        ];
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let run = Command::new("curl")
-            .args(flags)
-            .env_clear()
-            .env("PATH", path)
-            .envs(variables)
-            .output();
-        run.expect("curl is installed");
-        let request = asked.recv_timeout(Duration::from_secs(5)).unwrap();
-        // base64 of one:x, two:x and all:x.
-        let proxies = [
-            ("b25lOng=", "one"),
-            ("dHdvOng=", "two"),
-            ("YWxsOng=", "all"),
-        ];
-        let found = proxies
-            .iter()
-            .find(|(user, _)| request.contains(&format!("Proxy-Authorization: Basic {user}")));
+fn curl_selects_the_proxy_that_the_table_lists() {
+    let server = RecordingServer::start();
+    let mut case_count = 0;
+    for line in PROXY_TABLE.lines() {
+        if line.is_empty() || line.starts_with('#') {
+            continue;
+        }
+        let case = ProxyCase::parse(line);
+        run_curl(&case, server.port);
+        let request = server
+            .requests
+            .recv_timeout(Duration::from_secs(5))
+            .unwrap();
         assert_eq!(
-            found.map_or("direct", |(_, name)| name),
-            expected,
+            route_of_request(&request),
+            case.expected_route,
             "{line}: {request}"
         );
-        count += 1;
+        case_count += 1;
     }
-    assert!(count >= 40);
+    assert!(case_count >= 40);
+}
+
+/// One line of the table.
+struct ProxyCase<'a> {
+    /// The name of the proxy that curl must use, or `direct`.
+    expected_route: &'a str,
+    /// The names and values of the environment variables.
+    env: Vec<(&'a str, &'a str)>,
+    url: &'a str,
+}
+
+impl<'a> ProxyCase<'a> {
+    /// Parses a line of the form `ROUTE | NAME=VALUE | ... | url=URL`. If curl's route differs from
+    /// ours, it follows after `curl: `.
+    fn parse(line: &'a str) -> ProxyCase<'a> {
+        let mut fields = line.split(" | ");
+        let routes = fields.next().unwrap();
+        let expected_route = routes
+            .split_once("curl: ")
+            .map_or(routes, |(_, curl_route)| curl_route);
+        let mut env: Vec<(&str, &str)> = fields.filter_map(|field| field.split_once('=')).collect();
+        let (_, url) = env.pop().unwrap();
+        ProxyCase {
+            expected_route,
+            env,
+            url,
+        }
+    }
+}
+
+/// A local server that stands in for every proxy and every destination host. It rejects all
+/// requests.
+struct RecordingServer {
+    port: u16,
+    /// Receives the first bytes of each connection.
+    requests: Receiver<String>,
+}
+
+impl RecordingServer {
+    fn start() -> RecordingServer {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let (sender, requests) = channel();
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                let mut buffer = [0; 4096];
+                let len = stream.read(&mut buffer).unwrap_or(0);
+                let _ = stream.write_all(
+                    b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n",
+                );
+                let request = String::from_utf8_lossy(&buffer[..len]).into_owned();
+                if sender.send(request).is_err() {
+                    return;
+                }
+            }
+        });
+        RecordingServer { port, requests }
+    }
+}
+
+/// Runs curl with the URL and the environment of `case`, and makes it connect to the local `port`.
+fn run_curl(case: &ProxyCase<'_>, port: u16) {
+    let connect_to = format!("::127.0.0.1:{port}");
+    let mut curl = Command::new("curl");
+    curl.args([
+        "-q",
+        "--silent",
+        "--insecure",
+        "--max-time",
+        "5",
+        "--connect-to",
+        &connect_to,
+        case.url,
+    ]);
+    curl.env_clear()
+        .env("PATH", std::env::var_os("PATH").unwrap_or_default());
+    for &(name, value) in &case.env {
+        // All proxies have the same address, so only the user name distinguishes them.
+        match value {
+            "one" | "two" | "all" => curl.env(name, format!("http://{value}:x@127.0.0.1:{port}")),
+            _ => curl.env(name, value),
+        };
+    }
+    curl.output().expect("curl is installed");
+}
+
+/// Returns the name of the proxy whose credentials are in `request`, or `direct` if it has none.
+fn route_of_request(request: &str) -> &'static str {
+    for (name, credentials) in PROXY_CREDENTIALS {
+        if request.contains(&format!("Proxy-Authorization: Basic {credentials}")) {
+            return name;
+        }
+    }
+    "direct"
 }

@@ -1,6 +1,7 @@
-//! `explain` knows what op-conductor, raft and op-node's sequencer complain about, in their words.
+//! Checks the log messages that `explain` knows against the Go source of op-conductor, op-node,
+//! Raft and bbolt.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use op_conductor_init::report::symptoms;
@@ -14,7 +15,7 @@ const RAFT: &str = "github.com/hashicorp/raft";
 /// Phrases of docs/runbooks/log-messages.md that are not in the source of this release:
 /// descriptions of symptoms, errors of Go and the operating system, a stack frame, and messages of
 /// other releases.
-const NOT_UPSTREAMS: &[&str] = &[
+const PHRASES_NOT_IN_SOURCE: &[&str] = &[
     "conductor paused",
     "sequencer down",
     "corrupt database",
@@ -58,164 +59,94 @@ const NOT_UPSTREAMS: &[&str] = &[
     "unsafe head is not progressing as expected",
 ];
 
-/// Lines without a section of their own, by the reason.
-const WITHOUT: [(&str, &[&str]); 6] = [
-    (
-        "nothing is to be done: they say what was done already, or at the end of a process",
-        &[
-            "sequencer already started",
-            "sequencer already stopped",
-            "failed to stop OpConductor",
-            "failed to shutdown raft",
-            "Error shutting down WebSocket server",
-            "Timed out waiting for hub shutdown",
-            "Payload from async-gossip buffer could not be turned into block-ref",
-            "could not get configuration for stats",
-            "pre-vote is disabled because it is not supported by the Transport",
-            "Could not determine leadership while stopping. Skipping wait.",
-        ],
-    ),
-    (
-        "op-node goes on by itself",
-        &[
-            "Canceling stale block-building job that was just started, as target to build onto has changed",
-            "Cleared old block from async-gossip buffer, sequencing pre-state is different",
-            "Detected new block-building from L1 derivation, avoiding sequencing for now.",
-            "Found reusable payload from async gossiper, and no block was being built. Reusing payload.",
-            "Sequencing temporarily without user transactions, in recover mode",
-        ],
-    ),
-    (
-        "the same line has the cause, which is known",
-        &["failed to execute step, queueing another one to retry"],
-    ),
-    (
-        "the line says itself what to do",
-        &["conductorEnabled method not found, please upgrade your op-node"],
-    ),
-    (
-        "another program's call failed, which that one reports",
-        &["proxy miner_setMaxDASize call failed"],
-    ),
-    (
-        "only a program that isn't raft, or raft's own tests, bring them about",
-        &[
-            "got unexpected command",
-            "expected heartbeat, got",
-            "failed to flush response",
-            "peer sees incorrect leader",
-        ],
-    ),
+/// Upstream log messages that need no section in docs/runbooks/log-messages.md.
+const MESSAGES_WITHOUT_SECTION: &[&str] = &[
+    // These need no action. They report that something was already done, or appear during
+    // shutdown.
+    "sequencer already started",
+    "sequencer already stopped",
+    "failed to stop OpConductor",
+    "failed to shutdown raft",
+    "Error shutting down WebSocket server",
+    "Timed out waiting for hub shutdown",
+    "Payload from async-gossip buffer could not be turned into block-ref",
+    "could not get configuration for stats",
+    "pre-vote is disabled because it is not supported by the Transport",
+    "Could not determine leadership while stopping. Skipping wait.",
+    // op-node recovers from these without help.
+    "Canceling stale block-building job that was just started, as target to build onto has changed",
+    "Cleared old block from async-gossip buffer, sequencing pre-state is different",
+    "Detected new block-building from L1 derivation, avoiding sequencing for now.",
+    "Found reusable payload from async gossiper, and no block was being built. Reusing payload.",
+    "Sequencing temporarily without user transactions, in recover mode",
+    // The same log line contains the cause, which has its own section.
+    "failed to execute step, queueing another one to retry",
+    // The message itself says what to do.
+    "conductorEnabled method not found, please upgrade your op-node",
+    // The call came from another program, which reports the failure.
+    "proxy miner_setMaxDASize call failed",
+    // Only Raft's own tests, or a peer that does not speak Raft, cause these.
+    "got unexpected command",
+    "expected heartbeat, got",
+    "failed to flush response",
+    "peer sees incorrect leader",
 ];
 
-/// All Go files below a directory, without tests.
-fn sources(directory: &Path, text: &mut String) {
-    for entry in std::fs::read_dir(directory).unwrap() {
-        let path = entry.unwrap().path();
-        let name = path.file_name().unwrap().to_string_lossy().into_owned();
-        if path.is_dir() {
-            sources(&path, text);
-        } else if name.ends_with(".go") && !name.ends_with("_test.go") {
-            *text += &std::fs::read_to_string(path).unwrap();
-        }
-    }
-}
-
-/// The sources below these directories of modules that op-conductor is built from.
-fn upstream(modules: &[(&str, &[&str])]) -> String {
-    let module = format!(
-        "{}/oracle/op-conductor/{RELEASE}",
-        env!("CARGO_MANIFEST_DIR")
-    );
-    let mut text = String::new();
-    for (package, below) in modules {
-        let download = Command::new("go")
-            .args(["mod", "download", package])
-            .current_dir(&module)
-            .status()
-            .unwrap();
-        assert!(download.success(), "{package}");
-        let mut list = Command::new("go");
-        let output = list
-            .args(["list", "-m", "-f", "{{.Dir}}", package])
-            .current_dir(&module)
-            .output()
-            .unwrap();
-        let root = String::from_utf8(output.stdout).unwrap();
-        below
-            .iter()
-            .for_each(|part| sources(&Path::new(root.trim()).join(part), &mut text));
-    }
-    text
-}
-
 #[test]
-fn the_words_of_symptoms_are_in_upstreams_code() {
-    let text = upstream(&[
+fn every_symptom_phrase_appears_in_upstream_source() {
+    let source = read_upstream_source(&[
         (OPTIMISM, &["op-conductor", "op-node", "op-service/dial"]),
         (BOLT, &[""]),
         (BBOLT, &[""]),
         ("github.com/ethereum/go-ethereum", &["rpc"]),
         (RAFT, &[""]),
     ]);
-    let mut phrases: Vec<&str> = symptoms::all()
-        .iter()
-        .flat_map(|it| &it.phrases)
-        .copied()
-        .collect();
-    phrases.retain(|phrase| !NOT_UPSTREAMS.contains(phrase) && !text.contains(phrase));
-    assert!(phrases.is_empty(), "{phrases:?}");
-}
 
-/// The texts of warnings and errors in Go's source.
-fn complaints(text: &str) -> Vec<&str> {
-    let calls = [".Warn(\"", ".Error(\"", ".Crit(\""]
-        .into_iter()
-        .flat_map(|call| text.match_indices(call));
-    calls
-        .filter_map(|(at, call)| text[at + call.len()..].split('"').next())
-        .collect()
+    let missing: Vec<&str> = symptoms::all()
+        .iter()
+        .flat_map(|symptom| &symptom.phrases)
+        .copied()
+        .filter(|phrase| !PHRASES_NOT_IN_SOURCE.contains(phrase) && !source.contains(phrase))
+        .collect();
+    assert!(missing.is_empty(), "{missing:?}");
 }
 
 #[test]
-fn each_complaint_has_a_cause_and_a_cure_or_a_reason_why_not() {
-    let sequencer = [
+fn every_upstream_warning_and_error_is_explained_or_exempt() {
+    let sequencer_dirs = [
         "op-conductor",
         "op-node/rollup/sequencing",
         "op-node/rollup/async",
         "op-node/rollup/conductor",
     ];
-    let text = upstream(&[(OPTIMISM, &sequencer), (RAFT, &[""])]);
-    let complaints = complaints(&text);
+    let source = read_upstream_source(&[(OPTIMISM, &sequencer_dirs), (RAFT, &[""])]);
+    let mut messages = Vec::new();
+    for function in [".Warn", ".Error", ".Crit"] {
+        messages.extend(first_string_arguments(&source, function));
+    }
     assert!(
-        complaints.len() > 100,
-        "only {} were found",
-        complaints.len()
+        messages.len() > 100,
+        "only {} messages were found",
+        messages.len()
     );
-    let is_excused = |line: &str| {
-        WITHOUT
-            .iter()
-            .flat_map(|(_, lines)| *lines)
-            .any(|known| line.contains(known))
-    };
-    let mut unknown: Vec<&str> = complaints;
-    unknown.retain(|line| symptoms::in_line(line).is_empty() && !is_excused(line));
+
+    messages.retain(|message| symptoms::in_line(message).is_empty() && !is_exempt(message));
     assert!(
-        unknown.is_empty(),
-        "docs/runbooks/log-messages.md doesn't have {unknown:#?}"
+        messages.is_empty(),
+        "docs/runbooks/log-messages.md lacks {messages:#?}"
     );
 }
 
 #[test]
 fn every_formatted_bolt_panic_is_explained() {
-    let text = upstream(&[(BOLT, &[""]), (BBOLT, &[""])]);
-    let calls = text.split("panic(fmt.Sprintf(\"").skip(1);
-    let mut messages: Vec<&str> = calls.filter_map(|call| call.split('"').next()).collect();
+    let source = read_upstream_source(&[(BOLT, &[""]), (BBOLT, &[""])]);
+    let mut messages = first_string_arguments(&source, "panic(fmt.Sprintf");
     assert!(
         messages.len() > 10,
         "only {} panics were found",
         messages.len()
     );
+
     // This prefix is followed by the text of the assertion, which has its own phrase.
     messages.retain(|message| {
         *message != "assertion failed: " && symptoms::in_line(message).is_empty()
@@ -224,4 +155,69 @@ fn every_formatted_bolt_panic_is_explained() {
         messages.is_empty(),
         "docs/runbooks/log-messages.md lacks {messages:#?}"
     );
+}
+
+fn is_exempt(message: &str) -> bool {
+    MESSAGES_WITHOUT_SECTION
+        .iter()
+        .any(|exempt| message.contains(exempt))
+}
+
+/// Returns the first argument of each call of `function` that starts with a string literal.
+fn first_string_arguments<'a>(go_source: &'a str, function: &str) -> Vec<&'a str> {
+    let call_start = format!("{function}(\"");
+    go_source
+        .split(&call_start)
+        .skip(1)
+        .filter_map(|rest| rest.split('"').next())
+        .collect()
+}
+
+/// Returns the concatenated source of Go modules that op-conductor is built from.
+///
+/// Each element of `modules` is a module path and the subdirectories to read. An empty name selects
+/// the entire module.
+fn read_upstream_source(modules: &[(&str, &[&str])]) -> String {
+    let mut source = String::new();
+    for (module, subdirs) in modules {
+        let module_dir = download_go_module(module);
+        for subdir in *subdirs {
+            append_go_files(&module_dir.join(subdir), &mut source);
+        }
+    }
+    source
+}
+
+/// Downloads the version of a Go module that op-conductor uses, and returns its directory.
+fn download_go_module(module: &str) -> PathBuf {
+    let conductor_dir = format!(
+        "{}/oracle/op-conductor/{RELEASE}",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    let status = Command::new("go")
+        .args(["mod", "download", module])
+        .current_dir(&conductor_dir)
+        .status()
+        .unwrap();
+    assert!(status.success(), "{module}");
+
+    let output = Command::new("go")
+        .args(["list", "-m", "-f", "{{.Dir}}", module])
+        .current_dir(&conductor_dir)
+        .output()
+        .unwrap();
+    PathBuf::from(String::from_utf8(output.stdout).unwrap().trim())
+}
+
+/// Appends all Go files below `dir` to `source`, except for tests.
+fn append_go_files(dir: &Path, source: &mut String) {
+    for entry in std::fs::read_dir(dir).unwrap() {
+        let path = entry.unwrap().path();
+        let name = path.file_name().unwrap().to_string_lossy().into_owned();
+        if path.is_dir() {
+            append_go_files(&path, source);
+        } else if name.ends_with(".go") && !name.ends_with("_test.go") {
+            *source += &std::fs::read_to_string(path).unwrap();
+        }
+    }
 }

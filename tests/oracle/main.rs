@@ -43,6 +43,7 @@ mod restore_gate;
 mod salvage;
 mod shared_directory;
 mod specs;
+mod store_writer;
 mod synced;
 mod unsafe_head_mismatch;
 mod upstream;

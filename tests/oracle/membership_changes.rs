@@ -1,5 +1,5 @@
-//! The calls of docs/guides/operations.md, as they stand there, change a cluster of real
-//! op-conductors that runs.
+//! Runs the RPC calls of docs/guides/operations.md that transfer leadership and change the
+//! membership, against real op-conductors in containers.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,62 +12,196 @@ use tokio::time::{Instant, sleep};
 
 use crate::common::{SLOTS, nothing_left};
 
-const PAGE: &str = include_str!("../../docs/guides/operations.md");
-const HEAD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
-const PATIENCE: Duration = Duration::from_secs(40);
-const PAUSE: Duration = Duration::from_millis(100);
+const GUIDE: &str = include_str!("../../docs/guides/operations.md");
+const HEAD_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
 const RELEASE: &str = "v0.9.4";
+const TIMEOUT: Duration = Duration::from_secs(40);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The calls to the leader under a heading of the page: method, and parameters with the names of
-/// this test.
-fn calls(heading: &str, moved_to: &str) -> Vec<(String, Value)> {
-    let section = PAGE
-        .split(&format!("\n## {heading}\n"))
-        .nth(1)
-        .expect("the page has this heading");
-    let section = section.split("\n## ").next().unwrap_or_default();
-    let call = |line: &str| {
-        let line = line.trim();
-        let call = ["rpc \"$(leader)\" ", "rpc \"$LEADER\" "]
-            .iter()
-            .find_map(|to| line.strip_prefix(to))?;
-        let (method, rest) = call.split_once(' ').unwrap_or((call, ""));
-        let params = rest.split('\'').nth(1).unwrap_or_default();
-        let params = params
-            .replace("new-2.example:50050", moved_to)
-            .replace("sequencer-", "s");
-        let params = params.replace("seq-", "s").replace(".example", "");
-        Some((
-            method.to_owned(),
-            serde_json::from_str(&format!("[{params}]")).expect("parameters are JSON"),
-        ))
-    };
-    section.lines().filter_map(call).collect()
-}
+#[tokio::test(flavor = "multi_thread")]
+async fn operations_guide_changes_leader_and_members_of_running_cluster() {
+    let _slots = SLOTS.acquire_many(2).await.unwrap();
+    docker_answers()
+        .await
+        .unwrap_or_else(|reason| panic!("{reason}"));
+    let site = Site::create().await.unwrap();
+    let site_name = site.name().to_owned();
 
-struct Cluster {
-    conductors: Conductors,
-    image: ConductorImage,
-    stub: Image,
-}
+    // Start three servers on generated state.
+    let mut cluster = ContainerCluster::new(site).await;
+    let state_dir = tempfile::tempdir().unwrap();
+    generate_state(state_dir.path());
+    for id in ["s1", "s2", "s3"] {
+        cluster.start_server(id, &state_dir.path().join(id)).await;
+    }
+    cluster.wait_for_leader(|id| id == "s1").await;
 
-impl Cluster {
-    async fn add_host(&mut self, id: &str, directory: &Path) {
-        let payload = std::fs::read(HEAD).unwrap();
-        self.conductors
-            .start_stub(&self.stub, id, &payload, ChainHead::Seeded)
-            .await
-            .unwrap();
-        self.start(id, directory).await;
+    // Transfer leadership to s2. A leader reports its own address in resolved form, at which the
+    // other servers can reach it too.
+    let transfer = guide_calls_of_method("Transfer leadership", "conductor_transferLeaderToServer");
+    cluster.send_to_leader(&transfer).await;
+    cluster.wait_for_leader(|id| id == "s2").await;
+    let leader = cluster.call("s2", "conductor_leaderWithID").await;
+    let resolved_address = leader["addr"].as_str().unwrap();
+
+    // Add a fourth server with an empty directory.
+    let empty_dir = tempfile::tempdir().unwrap();
+    cluster.start_server("s4", empty_dir.path()).await;
+    cluster
+        .send_to_leader(&guide_calls("Add a server", ""))
+        .await;
+    assert_eq!(cluster.member_ids().await, ["s1", "s2", "s3", "s4"]);
+
+    // Remove s3 twice. The second removal names a server that is not a member.
+    cluster
+        .conductors
+        .take_away("s3", tempfile::tempdir().unwrap().path())
+        .await
+        .unwrap();
+    for _ in 0..2 {
+        cluster
+            .send_to_leader(&guide_calls("Remove a server", ""))
+            .await;
+        assert_eq!(cluster.member_ids().await, ["s1", "s2", "s4"]);
     }
 
-    /// Starts an op-conductor, and waits until it answers: its raft is up by then.
-    async fn start(&mut self, id: &str, directory: &Path) {
+    // Re-add s3 with an empty directory.
+    cluster.start_conductor("s3", empty_dir.path()).await;
+    let add_voter = guide_calls_of_method("Re-add a removed server", "conductor_addServerAsVoter");
+    cluster.send_to_leader(&add_voter).await;
+    assert_eq!(cluster.member_ids().await, ["s1", "s2", "s4", "s3"]);
+
+    // Change the address of s2 while it is a follower.
+    cluster.call("s2", "conductor_transferLeader").await;
+    cluster.wait_for_leader(|id| id != "s2").await;
+    cluster
+        .send_to_leader(&guide_calls("Change addresses", resolved_address))
+        .await;
+    let members = cluster.members().await;
+    assert!(
+        members
+            .iter()
+            .any(|member| member.id == "s2" && member.address == resolved_address)
+    );
+
+    cluster.conductors.end().await.unwrap();
+    nothing_left(&site_name);
+}
+
+/// Generates the state of s1, s2 and s3, with s1 as the initial leader.
+fn generate_state(state_dir: &Path) {
+    let addresses = ["s1", "s2", "s3"].map(Conductors::address).join(",");
+    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .args([
+            "generate",
+            "--nodes",
+            &addresses,
+            "--server-ids",
+            "s1,s2,s3",
+        ])
+        .args(["--initial-leader", "s1", "--unsafe-head", HEAD_FILE])
+        .arg("--output-dir")
+        .arg(state_dir)
+        .output()
+        .unwrap();
+    assert!(output.status.success());
+}
+
+/// An RPC call that the guide sends to the leader.
+struct GuideCall {
+    method: String,
+    params: Value,
+}
+
+impl GuideCall {
+    /// Parses a line of the guide, and replaces its server ids and addresses with those of this
+    /// test. Returns `None` if the line is not a call to the leader.
+    fn parse(line: &str, new_address: &str) -> Option<GuideCall> {
+        let line = line.trim();
+        let call = line
+            .strip_prefix("rpc \"$(leader)\" ")
+            .or(line.strip_prefix("rpc \"$LEADER\" "))?;
+        let (method, arguments) = call.split_once(' ').unwrap_or((call, ""));
+        let quoted_params = arguments.split('\'').nth(1).unwrap_or_default();
+        let params = quoted_params
+            .replace("new-2.example:50050", new_address)
+            .replace("sequencer-", "s")
+            .replace("seq-", "s")
+            .replace(".example", "");
+        Some(GuideCall {
+            method: method.to_owned(),
+            params: serde_json::from_str(&format!("[{params}]")).expect("parameters are JSON"),
+        })
+    }
+}
+
+/// Returns the calls to the leader in a section of the guide. `new_address` replaces the address to
+/// which the guide moves a server.
+fn guide_calls(heading: &str, new_address: &str) -> Vec<GuideCall> {
+    let after_heading = GUIDE
+        .split(&format!("\n## {heading}\n"))
+        .nth(1)
+        .expect("the guide has this heading");
+    let section = after_heading.split("\n## ").next().unwrap_or_default();
+    let calls: Vec<GuideCall> = section
+        .lines()
+        .filter_map(|line| GuideCall::parse(line, new_address))
+        .collect();
+    assert!(!calls.is_empty(), "{heading}");
+    calls
+}
+
+/// Returns only the calls of `method` in a section of the guide.
+fn guide_calls_of_method(heading: &str, method: &str) -> Vec<GuideCall> {
+    let mut calls = guide_calls(heading, "");
+    calls.retain(|call| call.method == method);
+    calls
+}
+
+/// A server in the response to `conductor_clusterMembership`.
+struct ClusterMember {
+    id: String,
+    address: String,
+}
+
+/// Real op-conductors in containers, each with a stub for its op-node and execution client.
+struct ContainerCluster {
+    conductors: Conductors,
+    conductor_image: ConductorImage,
+    stub_image: Image,
+}
+
+impl ContainerCluster {
+    /// Prepares the images, without starting a server.
+    async fn new(site: Site) -> ContainerCluster {
+        let target: Target = format!("op-conductor:{RELEASE}").parse().unwrap();
+        let image = Image::of(&target, &|_| ()).await.unwrap();
+        let conductor_image = ConductorImage::of(image, &site).await.unwrap();
+        let stub_image = Image::stub(&|_| ()).await.unwrap();
+        ContainerCluster {
+            conductors: Conductors::new(site),
+            conductor_image,
+            stub_image,
+        }
+    }
+
+    /// Starts the stub and the op-conductor of a new server.
+    async fn start_server(&mut self, id: &str, server_dir: &Path) {
+        let payload = std::fs::read(HEAD_FILE).unwrap();
         self.conductors
-            .start(&self.image, id, directory, &[])
+            .start_stub(&self.stub_image, id, &payload, ChainHead::Seeded)
             .await
             .unwrap();
-        let end = Instant::now() + PATIENCE;
+        self.start_conductor(id, server_dir).await;
+    }
+
+    /// Starts an op-conductor and waits until it responds, which implies that its Raft is running.
+    async fn start_conductor(&mut self, id: &str, server_dir: &Path) {
+        self.conductors
+            .start(&self.conductor_image, id, server_dir, &[])
+            .await
+            .unwrap();
+        let deadline = Instant::now() + TIMEOUT;
         while self
             .conductors
             .call(id, "conductor_active", &json!([]))
@@ -75,172 +209,77 @@ impl Cluster {
             .is_err()
         {
             assert!(
-                Instant::now() < end,
-                "{id} doesn't answer\n{}",
+                Instant::now() < deadline,
+                "{id} does not respond\n{}",
                 self.conductors.logs().await
             );
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// The one server that leads and sequences, once there is one that `fits`.
-    async fn leader(&self, fits: impl Fn(&str) -> bool) -> String {
-        let end = Instant::now() + PATIENCE;
-        while Instant::now() < end {
-            if let Some(leader) = self
-                .conductors
-                .sequencing_leader()
-                .await
-                .unwrap()
-                .filter(|leader| fits(leader))
+    /// Calls a method without parameters, which must succeed.
+    async fn call(&self, id: &str, method: &str) -> Value {
+        self.conductors.call(id, method, &json!([])).await.unwrap()
+    }
+
+    /// Waits until a server that `is_expected` accepts is both the leader and the active sequencer,
+    /// and returns its id.
+    async fn wait_for_leader(&self, is_expected: impl Fn(&str) -> bool) -> String {
+        let deadline = Instant::now() + TIMEOUT;
+        while Instant::now() < deadline {
+            if let Some(leader) = self.conductors.sequencing_leader().await.unwrap()
+                && is_expected(&leader)
             {
                 return leader;
             }
-            sleep(PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
-        panic!("no such leader\n{}", self.conductors.logs().await);
+        panic!(
+            "the expected server is not the leader\n{}",
+            self.conductors.logs().await
+        );
     }
 
-    /// Follows the page on the server that leads now.
-    async fn follow(&self, heading: &str, moved_to: &str, wanted: impl Fn(&str) -> bool) -> Value {
-        let mut answer = Value::Null;
-        let calls = calls(heading, moved_to);
-        assert!(!calls.is_empty(), "{heading}");
-        for (method, params) in calls.iter().filter(|(method, _)| wanted(method)) {
-            let (leader, end) = (self.leader(|_| true).await, Instant::now() + PATIENCE);
-            answer = loop {
-                match self
-                    .conductors
-                    .call(&leader, method, params)
-                    .await
-                    .map_err(|error| format!("{error:?}"))
-                {
-                    Ok(answer) => break answer,
-                    // The leader asked for a server's name while it was gone, and that question
-                    // isn't answered yet.
-                    Err(error) if error.contains("dial tcp: lookup ") && Instant::now() < end => {
-                        sleep(PAUSE).await
-                    }
-                    Err(error) => panic!(
-                        "{heading}: {method} {params}: {error}\n{}",
-                        self.conductors.logs().await
-                    ),
-                }
-            };
+    /// Sends each call to the server that is the leader at that time. All calls must succeed.
+    async fn send_to_leader(&self, calls: &[GuideCall]) {
+        for GuideCall { method, params } in calls {
+            let leader = self.wait_for_leader(|_| true).await;
+            let deadline = Instant::now() + TIMEOUT;
+            while let Err(error) = self.conductors.call(&leader, method, params).await {
+                // The leader may still be waiting for a DNS query that it sent while the server was
+                // gone.
+                let error = format!("{error:?}");
+                let can_retry = error.contains("dial tcp: lookup ") && Instant::now() < deadline;
+                assert!(
+                    can_retry,
+                    "{method} {params}: {error}\n{}",
+                    self.conductors.logs().await
+                );
+                sleep(POLL_INTERVAL).await;
+            }
         }
-        answer
     }
 
-    /// Ids and addresses of the members.
-    async fn members(&self) -> Vec<(String, String)> {
-        let leader = self.leader(|_| true).await;
-        let answer = self
-            .conductors
-            .call(&leader, "conductor_clusterMembership", &json!([]))
-            .await
-            .unwrap();
-        let text = |server: &Value, key: &str| server[key].as_str().unwrap().to_owned();
-        answer["servers"]
+    /// Returns the members that the leader reports.
+    async fn members(&self) -> Vec<ClusterMember> {
+        let leader = self.wait_for_leader(|_| true).await;
+        let membership = self.call(&leader, "conductor_clusterMembership").await;
+        membership["servers"]
             .as_array()
             .unwrap()
             .iter()
-            .map(|it| (text(it, "id"), text(it, "addr")))
+            .map(|server| ClusterMember {
+                id: server["id"].as_str().unwrap().to_owned(),
+                address: server["addr"].as_str().unwrap().to_owned(),
+            })
             .collect()
     }
 
-    async fn ids(&self) -> Vec<String> {
-        self.members().await.into_iter().map(|(id, _)| id).collect()
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_running_cluster_is_changed_by_the_calls_of_the_page() {
-    let _slot = SLOTS.acquire_many(2).await.unwrap();
-    docker_answers()
-        .await
-        .unwrap_or_else(|reason| panic!("{reason}"));
-    let site = Site::create().await.unwrap();
-    let name = site.name().to_owned();
-    let target: Target = format!("op-conductor:{RELEASE}").parse().unwrap();
-    let image = ConductorImage::of(Image::of(&target, &|_| ()).await.unwrap(), &site)
-        .await
-        .unwrap();
-    let stub = Image::stub(&|_| ()).await.unwrap();
-    let mut cluster = Cluster {
-        conductors: Conductors::new(site),
-        image,
-        stub,
-    };
-    let state = tempfile::tempdir().unwrap();
-    let nodes = ["s1", "s2", "s3"].map(Conductors::address).join(",");
-    let mut generate = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-    generate.args([
-        "generate",
-        "--nodes",
-        &nodes,
-        "--server-ids",
-        "s1,s2,s3",
-        "--initial-leader",
-        "s1",
-    ]);
-    generate
-        .args(["--unsafe-head", HEAD, "--output-dir"])
-        .arg(state.path());
-    assert!(generate.output().unwrap().status.success());
-    for id in ["s1", "s2", "s3"] {
-        cluster.add_host(id, &state.path().join(id)).await;
-    }
-    cluster.leader(|leader| leader == "s1").await;
-
-    let moved = |method: &str| method == "conductor_transferLeaderToServer";
-    cluster.follow("Transfer leadership", "", moved).await;
-    cluster.leader(|leader| leader == "s2").await;
-    let leads = cluster
-        .conductors
-        .call("s2", "conductor_leaderWithID", &json!([]))
-        .await
-        .unwrap();
-    // A leader knows itself by its resolved address, by which the others reach it too.
-    let resolved = leads["addr"].as_str().unwrap().to_owned();
-
-    let empty = tempfile::tempdir().unwrap();
-    cluster.add_host("s4", empty.path()).await;
-    cluster.follow("Add a server", "", |_| true).await;
-    assert_eq!(cluster.ids().await, ["s1", "s2", "s3", "s4"]);
-
-    cluster
-        .conductors
-        .take_away("s3", tempfile::tempdir().unwrap().path())
-        .await
-        .unwrap();
-    // The second time its id is in no cluster.
-    for _ in 0..2 {
-        cluster.follow("Remove a server", "", |_| true).await;
-        assert_eq!(cluster.ids().await, ["s1", "s2", "s4"]);
-    }
-    cluster.start("s3", empty.path()).await;
-    cluster
-        .follow("Re-add a removed server", "", |method| {
-            method == "conductor_addServerAsVoter"
-        })
-        .await;
-    assert_eq!(cluster.ids().await, ["s1", "s2", "s4", "s3"]);
-
-    cluster
-        .conductors
-        .call("s2", "conductor_transferLeader", &json!([]))
-        .await
-        .unwrap();
-    cluster.leader(|leader| leader != "s2").await;
-    cluster
-        .follow("Change addresses", &resolved, |_| true)
-        .await;
-    assert!(
-        cluster
-            .members()
+    async fn member_ids(&self) -> Vec<String> {
+        self.members()
             .await
-            .contains(&("s2".to_owned(), resolved))
-    );
-    cluster.conductors.end().await.unwrap();
-    nothing_left(&name);
+            .into_iter()
+            .map(|member| member.id)
+            .collect()
+    }
 }

@@ -1,170 +1,64 @@
-//! The state of a running node: a real raft store appends and deletes all the time, and holds its
-//! locks, while the built command looks at it again and again.
+//! Tests the read-only subcommands on a running server, which holds the locks of its stores and
+//! appends and deletes log entries all the time.
+//!
+//! The environment variable `RUNNING_LOOKS` sets the number of invocations per test.
 
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::common::{number, oracle};
+use crate::common::number;
+use crate::store_writer::StoreWriter;
 
-/// A writer that is ended with the test.
-struct Writer(Child);
+const BINARY: &str = env!("CARGO_BIN_EXE_op-conductor-init");
+const SERVER_ID: &str = "a";
 
-impl Drop for Writer {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
+/// The finding for a log whose first entries were deleted although no snapshot contains them.
+const MISSING_LOG_PREFIX: &str = "RAFT-015";
+/// The number of entries that the writer keeps when it deletes the start of the log.
+const TRAILING_ENTRY_COUNT: u64 = 2000;
 
-fn run(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
-        .args(args)
-        .output()
-        .unwrap()
-}
+#[test]
+fn growing_log_is_read_without_its_lock() {
+    let state_dir = tempfile::tempdir().unwrap();
+    // Fifty commits per second are a hundred times the rate of op-conductor.
+    let _writer = start_writer(state_dir.path(), &["--interval", "20ms"]);
 
-/// A node `a` in `directory`, whose stores real raft-boltdb writes to; `more` tells how.
-fn hammered(directory: &Path, more: &[&str]) -> Writer {
-    let dir = directory.join("a");
-    let mut command = Command::new(oracle("1.7.3"));
-    command
-        .args([
-            "hammer",
-            "--run-for",
-            "600s",
-            "--dir",
-            dir.to_str().unwrap(),
-        ])
-        .args(more);
-    let writer = Writer(command.stdout(Stdio::null()).spawn().unwrap());
-    let end = Instant::now() + Duration::from_secs(20);
-    while !dir.join("raft-log.db").exists() || last_index(directory) < 100 {
-        assert!(Instant::now() < end, "the writer writes");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-    writer
-}
-
-fn last_index(directory: &Path) -> u64 {
-    let output = run(&[
-        "info",
-        "--format",
-        "json",
-        "--state-dir",
-        directory.to_str().unwrap(),
-    ]);
-    let info: Value = serde_json::from_slice(&output.stdout)
-        .unwrap_or_else(|error| panic!("{error}: {output:?}"));
-    info["nodes"][0]["last_index"].as_u64().unwrap_or(0)
-}
-
-/// The finding of a log that is cut in front without a snapshot, and the entries that its writer
-/// keeps.
-const CUT: &str = "RAFT-015";
-const KEPT: u64 = 2000;
-
-/// Looks with each verb in turn: all is sound but for what is `known`, and goes on.
-fn look(directory: &Path, known: &[&str]) {
-    let looks = number("RUNNING_LOOKS", 60);
-    let dir = directory.join("a");
-    let dir = dir.to_str().unwrap();
-    let log = format!("{dir}/raft-log.db");
-    let before = last_index(directory);
-    for number in 0..looks {
-        let args: &[&str] = match number % 6 {
-            0 | 5 => &["verify", "--state-dir", dir, "--format", "json"],
-            1 => &["info", "--state-dir", dir],
-            2 => &["log", "--state-dir", dir, "--format", "json"],
-            3 => &["log", "stats", "--state-dir", dir],
-            _ => &["pages", &log, "map", "--format", "json"],
-        };
-        let start = Instant::now();
-        let output = run(args);
-        let (stdout, stderr) = (
-            String::from_utf8_lossy(&output.stdout),
-            String::from_utf8_lossy(&output.stderr),
-        );
-        let verifies = args[0] == "verify";
-        assert!(
-            verifies || output.status.code() == Some(0),
-            "{args:?}\n{stdout}\n{stderr}"
-        );
-        assert!(
-            start.elapsed() < Duration::from_secs(30),
-            "{args:?} waited {:?}",
-            start.elapsed()
-        );
-        match number % 6 {
-            0 | 5 => {
-                let report = serde_json::from_slice::<Value>(&output.stdout);
-                let report = report.unwrap_or_else(|error| panic!("{error}: {stderr}"));
-                let found = report["findings"].as_array().unwrap();
-                let is_known = |finding: &Value| known.contains(&finding["id"].as_str().unwrap());
-                assert!(found.iter().all(is_known), "{report:#}");
-            }
-            2 => {
-                let index = |line: &str| {
-                    serde_json::from_str::<Value>(line).unwrap()["index"]
-                        .as_u64()
-                        .unwrap()
-                };
-                let indexes: Vec<u64> = stdout.lines().map(index).collect();
-                // A reader that the cut overtakes goes on at the new front: then all that the
-                // writer keeps follows.
-                let is_front = |index: u64| {
-                    known.contains(&CUT) && indexes.last() >= Some(&(index + KEPT - 1))
-                };
-                let follows =
-                    |pair: &[u64]| pair[1] == pair[0] + 1 || pair[1] > pair[0] && is_front(pair[1]);
-                assert!(indexes.windows(2).all(follows), "gaps in {indexes:?}");
-            }
-            4 => {
-                let map: Value = serde_json::from_str(&stdout).unwrap();
-                assert_eq!(map["damaged"], serde_json::json!([]), "{stdout}");
-            }
-            _ => {}
-        }
-    }
-    assert!(last_index(directory) > before, "the writer went on");
+    // The writer's entries do not contain valid payloads.
+    assert_subcommands_read_consistent_state(state_dir.path(), &["PAY-002", "PAY-003"]);
 }
 
 #[test]
-fn a_log_that_grows_is_read_without_its_lock() {
-    let directory = tempfile::tempdir().unwrap();
-    // Fifty commits a second are a hundred times what op-conductor does.
-    let _writer = hammered(directory.path(), &["--interval", "20ms"]);
-    // The writer's commands are no blocks.
-    look(directory.path(), &["PAY-002", "PAY-003"]);
-}
-
-#[test]
-fn a_log_that_is_cut_in_front_is_read_without_its_lock() {
-    let directory = tempfile::tempdir().unwrap();
-    let kept = KEPT.to_string();
-    let _writer = hammered(
-        directory.path(),
+fn log_is_read_without_its_lock_while_old_entries_are_deleted() {
+    let state_dir = tempfile::tempdir().unwrap();
+    let trailing_entries = TRAILING_ENTRY_COUNT.to_string();
+    let _writer = start_writer(
+        state_dir.path(),
         &[
             "--interval",
             "20ms",
             "--batch",
             "20",
             "--truncate-front",
-            &kept,
+            &trailing_entries,
         ],
     );
-    // Nor does it make the snapshot that such a log would need.
-    look(directory.path(), &["PAY-002", "PAY-003", CUT]);
+
+    // The writer neither writes valid payloads nor takes the snapshot that such a log needs.
+    assert_subcommands_read_consistent_state(
+        state_dir.path(),
+        &["PAY-002", "PAY-003", MISSING_LOG_PREFIX],
+    );
 }
 
 #[test]
-fn a_long_log_of_a_busy_node_is_verified() {
-    let directory = tempfile::tempdir().unwrap();
-    // One commit, longer than what is copied to memory.
-    drop(hammered(
-        directory.path(),
+fn verify_reads_long_log_of_busy_server() {
+    let state_dir = tempfile::tempdir().unwrap();
+    // A single commit makes the log too large for `verify` to copy it into memory.
+    drop(start_writer(
+        state_dir.path(),
         &[
             "--entries-size",
             "102400",
@@ -174,63 +68,195 @@ fn a_long_log_of_a_busy_node_is_verified() {
             "1h",
         ],
     ));
-    let before = last_index(directory.path());
-    let _writer = hammered(directory.path(), &["--interval", "5ms"]);
-    let dir = directory.path().join("a");
+    let index_before = last_index(state_dir.path());
+    let _writer = start_writer(state_dir.path(), &["--interval", "5ms"]);
+    let server_dir = state_dir.path().join(SERVER_ID);
+
     for _ in 0..3 {
-        let output = run(&[
+        let output = run_binary(&[
             "verify",
             "--state-dir",
-            dir.to_str().unwrap(),
+            server_dir.to_str().unwrap(),
             "--format",
             "json",
         ]);
-        let report: Value =
-            serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
-        let mut found = report["findings"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|it| it["id"].as_str().unwrap());
-        // Whether it fits between two commits after all is the disk's to say.
+        let report = parse_json_output(&output);
+        // NODE-006 depends on whether the disk is fast enough to read the log between two commits.
+        assert_only_allowed_findings(&report, &["PAY-002", "PAY-003", "NODE-006"]);
         assert!(
-            found.all(|id| ["PAY-002", "PAY-003", "NODE-006"].contains(&id)),
-            "{report:#}"
-        );
-        assert!(
-            report["nodes"][0]["entry_count"].as_u64().unwrap() >= before,
+            report["nodes"][0]["entry_count"].as_u64().unwrap() >= index_before,
             "{report:#}"
         );
     }
-    assert!(last_index(directory.path()) > before, "the writer went on");
+    assert!(
+        last_index(state_dir.path()) > index_before,
+        "the writer made no progress"
+    );
 }
 
-/// Not even one that is free: a node that starts in that moment would wait for it.
+/// The subcommands must not even take a free lock, because a server that starts at that moment
+/// would have to wait for it.
 #[test]
 fn info_and_verify_take_no_lock() {
-    let directory = tempfile::tempdir().unwrap();
-    let state = crate::common::state::cluster(directory.path());
-    let locks = |args: &[&str]| {
-        let trace = directory.path().join("trace");
-        let mut strace = Command::new("strace");
-        strace
-            .args(["-f", "-qq", "-e", "trace=flock,fcntl", "-o"])
-            .arg(&trace);
-        strace
-            .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
-            .args(args)
-            .arg("--state-dir")
-            .arg(&state);
+    let temp_dir = tempfile::tempdir().unwrap();
+    let state_dir = crate::common::state::cluster(temp_dir.path());
+    let trace_file = temp_dir.path().join("trace");
+
+    assert_eq!(count_lock_calls(&["info"], &state_dir, &trace_file), 0);
+    assert_eq!(count_lock_calls(&["verify"], &state_dir, &trace_file), 0);
+    assert!(
+        count_lock_calls(&["compact", "--in-place"], &state_dir, &trace_file) > 0,
+        "strace does not detect locks"
+    );
+}
+
+/// Runs a subcommand under strace, and returns the number of system calls that lock or unlock a
+/// file.
+fn count_lock_calls(args: &[&str], state_dir: &Path, trace_file: &Path) -> usize {
+    let status = Command::new("strace")
+        .args(["-f", "-qq", "-e", "trace=flock,fcntl", "-o"])
+        .arg(trace_file)
+        .arg(BINARY)
+        .args(args)
+        .arg("--state-dir")
+        .arg(state_dir)
+        .stdout(Stdio::null())
+        .status()
+        .unwrap();
+    assert!(status.success(), "{args:?}");
+
+    let trace = std::fs::read_to_string(trace_file).unwrap();
+    trace
+        .lines()
+        .filter(|call| call.contains("flock") || call.contains("SETLK"))
+        .count()
+}
+
+/// Starts a writer on a server in `state_dir`, and waits until the log has reached index 100.
+fn start_writer(state_dir: &Path, flags: &[&str]) -> StoreWriter {
+    let server_dir = state_dir.join(SERVER_ID);
+    let writer = StoreWriter::spawn(&server_dir, &[&["--run-for", "600s"], flags].concat());
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while !server_dir.join("raft-log.db").exists() || last_index(state_dir) < 100 {
+        assert!(Instant::now() < deadline, "the writer made no progress");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    writer
+}
+
+/// Runs the read-only subcommands in turn, and asserts that their output is consistent and that
+/// they do not block the writer.
+fn assert_subcommands_read_consistent_state(state_dir: &Path, allowed_findings: &[&str]) {
+    let invocation_count = number("RUNNING_LOOKS", 60);
+    let server_dir = state_dir.join(SERVER_ID);
+    let server_dir = server_dir.to_str().unwrap();
+    let log_path = format!("{server_dir}/raft-log.db");
+    let index_before = last_index(state_dir);
+
+    for invocation in 0..invocation_count {
+        match invocation % 6 {
+            0 | 5 => {
+                let output =
+                    run_promptly(&["verify", "--state-dir", server_dir, "--format", "json"]);
+                assert_only_allowed_findings(&parse_json_output(&output), allowed_findings);
+            }
+            1 => {
+                run_successfully(&["info", "--state-dir", server_dir]);
+            }
+            2 => {
+                let entries =
+                    run_successfully(&["log", "--state-dir", server_dir, "--format", "json"]);
+                assert_log_has_no_gaps(&entries, allowed_findings);
+            }
+            3 => {
+                run_successfully(&["log", "stats", "--state-dir", server_dir]);
+            }
+            _ => {
+                let stdout = run_successfully(&["pages", &log_path, "map", "--format", "json"]);
+                let page_map: Value = serde_json::from_str(&stdout).unwrap();
+                assert_eq!(page_map["damaged"], json!([]), "{stdout}");
+            }
+        }
+    }
+    assert!(
+        last_index(state_dir) > index_before,
+        "the writer made no progress"
+    );
+}
+
+fn assert_only_allowed_findings(report: &Value, allowed_findings: &[&str]) {
+    for finding in report["findings"].as_array().unwrap() {
         assert!(
-            strace.stdout(Stdio::null()).status().unwrap().success(),
-            "{args:?}"
+            allowed_findings.contains(&finding["id"].as_str().unwrap()),
+            "{report:#}"
         );
-        let calls = std::fs::read_to_string(trace).unwrap();
-        calls
-            .lines()
-            .filter(|call| call.contains("flock") || call.contains("SETLK"))
-            .count()
-    };
-    assert_eq!((locks(&["info"]), locks(&["verify"])), (0, 0));
-    assert!(locks(&["compact", "--in-place"]) > 0, "a lock is seen");
+    }
+}
+
+/// Asserts that the entries that `log` printed have consecutive indexes.
+///
+/// If the writer deletes old entries, it can overtake the reader. The reader then continues at the
+/// new start of the log, so a gap is valid if all entries that the writer keeps follow it.
+fn assert_log_has_no_gaps(json_lines: &str, allowed_findings: &[&str]) {
+    let writer_deletes_entries = allowed_findings.contains(&MISSING_LOG_PREFIX);
+    let mut indexes = Vec::new();
+    for line in json_lines.lines() {
+        let entry: Value = serde_json::from_str(line).unwrap();
+        indexes.push(entry["index"].as_u64().unwrap());
+    }
+
+    for pair in indexes.windows(2) {
+        let is_consecutive = pair[1] == pair[0] + 1;
+        let is_new_log_start = writer_deletes_entries
+            && pair[1] > pair[0]
+            && indexes.last() >= Some(&(pair[1] + TRAILING_ENTRY_COUNT - 1));
+        assert!(is_consecutive || is_new_log_start, "gaps in {indexes:?}");
+    }
+}
+
+/// Returns the last log index that `info` reports, or 0 if it reports none.
+fn last_index(state_dir: &Path) -> u64 {
+    let output = run_binary(&[
+        "info",
+        "--format",
+        "json",
+        "--state-dir",
+        state_dir.to_str().unwrap(),
+    ]);
+    parse_json_output(&output)["nodes"][0]["last_index"]
+        .as_u64()
+        .unwrap_or(0)
+}
+
+/// Runs a subcommand that must succeed without waiting for a lock, and returns its stdout.
+fn run_successfully(args: &[&str]) -> String {
+    let output = run_promptly(args);
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(
+        output.status.code(),
+        Some(0),
+        "{args:?}\n{stdout}\n{stderr}"
+    );
+    stdout
+}
+
+/// Runs a subcommand, and asserts that it ends within 30 seconds.
+fn run_promptly(args: &[&str]) -> Output {
+    let start = Instant::now();
+    let output = run_binary(args);
+    assert!(
+        start.elapsed() < Duration::from_secs(30),
+        "{args:?} waited {:?}",
+        start.elapsed()
+    );
+    output
+}
+
+fn run_binary(args: &[&str]) -> Output {
+    Command::new(BINARY).args(args).output().unwrap()
+}
+
+fn parse_json_output(output: &Output) -> Value {
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"))
 }

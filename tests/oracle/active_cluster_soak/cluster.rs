@@ -1,5 +1,5 @@
-//! The cluster that works all the time: blocks are committed, leadership moves, and nodes are
-//! stopped and killed.
+//! The cluster of the soak test, which commits blocks while leadership is transferred and servers
+//! are stopped or killed.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,124 +16,130 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::common::state::run;
 use crate::common::{SplitMix, nothing_left};
 
-pub(super) const IDS: [&str; 3] = ["s1", "s2", "s3"];
+pub(super) const SERVER_IDS: [&str; 3] = ["s1", "s2", "s3"];
 pub(super) const RELEASE: &str = "v0.9.4";
-/// Snapshots are taken all the time, and little log is kept: a node that was away for some seconds
-/// is sent one.
-const FLAGS: [&str; 3] = [
+
+/// These flags cause frequent snapshots and a short log, so that the leader must send a snapshot to
+/// a server that was down for a few seconds.
+const CONDUCTOR_FLAGS: [&str; 3] = [
     "--raft.snapshot-interval=5s",
     "--raft.snapshot-threshold=32",
     "--raft.trailing-logs=16",
 ];
-/// Between two blocks.
 const BLOCK_TIME: Duration = Duration::from_millis(250);
-/// Until somebody leads and sequences, on a machine under load.
-const PATIENCE: Duration = Duration::from_secs(90);
-const POLL: Duration = Duration::from_millis(100);
+/// The time within which there must be a leader with an active sequencer, even on a busy host.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(90);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Three op-conductors on directories of this machine.
-pub(super) struct Cluster {
+/// Three op-conductors in containers, whose state is in a directory of the host.
+pub(super) struct SoakCluster {
     conductors: Conductors,
-    name: String,
-    directory: TempDir,
-    chain: Mutex<Chain>,
-    events: Mutex<BTreeMap<&'static str, u64>>,
+    /// The prefix of the names of all containers.
+    site_name: String,
+    temp_dir: TempDir,
+    history: Mutex<BlockHistory>,
+    event_counts: Mutex<BTreeMap<&'static str, u64>>,
 }
 
-/// The blocks that leaders were given.
-struct Chain {
-    /// Hash of each by its number, also of one that nobody acknowledged yet.
+/// The blocks that were submitted to leaders.
+struct BlockHistory {
+    /// The hash of each block by number, including a block that is not acknowledged yet.
     hashes: BTreeMap<u64, String>,
-    acknowledged: Envelope,
+    last_acknowledged: Envelope,
 }
 
-impl Cluster {
-    /// Generates the state with the command, and starts it.
-    pub(super) async fn start() -> Cluster {
+/// An event that disturbs the cluster.
+#[derive(Clone, Copy)]
+enum ClusterFault {
+    TransferLeadership,
+    StopServer,
+    KillServer,
+}
+
+impl SoakCluster {
+    /// Generates the state with the binary, and starts all servers on it.
+    pub(super) async fn start() -> SoakCluster {
         docker_answers()
             .await
             .unwrap_or_else(|reason| panic!("{reason}"));
         let site = Site::create().await.unwrap();
-        let name = site.name().to_owned();
-        let image = Image::of(&format!("op-conductor:{RELEASE}").parse().unwrap(), &|_| ())
-            .await
-            .unwrap();
+        let site_name = site.name().to_owned();
+        let target = format!("op-conductor:{RELEASE}").parse().unwrap();
+        let image = Image::of(&target, &|_| ()).await.unwrap();
         let image = ConductorImage::of(image, &site).await.unwrap();
-        let stub = Image::stub(&|_| ()).await.unwrap();
-        let (mut conductors, directory) = (Conductors::new(site), tempfile::tempdir().unwrap());
-        let state = directory.path().join("state");
-        generate(&state);
-        for id in IDS {
+        let stub_image = Image::stub(&|_| ()).await.unwrap();
+
+        let mut conductors = Conductors::new(site);
+        let temp_dir = tempfile::tempdir().unwrap();
+        let state_dir = temp_dir.path().join("state");
+        generate_state(&state_dir);
+        for id in SERVER_IDS {
             conductors
-                .start_stub(&stub, id, SAMPLE_HEAD, ChainHead::Seeded)
+                .start_stub(&stub_image, id, SAMPLE_HEAD, ChainHead::Seeded)
                 .await
                 .unwrap();
             conductors
-                .start_on(&image, id, &state.join(id), &FLAGS)
+                .start_on(&image, id, &state_dir.join(id), &CONDUCTOR_FLAGS)
                 .await
                 .unwrap();
         }
-        let acknowledged = Envelope::decode(SAMPLE_HEAD).unwrap();
-        let Head { number, hash, .. } = acknowledged.head();
-        let chain = Mutex::new(Chain {
+
+        let first_block = Envelope::decode(SAMPLE_HEAD).unwrap();
+        let Head { number, hash, .. } = first_block.head();
+        let history = BlockHistory {
             hashes: [(number, hash.to_string())].into(),
-            acknowledged,
-        });
-        Cluster {
+            last_acknowledged: first_block,
+        };
+        SoakCluster {
             conductors,
-            name,
-            directory,
-            chain,
-            events: Mutex::default(),
+            site_name,
+            temp_dir,
+            history: Mutex::new(history),
+            event_counts: Mutex::default(),
         }
     }
 
-    /// The directory that has those of the nodes.
-    pub(super) fn state(&self) -> PathBuf {
-        self.directory.path().join("state")
+    /// Returns the directory that contains the directories of all servers.
+    pub(super) fn state_dir(&self) -> PathBuf {
+        self.temp_dir.path().join("state")
     }
 
-    fn chain(&self) -> MutexGuard<'_, Chain> {
-        self.chain.lock().unwrap()
+    fn history(&self) -> MutexGuard<'_, BlockHistory> {
+        self.history.lock().unwrap()
     }
 
-    /// The last block that a leader acknowledged.
-    pub(super) fn acknowledged(&self) -> Envelope {
-        self.chain().acknowledged.clone()
+    /// Returns the latest block that a leader has acknowledged.
+    pub(super) fn last_acknowledged(&self) -> Envelope {
+        self.history().last_acknowledged.clone()
     }
 
-    /// The hash of the block with this number, if a leader was given one.
-    pub(super) fn hash_of(&self, number: u64) -> Option<String> {
-        self.chain().hashes.get(&number).cloned()
+    /// Returns the hash of the block with this number, if one was submitted to a leader.
+    pub(super) fn block_hash(&self, number: u64) -> Option<String> {
+        self.history().hashes.get(&number).cloned()
     }
 
-    fn count(&self, event: &'static str) {
-        *self.events.lock().unwrap().entry(event).or_default() += 1;
+    fn count_event(&self, event: &'static str) {
+        *self.event_counts.lock().unwrap().entry(event).or_default() += 1;
     }
 
-    /// What happened to the nodes, and how often.
-    pub(super) async fn events(&self) -> BTreeMap<&'static str, u64> {
-        let led = self
-            .conductors
-            .campaigns()
-            .await
-            .unwrap()
-            .iter()
-            .filter(|campaign| campaign.leads)
-            .count();
-        let mut events = self.events.lock().unwrap().clone();
-        events.insert("leaders, one after the other", led as u64);
-        events
+    /// Returns the number of blocks, faults and won elections so far.
+    pub(super) async fn event_counts(&self) -> BTreeMap<&'static str, u64> {
+        let campaigns = self.conductors.campaigns().await.unwrap();
+        let won_count = campaigns.iter().filter(|campaign| campaign.leads).count();
+        let mut counts = self.event_counts.lock().unwrap().clone();
+        counts.insert("leaders", won_count as u64);
+        counts
     }
 
-    /// Commits a block after the other, through whoever leads, and gives it to all execution
-    /// clients, as gossip does.
-    pub(super) async fn commits_until(&self, end: Instant) {
-        let mut leader = self.leader().await;
-        while Instant::now() < end {
-            let block = self.acknowledged().child().unwrap();
+    /// Commits one block after another through the current leader, and sends each to all execution
+    /// clients as gossip would.
+    pub(super) async fn commit_blocks_until(&self, deadline: Instant) {
+        let mut leader = self.wait_for_leader().await;
+        while Instant::now() < deadline {
+            let block = self.last_acknowledged().child().unwrap();
             let Head { number, hash, .. } = block.head();
-            self.chain().hashes.insert(number, hash.to_string());
+            self.history().hashes.insert(number, hash.to_string());
+
             let params = json!([block.to_json().unwrap()]);
             while self
                 .conductors
@@ -141,102 +147,123 @@ impl Cluster {
                 .await
                 .is_err()
             {
-                leader = self.leader().await;
+                leader = self.wait_for_leader().await;
             }
-            self.chain().acknowledged = block;
-            self.count("blocks");
+            self.history().last_acknowledged = block;
+            self.count_event("blocks");
+
             self.conductors.post_to_stubs(&params[0]).await.unwrap();
             sleep(BLOCK_TIME).await;
         }
     }
 
-    /// The node that leads, and whose sequencer runs.
-    async fn leader(&self) -> String {
-        let end = Instant::now() + PATIENCE;
+    /// Waits for a leader whose sequencer is active, and returns its id.
+    async fn wait_for_leader(&self) -> String {
+        let deadline = Instant::now() + LEADER_TIMEOUT;
         loop {
-            for id in IDS {
-                // Only a leader hands this on to its op-node.
-                let active = self
+            for id in SERVER_IDS {
+                // Only the leader forwards this call to its op-node.
+                let response = self
                     .conductors
                     .call(id, "admin_sequencerActive", &json!([]))
                     .await;
-                if active.is_ok_and(|active| active == true) {
+                if response.is_ok_and(|is_active| is_active == true) {
                     return id.to_owned();
                 }
             }
-            if Instant::now() > end {
+            if Instant::now() > deadline {
                 panic!(
-                    "nobody leads and sequences\n{}",
+                    "no leader has an active sequencer\n{}",
                     self.conductors.logs().await
                 );
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Moves leadership, and stops and kills nodes, one at a time.
-    pub(super) async fn is_disturbed_until(&self, end: Instant, mut random: SplitMix) {
-        let mut events = Vec::new();
+    /// Injects one fault every 6 to 16 seconds. Each kind of fault occurs once before any kind is
+    /// repeated.
+    pub(super) async fn inject_faults_until(&self, deadline: Instant, mut random: SplitMix) {
+        let mut pending = Vec::new();
         loop {
-            let next = Instant::now() + Duration::from_millis(6_000 + random.below(10_000));
-            // The last one is over some time before the end.
-            if next + Duration::from_secs(15) > end {
-                return sleep_until(end).await;
+            let fault_time = Instant::now() + Duration::from_millis(6_000 + random.below(10_000));
+            // The cluster needs time to recover from the last fault before the deadline.
+            if fault_time + Duration::from_secs(15) > deadline {
+                return sleep_until(deadline).await;
             }
-            sleep_until(next).await;
-            if events.is_empty() {
-                events.extend(["transfers", "stops", "kills"]);
+            sleep_until(fault_time).await;
+
+            if pending.is_empty() {
+                pending.extend([
+                    ClusterFault::TransferLeadership,
+                    ClusterFault::StopServer,
+                    ClusterFault::KillServer,
+                ]);
             }
-            let event = events.swap_remove(random.index(events.len()));
-            self.count(event);
-            let id = IDS[random.index(IDS.len())];
-            match event {
-                "transfers" => {
-                    // The leader may be another one by now.
-                    let _ = self
-                        .conductors
-                        .call(&self.leader().await, "conductor_transferLeader", &json!([]))
-                        .await;
-                    continue;
-                }
-                "stops" => self.conductors.stop(id).await.unwrap(),
-                _ => self.conductors.kill(id).await.unwrap(),
-            }
-            sleep(Duration::from_millis(random.below(9_000))).await;
-            self.conductors.restart(id).await.unwrap();
+            let fault = pending.swap_remove(random.index(pending.len()));
+            self.inject_fault(fault, &mut random).await;
         }
     }
 
-    /// Removes the containers, and then the directories.
-    pub(super) async fn end(self) {
+    /// Injects one fault. A server that is stopped or killed restarts after up to 9 seconds.
+    async fn inject_fault(&self, fault: ClusterFault, random: &mut SplitMix) {
+        let id = SERVER_IDS[random.index(SERVER_IDS.len())];
+        match fault {
+            ClusterFault::TransferLeadership => {
+                self.count_event("transfers");
+                let leader = self.wait_for_leader().await;
+                // The call fails if the leader has changed in the meantime.
+                let _ = self
+                    .conductors
+                    .call(&leader, "conductor_transferLeader", &json!([]))
+                    .await;
+                return;
+            }
+            ClusterFault::StopServer => {
+                self.count_event("stops");
+                self.conductors.stop(id).await.unwrap();
+            }
+            ClusterFault::KillServer => {
+                self.count_event("kills");
+                self.conductors.kill(id).await.unwrap();
+            }
+        }
+        sleep(Duration::from_millis(random.below(9_000))).await;
+        self.conductors.restart(id).await.unwrap();
+    }
+
+    /// Removes the containers, and then the state.
+    pub(super) async fn shut_down(self) {
         self.conductors.end().await.unwrap();
-        nothing_left(&self.name);
-        self.directory.close().unwrap();
+        nothing_left(&self.site_name);
+        self.temp_dir.close().unwrap();
     }
 }
 
-fn generate(state: &Path) {
-    let nodes = IDS.map(Conductors::address).join(",");
-    let head = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
-    let ids = IDS.join(",");
-    let flags = [
+/// Generates the state of all servers, with s2 as the initial leader.
+fn generate_state(state_dir: &Path) {
+    let addresses = SERVER_IDS.map(Conductors::address).join(",");
+    let head_file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
+    let ids = SERVER_IDS.join(",");
+    let (code, _, stderr) = run(&[
         "generate",
         "--nodes",
-        &nodes,
+        &addresses,
         "--server-ids",
         &ids,
         "--initial-leader",
         "s2",
         "--unsafe-head",
-        head,
-    ];
-    let (code, _, stderr) = run(&[&flags[..], &["--output-dir", state.to_str().unwrap()]].concat());
+        head_file,
+        "--output-dir",
+        state_dir.to_str().unwrap(),
+    ]);
     assert_eq!(code, 0, "{stderr}");
 }
 
-/// The members as the command shows them.
-pub(super) fn members() -> Value {
-    let member =
-        |id: &str| json!({"suffrage": "voter", "id": id, "address": Conductors::address(id)});
-    Value::Array(IDS.map(member).into())
+/// Returns the members of the cluster as they appear in the JSON output of `info` and `verify`.
+pub(super) fn expected_members() -> Value {
+    let members = SERVER_IDS
+        .map(|id| json!({"suffrage": "voter", "id": id, "address": Conductors::address(id)}));
+    Value::Array(members.into())
 }

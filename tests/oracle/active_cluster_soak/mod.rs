@@ -1,9 +1,9 @@
-//! Unmodified op-conductors at work for minutes or hours, while the command looks at their state,
-//! copies it, restores and recovers the copies, in random order. Every answer is compared with what
-//! the leaders acknowledged.
+//! A soak test. Unmodified op-conductors commit blocks for minutes or hours, while the binary
+//! inspects and backs up their state, and restores and recovers the backups, in random order. Every
+//! result is compared with the blocks that the leaders acknowledged.
 //!
-//! `SOAK_MINUTES` sets how long it takes, and `SOAK_SEED` the order. Tests begin in the order of
-//! their names, so this one doesn't end long after the others.
+//! The environment variable `SOAK_MINUTES` sets the duration, and `SOAK_SEED` sets the order. Tests
+//! start in alphabetical order, so the name of this module makes the long test start early.
 
 mod checker;
 mod cluster;
@@ -12,41 +12,63 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use self::checker::Looks;
-use self::cluster::{Cluster, IDS, RELEASE};
+use self::checker::SoakChecker;
+use self::cluster::{RELEASE, SERVER_IDS, SoakCluster};
 use crate::common::{SLOTS, SplitMix, number};
 use crate::recover::conductor::Booted;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_answer_lacks_what_a_working_cluster_acknowledged() {
-    let (minutes, seed) = (number("SOAK_MINUTES", 4), number("SOAK_SEED", 1));
+async fn results_contain_every_block_that_active_cluster_acknowledged() {
+    let minutes = number("SOAK_MINUTES", 4);
+    let seed = number("SOAK_SEED", 1);
     println!("SOAK_SEED={seed}");
-    let _slot = SLOTS.acquire_many(2).await.unwrap();
-    let cluster = Cluster::start().await;
-    // Until the first leader has reached all of them, they are as they were generated.
-    cluster
-        .commits_until(Instant::now() + Duration::from_secs(2))
-        .await;
-    let end = Instant::now() + Duration::from_mins(minutes);
-    let place = tempfile::tempdir().unwrap();
-    let mut looks = Looks::new(&cluster, place.path(), SplitMix(seed));
-    tokio::join!(
-        cluster.commits_until(end),
-        cluster.is_disturbed_until(end, SplitMix(!seed)),
-        looks.until(end)
-    );
-    let last = looks.last().await;
-    println!("{:?}\n{:?}", cluster.events().await, looks.asked());
-    let (_place, state, leader) = looks.recovered().await;
-    let found = looks.found().to_vec();
-    cluster.end().await;
+    let _slots = SLOTS.acquire_many(2).await.unwrap();
 
-    let ids = IDS.map(str::to_owned);
-    let booted = Booted::start(RELEASE, &state, &ids, &last.encode()).await;
-    booted
-        .sequences("recovered from a backup", leader, &last.encode())
+    // The servers keep their generated state until the first leader has reached all of them.
+    let cluster = SoakCluster::start().await;
+    cluster
+        .commit_blocks_until(Instant::now() + Duration::from_secs(2))
         .await;
-    booted.commit_child(leader, &last.encode()).await;
-    booted.end(&ids, &state.join("left")).await;
-    assert_eq!(found, [""; 0], "{} findings on sound state", found.len());
+
+    // Commit blocks, inject faults and run checks concurrently.
+    let deadline = Instant::now() + Duration::from_mins(minutes);
+    let scratch_dir = tempfile::tempdir().unwrap();
+    let mut checker = SoakChecker::new(&cluster, scratch_dir.path(), SplitMix(seed));
+    tokio::join!(
+        cluster.commit_blocks_until(deadline),
+        cluster.inject_faults_until(deadline, SplitMix(!seed)),
+        checker.run_checks_until(deadline)
+    );
+
+    // Recover the cluster from a final backup.
+    let last_block = checker.take_final_backup().await.encode();
+    println!(
+        "{:?}\n{:?}",
+        cluster.event_counts().await,
+        checker.invocation_counts
+    );
+    let recovered = checker.recover_latest_backup().await;
+    let failures = checker.failures.clone();
+    cluster.shut_down().await;
+
+    // The recovered cluster must continue from the last acknowledged block.
+    let ids = SERVER_IDS.map(str::to_owned);
+    let booted = Booted::start(RELEASE, &recovered.state_dir, &ids, &last_block).await;
+    booted
+        .sequences(
+            "recovered from a backup",
+            recovered.initial_leader,
+            &last_block,
+        )
+        .await;
+    booted
+        .commit_child(recovered.initial_leader, &last_block)
+        .await;
+    booted.end(&ids, &recovered.state_dir.join("left")).await;
+
+    assert!(
+        failures.is_empty(),
+        "{} failures on healthy state: {failures:#?}",
+        failures.len()
+    );
 }

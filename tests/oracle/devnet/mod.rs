@@ -1,5 +1,11 @@
-//! A chain on one sequencer, and two servers that are to join it: unmodified programs on this
-//! machine, each server at an address of its own, so that all have the ports that people use.
+//! A local OP Stack chain of three servers that run unmodified op-geth, op-node and op-conductor
+//! processes.
+//!
+//! Each server has its own loopback address, so that all programs can use their usual ports.
+
+pub(crate) mod block_monitor;
+pub(crate) mod guide_runner;
+pub(crate) mod rpc;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -13,347 +19,387 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// A program starts within this time, also on a machine that has other work.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
+/// The time within which a program starts, even on a busy host.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// The programs of all servers; they end when this is dropped.
+/// The indexes of the three servers.
+pub(crate) const SERVERS: [usize; 3] = [0, 1, 2];
+
+/// The processes and files of a devnet. Dropping it kills the processes.
 pub(crate) struct Devnet {
     dir: TempDir,
-    /// The first three numbers of all addresses.
-    network: String,
-    programs: BTreeMap<(String, String), Program>,
-    /// Whether users still send transactions.
-    is_used: Arc<()>,
+    /// The first three octets of all addresses.
+    subnet: String,
+    /// The running programs, by host and program name.
+    processes: BTreeMap<(String, String), RunningProgram>,
+    /// A background thread sends transactions until this token is dropped.
+    traffic_token: Arc<()>,
 }
 
-struct Program {
+struct RunningProgram {
     child: Child,
-    arguments: Vec<String>,
+    flags: Vec<String>,
 }
 
 impl Drop for Devnet {
     fn drop(&mut self) {
-        self.programs.values_mut().for_each(|program| {
-            let _ = program.child.kill().and_then(|()| program.child.wait());
-        });
-    }
-}
-
-/// Calls a method; its result, when there is one.
-pub(crate) fn ask(url: &str, method: &str, params: &Value) -> Option<Value> {
-    answer(url, method, params)?.get("result").cloned()
-}
-
-/// Calls a method; why it was refused.
-pub(crate) fn refusal(url: &str, method: &str, params: &Value) -> String {
-    answer(url, method, params).unwrap()["error"]["message"]
-        .as_str()
-        .unwrap_or_default()
-        .to_owned()
-}
-
-fn answer(url: &str, method: &str, params: &Value) -> Option<Value> {
-    let config = ureq::Agent::config_builder()
-        .timeout_global(Some(Duration::from_secs(2)))
-        .proxy(None);
-    let question =
-        json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
-    let request = ureq::Agent::from(config.build())
-        .post(url)
-        .content_type("application/json")
-        .send(question);
-    serde_json::from_str(&request.ok()?.body_mut().read_to_string().ok()?).ok()
-}
-
-/// Repeats a question until it has an answer.
-pub(crate) fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + PATIENCE;
-    loop {
-        if let Some(found) = look() {
-            return found;
+        for process in self.processes.values_mut() {
+            if process.child.kill().is_ok() {
+                let _ = process.child.wait();
+            }
         }
-        assert!(Instant::now() < end, "waited for {what}");
-        std::thread::sleep(Duration::from_millis(50));
     }
-}
-
-/// A program that oracle/build.sh makes.
-pub(crate) fn binary(name: &str) -> PathBuf {
-    let file = if name == "op-conductor" {
-        "op-conductor-v0.9.4"
-    } else {
-        name
-    };
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("oracle/bin")
-        .join(file);
-    assert!(
-        path.is_file(),
-        "{file} is missing: run oracle/build.sh op-node op-geth payments op-conductor:v0.9.4 (needs Go)"
-    );
-    path
 }
 
 impl Devnet {
-    /// Starts an L1, and an op-geth for each of three servers.
+    /// Starts a devnet with a block time of one second.
     pub(crate) fn start() -> Devnet {
-        Devnet::with_blocks_each(1)
+        Devnet::start_with_block_time(1)
     }
 
-    /// The same for a chain whose blocks are so many seconds apart.
-    pub(crate) fn with_blocks_each(seconds: u64) -> Devnet {
-        let id = std::process::id();
-        let network = format!("127.{}.{}", 1 + id / 256 % 250, id % 256);
-        let mut it = Devnet {
+    /// Starts an L1 and the op-geth of each server, and begins to send transactions. The caller
+    /// starts op-node and op-conductor.
+    pub(crate) fn start_with_block_time(block_time_secs: u64) -> Devnet {
+        // The process id keeps the addresses of concurrent test runs apart.
+        let pid = std::process::id();
+        let mut devnet = Devnet {
             dir: tempfile::tempdir().unwrap(),
-            network,
-            programs: BTreeMap::new(),
-            is_used: Arc::default(),
+            subnet: format!("127.{}.{}", 1 + pid / 256 % 250, pid % 256),
+            processes: BTreeMap::new(),
+            traffic_token: Arc::default(),
         };
+
         let genesis = Genesis::now();
-        for (file, bytes) in [
-            ("l1.json", &genesis.l1),
-            ("l2.json", &genesis.l2),
-            ("jwt", &b"11".repeat(32)),
-        ] {
-            fs::write(it.path().join(file), bytes).unwrap();
+        fs::write(devnet.path().join("l1.json"), &genesis.l1).unwrap();
+        fs::write(devnet.path().join("l2.json"), &genesis.l2).unwrap();
+        fs::write(devnet.path().join("jwt"), b"11".repeat(32)).unwrap();
+
+        devnet.start_l1();
+        for server in SERVERS {
+            devnet.start_execution_client(server);
         }
-        let l1 = it.address("l1");
-        let (files, data) = (it.text("."), it.text("l1"));
-        let init = [
-            "init",
-            "--state.scheme=hash",
-            "--datadir",
-            &data,
-            &it.text("l1.json"),
-        ]
-        .map(str::to_owned);
-        let made = Command::new(binary("op-geth")).args(init).output().unwrap();
+        devnet.connect_execution_clients();
+        devnet.write_rollup_config(&genesis, block_time_secs);
+        devnet.start_transactions();
+        devnet
+    }
+
+    /// Initializes and starts the op-geth that serves as the L1.
+    fn start_l1(&mut self) {
+        let host = self.l1_host();
+        let data_dir = self.path_string("l1");
+        let init = Command::new(program_path("op-geth"))
+            .args(["init", "--state.scheme=hash", "--datadir", &data_dir])
+            .arg(self.path_string("l1.json"))
+            .output()
+            .unwrap();
         assert!(
-            made.status.success(),
+            init.status.success(),
             "{}",
-            String::from_utf8_lossy(&made.stderr)
+            String::from_utf8_lossy(&init.stderr)
         );
-        it.run(
-            &l1,
-            "op-geth",
-            &Place {
-                listen: &l1,
-                files: &files,
-                data: &data,
-                peer_port: 0,
-            }
-            .l1(),
-        );
-        for number in 0..3_u16 {
-            let host = it.server(number.into());
-            let peer_port = 30_310 + number;
-            let data = it.text(&host);
-            let mut flags = Place {
-                listen: &host,
-                files: &files,
-                data: &data,
-                peer_port,
-            }
-            .client();
-            // The last one counts. A test can set the client back.
-            flags.push("--http.api=eth,net,web3,admin,debug".to_owned());
-            it.run(&host, "op-geth", &flags);
+
+        let shared_dir = self.path_string(".");
+        let flags = Place {
+            listen: &host,
+            files: &shared_dir,
+            data: &data_dir,
+            peer_port: 0,
         }
-        it.connect();
-        let first = |host: &str| {
-            let block = || {
-                ask(
-                    &format!("http://{host}:8545"),
-                    "eth_getBlockByNumber",
-                    &json!(["0x0", false]),
-                )
-            };
-            wait_for("the first block", block)["hash"]
-                .as_str()
-                .unwrap()
-                .to_owned()
-        };
-        let rollup = genesis.rollup(&first(&l1), &first(&it.server(0)));
-        let mut rollup: Value = serde_json::from_slice(&rollup).unwrap();
-        rollup["block_time"] = seconds.into();
-        let rollup = rollup.to_string();
-        for server in 0..3 {
-            fs::write(it.home(&it.server(server)).join("rollup.json"), &rollup).unwrap();
-        }
-        fs::write(it.path().join("rollup.json"), rollup).unwrap();
-        it.pay();
-        it
+        .l1();
+        self.start_program(&host, "op-geth", &flags);
     }
 
-    /// Makes all op-geth peers, which they forget when they end.
-    pub(crate) fn connect(&self) {
-        let urls = [0, 1, 2].map(|server| format!("http://{}:8545", self.server(server)));
-        let peer = |server: usize| {
-            let info = wait_for("op-geth", || {
-                ask(&urls[server], "admin_nodeInfo", &json!([]))
-            });
-            let key = info["enode"]
-                .as_str()
-                .unwrap()
-                .split('@')
-                .next()
-                .unwrap()
-                .to_owned();
-            format!("{key}@{}:{}", self.server(server), 30_310 + server)
-        };
-        let peers = [0, 1, 2].map(peer);
-        for (url, own) in urls.iter().zip(&peers) {
-            peers
-                .iter()
-                .filter(|peer| *peer != own)
-                .for_each(|peer| drop(ask(url, "admin_addPeer", &json!([peer]))));
+    fn start_execution_client(&mut self, server: usize) {
+        let host = self.host(server);
+        let shared_dir = self.path_string(".");
+        let data_dir = self.path_string(&host);
+        let mut flags = Place {
+            listen: &host,
+            files: &shared_dir,
+            data: &data_dir,
+            peer_port: execution_peer_port(server),
+        }
+        .client();
+        // This overrides the earlier `--http.api`. Tests need `debug` to roll the client back.
+        flags.push("--http.api=eth,net,web3,admin,debug".to_owned());
+        self.start_program(&host, "op-geth", &flags);
+    }
+
+    /// Makes all execution clients peers of each other. op-geth loses its peers when it restarts.
+    pub(crate) fn connect_execution_clients(&self) {
+        let enode_urls = SERVERS.map(|server| self.enode_url(server));
+        for server in SERVERS {
+            for peer in &enode_urls {
+                if *peer != enode_urls[server] {
+                    rpc::call_with(&self.execution_url(server), "admin_addPeer", &json!([peer]));
+                }
+            }
         }
     }
 
-    /// Sends transactions to all clients, some each second: without them, two sequencers make the
-    /// same blocks.
-    fn pay(&self) {
-        let payments = Command::new(binary("payments"))
+    /// Waits for a server's execution client, and returns the URL at which its peers reach it.
+    fn enode_url(&self, server: usize) -> String {
+        let info = wait_for("op-geth", || {
+            rpc::call(&self.execution_url(server), "admin_nodeInfo")
+        });
+        let identity = info["enode"].as_str().unwrap().split('@').next().unwrap();
+        format!(
+            "{identity}@{}:{}",
+            self.host(server),
+            execution_peer_port(server)
+        )
+    }
+
+    /// Writes `rollup.json` to the shared directory and to each server's home directory.
+    fn write_rollup_config(&self, genesis: &Genesis, block_time_secs: u64) {
+        let l1_hash = genesis_hash(&self.l1_host());
+        let l2_hash = genesis_hash(&self.host(0));
+        let mut config: Value =
+            serde_json::from_slice(&genesis.rollup(&l1_hash, &l2_hash)).unwrap();
+        config["block_time"] = block_time_secs.into();
+
+        let config = config.to_string();
+        for server in SERVERS {
+            fs::write(
+                self.home_dir(&self.host(server)).join("rollup.json"),
+                &config,
+            )
+            .unwrap();
+        }
+        fs::write(self.path().join("rollup.json"), config).unwrap();
+    }
+
+    /// Starts to send a few transactions per second to all execution clients. Without transactions,
+    /// two sequencers would produce identical blocks.
+    fn start_transactions(&self) {
+        let output = Command::new(program_path("payments"))
             .arg("5000")
             .output()
             .unwrap();
-        let payments = String::from_utf8(payments.stdout).unwrap();
-        let urls = [0, 1, 2].map(|server| format!("http://{}:8545", self.server(server)));
-        let is_used = Arc::downgrade(&self.is_used);
+        let transactions = String::from_utf8(output.stdout).unwrap();
+        let urls = SERVERS.map(|server| self.execution_url(server));
+        let traffic_token = Arc::downgrade(&self.traffic_token);
         std::thread::spawn(move || {
-            for payment in payments.lines().take_while(|_| is_used.upgrade().is_some()) {
-                urls.iter()
-                    .for_each(|url| drop(ask(url, "eth_sendRawTransaction", &json!([payment]))));
+            for transaction in transactions.lines() {
+                if traffic_token.upgrade().is_none() {
+                    return;
+                }
+                for url in &urls {
+                    rpc::call_with(url, "eth_sendRawTransaction", &json!([transaction]));
+                }
                 std::thread::sleep(Duration::from_millis(200));
             }
         });
     }
 
-    /// Ends the payments: with them, op-geth goes back to few of its blocks.
-    pub(crate) fn rest(&mut self) {
-        self.is_used = Arc::default();
+    /// Stops sending transactions. If blocks contain transactions, op-geth can be rolled back to
+    /// only a few of them.
+    pub(crate) fn stop_transactions(&mut self) {
+        self.traffic_token = Arc::default();
     }
 
-    /// The directory in which the programs of a server run.
-    pub(crate) fn home(&self, host: &str) -> PathBuf {
-        let home = self.path().join(format!("home-{host}"));
-        fs::create_dir_all(&home).unwrap();
-        home
-    }
-
-    /// What all servers have.
+    /// Returns the directory that all servers share.
     pub(crate) fn path(&self) -> &Path {
         self.dir.path()
     }
 
-    fn text(&self, name: &str) -> String {
+    /// Returns the path of `name` in the shared directory, for use in a flag.
+    fn path_string(&self, name: &str) -> String {
         self.path().join(name).to_str().unwrap().to_owned()
     }
 
-    fn address(&self, name: &str) -> String {
-        let last = if name == "l1" {
-            9
-        } else {
-            10 + name.parse::<u8>().unwrap()
-        };
-        format!("{}.{last}", self.network)
+    /// Returns the working directory of the programs on `host`, and creates it if necessary.
+    pub(crate) fn home_dir(&self, host: &str) -> PathBuf {
+        let home_dir = self.path().join(format!("home-{host}"));
+        fs::create_dir_all(&home_dir).unwrap();
+        home_dir
     }
 
-    /// Address of a server, counted from 0.
-    pub(crate) fn server(&self, number: usize) -> String {
-        self.address(&number.to_string())
+    /// Returns the file that receives the stdout and stderr of a program.
+    pub(crate) fn log_path(&self, host: &str, program: &str) -> PathBuf {
+        self.path().join(format!("{host}-{program}.log"))
     }
 
-    /// Flags of an op-node that has always sequenced alone, for this server.
-    pub(crate) fn node_flags(&self, host: &str) -> Vec<String> {
-        let number = (0..3).find(|number| self.server(*number) == host).unwrap();
-        let peers: Vec<String> = (0..3)
-            .map(|number| format!("/ip4/{}", self.server(number)))
-            .collect();
-        let files = self.text(".");
-        let place = Place {
+    fn l1_host(&self) -> String {
+        format!("{}.9", self.subnet)
+    }
+
+    /// Returns the IP address of the server with this zero-based index.
+    pub(crate) fn host(&self, server: usize) -> String {
+        format!("{}.{}", self.subnet, 10 + server)
+    }
+
+    pub(crate) fn raft_address(&self, server: usize) -> String {
+        format!("{}:50050", self.host(server))
+    }
+
+    pub(crate) fn execution_url(&self, server: usize) -> String {
+        rpc::execution_url(&self.host(server))
+    }
+
+    pub(crate) fn node_url(&self, server: usize) -> String {
+        rpc::node_url(&self.host(server))
+    }
+
+    pub(crate) fn conductor_url(&self, server: usize) -> String {
+        rpc::conductor_url(&self.host(server))
+    }
+
+    /// Returns the servers whose op-node reports that it is sequencing.
+    pub(crate) fn active_sequencers(&self) -> Vec<usize> {
+        SERVERS
+            .into_iter()
+            .filter(|&server| rpc::returns_true(&self.node_url(server), "admin_sequencerActive"))
+            .collect()
+    }
+
+    /// Returns the flags for an op-node on `host` that sequences without op-conductor.
+    pub(crate) fn standalone_node_flags(&self, host: &str) -> Vec<String> {
+        let server = SERVERS
+            .into_iter()
+            .find(|&server| self.host(server) == host)
+            .unwrap();
+        let peers = SERVERS.map(|peer| format!("/ip4/{}", self.host(peer)));
+        let shared_dir = self.path_string(".");
+        let l1_url = rpc::execution_url(&self.l1_host());
+
+        let mut flags = Place {
             listen: host,
-            files: &files,
+            files: &shared_dir,
             data: "",
             peer_port: 0,
-        };
-        let mut flags = place.node(
-            number,
-            &peers,
-            &format!("http://{}:8545", self.address("l1")),
-            host,
-        );
+        }
+        .node(server, &peers, &l1_url, host);
         flags.push("--rpc.port=9545".to_owned());
         flags
     }
 
-    /// Starts a program on a server, after the one of this name has ended.
-    pub(crate) fn run(&mut self, host: &str, name: &str, arguments: &[String]) {
-        self.stop(host, name);
+    /// Starts a program on `host`. If the program is already running there, it is stopped first.
+    pub(crate) fn start_program(&mut self, host: &str, program: &str, flags: &[String]) {
+        self.stop_program(host, program);
         let log = File::options()
             .create(true)
             .append(true)
-            .open(self.path().join(format!("{host}-{name}.log")))
+            .open(self.log_path(host, program))
             .unwrap();
-        let mut command = Command::new(binary(name));
-        command
-            .args(arguments)
-            .current_dir(self.home(host))
+        let child = Command::new(program_path(program))
+            .args(flags)
+            .current_dir(self.home_dir(host))
+            // Make op-conductor take snapshots within seconds instead of hours.
+            .env("OP_CONDUCTOR_RAFT_SNAPSHOT_INTERVAL", "1s")
+            .env("OP_CONDUCTOR_RAFT_SNAPSHOT_THRESHOLD", "8")
+            .env("OP_CONDUCTOR_RAFT_TRAILING_LOGS", "8")
             .stdin(Stdio::null())
-            .stdout(log.try_clone().unwrap());
-        // Snapshots come within seconds, and not after hours.
-        for (setting, value) in [
-            ("SNAPSHOT_INTERVAL", "1s"),
-            ("SNAPSHOT_THRESHOLD", "8"),
-            ("TRAILING_LOGS", "8"),
-        ] {
-            command.env(format!("OP_CONDUCTOR_RAFT_{setting}"), value);
-        }
-        let program = Program {
-            child: command.stderr(log).spawn().unwrap(),
-            arguments: arguments.to_vec(),
-        };
-        self.programs
-            .insert((host.to_owned(), name.to_owned()), program);
+            .stdout(log.try_clone().unwrap())
+            .stderr(log)
+            .spawn()
+            .unwrap();
+        self.processes.insert(
+            (host.to_owned(), program.to_owned()),
+            RunningProgram {
+                child,
+                flags: flags.to_vec(),
+            },
+        );
     }
 
-    /// The flags with which a program runs.
-    pub(crate) fn flags(&self, host: &str, name: &str) -> Vec<String> {
-        self.programs[&(host.to_owned(), name.to_owned())]
-            .arguments
+    /// Returns the flags with which a running program was started.
+    pub(crate) fn program_flags(&self, host: &str, program: &str) -> Vec<String> {
+        self.processes[&(host.to_owned(), program.to_owned())]
+            .flags
             .clone()
     }
 
-    /// Sends a signal to a program.
-    pub(crate) fn signal(&self, host: &str, name: &str, signal: Signal) {
-        let program = &self.programs[&(host.to_owned(), name.to_owned())];
-        kill_process(Pid::from_child(&program.child), signal).unwrap();
+    pub(crate) fn send_signal(&self, host: &str, program: &str, signal: Signal) {
+        let process = &self.processes[&(host.to_owned(), program.to_owned())];
+        kill_process(Pid::from_child(&process.child), signal).unwrap();
     }
 
-    /// Asks a program to end, and waits until it has.
-    pub(crate) fn stop(&mut self, host: &str, name: &str) {
-        let Some(mut program) = self.programs.remove(&(host.to_owned(), name.to_owned())) else {
+    /// Sends SIGTERM to a program and waits until it exits. Does nothing if the program was not
+    /// started.
+    pub(crate) fn stop_program(&mut self, host: &str, program: &str) {
+        let Some(mut process) = self
+            .processes
+            .remove(&(host.to_owned(), program.to_owned()))
+        else {
             return;
         };
-        let pid = Pid::from_child(&program.child);
-        // It may have been frozen, or have ended.
-        let _ = kill_process(pid, Signal::TERM).and_then(|()| kill_process(pid, Signal::CONT));
-        program.child.wait().unwrap();
+        // The process may have exited already. If it is frozen, it needs SIGCONT to handle SIGTERM.
+        let pid = Pid::from_child(&process.child);
+        if kill_process(pid, Signal::TERM).is_ok() {
+            let _ = kill_process(pid, Signal::CONT);
+        }
+        process.child.wait().unwrap();
     }
 
-    /// The ends of all logs, for a person who wants to know why.
-    pub(crate) fn logs(&self) -> String {
-        let mut text = String::new();
-        for (host, name) in self.programs.keys() {
-            let log = fs::read(self.path().join(format!("{host}-{name}.log"))).unwrap_or_default();
+    /// Returns the last log lines of all running programs.
+    pub(crate) fn log_tails(&self) -> String {
+        const MAX_LINES: usize = 15;
+        const MAX_LINE_CHARS: usize = 300;
+
+        let mut tails = String::new();
+        for (host, program) in self.processes.keys() {
+            let log = fs::read(self.log_path(host, program)).unwrap_or_default();
             let log = String::from_utf8_lossy(&log);
-            let last: Vec<&str> = log.lines().rev().take(15).collect();
-            text += &format!("---- {name} at {host}\n");
-            last.iter().rev().for_each(|line| {
-                text += &format!("{}\n", line.chars().take(300).collect::<String>())
-            });
+            let last_lines: Vec<&str> = log.lines().rev().take(MAX_LINES).collect();
+            tails += &format!("---- {program} at {host}\n");
+            for line in last_lines.iter().rev() {
+                tails.extend(line.chars().take(MAX_LINE_CHARS));
+                tails.push('\n');
+            }
         }
-        text
+        tails
     }
+}
+
+/// Calls `poll` until it returns a value. Panics with `description` after [`TIMEOUT`].
+pub(crate) fn wait_for<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        if let Some(value) = poll() {
+            return value;
+        }
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for {description}"
+        );
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// Calls `condition` until it returns true. Panics with `description` after [`TIMEOUT`].
+pub(crate) fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
+    wait_for(description, || condition().then_some(()));
+}
+
+/// Returns the path of a program that oracle/build.sh builds. Panics if it is missing.
+pub(crate) fn program_path(program: &str) -> PathBuf {
+    let file_name = if program == "op-conductor" {
+        "op-conductor-v0.9.4"
+    } else {
+        program
+    };
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("oracle/bin")
+        .join(file_name);
+    assert!(
+        path.is_file(),
+        "{file_name} is missing: run oracle/build.sh op-node op-geth payments op-conductor:v0.9.4 (needs Go)"
+    );
+    path
+}
+
+/// Returns the P2P port of a server's op-geth. The ports differ, because op-geth listens on all
+/// addresses.
+fn execution_peer_port(server: usize) -> u16 {
+    30_310 + u16::try_from(server).unwrap()
+}
+
+/// Waits for the op-geth on `host`, and returns the hash of its genesis block.
+fn genesis_hash(host: &str) -> String {
+    let block = wait_for("the genesis block", || {
+        rpc::get_block(&rpc::execution_url(host), "0x0")
+    });
+    block["hash"].as_str().unwrap().to_owned()
 }

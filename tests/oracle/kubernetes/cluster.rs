@@ -1,11 +1,7 @@
-//! The pods as containers, and what is expected of them after each event.
+//! Runs the pods of the StatefulSet as Docker containers, and commits blocks through their leader.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io::Write;
-use std::path::Path;
-use std::process::{Command, Stdio};
-use std::thread::{scope, sleep};
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use op_conductor_init::gate::testing::Site;
@@ -15,206 +11,136 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 use tokio::sync::SemaphorePermit;
 
-use super::kubelet::{ConfigMaps, Launch, data, run_job, text};
+use super::docker::{DockerOutput, import_binary_image, run_docker, try_docker};
+use super::kubelet::{
+    ConfigMaps, ContainerConfig, config_map_data, cron_job_containers, pod_index, run_kubectl_job,
+    stateful_set_container,
+};
+use super::manifests::{expect_string, object_name, objects_of_kind};
 use crate::common::{SLOTS, nothing_left};
 
-const PATIENCE: Duration = Duration::from_mins(2);
-/// Between two looks, and before an init container starts again.
-const POLL: Duration = Duration::from_millis(300);
-/// Before and after the upgrade.
+const TIMEOUT: Duration = Duration::from_mins(2);
+/// The time between two polls, and before a failed init container restarts.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// The op-conductor releases before and after the upgrade.
 const RELEASES: [&str; 2] = ["v0.7.3", "v0.9.4"];
-/// op-node and execution client of each pod.
-const STUBS: usize = 4;
-const RPC_PORT: u16 = 8547;
+/// The number of stubs. Each stands in for the op-node and the execution client of one pod.
+const STUB_COUNT: usize = 4;
+const STUB_PORT: u16 = 8545;
+const CONDUCTOR_PORT: u16 = 8547;
 
-/// A cluster of pods, and the chain that they agree on.
-pub(super) struct Life {
+/// An emulated Kubernetes deployment with unmodified op-conductors. Dropping it removes its
+/// containers and volumes.
+pub(super) struct PodCluster {
+    /// Owns the Docker network. It is `None` after the shutdown.
     site: Option<Site>,
-    name: String,
-    set: Value,
+    /// The name of the network, and the prefix of all containers and volumes.
+    site_name: String,
+    stateful_set: Value,
+    /// The Job manifests by name.
     jobs: BTreeMap<String, Value>,
-    cron_job: Value,
-    maps: ConfigMaps,
-    /// Our image, and op-conductor's of both releases.
-    tool: String,
-    conductors: Vec<String>,
-    running: BTreeSet<String>,
+    backup_cron_job: Value,
+    config_maps: ConfigMaps,
+    /// The image with the binary under test.
+    binary_image: String,
+    /// The op-conductor images. New pods use the first one.
+    conductor_images: Vec<String>,
+    running_pods: BTreeSet<String>,
+    /// The volumes that must be removed at the end.
     volumes: BTreeSet<String>,
-    /// The last block that a leader acknowledged.
-    block: Envelope,
-    began: Instant,
-    _slot: SemaphorePermit<'static>,
+    last_acknowledged: Envelope,
+    start_time: Instant,
+    _slots: SemaphorePermit<'static>,
 }
 
-/// Runs docker; status, and all that it printed.
-pub(super) fn docker(arguments: &[&str]) -> (i32, String) {
-    let output = Command::new("docker").args(arguments).output().unwrap();
-    let printed = [output.stdout, output.stderr].concat();
-    (
-        output.status.code().unwrap_or(-1),
-        String::from_utf8_lossy(&printed).trim().to_owned(),
-    )
-}
-
-fn docker_does(arguments: &[&str]) -> String {
-    let (code, printed) = docker(arguments);
-    assert_eq!(code, 0, "docker {arguments:?}: {printed}");
-    printed
-}
-
-/// An image with the command as it was built here, and with directories of which a new volume gets
-/// owner, mode and content: `/data` and `/backups` are as Kubernetes mounts them for a group, and
-/// `/chain` has the chain's files.
-pub(super) fn import_tool(name: &str) {
-    let binary = env!("CARGO_BIN_EXE_op-conductor-init");
-    let libraries = Command::new("ldd").arg(binary).output().unwrap();
-    let libraries = String::from_utf8(libraries.stdout).unwrap();
-    let libraries = libraries
-        .split_whitespace()
-        .filter(|word| word.starts_with('/'));
-    let mut archive = tar::Builder::new(Vec::new());
-    let mut add = |path: &str, kind, mode, gid, content: &[u8]| {
-        let mut header = tar::Header::new_gnu();
-        header.set_entry_type(kind);
-        header.set_mode(mode);
-        header.set_uid(0);
-        header.set_gid(gid);
-        header.set_size(content.len() as u64);
-        archive.append_data(&mut header, path, content).unwrap();
-    };
-    let (file, directory) = (tar::EntryType::Regular, tar::EntryType::Directory);
-    add(
-        "op-conductor-init",
-        file,
-        0o755,
-        0,
-        &fs::read(binary).unwrap(),
-    );
-    for library in libraries {
-        add(&library[1..], file, 0o755, 0, &fs::read(library).unwrap());
-    }
-    add("data", directory, 0o2775, 1000, &[]);
-    add("data/lost+found", directory, 0o700, 0, &[]);
-    add("backups", directory, 0o2775, 1000, &[]);
-    add("chain", directory, 0o755, 0, &[]);
-    for (name, source) in [
-        ("chain/head.json", "tests/vectors/payload/v3.block.json"),
-        ("chain/head.ssz", "tests/vectors/payload/v3.ssz"),
-        ("chain/rollup.json", "oracle/op-conductor/rollup.json"),
-    ] {
-        add(
-            name,
-            file,
-            0o644,
-            0,
-            &fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join(source)).unwrap(),
-        );
-    }
-    let archive = archive.into_inner().unwrap();
-    let mut import = Command::new("docker")
-        .args([
-            "import",
-            "--change",
-            r#"ENTRYPOINT ["/op-conductor-init"]"#,
-            "-",
-            name,
-        ])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .spawn()
-        .unwrap();
-    import.stdin.take().unwrap().write_all(&archive).unwrap();
-    assert!(import.wait().unwrap().success());
-}
-
-/// Calls a method; its result, or why there is none.
-fn call(url: &str, method: &str, params: &Value) -> Result<Value, String> {
-    let question =
-        json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
-    let agent = ureq::Agent::config_builder()
-        .timeout_global(Some(Duration::from_secs(5)))
-        .build()
-        .new_agent();
-    let request = agent.post(url).header("Content-Type", "application/json");
-    let mut response = request.send(&question).map_err(|error| error.to_string())?;
-    let answer = response
-        .body_mut()
-        .read_to_string()
-        .map_err(|error| error.to_string())?;
-    let mut answer: Value = serde_json::from_str(&answer).map_err(|error| error.to_string())?;
-    match answer.get("error") {
-        Some(error) => Err(error.to_string()),
-        None => Ok(answer["result"].take()),
-    }
-}
-
-impl Life {
-    pub(super) fn begin(objects: &[Value]) -> Life {
+impl PodCluster {
+    /// Prepares the images and the network for the Kubernetes `objects`, and starts the stubs. No
+    /// pod is running yet.
+    pub(super) fn create(objects: &[Value]) -> PodCluster {
         let runtime = Runtime::new().unwrap();
-        let slot = runtime.block_on(SLOTS.acquire_many(2)).unwrap();
-        let (site, stub, conductors) = runtime.block_on(async {
-            docker_answers()
-                .await
-                .unwrap_or_else(|reason| panic!("{reason}"));
-            let mut conductors = Vec::new();
-            for release in RELEASES {
-                let target = format!("op-conductor:{release}").parse().unwrap();
-                conductors.push(Image::of(&target, &|_| ()).await.unwrap().name);
-            }
-            (
-                Site::create().await.unwrap(),
-                Image::stub(&|_| ()).await.unwrap().name,
-                conductors,
-            )
+        let slots = runtime.block_on(SLOTS.acquire_many(2)).unwrap();
+        runtime
+            .block_on(docker_answers())
+            .unwrap_or_else(|reason| panic!("{reason}"));
+        let mut conductor_images = Vec::new();
+        for release in RELEASES {
+            let target = format!("op-conductor:{release}").parse().unwrap();
+            conductor_images.push(runtime.block_on(Image::of(&target, &|_| ())).unwrap().name);
+        }
+        let (site, stub_image) = runtime.block_on(async {
+            let site = Site::create().await.unwrap();
+            (site, Image::stub(&|_| ()).await.unwrap().name)
         });
-        let name = site.name().to_owned();
-        let of_kind =
-            |kind: &'static str| objects.iter().filter(move |object| object["kind"] == kind);
-        let by_name = |object: &Value| (text(&object["metadata"]["name"]), object.clone());
-        let life = Life {
+
+        let site_name = site.name().to_owned();
+        let cluster = PodCluster {
             site: Some(site),
-            tool: format!("op-conductor-init/{name}"),
-            name,
-            set: of_kind("StatefulSet").next().unwrap().clone(),
-            cron_job: of_kind("CronJob").next().unwrap().clone(),
-            jobs: of_kind("Job").map(by_name).collect(),
-            maps: of_kind("ConfigMap")
-                .map(|map| (text(&map["metadata"]["name"]), data(map)))
+            binary_image: format!("op-conductor-init/{site_name}"),
+            site_name,
+            stateful_set: objects_of_kind(objects, "StatefulSet")
+                .next()
+                .unwrap()
+                .clone(),
+            backup_cron_job: objects_of_kind(objects, "CronJob").next().unwrap().clone(),
+            jobs: objects_of_kind(objects, "Job")
+                .map(|job| (object_name(job), job.clone()))
                 .collect(),
-            conductors,
-            running: BTreeSet::new(),
+            config_maps: objects_of_kind(objects, "ConfigMap")
+                .map(|map| (object_name(map), config_map_data(map)))
+                .collect(),
+            conductor_images,
+            running_pods: BTreeSet::new(),
             volumes: BTreeSet::new(),
-            block: Envelope::decode(include_bytes!("../../vectors/payload/v3.ssz")).unwrap(),
-            began: Instant::now(),
-            _slot: slot,
+            last_acknowledged: Envelope::decode(include_bytes!("../../vectors/payload/v3.ssz"))
+                .unwrap(),
+            start_time: Instant::now(),
+            _slots: slots,
         };
-        import_tool(&life.tool);
-        // The first container that uses it fills it.
-        let chain = format!("{}-chain:/chain", life.name);
-        docker_does(&["run", "--rm", "--volume", &chain, &life.tool, "--version"]);
-        for index in 0..STUBS {
-            let container = format!("{}-stub-{index}", life.name);
-            let aliases = [
-                format!("op-node-{index}.op-node"),
-                format!("op-reth-{index}.op-reth"),
-            ];
-            let mut arguments = life.run(&container);
-            aliases
-                .iter()
-                .for_each(|alias| arguments.extend(["--network-alias".to_owned(), alias.clone()]));
-            arguments.extend(
+        import_binary_image(&cluster.binary_image);
+        cluster.start_stubs(&stub_image);
+        cluster
+    }
+
+    /// Starts the stubs under the DNS names that the manifests use for op-node and the execution
+    /// client.
+    fn start_stubs(&self, stub_image: &str) {
+        // Docker fills a volume from the image of the first container that mounts it.
+        let chain_mount = self.docker_name("chain:/chain");
+        run_docker(&[
+            "run",
+            "--rm",
+            "--volume",
+            &chain_mount,
+            &self.binary_image,
+            "--version",
+        ]);
+
+        for index in 0..STUB_COUNT {
+            let node_alias = format!("op-node-{index}.op-node");
+            let client_alias = format!("op-reth-{index}.op-reth");
+            let mut args = self.base_run_args(&format!("stub-{index}"));
+            args.extend(
+                [
+                    "--network-alias",
+                    &node_alias,
+                    "--network-alias",
+                    &client_alias,
+                ]
+                .map(str::to_owned),
+            );
+            args.extend(
                 [
                     "--detach",
                     "--publish",
                     "127.0.0.1::8545",
                     "--volume",
-                    &chain,
+                    &chain_mount,
                 ]
                 .map(str::to_owned),
             );
-            arguments.extend(
+            args.extend(
                 [
-                    &stub,
+                    stub_image,
                     "--addr",
                     "0.0.0.0:8545",
                     "--head-file",
@@ -222,290 +148,313 @@ impl Life {
                 ]
                 .map(str::to_owned),
             );
-            docker_does(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
+            run_docker(&args);
         }
-        life
     }
 
-    /// What every container of this life is started with.
-    fn run(&self, container: &str) -> Vec<String> {
-        let label = format!("{LABEL}={}", self.name);
+    /// Prefixes the name of a container or volume, to make it unique on the Docker daemon.
+    fn docker_name(&self, name: &str) -> String {
+        format!("{}-{name}", self.site_name)
+    }
+
+    fn conductor_container(&self, pod: &str) -> String {
+        self.docker_name(&format!("{pod}-op-conductor"))
+    }
+
+    fn data_volume(&self, pod: &str) -> String {
+        self.docker_name(&format!("data-{pod}"))
+    }
+
+    /// Returns the name by which other pods reach `pod`.
+    fn dns_name(&self, pod: &str) -> String {
+        format!(
+            "{pod}.{}",
+            expect_string(&self.stateful_set["spec"]["serviceName"])
+        )
+    }
+
+    /// Returns the start of a `docker run` command, which sets the name, the label and the network.
+    fn base_run_args(&self, container: &str) -> Vec<String> {
+        let name = self.docker_name(container);
+        let label = format!("{LABEL}={}", self.site_name);
         [
             "run",
             "--name",
-            container,
+            &name,
             "--label",
             &label,
             "--network",
-            &self.name,
+            &self.site_name,
         ]
         .map(str::to_owned)
         .to_vec()
     }
 
-    /// The arguments of docker for one container of a pod.
-    fn container(&self, pod: &str, name: &str, image: &str, more: &[&str]) -> Vec<String> {
-        self.launch(
-            &format!("{pod}-{name}"),
-            Launch::new(&self.set, name, pod, &self.maps),
-            image,
-            more,
-        )
-    }
-
-    fn launch(&self, container: &str, launch: Launch, image: &str, more: &[&str]) -> Vec<String> {
-        let Launch {
-            arguments,
-            variables,
-            mounts,
-            user,
-            fs_group,
-        } = launch;
-        let mut all = self.run(&format!("{}-{container}", self.name));
-        all.extend(["--user", &user, "--group-add", &fs_group].map(str::to_owned));
-        variables
-            .iter()
-            .for_each(|(name, value)| all.extend(["--env".to_owned(), format!("{name}={value}")]));
-        mounts.iter().for_each(|(volume, path)| {
-            all.extend([
-                "--volume".to_owned(),
-                format!("{}-{volume}:{path}", self.name),
-            ]);
-        });
-        all.extend(more.iter().chain([&image]).map(ToString::to_string));
-        all.extend(arguments);
-        all
-    }
-
-    pub(super) fn event(&self, name: &str) {
-        println!("{:5.1} s  {name}", self.began.elapsed().as_secs_f32());
-    }
-
-    pub(super) fn job(&mut self, name: &str) {
-        run_job(&self.jobs[name], &mut self.maps);
-    }
-
-    /// Runs the containers of the cron job once, one after the other; what they said.
-    pub(super) fn night(&mut self) -> String {
-        self.volumes
-            .insert(format!("{}-op-conductor-backups", self.name));
-        let run = |launch| {
-            let arguments = self.launch("backup", launch, &self.tool, &["--rm"]);
-            docker_does(&arguments.iter().map(String::as_str).collect::<Vec<_>>()) + "\n"
-        };
-        Launch::of_cron_job(&self.cron_job, &self.maps)
-            .into_iter()
-            .map(run)
-            .collect()
-    }
-
-    /// Runs the init container of a pod once: its status, and what it said.
-    pub(super) fn try_init(&mut self, pod: &str) -> (i32, String) {
-        self.volumes.insert(format!("{}-data-{pod}", self.name));
-        self.init(pod)
-    }
-
-    fn init(&self, pod: &str) -> (i32, String) {
-        let arguments = self.container(pod, "state", &self.tool, &["--rm"]);
-        let (code, said) = docker(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
-        // On one line: words are found wherever lines are broken.
-        (code, said.split_whitespace().collect::<Vec<_>>().join(" "))
-    }
-
-    /// Starts pods at the same time, each with its init container as often as that fails; what
-    /// those said at last.
-    pub(super) fn start(&mut self, pods: &[&str]) -> String {
-        for pod in pods {
-            self.volumes.insert(format!("{}-data-{pod}", self.name));
-            self.running.insert((*pod).to_owned());
+    /// Returns the `docker run` command for a container of the manifests.
+    fn run_args(
+        &self,
+        container: &str,
+        config: ContainerConfig,
+        image: &str,
+        docker_flags: &[&str],
+    ) -> Vec<String> {
+        let mut args = self.base_run_args(container);
+        args.extend(["--user", &config.user, "--group-add", &config.fs_group].map(str::to_owned));
+        for (name, value) in &config.env {
+            args.extend(["--env".to_owned(), format!("{name}={value}")]);
         }
-        let life = &*self;
-        scope(|scope| {
-            let started: Vec<_> = pods
+        for mount in &config.mounts {
+            args.extend(["--volume".to_owned(), self.docker_name(mount)]);
+        }
+        args.extend(docker_flags.iter().map(ToString::to_string));
+        args.push(image.to_owned());
+        args.extend(config.args);
+        args
+    }
+
+    /// Returns the `docker run` command for one container of a pod of the StatefulSet.
+    fn pod_run_args(
+        &self,
+        pod: &str,
+        container: &str,
+        image: &str,
+        docker_flags: &[&str],
+    ) -> Vec<String> {
+        let config = stateful_set_container(&self.stateful_set, container, pod, &self.config_maps);
+        self.run_args(&format!("{pod}-{container}"), config, image, docker_flags)
+    }
+
+    /// Prints the description of the next event, with the elapsed time.
+    pub(super) fn log_event(&self, description: &str) {
+        println!(
+            "{:5.1} s  {description}",
+            self.start_time.elapsed().as_secs_f32()
+        );
+    }
+
+    pub(super) fn run_job(&mut self, name: &str) {
+        run_kubectl_job(&self.jobs[name], &mut self.config_maps);
+    }
+
+    /// Runs the containers of the backup CronJob one after another, and returns their output.
+    pub(super) fn run_backup_job(&mut self) -> String {
+        self.volumes
+            .insert(self.docker_name("op-conductor-backups"));
+        let mut output = String::new();
+        for config in cron_job_containers(&self.backup_cron_job, &self.config_maps) {
+            output += &run_docker(&self.run_args("backup", config, &self.binary_image, &["--rm"]));
+            output.push('\n');
+        }
+        output
+    }
+
+    /// Runs the init container of a pod once, without starting the pod.
+    pub(super) fn try_init_container(&mut self, pod: &str) -> DockerOutput {
+        self.volumes.insert(self.data_volume(pod));
+        self.run_init_container(pod)
+    }
+
+    /// Runs the init container of a pod. The output is joined into one line, so that a search for a
+    /// phrase does not depend on line breaks.
+    fn run_init_container(&self, pod: &str) -> DockerOutput {
+        let mut output =
+            try_docker(&self.pod_run_args(pod, "state", &self.binary_image, &["--rm"]));
+        output.text = output.text.split_whitespace().collect::<Vec<_>>().join(" ");
+        output
+    }
+
+    /// Starts pods concurrently, and returns the output of their successful init containers.
+    pub(super) fn start_pods(&mut self, pods: &[&str]) -> String {
+        for pod in pods {
+            self.volumes.insert(self.data_volume(pod));
+            self.running_pods.insert((*pod).to_owned());
+        }
+        let cluster = &*self;
+        std::thread::scope(|scope| {
+            let threads: Vec<_> = pods
                 .iter()
-                .map(|pod| scope.spawn(move || life.start_one(pod)))
+                .map(|pod| scope.spawn(move || cluster.start_pod(pod)))
                 .collect();
-            started.into_iter().map(|one| one.join().unwrap()).collect()
+            threads
+                .into_iter()
+                .map(|thread| thread.join().unwrap())
+                .collect()
         })
     }
 
-    fn start_one(&self, pod: &str) -> String {
-        let end = Instant::now() + PATIENCE;
-        let said = loop {
-            match self.init(pod) {
-                (0, said) => break said,
-                (code, said) => assert!(Instant::now() < end, "{pod}: status {code}: {said}"),
-            }
-            sleep(POLL);
-        };
-        let alias = self.dns_name(pod);
-        let port = format!("127.0.0.1::{RPC_PORT}");
-        // As in Kubernetes, a pod knows its own name without DNS.
-        let names = ["--hostname", pod, "--network-alias", &alias];
-        let more = [
-            &["--detach", "--restart", "always", "--publish", &port],
-            &names[..],
-        ]
-        .concat();
-        let arguments =
-            self.container(pod, "op-conductor", self.conductors.first().unwrap(), &more);
-        docker_does(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
-        said
+    /// Restarts a pod's init container until it succeeds, and then starts op-conductor. Returns the
+    /// output of the init container.
+    fn start_pod(&self, pod: &str) -> String {
+        let deadline = Instant::now() + TIMEOUT;
+        let mut init = self.run_init_container(pod);
+        while init.exit_code != 0 {
+            assert!(
+                Instant::now() < deadline,
+                "{pod}: status {}: {}",
+                init.exit_code,
+                init.text
+            );
+            sleep(POLL_INTERVAL);
+            init = self.run_init_container(pod);
+        }
+
+        let dns_name = self.dns_name(pod);
+        let port = format!("127.0.0.1::{CONDUCTOR_PORT}");
+        // `--hostname` lets the pod resolve its own name without DNS, as in Kubernetes.
+        let docker_flags = [
+            "--detach",
+            "--restart",
+            "always",
+            "--publish",
+            &port,
+            "--hostname",
+            pod,
+            "--network-alias",
+            &dns_name,
+        ];
+        run_docker(&self.pod_run_args(
+            pod,
+            "op-conductor",
+            &self.conductor_images[0],
+            &docker_flags,
+        ));
+        init.text
     }
 
-    /// Asks the pod's op-conductor to end, as the kubelet does.
-    pub(super) fn stop(&mut self, pod: &str) {
-        docker_does(&[
-            "stop",
-            "-t",
-            "10",
-            &format!("{}-{pod}-op-conductor", self.name),
-        ]);
-        self.kill(pod);
+    /// Terminates a pod gracefully, as the kubelet does.
+    pub(super) fn stop_pod(&mut self, pod: &str) {
+        run_docker(&["stop", "-t", "10", &self.conductor_container(pod)]);
+        self.kill_pod(pod);
     }
 
-    /// The pod is gone without a word.
-    pub(super) fn kill(&mut self, pod: &str) {
-        docker_does(&[
-            "rm",
-            "--force",
-            &format!("{}-{pod}-op-conductor", self.name),
-        ]);
-        self.running.remove(pod);
+    /// Removes a pod without a graceful shutdown.
+    pub(super) fn kill_pod(&mut self, pod: &str) {
+        run_docker(&["rm", "--force", &self.conductor_container(pod)]);
+        self.running_pods.remove(pod);
     }
 
-    pub(super) fn lose_volume(&mut self, pod: &str) {
-        docker_does(&["volume", "rm", &format!("{}-data-{pod}", self.name)]);
-    }
-
-    /// From now on pods start with the newer release.
-    pub(super) fn upgrade(&mut self) {
-        self.conductors.remove(0);
-    }
-
-    fn url(&self, container: &str, port: u16) -> Result<String, String> {
-        // The port changes with each start of the container.
-        match docker(&[
-            "port",
-            &format!("{}-{container}", self.name),
-            &port.to_string(),
-        ]) {
-            (0, address) => Ok(format!(
-                "http://{}",
-                address.lines().next().unwrap_or_default()
-            )),
-            (_, reason) => Err(reason),
+    pub(super) fn kill_pods(&mut self, pods: &[&str]) {
+        for pod in pods {
+            self.kill_pod(pod);
         }
     }
 
-    fn conductor(&self, pod: &str, method: &str, params: &Value) -> Result<Value, String> {
-        call(
-            &self.url(&format!("{pod}-op-conductor"), RPC_PORT)?,
-            method,
-            params,
+    pub(super) fn delete_volume(&self, pod: &str) {
+        run_docker(&["volume", "rm", &self.data_volume(pod)]);
+    }
+
+    /// Makes pods that start from now on use the newer release of op-conductor.
+    pub(super) fn upgrade_image(&mut self) {
+        self.conductor_images.remove(0);
+    }
+
+    /// Adds a pod to the Raft cluster as a voter, as the deployment's README describes.
+    pub(super) fn add_member(&self, pod: &str) {
+        let address = format!("{}:50050", self.dns_name(pod));
+        self.call_conductor(
+            &self.wait_for_leader(),
+            "conductor_addServerAsVoter",
+            &json!([pod, address, 0]),
         )
+        .unwrap();
     }
 
-    fn sequences(&self, pod: &str) -> bool {
-        let index = pod.rsplit_once('-').unwrap().1;
-        let stub = self.url(&format!("stub-{index}"), 8545).unwrap();
-        call(&stub, "admin_sequencerActive", &json!([])) == Ok(json!(true))
+    /// Removes a pod from the Raft cluster.
+    pub(super) fn remove_member(&self, pod: &str) {
+        self.call_conductor(
+            &self.wait_for_leader(),
+            "conductor_removeServer",
+            &json!([pod, 0]),
+        )
+        .unwrap();
     }
 
-    /// The pod that leads and sequences, and is the only one that does.
-    fn leader(&self) -> String {
-        let end = Instant::now() + PATIENCE;
+    /// Asserts that there is one leader, which is the active sequencer, has the last acknowledged
+    /// block, and commits three more. Returns the leader.
+    pub(super) fn assert_chain_continues(&mut self) -> String {
+        let leader = self.wait_for_leader();
+        assert_eq!(
+            self.stored_head_hash(&leader),
+            self.last_acknowledged_hash(),
+            "{leader} lost a block\n{}",
+            self.log_tails()
+        );
+        for _ in 0..3 {
+            self.commit_next_block();
+        }
+        leader
+    }
+
+    /// Waits until every running pod has stored the last acknowledged block.
+    pub(super) fn wait_until_all_caught_up(&self) {
+        let deadline = Instant::now() + TIMEOUT;
+        let expected_hash = self.last_acknowledged_hash();
+        for pod in &self.running_pods {
+            while self.stored_head_hash(pod) != expected_hash {
+                assert!(
+                    Instant::now() < deadline,
+                    "{pod} did not receive the last block\n{}",
+                    self.log_tails()
+                );
+                sleep(POLL_INTERVAL);
+            }
+        }
+    }
+
+    /// Waits until the same pod is the only leader and the only active sequencer, and returns it.
+    fn wait_for_leader(&self) -> String {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
-            let leads = |pod: &&String| {
-                self.conductor(pod, "conductor_leader", &json!([])) == Ok(json!(true))
-            };
-            let leaders: Vec<&String> = self.running.iter().filter(leads).collect();
-            let sequencers: Vec<&String> = self
-                .running
+            let leaders: Vec<&String> = self
+                .running_pods
                 .iter()
-                .filter(|pod| self.sequences(pod))
+                .filter(|pod| self.is_leader(pod))
+                .collect();
+            let sequencers: Vec<&String> = self
+                .running_pods
+                .iter()
+                .filter(|pod| self.is_sequencing(pod))
                 .collect();
             if leaders.len() == 1 && leaders == sequencers {
                 return leaders[0].clone();
             }
             assert!(
-                Instant::now() < end,
-                "{leaders:?} lead and {sequencers:?} sequence\n{}",
-                self.logs()
+                Instant::now() < deadline,
+                "leaders: {leaders:?}, active sequencers: {sequencers:?}\n{}",
+                self.log_tails()
             );
-            sleep(POLL);
+            sleep(POLL_INTERVAL);
         }
     }
 
-    /// One server leads and sequences, has the last block that was acknowledged, and takes the next
-    /// ones; the leader.
-    pub(super) fn goes_on(&mut self) -> String {
-        let leader = self.leader();
-        let expected = json!(self.block.head().hash.to_string());
-        assert_eq!(
-            self.stored(&leader),
-            expected,
-            "{leader} lost a block\n{}",
-            self.logs()
-        );
-        for _ in 0..3 {
-            self.commit();
-        }
-        leader
+    fn is_leader(&self, pod: &str) -> bool {
+        self.call_conductor(pod, "conductor_leader", &json!([])) == Ok(json!(true))
     }
 
-    /// Hash of the highest block that is on the pod's volume, while it runs.
-    fn stored(&self, pod: &str) -> Value {
-        let volume = format!("{}-data-{pod}:/data:ro", self.name);
-        let state = format!("--state-dir=/data/{pod}");
-        let arguments = [
-            "run",
-            "--rm",
-            "--volume",
-            &volume,
-            &self.tool,
-            "info",
-            "--format=json",
-            &state,
-        ];
-        let info: Value = serde_json::from_str(&docker_does(&arguments)).unwrap();
-        info["nodes"][0]["unsafe_head"]["hash"].clone()
+    fn is_sequencing(&self, pod: &str) -> bool {
+        let stub_url = self.stub_url(pod_index(pod));
+        call_rpc(&stub_url, "admin_sequencerActive", &json!([])) == Ok(json!(true))
     }
 
-    /// Waits until every pod has the last block.
-    pub(super) fn all_caught_up(&self) {
-        let (end, expected) = (
-            Instant::now() + PATIENCE,
-            json!(self.block.head().hash.to_string()),
-        );
-        for pod in &self.running {
-            while self.stored(pod) != expected {
-                assert!(
-                    Instant::now() < end,
-                    "{pod} never gets the last block\n{}",
-                    self.logs()
-                );
-                sleep(POLL);
-            }
-        }
-    }
-
-    /// Commits the next block through whoever leads, and gives it to all execution clients, as
-    /// gossip does.
-    fn commit(&mut self) {
-        let block = self.block.child().unwrap();
+    /// Commits the next block through the current leader, and sends it to all execution clients as
+    /// gossip would.
+    fn commit_next_block(&mut self) {
+        let block = self.last_acknowledged.child().unwrap();
         let params = json!([block.to_json().unwrap()]);
-        let end = Instant::now() + PATIENCE;
-        while let Err(reason) =
-            self.conductor(&self.leader(), "conductor_commitUnsafePayload", &params)
-        {
-            assert!(Instant::now() < end, "{reason}\n{}", self.logs());
-            sleep(POLL);
+        let deadline = Instant::now() + TIMEOUT;
+        while let Err(error) = self.call_conductor(
+            &self.wait_for_leader(),
+            "conductor_commitUnsafePayload",
+            &params,
+        ) {
+            assert!(Instant::now() < deadline, "{error}\n{}", self.log_tails());
+            sleep(POLL_INTERVAL);
         }
-        self.block = block;
-        for index in 0..STUBS {
-            call(
-                &self.url(&format!("stub-{index}"), 8545).unwrap(),
+        self.last_acknowledged = block;
+
+        for index in 0..STUB_COUNT {
+            call_rpc(
+                &self.stub_url(&index.to_string()),
                 "admin_postUnsafePayload",
                 &params,
             )
@@ -513,74 +462,118 @@ impl Life {
         }
     }
 
-    /// Makes a pod a member, as the README says.
-    pub(super) fn add(&self, pod: &str) {
-        let address = format!("{}:50050", self.dns_name(pod));
-        self.conductor(
-            &self.leader(),
-            "conductor_addServerAsVoter",
-            &json!([pod, address, 0]),
-        )
-        .unwrap();
+    fn last_acknowledged_hash(&self) -> Value {
+        json!(self.last_acknowledged.head().hash.to_string())
     }
 
-    /// The name by which other pods find it.
-    fn dns_name(&self, pod: &str) -> String {
-        format!("{pod}.{}", text(&self.set["spec"]["serviceName"]))
+    /// Returns the hash of the unsafe head on the volume of a running pod, or null if it has none.
+    fn stored_head_hash(&self, pod: &str) -> Value {
+        let mount = format!("{}:/data:ro", self.data_volume(pod));
+        let state_dir_flag = format!("--state-dir=/data/{pod}");
+        let output = run_docker(&[
+            "run",
+            "--rm",
+            "--volume",
+            &mount,
+            &self.binary_image,
+            "info",
+            "--format=json",
+            &state_dir_flag,
+        ]);
+        let info: Value = serde_json::from_str(&output).unwrap();
+        info["nodes"][0]["unsafe_head"]["hash"].clone()
     }
 
-    pub(super) fn remove(&self, pod: &str) {
-        self.conductor(&self.leader(), "conductor_removeServer", &json!([pod, 0]))
-            .unwrap();
+    fn call_conductor(&self, pod: &str, method: &str, params: &Value) -> Result<Value, String> {
+        let url = published_url(&self.conductor_container(pod), CONDUCTOR_PORT)?;
+        call_rpc(&url, method, params)
     }
 
-    /// The last lines of every container.
-    fn logs(&self) -> String {
-        let of = |pod: &String| {
-            let container = format!("{}-{pod}-op-conductor", self.name);
-            format!(
-                "---- {pod}\n{}\n",
-                docker(&["logs", "--tail", "30", &container]).1
-            )
-        };
-        self.running.iter().map(of).collect()
+    fn stub_url(&self, pod_index: &str) -> String {
+        published_url(&self.docker_name(&format!("stub-{pod_index}")), STUB_PORT).unwrap()
     }
 
-    fn clean(&mut self) {
-        let label = format!("label={LABEL}={}", self.name);
-        let containers = docker(&["ps", "--all", "--quiet", "--filter", &label]).1;
-        containers
-            .lines()
-            .for_each(|id| drop(docker(&["rm", "--force", id])));
-        self.volumes.insert(format!("{}-chain", self.name));
-        self.volumes
-            .iter()
-            .for_each(|volume| drop(docker(&["volume", "rm", "--force", volume])));
-        docker(&["rmi", "--force", &self.tool]);
+    /// Returns the last log lines of every running op-conductor.
+    fn log_tails(&self) -> String {
+        let mut tails = String::new();
+        for pod in &self.running_pods {
+            let log = try_docker(&["logs", "--tail", "30", &self.conductor_container(pod)]).text;
+            tails += &format!("---- {pod}\n{log}\n");
+        }
+        tails
     }
 
-    pub(super) fn end(mut self) {
-        self.event("end");
-        self.clean();
+    /// Removes the containers, the volumes and the image of the binary, and ignores errors.
+    fn remove_docker_resources(&mut self) {
+        let label_filter = format!("label={LABEL}={}", self.site_name);
+        let container_ids = try_docker(&["ps", "--all", "--quiet", "--filter", &label_filter]).text;
+        for id in container_ids.lines() {
+            try_docker(&["rm", "--force", id]);
+        }
+        self.volumes.insert(self.docker_name("chain"));
+        for volume in &self.volumes {
+            try_docker(&["volume", "rm", "--force", volume]);
+        }
+        try_docker(&["rmi", "--force", &self.binary_image]);
+    }
+
+    /// Removes everything that the cluster created, and asserts that nothing is left.
+    pub(super) fn shut_down(mut self) {
+        self.log_event("end");
+        self.remove_docker_resources();
         drop(self.site.take());
-        nothing_left(&self.name);
+
+        nothing_left(&self.site_name);
+        let name_filter = format!("name={}", self.site_name);
         assert_eq!(
-            docker_does(&[
-                "volume",
-                "ls",
-                "--quiet",
-                "--filter",
-                &format!("name={}", self.name)
-            ]),
+            run_docker(&["volume", "ls", "--quiet", "--filter", &name_filter]),
             ""
         );
     }
 }
 
-impl Drop for Life {
+impl Drop for PodCluster {
     fn drop(&mut self) {
         if self.site.is_some() {
-            self.clean();
+            self.remove_docker_resources();
         }
+    }
+}
+
+/// Returns the URL on the host for a published port of a container. The URL changes whenever the
+/// container starts.
+fn published_url(container: &str, port: u16) -> Result<String, String> {
+    let output = try_docker(&["port", container, &port.to_string()]);
+    if output.exit_code != 0 {
+        return Err(output.text);
+    }
+    Ok(format!(
+        "http://{}",
+        output.text.lines().next().unwrap_or_default()
+    ))
+}
+
+/// Calls a JSON-RPC method, and returns its result or a description of the failure.
+fn call_rpc(url: &str, method: &str, params: &Value) -> Result<Value, String> {
+    let request =
+        json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
+    let agent = ureq::Agent::config_builder()
+        .timeout_global(Some(Duration::from_secs(5)))
+        .build()
+        .new_agent();
+    let mut http_response = agent
+        .post(url)
+        .header("Content-Type", "application/json")
+        .send(&request)
+        .map_err(|error| error.to_string())?;
+    let body = http_response
+        .body_mut()
+        .read_to_string()
+        .map_err(|error| error.to_string())?;
+
+    let mut response: Value = serde_json::from_str(&body).map_err(|error| error.to_string())?;
+    match response.get("error") {
+        Some(error) => Err(error.to_string()),
+        None => Ok(response["result"].take()),
     }
 }

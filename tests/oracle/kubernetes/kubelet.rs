@@ -1,183 +1,228 @@
-//! What Kubernetes makes of the manifests, as far as deploy/ uses it: variables, volumes, and the
-//! jobs' calls of kubectl.
+//! Emulates the parts of Kubernetes that deploy/kubernetes uses: environment variables, volume
+//! mounts, and jobs that call kubectl.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::kubectl;
+use super::manifests::{expect_string, object_name, run_kubectl};
 
-/// The ConfigMaps by name.
+/// The data of each ConfigMap, by the name of the ConfigMap.
 pub(super) type ConfigMaps = BTreeMap<String, BTreeMap<String, String>>;
 
-/// How a container of a pod is started.
+/// The settings of a container, with all references in its manifest resolved.
 #[derive(Debug)]
-pub(super) struct Launch {
-    pub(super) arguments: Vec<String>,
-    pub(super) variables: Vec<(String, String)>,
-    /// Volume and path.
-    pub(super) mounts: Vec<(String, String)>,
-    /// User and group.
+pub(super) struct ContainerConfig {
+    pub(super) args: Vec<String>,
+    /// The names and values of the environment variables, in the order of their definition.
+    pub(super) env: Vec<(String, String)>,
+    /// The mounts in Docker's syntax, `VOLUME:PATH` or `VOLUME:PATH:ro`.
+    pub(super) mounts: Vec<String>,
+    /// The user and group in the form `UID:GID`.
     pub(super) user: String,
     pub(super) fs_group: String,
 }
 
-fn list<'a>(value: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
-    value[key].as_array().into_iter().flatten()
+/// Returns the configuration of one container in `pod`, which belongs to `stateful_set`.
+pub(super) fn stateful_set_container(
+    stateful_set: &Value,
+    container_name: &str,
+    pod: &str,
+    config_maps: &ConfigMaps,
+) -> ContainerConfig {
+    let pod = PodDefinition {
+        name: pod,
+        spec: &stateful_set["spec"]["template"]["spec"],
+        claim_templates: array_items(&stateful_set["spec"], "volumeClaimTemplates")
+            .map(object_name)
+            .collect(),
+        config_maps,
+    };
+    let container = containers(pod.spec)
+        .find(|container| container["name"] == container_name)
+        .unwrap();
+    pod.resolve_container(container)
 }
 
-pub(super) fn text(value: &Value) -> String {
-    value
-        .as_str()
-        .unwrap_or_else(|| panic!("expected a text, found {value}"))
-        .to_owned()
-}
-
-/// The data of a ConfigMap as it is in the manifests.
-pub(super) fn data(map: &Value) -> BTreeMap<String, String> {
-    map["data"]
-        .as_object()
-        .unwrap()
-        .iter()
-        .map(|(key, value)| (key.clone(), text(value)))
+/// Returns the configuration of all containers of a CronJob, in the order in which they run.
+pub(super) fn cron_job_containers(
+    cron_job: &Value,
+    config_maps: &ConfigMaps,
+) -> Vec<ContainerConfig> {
+    let pod = PodDefinition {
+        name: "",
+        spec: &cron_job["spec"]["jobTemplate"]["spec"]["template"]["spec"],
+        claim_templates: Vec::new(),
+        config_maps,
+    };
+    containers(pod.spec)
+        .map(|container| pod.resolve_container(container))
         .collect()
 }
 
-impl Launch {
-    /// Container `name` of `pod`, a pod of the stateful set `set`.
-    pub(super) fn new(set: &Value, name: &str, pod: &str, maps: &ConfigMaps) -> Launch {
-        let claims: Vec<String> = list(&set["spec"], "volumeClaimTemplates")
-            .map(|claim| text(&claim["metadata"]["name"]))
-            .collect();
-        let claim = |volume: &str| {
-            claims
-                .iter()
-                .any(|name| name == volume)
-                .then(|| format!("{volume}-{pod}"))
-        };
-        Launch::of(&set["spec"]["template"]["spec"], name, pod, maps, claim)
-    }
+/// A pod's spec, and everything that the spec can refer to.
+struct PodDefinition<'a> {
+    name: &'a str,
+    spec: &'a Value,
+    /// The names of the StatefulSet's `volumeClaimTemplates`.
+    claim_templates: Vec<String>,
+    config_maps: &'a ConfigMaps,
+}
 
-    /// All containers of a pod of the cron job `job`, in their order.
-    pub(super) fn of_cron_job(job: &Value, maps: &ConfigMaps) -> Vec<Launch> {
-        let spec = &job["spec"]["jobTemplate"]["spec"]["template"]["spec"];
-        let names = containers(spec).map(|container| text(&container["name"]));
-        names
-            .map(|name| Launch::of(spec, &name, "", maps, |_| None))
-            .collect()
-    }
-
-    /// A container of a pod with this `spec`; `claim` is the name of a volume's claim that isn't in
-    /// the pod's description.
-    fn of(
-        spec: &Value,
-        name: &str,
-        pod: &str,
-        maps: &ConfigMaps,
-        claim: impl Fn(&str) -> Option<String>,
-    ) -> Launch {
-        let container = containers(spec)
-            .find(|container| container["name"] == name)
-            .unwrap();
-        let variables = variables(container, pod, maps);
-        let mount = |mount: &Value| {
-            let name = text(&mount["name"]);
-            let described = list(spec, "volumes").find(|volume| volume["name"] == name.as_str());
-            let described =
-                described.and_then(|volume| volume["persistentVolumeClaim"]["claimName"].as_str());
-            let volume = claim(&name)
-                .or(described.map(str::to_owned))
-                .unwrap_or(name);
-            let read_only = if mount["readOnly"] == true { ":ro" } else { "" };
-            (volume, text(&mount["mountPath"]) + read_only)
-        };
-        let security = &spec["securityContext"];
-        Launch {
-            arguments: list(container, "args")
-                .map(|argument| expand(&text(argument), &variables))
+impl PodDefinition<'_> {
+    fn resolve_container(&self, container: &Value) -> ContainerConfig {
+        let env = self.resolve_env(container);
+        let security = &self.spec["securityContext"];
+        ContainerConfig {
+            args: array_items(container, "args")
+                .map(|arg| expand_env_references(&expect_string(arg), &env))
                 .collect(),
-            mounts: list(container, "volumeMounts").map(mount).collect(),
+            mounts: array_items(container, "volumeMounts")
+                .map(|mount| self.resolve_mount(mount))
+                .collect(),
             user: format!("{}:{}", security["runAsUser"], security["runAsGroup"]),
             fs_group: security["fsGroup"].to_string(),
-            variables,
+            env,
+        }
+    }
+
+    /// Converts an element of `volumeMounts` to Docker's syntax.
+    fn resolve_mount(&self, mount: &Value) -> String {
+        let volume = self.claim_name(&expect_string(&mount["name"]));
+        let path = expect_string(&mount["mountPath"]);
+        let options = if mount["readOnly"] == true { ":ro" } else { "" };
+        format!("{volume}:{path}{options}")
+    }
+
+    /// Returns the name of the PersistentVolumeClaim behind a volume, or the volume's own name if
+    /// it has no claim.
+    fn claim_name(&self, volume_name: &str) -> String {
+        if self
+            .claim_templates
+            .iter()
+            .any(|template| template == volume_name)
+        {
+            return format!("{volume_name}-{}", self.name);
+        }
+        let volume = array_items(self.spec, "volumes").find(|volume| volume["name"] == volume_name);
+        let claim = volume.and_then(|volume| volume["persistentVolumeClaim"]["claimName"].as_str());
+        claim.unwrap_or(volume_name).to_owned()
+    }
+
+    /// Returns the environment variables from a container's `envFrom` and `env`.
+    fn resolve_env(&self, container: &Value) -> Vec<(String, String)> {
+        let mut env = Vec::new();
+        for source in array_items(container, "envFrom") {
+            let name = expect_string(&source["configMapRef"]["name"]);
+            env.extend(self.config_maps[&name].clone());
+        }
+        for variable in array_items(container, "env") {
+            if let Some(value) = self.resolve_env_value(variable, &env) {
+                env.push((expect_string(&variable["name"]), value));
+            }
+        }
+        env
+    }
+
+    /// Returns the value of an element of `env`, or `None` if it refers to an optional ConfigMap
+    /// key that does not exist.
+    fn resolve_env_value(
+        &self,
+        variable: &Value,
+        earlier_env: &[(String, String)],
+    ) -> Option<String> {
+        if let Some(value) = variable["value"].as_str() {
+            return Some(expand_env_references(value, earlier_env));
+        }
+        let source = &variable["valueFrom"];
+        if let Some(field_path) = source["fieldRef"]["fieldPath"].as_str() {
+            return Some(self.field_value(field_path).to_owned());
+        }
+
+        let key_ref = &source["configMapKeyRef"];
+        let config_map = self.config_maps.get(&expect_string(&key_ref["name"]));
+        let value = config_map.and_then(|data| data.get(&expect_string(&key_ref["key"])));
+        assert!(
+            value.is_some() || key_ref["optional"] == true,
+            "{key_ref}: the pod would wait for this key"
+        );
+        value.cloned()
+    }
+
+    /// Returns the value of a pod field in the downward API.
+    fn field_value(&self, field_path: &str) -> &str {
+        match field_path {
+            "metadata.name" => self.name,
+            "metadata.labels['apps.kubernetes.io/pod-index']" => pod_index(self.name),
+            other => panic!("the field {other} is not emulated"),
         }
     }
 }
 
-fn containers(spec: &Value) -> impl Iterator<Item = &Value> {
-    list(spec, "initContainers").chain(list(spec, "containers"))
+/// Returns the ordinal at the end of the name of a StatefulSet's pod.
+pub(super) fn pod_index(pod: &str) -> &str {
+    pod.rsplit_once('-').unwrap().1
 }
 
-fn variables(container: &Value, pod: &str, maps: &ConfigMaps) -> Vec<(String, String)> {
-    let mut found = Vec::new();
-    for source in list(container, "envFrom") {
-        found.extend(maps[&text(&source["configMapRef"]["name"])].clone());
+/// Replaces each `$(NAME)` in `text` with the value of that variable in `env`.
+fn expand_env_references(text: &str, env: &[(String, String)]) -> String {
+    let mut expanded = text.to_owned();
+    for (name, value) in env {
+        expanded = expanded.replace(&format!("$({name})"), value);
     }
-    for variable in list(container, "env") {
-        let source = &variable["valueFrom"];
-        let value = if let Some(value) = variable["value"].as_str() {
-            Some(expand(value, &found))
-        } else if let Some(path) = source["fieldRef"]["fieldPath"].as_str() {
-            Some(match path {
-                "metadata.name" => pod.to_owned(),
-                "metadata.labels['apps.kubernetes.io/pod-index']" => {
-                    pod.rsplit_once('-').unwrap().1.to_owned()
-                }
-                other => panic!("{other}: not known here"),
-            })
-        } else {
-            let key = &source["configMapKeyRef"];
-            let value = maps
-                .get(&text(&key["name"]))
-                .and_then(|map| map.get(&text(&key["key"])).cloned());
-            assert!(
-                value.is_some() || key["optional"] == true,
-                "{key}: the pod would wait for it"
-            );
-            value
-        };
-        found.extend(value.map(|value| (text(&variable["name"]), value)));
-    }
-    found
+    expanded
 }
 
-/// Replaces `$(NAME)` by the value of a variable before it.
-fn expand(text: &str, variables: &[(String, String)]) -> String {
-    variables
-        .iter()
-        .fold(text.to_owned(), |text, (name, value)| {
-            text.replace(&format!("$({name})"), value)
-        })
-}
-
-/// Does what the containers of a job do, one after the other: they call kubectl.
-pub(super) fn run_job(job: &Value, maps: &mut ConfigMaps) {
-    let spec = &job["spec"]["template"]["spec"];
-    for container in containers(spec) {
-        let arguments: Vec<String> = list(container, "args").map(text).collect();
-        let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-        match arguments.as_slice() {
+/// Emulates a job whose containers all run kubectl, and applies its changes to `config_maps`.
+pub(super) fn run_kubectl_job(job: &Value, config_maps: &mut ConfigMaps) {
+    for container in containers(&job["spec"]["template"]["spec"]) {
+        let args: Vec<&str> = array_items(container, "args")
+            .map(|arg| arg.as_str().unwrap())
+            .collect();
+        match args.as_slice() {
             ["create", "configmap", name, literal] => {
-                let (key, value) = literal
-                    .strip_prefix("--from-literal=")
-                    .unwrap()
-                    .split_once('=')
-                    .unwrap();
-                let before = maps.insert(
-                    (*name).to_owned(),
-                    [(key.to_owned(), value.to_owned())].into(),
+                let assignment = literal.strip_prefix("--from-literal=").unwrap();
+                let (key, value) = assignment.split_once('=').unwrap();
+                let data = [(key.to_owned(), value.to_owned())].into();
+                let previous = config_maps.insert((*name).to_owned(), data);
+                assert!(
+                    previous.is_none(),
+                    "kubectl would fail, because {name} already exists"
                 );
-                assert!(before.is_none(), "{name} exists already: kubectl fails");
             }
             ["patch", "configmap", name, patch] => {
                 let patch: Value =
                     serde_json::from_str(patch.strip_prefix("--patch=").unwrap()).unwrap();
-                maps.get_mut(*name).unwrap().extend(data(&patch));
+                config_maps
+                    .get_mut(*name)
+                    .unwrap()
+                    .extend(config_map_data(&patch));
             }
-            // It waits for the pods, and is called here when all are ready.
-            waits => {
-                kubectl(3, waits).unwrap_or_else(|stderr| panic!("kubectl {waits:?}: {stderr}"))
+            // The remaining command waits for the pods. The tests run it only when all three are
+            // ready.
+            _ => {
+                run_kubectl(3, &args).unwrap_or_else(|stderr| panic!("kubectl {args:?}: {stderr}"))
             }
         }
     }
+}
+
+/// Returns the `data` of a ConfigMap, or of a patch for one.
+pub(super) fn config_map_data(config_map: &Value) -> BTreeMap<String, String> {
+    config_map["data"]
+        .as_object()
+        .unwrap()
+        .iter()
+        .map(|(key, value)| (key.clone(), expect_string(value)))
+        .collect()
+}
+
+/// Returns the init containers of a pod spec, followed by its regular containers.
+fn containers(pod_spec: &Value) -> impl Iterator<Item = &Value> {
+    array_items(pod_spec, "initContainers").chain(array_items(pod_spec, "containers"))
+}
+
+/// Returns the elements of the array `object[key]`, or nothing if it is absent.
+fn array_items<'a>(object: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
+    object[key].as_array().into_iter().flatten()
 }

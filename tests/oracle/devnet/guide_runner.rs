@@ -1,0 +1,273 @@
+//! Extracts the shell commands from the guides in docs/guides, and runs them on a devnet.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::process::{Command, Output};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use super::{Devnet, SERVERS, TIMEOUT, rpc, wait_for};
+
+/// A script that stands in for `systemctl` and for the long-running programs. It appends its host,
+/// name and arguments to the file `$STARTED`, so that the runner can start or stop the real program
+/// after the shell has exited.
+const SHIM_SCRIPT: &str =
+    "#!/bin/sh\n{ printf '%s\\t' \"$HOST\" \"${0##*/}\" \"$@\"; echo; } >>\"$STARTED\"\n";
+
+/// Substrings that identify commands with side effects, which must not be retried.
+const SIDE_EFFECT_MARKERS: [&str; 7] = [
+    "handover \\",
+    "handover --from",
+    "generate",
+    "transfer",
+    "admin_",
+    "mv ",
+    "op-node $",
+];
+
+/// A shell code block of a guide.
+///
+/// The paragraph before the block names the servers to run it on, as in `**on seq-1**`, and the
+/// expected output after the words "the response contains".
+pub(crate) struct CodeBlock<'a> {
+    pub(crate) commands: &'a str,
+    expected_output: Option<&'a str>,
+    /// The zero-based servers to run the commands on. It is empty if the host does not matter.
+    servers: Vec<usize>,
+}
+
+impl<'a> CodeBlock<'a> {
+    /// Creates a block that runs on any host and may print anything.
+    pub(crate) fn from_commands(commands: &'a str) -> CodeBlock<'a> {
+        CodeBlock {
+            commands,
+            expected_output: None,
+            servers: Vec::new(),
+        }
+    }
+
+    /// Parses the content of a code fence and the prose before it. Returns `None` if the code is
+    /// not a shell script.
+    fn parse(prose: &'a str, code: &'a str) -> Option<CodeBlock<'a>> {
+        let paragraph = prose.trim_end().rsplit("\n\n").next()?;
+        let commands = code.strip_prefix("sh\n")?;
+        let host_names = text_between(paragraph, "**on ", "**").unwrap_or_default();
+        Some(CodeBlock {
+            commands,
+            expected_output: text_between(paragraph, "the response contains `", "`"),
+            servers: SERVERS
+                .into_iter()
+                .filter(|server| host_names.contains(&format!("seq-{}", server + 1)))
+                .collect(),
+        })
+    }
+
+    /// Returns whether the commands change nothing, so that they can be retried.
+    fn is_read_only(&self) -> bool {
+        let has_side_effects = SIDE_EFFECT_MARKERS
+            .iter()
+            .any(|marker| self.commands.contains(marker));
+        !has_side_effects || self.commands.contains("--dry-run")
+    }
+}
+
+/// Returns the shell code blocks in the section of `guide` whose heading starts with `heading`.
+///
+/// To select the text before the first `##` heading, pass the title of the guide with its `#`.
+pub(crate) fn code_blocks<'a>(guide: &'a str, heading: &str) -> Vec<CodeBlock<'a>> {
+    let section = guide
+        .split("\n## ")
+        .find(|section| section.starts_with(heading))
+        .unwrap();
+    // The parts alternate between prose and code.
+    let parts: Vec<&str> = section.split("```").collect();
+    parts
+        .chunks(2)
+        .filter_map(|pair| CodeBlock::parse(pair[0], pair.get(1)?))
+        .collect()
+}
+
+/// Returns the text between the first `start` and the next `end`.
+fn text_between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
+    let (_, rest) = text.split_once(start)?;
+    rest.split(end).next()
+}
+
+/// Runs the code blocks of a guide on a devnet, as a reader of the guide would.
+pub(crate) struct GuideRunner {
+    pub(crate) devnet: Devnet,
+    /// The guide's shell variables and functions, which are defined before each code block.
+    pub(crate) preamble: String,
+}
+
+impl GuideRunner {
+    /// Starts a devnet in the state that the migration guide assumes: server 0 is the only
+    /// sequencer, and no op-conductor is running.
+    pub(crate) fn start(migration_guide: &str) -> GuideRunner {
+        let mut devnet = Devnet::start();
+        let bin_dir = devnet.path().join("bin");
+        fs::create_dir(&bin_dir).unwrap();
+        for program in ["op-node", "op-conductor", "systemctl"] {
+            fs::write(bin_dir.join(program), SHIM_SCRIPT).unwrap();
+            fs::set_permissions(bin_dir.join(program), fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        symlink(
+            env!("CARGO_BIN_EXE_op-conductor-init"),
+            bin_dir.join("op-conductor-init"),
+        )
+        .unwrap();
+        let preamble = code_blocks(migration_guide, "What you need")[0]
+            .commands
+            .to_owned();
+
+        let host = devnet.host(0);
+        let flags = devnet.standalone_node_flags(&host);
+        devnet.start_program(&host, "op-node", &flags);
+        GuideRunner { devnet, preamble }
+    }
+
+    /// Runs all code blocks in a section of `guide`.
+    pub(crate) fn run_section(&mut self, guide: &str, heading: &str) {
+        for block in code_blocks(guide, heading) {
+            self.run_block(&block);
+        }
+    }
+
+    /// Runs a code block on each server that the guide names for it.
+    pub(crate) fn run_block(&mut self, block: &CodeBlock<'_>) {
+        if block.servers.is_empty() {
+            self.run_until_expected_output(block, None);
+            self.apply_shim_calls();
+        }
+        for &server in &block.servers {
+            self.run_until_expected_output(block, Some(server));
+            self.apply_shim_calls();
+        }
+        if block.commands.contains(" generate ") {
+            self.distribute_generated_state();
+        }
+    }
+
+    /// Runs a code block, and asserts that it succeeds with the output that the guide describes. A
+    /// read-only block is retried until the timeout.
+    fn run_until_expected_output(&self, block: &CodeBlock<'_>, server: Option<usize>) {
+        let commands = block.commands;
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            let output = self.run_shell(server, commands);
+            let stdout = String::from_utf8_lossy(&output.stdout);
+            let has_expected_output = block
+                .expected_output
+                .is_none_or(|expected| stdout.contains(expected));
+            if output.status.success() && has_expected_output && unsafe_heads_are_equal(&stdout) {
+                let stderr = String::from_utf8_lossy(&output.stderr);
+                println!("$ {}\n{stderr}{stdout}", commands.trim_end());
+                return;
+            }
+
+            let can_retry = block.is_read_only() && Instant::now() <= deadline;
+            assert!(
+                can_retry,
+                "{commands}\n{output:?}\n{}",
+                self.devnet.log_tails()
+            );
+            sleep(Duration::from_millis(200));
+        }
+    }
+
+    /// Runs commands in the home directory of `server`, or in the shared directory if it is `None`.
+    fn run_shell(&self, server: Option<usize>, commands: &str) -> Output {
+        let mut work_dir = self.devnet.path().to_owned();
+        let mut script = self.preamble.clone();
+        if let Some(server) = server {
+            let host = self.devnet.host(server);
+            work_dir = self.devnet.home_dir(&host);
+            script += &format!("HOST={host} ID=sequencer-{}\n", server + 1);
+            let node_flags = self.devnet.standalone_node_flags(&host).join(" ");
+            fs::write(work_dir.join("op-node.flags"), node_flags).unwrap();
+        }
+        script += commands;
+
+        // Replace the guide's host names with the devnet's addresses.
+        for server in SERVERS {
+            script = script.replace(
+                &format!("seq-{}.example", server + 1),
+                &self.devnet.host(server),
+            );
+        }
+
+        // The option `-a` exports all variables, so that the shims can read `$HOST`.
+        let search_path = format!(
+            "{}/bin:{}",
+            self.devnet.path().display(),
+            std::env::var("PATH").unwrap()
+        );
+        Command::new("sh")
+            .args(["-aeuc", &script])
+            .current_dir(work_dir)
+            .env("PATH", search_path)
+            .env("STARTED", self.devnet.path().join("started"))
+            .output()
+            .unwrap()
+    }
+
+    /// Starts and stops the programs for which the shims recorded a call.
+    fn apply_shim_calls(&mut self) {
+        let calls_file = self.devnet.path().join("started");
+        let calls = fs::read_to_string(&calls_file).unwrap_or_default();
+        for line in calls.lines() {
+            let fields: Vec<String> = line.trim_end().split('\t').map(str::to_owned).collect();
+            let [host, program, arguments @ ..] = fields.as_slice() else {
+                panic!("{line}")
+            };
+            if program == "systemctl" {
+                assert!(matches!(arguments[0].as_str(), "stop" | "disable"));
+                self.devnet.stop_program(host, arguments.last().unwrap());
+                continue;
+            }
+
+            self.devnet.start_program(host, program, arguments);
+            if program == "op-node" {
+                wait_for(program, || {
+                    rpc::call(&rpc::node_url(host), "optimism_syncStatus")
+                });
+            } else {
+                wait_for(program, || {
+                    rpc::call(&rpc::conductor_url(host), "conductor_paused")
+                });
+            }
+        }
+        let _ = fs::remove_file(calls_file);
+    }
+
+    /// Copies each server's generated directory into its home directory. Existing files are not
+    /// removed first, as with a manual `cp -r`.
+    fn distribute_generated_state(&self) {
+        for server in SERVERS {
+            let destination = self
+                .devnet
+                .home_dir(&self.devnet.host(server))
+                .join("raft-state");
+            fs::create_dir_all(&destination).unwrap();
+            let source = self
+                .devnet
+                .path()
+                .join(format!("raft-state/sequencer-{}", server + 1));
+            let status = Command::new("cp")
+                .arg("-r")
+                .args([source, destination])
+                .status()
+                .unwrap();
+            assert!(status.success());
+        }
+    }
+}
+
+/// Returns whether all unsafe heads in the output of a code block are the same block.
+fn unsafe_heads_are_equal(output: &str) -> bool {
+    let mut heads = output
+        .lines()
+        .filter(|line| line.starts_with("\"unsafe_l2\""));
+    let first = heads.next();
+    heads.all(|head| Some(head) == first)
+}

@@ -1,0 +1,203 @@
+//! Checks that Kubernetes accepts the manifests, and that the settings which the deployment relies
+//! on are in place.
+
+use std::fs;
+
+use tempfile::TempDir;
+
+use super::manifests::{
+    MANIFESTS_DIR, build_kustomization, deployed_objects, objects_of_kind, run_kubectl,
+};
+
+/// The job resets the first-start marker as soon as this kubectl command succeeds.
+#[test]
+fn kubectl_waits_until_all_pods_are_ready() {
+    let objects = deployed_objects();
+    let job = objects
+        .iter()
+        .find(|object| object["metadata"]["name"] == "op-conductor-first-start-done")
+        .unwrap();
+    let wait_container = &job["spec"]["template"]["spec"]["initContainers"][0];
+    let args: Vec<&str> = wait_container["args"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|arg| arg.as_str().unwrap())
+        .collect();
+    assert_eq!(run_kubectl(3, &args), Ok(()));
+
+    let args_without_waiting = [&args[..], &["--timeout=0"]].concat();
+    for ready_pods in [0, 2] {
+        assert!(
+            run_kubectl(ready_pods, &args_without_waiting).is_err(),
+            "{ready_pods} of 3 pods are ready"
+        );
+    }
+
+    // `rollout status` is no alternative, because it always fails with the update strategy
+    // `OnDelete`.
+    let error = run_kubectl(3, &["rollout", "status", "statefulset/op-conductor"]).unwrap_err();
+    assert!(
+        error.contains("only available for RollingUpdate"),
+        "{error}"
+    );
+}
+
+#[test]
+fn manifests_are_valid_and_contain_all_expected_kinds() {
+    let objects = deployed_objects();
+    let kinds: Vec<&str> = objects
+        .iter()
+        .map(|object| object["kind"].as_str().unwrap())
+        .collect();
+    for kind in ["StatefulSet", "Service", "ConfigMap", "Job", "CronJob"] {
+        assert!(kinds.contains(&kind), "{kind}: {kinds:?}");
+    }
+}
+
+/// If `RollingUpdate` is combined with the policy `Parallel`, Kubernetes releases differ in how
+/// many pods they stop at once.
+#[test]
+fn pods_start_in_parallel_and_are_updated_only_on_delete() {
+    let objects = deployed_objects();
+    let stateful_set = objects_of_kind(&objects, "StatefulSet").next().unwrap();
+    assert_eq!(stateful_set["spec"]["podManagementPolicy"], "Parallel");
+    assert_eq!(stateful_set["spec"]["updateStrategy"]["type"], "OnDelete");
+}
+
+/// This test proves that the validation is able to fail.
+#[test]
+fn invalid_manifests_are_rejected() {
+    for edit in &INVALID_EDITS {
+        let edited_dir = copy_manifests_with_edit(edit);
+        let output = build_kustomization(edited_dir.path());
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            output.status.code() == Some(1) && stderr.contains(edit.expected_error),
+            "{}: {}: {stderr}",
+            edit.file,
+            edit.replacement
+        );
+    }
+}
+
+/// Copies the manifests into a temporary directory, and applies `edit` to the copy.
+fn copy_manifests_with_edit(edit: &InvalidEdit) -> TempDir {
+    let copy = tempfile::tempdir().unwrap();
+    for entry in fs::read_dir(MANIFESTS_DIR).unwrap().map(Result::unwrap) {
+        let mut yaml = fs::read_to_string(entry.path()).unwrap();
+        if entry.file_name() == edit.file {
+            assert!(
+                yaml.contains(edit.original),
+                "{}: {}",
+                edit.file,
+                edit.original
+            );
+            yaml = yaml.replacen(edit.original, edit.replacement, 1);
+        }
+        fs::write(copy.path().join(entry.file_name()), yaml).unwrap();
+    }
+    copy
+}
+
+/// A replacement in one file that makes the manifests invalid.
+struct InvalidEdit {
+    file: &'static str,
+    original: &'static str,
+    replacement: &'static str,
+    /// A part of the error message.
+    expected_error: &'static str,
+}
+
+const INVALID_EDITS: [InvalidEdit; 15] = [
+    InvalidEdit {
+        file: "statefulset.yaml",
+        original: "serviceName:",
+        replacement: "servicename:",
+        expected_error: "servicename",
+    },
+    InvalidEdit {
+        file: "statefulset.yaml",
+        original: "replicas: 3",
+        replacement: "replicas: three",
+        expected_error: "replicas",
+    },
+    InvalidEdit {
+        file: "statefulset.yaml",
+        original: "podManagementPolicy: Parallel",
+        replacement: "podManagementPolicy: parallel",
+        expected_error: "podManagementPolicy",
+    },
+    InvalidEdit {
+        file: "statefulset.yaml",
+        original: "- { name: data, mountPath: /data }",
+        replacement: "- { name: date, mountPath: /data }",
+        expected_error: "\"date\"",
+    },
+    InvalidEdit {
+        file: "statefulset.yaml",
+        original: "--only=$(POD_NAME)",
+        replacement: "--only=$(POD)",
+        expected_error: "$(POD)",
+    },
+    InvalidEdit {
+        file: "statefulset.yaml",
+        original: "{ name: op-conductor-cluster }",
+        replacement: "{ name: cluster }",
+        expected_error: "no ConfigMap \"cluster\"",
+    },
+    InvalidEdit {
+        file: "statefulset.yaml",
+        original: "storage: 10Gi",
+        replacement: "storage: 10 GB",
+        expected_error: "quantit",
+    },
+    InvalidEdit {
+        file: "statefulset.yaml",
+        original: "fsGroup: 1000\n",
+        replacement: "fsGroup: 1000\n        fsGroup: 1000\n",
+        expected_error: "fsGroup",
+    },
+    InvalidEdit {
+        file: "service.yaml",
+        original: "clusterIP: None",
+        replacement: "clusterIp: None",
+        expected_error: "clusterIp",
+    },
+    InvalidEdit {
+        file: "service.yaml",
+        original: "selector: { app.kubernetes.io/name: op-conductor }",
+        replacement: "selector: { app: x }",
+        expected_error: "matches no pod",
+    },
+    InvalidEdit {
+        file: "first-start.yaml",
+        original: "restartPolicy: Never",
+        replacement: "restartPolicy: Always",
+        expected_error: "restartPolicy",
+    },
+    InvalidEdit {
+        file: "first-start.yaml",
+        original: "apiVersion: batch/v1",
+        replacement: "apiVersion: batch/v2",
+        expected_error: "batch/v2 Job",
+    },
+    InvalidEdit {
+        file: "backup.yaml",
+        original: "schedule: 17 3 * * *",
+        replacement: "schedule: daily at three",
+        expected_error: "schedule",
+    },
+    InvalidEdit {
+        file: "backup.yaml",
+        original: "claimName: data-op-conductor-0",
+        replacement: "claimName: data-0",
+        expected_error: "\"data-0\"",
+    },
+    InvalidEdit {
+        file: "kustomization.yaml",
+        original: "resources:",
+        replacement: "resource:",
+        expected_error: "resource",
+    },
+];
