@@ -39,7 +39,7 @@ pub(super) struct BinaryOutput {
     pub(super) text: String,
 }
 
-/// What `verify` reports for the op-conductor with the most severe problem.
+/// The report of `verify` for the op-conductor with the most severe problem.
 struct Diagnosis {
     exit_code: i32,
     /// The human-readable text.
@@ -130,7 +130,11 @@ impl LocalCluster {
     pub(super) fn stop_conductor_service(&mut self, host: &str) {
         self.devnet.stop_program(host, "op-conductor");
         let flags = self.conductor_flags[host].join(" ");
-        self.set_systemd_unit(&format!("Id=op-conductor.service\nLoadState=loaded\nExecStart={{ path=x ; argv[]=x {flags} ; x }}\n"));
+        self.set_systemd_unit(&format!(
+            "Id=op-conductor.service\n\
+             LoadState=loaded\n\
+             ExecStart={{ path=x ; argv[]=x {flags} ; x }}\n"
+        ));
     }
 
     pub(super) fn pause_all_conductors(&self) {

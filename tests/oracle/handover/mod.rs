@@ -92,7 +92,10 @@ fn hand_over_to_node_with_wrong_key(fixture: &mut HandoverFixture) {
         "{error}"
     );
     assert_eq!(fixture.devnet().active_sequencers(), [0]);
-    let is_unpublished = matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::Unpublished { .. }));
+    let is_unpublished = match &error {
+        Error::Returned { cause, .. } => matches!(**cause, Cause::Unpublished { .. }),
+        _ => false,
+    };
     assert_contract(
         "op-node continues to sequence even if no peer accepts its blocks, for example because `--p2p.sequencer.key` is wrong.",
         is_unpublished,

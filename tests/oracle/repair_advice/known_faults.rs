@@ -249,7 +249,12 @@ fn journal_identity(dir: &Path) -> Value {
     let mut totals = TreeTotals::default();
     totals.add_tree(dir);
     let inode = fs::metadata(dir).unwrap().ino();
-    json!({"inode": inode, "file_count": totals.file_count, "total_len": totals.total_len, "written_ns": totals.latest_mtime_ns})
+    json!({
+        "inode": inode,
+        "file_count": totals.file_count,
+        "total_len": totals.total_len,
+        "written_ns": totals.latest_mtime_ns,
+    })
 }
 
 /// Totals over a directory tree.

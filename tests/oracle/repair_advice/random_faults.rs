@@ -20,7 +20,7 @@ use crate::common::number;
 /// The number of clusters that are tested in parallel. They mostly wait for Raft's timers.
 const WORKER_COUNT: usize = 6;
 
-/// Selects the oracle's default timeout for a boot.
+/// Does not extend the time that the oracle waits for a leader.
 const DEFAULT_BOOT_TIMEOUT: u32 = 0;
 /// The timeout for the second attempt to boot a repaired cluster.
 const RETRY_BOOT_TIMEOUT_SECS: u32 = 12;
@@ -279,7 +279,12 @@ impl BrokenCluster {
         let boot_dir = tempfile::tempdir_in(self.work_dir.path()).unwrap();
         let state_copy = boot_dir.path().join("state");
         copy(&self.state_dir, &state_copy);
-        oracle.ask(&json!({"dir": state_copy, "boot": self.history, "orders": orders, "patience": timeout_secs}))
+        oracle.ask(&json!({
+            "dir": state_copy,
+            "boot": self.history,
+            "orders": orders,
+            "patience": timeout_secs,
+        }))
     }
 
     /// Checks that the cluster elects a leader and continues from the expected block.

@@ -51,7 +51,8 @@ fn start_cluster_on_outdated_head(cluster: &mut MismatchCluster) {
     let addresses = SERVERS
         .map(|server| cluster.devnet.raft_address(server))
         .join(",");
-    let generate = "op-conductor-init generate --server-ids sequencer-0,sequencer-1,sequencer-2 --initial-leader sequencer-1";
+    let generate = "op-conductor-init generate --server-ids sequencer-0,sequencer-1,sequencer-2 \
+                    --initial-leader sequencer-1";
     cluster.run_commands(
         0,
         &format!("{generate} --nodes {addresses} --execution-rpc URL --block 2"),
