@@ -14,7 +14,7 @@ use super::writer::{BackupWriter, STAGED_DIR};
 use super::{BACKUP_DIR_MODE, METADATA_FILE_MODE};
 use crate::durable::{self, AtomicCreate, Directory, Flock, IoError, sha256};
 use crate::report::{Finding, Progress};
-use crate::state::{CLUSTER_FILE, Node, Part, Servers, StateDir, Store};
+use crate::state::{CLUSTER_FILE, Node, PathKind, ServerDirs, StateDir, Store};
 
 /// The name of the archive in the stage.
 const STAGED_ARCHIVE: &str = "archive";
@@ -56,9 +56,9 @@ pub(crate) fn backup_all(
 ) -> Result<(NewBackup, bool), Error> {
     let sources = state_dirs
         .iter()
-        .map(|path| Servers::find(path))
+        .map(|path| ServerDirs::find(path))
         .collect::<Result<Vec<_>, _>>()?;
-    let server_dirs: Vec<StateDir> = sources.iter().flat_map(Servers::dirs).cloned().collect();
+    let server_dirs: Vec<StateDir> = sources.iter().flat_map(ServerDirs::dirs).cloned().collect();
     check_unique_ids(&server_dirs)?;
     check_outside_state(backup_dir, state_dirs, &server_dirs)?;
     check_holds_no_state(backup_dir)?;
@@ -81,7 +81,7 @@ pub(crate) fn backup_all(
     let (output, manifest) = writer.finish();
     let path = publish(output, &manifest, format)?;
     let left_out = sources.iter().flat_map(find_excluded_files).collect();
-    let has_run = report.nodes.iter().any(Node::has_run);
+    let has_run = report.nodes.iter().any(Node::has_been_used);
     Ok((
         NewBackup {
             path,
@@ -132,7 +132,7 @@ fn check_outside_state(
 
 /// Fails if `backup_dir` contains Raft state, which suggests that the user swapped the arguments.
 fn check_holds_no_state(backup_dir: &Path) -> Result<(), Error> {
-    let Ok(servers) = Servers::find(backup_dir) else {
+    let Ok(servers) = ServerDirs::find(backup_dir) else {
         return Ok(());
     };
     // The Go tool's backup of one server looks like a server's directory, but is not live state.
@@ -151,7 +151,7 @@ fn check_holds_no_state(backup_dir: &Path) -> Result<(), Error> {
 /// Locks the state directories, so that no replacement begins during the backup. A directory that
 /// this user cannot read, such as the parent of a single server's directory, is not locked.
 fn lock_sources(
-    sources: &[Servers],
+    sources: &[ServerDirs],
     lock_timeout: Duration,
 ) -> Result<Vec<Flock<Directory>>, Error> {
     let mut locks = Vec::new();
@@ -167,7 +167,7 @@ fn lock_sources(
 
 /// Fails if an interrupted replacement may have left the state partly old and partly new. Its stage
 /// can be in a state directory or in a server's own directory.
-fn check_not_interrupted(sources: &[Servers]) -> Result<(), Error> {
+fn check_not_interrupted(sources: &[ServerDirs]) -> Result<(), Error> {
     for servers in sources {
         let server_paths = servers.dirs().iter().map(StateDir::path);
         let directories = std::iter::once(servers.root()).chain(server_paths);
@@ -230,9 +230,9 @@ fn begin_output(
 }
 
 /// Returns a manifest that records the source and its layout, but no content yet.
-fn empty_manifest(state_dirs: &[&Path], sources: &[Servers]) -> Manifest {
+fn empty_manifest(state_dirs: &[&Path], sources: &[ServerDirs]) -> Manifest {
     let layout = match sources {
-        [only] if only.is_one() => Layout::Node,
+        [only] if only.is_single_server() => Layout::Node,
         _ => Layout::Nodes,
     };
     let source = match state_dirs.first() {
@@ -244,7 +244,7 @@ fn empty_manifest(state_dirs: &[&Path], sources: &[Servers]) -> Manifest {
 
 /// Returns the first `cluster.json` that is a regular file. A symbolic link is ignored, because it
 /// could expose a file that only the current user is allowed to read.
-fn find_cluster_file(sources: &[Servers]) -> Option<PathBuf> {
+fn find_cluster_file(sources: &[ServerDirs]) -> Option<PathBuf> {
     sources
         .iter()
         .map(|servers| servers.root().join(CLUSTER_FILE))
@@ -313,9 +313,9 @@ fn convert_to_archive(
 
 /// Returns the paths that a backup omits: entries that do not belong to Raft, and a `cluster.json`
 /// that is not a regular file.
-fn find_excluded_files(servers: &Servers) -> Vec<PathBuf> {
+fn find_excluded_files(servers: &ServerDirs) -> Vec<PathBuf> {
     let mut excluded: Vec<PathBuf> = servers
-        .strays()
+        .stray_files()
         .iter()
         .map(|name| servers.root().join(name))
         .collect();
@@ -333,7 +333,7 @@ fn find_excluded_files(servers: &Servers) -> Vec<PathBuf> {
             continue;
         };
         for name in names {
-            if Part::of(&name) == Part::Foreign {
+            if PathKind::from_path(&name) == PathKind::Foreign {
                 excluded.push(dir.path().join(name));
             }
         }

@@ -13,7 +13,7 @@ use super::manifest::{DirectoryEntry, FileEntry, Layout, Manifest, NodeEntry};
 use super::names::sorted_entries;
 use crate::durable::{IoError, read_file};
 use crate::report::{Finding, FindingId};
-use crate::state::copy::{CopiedAs, each_part};
+use crate::state::copy::{CopiedAs, visit_state_files};
 use crate::state::{CLUSTER_FILE, StateDir};
 
 /// The file that the Go tool writes into each of its backups.
@@ -86,7 +86,7 @@ fn add_server(manifest: &mut Manifest, directory: &Path, id: &str) -> Result<(),
         return Ok(());
     }
     manifest.nodes.push(NodeEntry::new(id));
-    each_part(&dir, &mut |kind, source, relative_path| {
+    visit_state_files(&dir, &mut |kind, source, relative_path| {
         let path = format!("{id}/{}", relative_path.display());
         if kind == CopiedAs::Directory {
             let metadata = source

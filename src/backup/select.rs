@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::condition::{Condition, Corruption, Grade};
 use super::error::{Error, NoBackup};
 use super::listing::{BackupInfo, list};
-use crate::cluster::member_meant;
+use crate::cluster::find_member_id;
 use crate::raft::Suffrage;
 use crate::report::lossy_path;
 
@@ -196,7 +196,7 @@ fn holds_same_servers(older: &BackupInfo, newer: &BackupInfo) -> bool {
 
 /// Returns whether `backup` has the state of the server that `id` refers to.
 fn holds_server(backup: &BackupInfo, id: &str) -> bool {
-    member_meant(id, backup.nodes.iter().map(|node| node.id.as_str())).is_some()
+    find_member_id(id, backup.nodes.iter().map(|node| node.id.as_str())).is_some()
 }
 
 /// Returns the ids of the voters in the newest configuration of a backup.
@@ -229,7 +229,7 @@ fn server_ids(backup: &BackupInfo) -> BTreeSet<String> {
 /// Returns the highest block number in the manifest, among all servers or for `only_server`.
 fn highest_unsafe_head(backup: &BackupInfo, only_server: Option<&str>) -> Option<u64> {
     let server_ids = backup.nodes.iter().map(|node| node.id.as_str());
-    let only_id = only_server.and_then(|id| member_meant(id, server_ids));
+    let only_id = only_server.and_then(|id| find_member_id(id, server_ids));
     backup
         .nodes
         .iter()

@@ -14,8 +14,8 @@ use super::open::{Backup, BackupFormat};
 use crate::durable::{IoError, ensure_free_space, temp_dir};
 use crate::payload::Release;
 use crate::report::{Finding, FindingId, Progress};
-use crate::state::Depth;
-use crate::verify::{Report, verify_to};
+use crate::state::CheckLevel;
+use crate::verify::{Report, verify_copies};
 
 /// The result of verifying a backup.
 #[derive(Debug)]
@@ -40,10 +40,10 @@ pub fn verify(
         finding.is_any(&[FindingId::BackupFileMissing, FindingId::BackupFileChanged])
     });
 
-    let mut report = match verify_to(&content.root, Depth::Structure, release, &()) {
+    let mut report = match verify_copies(&content.root, CheckLevel::Structure, release, &()) {
         Ok(report) => report,
         // The corrupt files explain the failure, and they are reported below.
-        Err(_) if has_corrupt_files => Report::of_findings(Vec::new()),
+        Err(_) if has_corrupt_files => Report::from_findings(Vec::new()),
         Err(error) => return Err(error.into()),
     };
     if !has_corrupt_files && !backup.by_go_tool() {
@@ -158,15 +158,6 @@ impl Backup {
             ));
         }
         Ok(findings)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `check_files`")]
-    pub(crate) fn compare(
-        &self,
-        create_target: CreateTarget<'_>,
-        progress: &dyn Progress,
-    ) -> Result<Vec<Finding>, Error> {
-        self.check_files(create_target, progress)
     }
 
     /// Copies `content` to `target`, and returns a finding if its size or checksum differs from
@@ -289,7 +280,7 @@ mod tests {
             },
             NodeEntry::new("stopped"),
         ];
-        let mut report = Report::of_findings(vec![
+        let mut report = Report::from_findings(vec![
             warning("CLUSTER-015", "running"),
             warning("CLUSTER-015", "stopped"),
             warning("NODE-001", "running"),

@@ -17,9 +17,9 @@ use super::manifest::{DirectoryEntry, FileEntry, Manifest, NodeEntry, NodeInfo, 
 use super::verification::suppress_log_end_findings;
 use crate::durable::{AtomicCreate, IoError, open_file, open_file_no_follow, try_reflink};
 use crate::report::Progress;
-use crate::state::copy::{CopiedAs, each_part};
-use crate::state::{Depth, StateDir, Store, Validity, lock_shared};
-use crate::verify::{Report, verify_to};
+use crate::state::copy::{CopiedAs, visit_state_files};
+use crate::state::{CheckLevel, StateDir, Store, Validity, lock_shared};
+use crate::verify::{Report, verify_copies};
 
 /// The name of the backup's directory in the stage.
 pub(super) const STAGED_DIR: &str = "backup";
@@ -90,9 +90,9 @@ impl<'a> BackupWriter<'a> {
             for dir in &dirs_to_copy {
                 self.add_server(dir)?;
             }
-            let report = verify_to(
+            let report = verify_copies(
                 &self.output.path().join(STAGED_DIR),
-                Depth::Structure,
+                CheckLevel::Structure,
                 None,
                 &(),
             )?;
@@ -117,7 +117,7 @@ impl<'a> BackupWriter<'a> {
         report: &Report,
     ) -> Vec<&'d StateDir> {
         let unusable = Validity::new(&report.findings).unusable_servers();
-        let suspect_ids: HashSet<&str> = unusable.chain(report.set_back()).collect();
+        let suspect_ids: HashSet<&str> = unusable.chain(report.rolled_back_servers()).collect();
         let running_ids: HashSet<&str> = self
             .manifest
             .nodes
@@ -207,7 +207,7 @@ impl<'a> BackupWriter<'a> {
 
     /// Copies the Raft state of a server that is locked, and so cannot change.
     fn copy_stopped_server(&mut self, dir: &StateDir) -> Result<(), Error> {
-        each_part(dir, &mut |kind, source, relative_path| {
+        visit_state_files(dir, &mut |kind, source, relative_path| {
             let path = match relative_path.to_str() {
                 Some("") => dir.id().to_owned(),
                 Some(relative_path) => format!("{}/{relative_path}", dir.id()),

@@ -18,18 +18,16 @@ const EXIT_SIGNAL_BASE: u8 = 128;
 pub(crate) const RUN_VERIFY_HINT: &str =
     "run `verify` for a diagnosis of the file and the next steps";
 
-/// The former name of [`RUN_VERIFY_HINT`].
-#[deprecated(since = "TEMP", note = "renamed to `RUN_VERIFY_HINT`")]
-pub(crate) const LOOK_AT_FILE: &str = RUN_VERIFY_HINT;
-
 /// The outcome of a command that ran to its end and printed a result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Verdict {
     /// The command found no error.
-    Fine,
+    #[serde(rename = "fine")]
+    Passed,
     /// The command found an error.
-    Bad,
+    #[serde(rename = "bad")]
+    Failed,
     /// The command could not check everything. Its output gives the reason.
     Inconclusive,
 }
@@ -37,8 +35,8 @@ pub(crate) enum Verdict {
 impl Verdict {
     pub(crate) fn exit_code(self) -> u8 {
         match self {
-            Verdict::Fine => 0,
-            Verdict::Bad => EXIT_REFUSED,
+            Verdict::Passed => 0,
+            Verdict::Failed => EXIT_REFUSED,
             Verdict::Inconclusive => EXIT_INCOMPLETE,
         }
     }
@@ -62,10 +60,6 @@ pub(crate) struct ErrorJson {
     pub(crate) hint: Option<String>,
     pub(crate) exit_status: u8,
 }
-
-/// The former name of [`ErrorJson`].
-#[deprecated(since = "TEMP", note = "renamed to `ErrorJson`")]
-pub(crate) type ErrorAnswer = ErrorJson;
 
 /// Implements `From` for library errors that have the methods `is_refusal` and `hint`.
 macro_rules! impl_from_library_errors {
@@ -249,48 +243,6 @@ impl Failure {
             .chain()
             .filter_map(|cause| cause.downcast_ref::<io::Error>())
             .any(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
-    }
-
-    /// The former name of [`Self::new`].
-    #[deprecated(since = "TEMP", note = "renamed to `new`")]
-    pub(crate) fn unable(error: impl Into<anyhow::Error>) -> Failure {
-        Failure::new(error)
-    }
-
-    /// The former name of [`Self::caused_by_signal`].
-    #[deprecated(since = "TEMP", note = "renamed to `caused_by_signal`")]
-    pub(crate) fn by_signal(self, signal: i32) -> Failure {
-        self.caused_by_signal(signal)
-    }
-
-    /// The former name of [`Self::context`].
-    #[deprecated(since = "TEMP", note = "renamed to `context`")]
-    pub(crate) fn at(self, context: impl Into<String>) -> Failure {
-        self.context(context)
-    }
-
-    /// The former name of [`Self::after_success`].
-    #[deprecated(since = "TEMP", note = "renamed to `after_success`")]
-    pub(crate) fn after(self, operation: &str) -> Failure {
-        self.after_success(operation)
-    }
-
-    /// The former name of [`Self::after_printed_result`].
-    #[deprecated(since = "TEMP", note = "renamed to `after_printed_result`")]
-    pub(crate) fn after_answer(self) -> Failure {
-        self.after_printed_result()
-    }
-
-    /// The former name of [`Self::optional_hint`].
-    #[deprecated(since = "TEMP", note = "renamed to `optional_hint`")]
-    pub(crate) fn with_hint(self, hint: Option<impl Into<String>>) -> Failure {
-        self.optional_hint(hint)
-    }
-
-    /// The former name of [`Self::to_json`].
-    #[deprecated(since = "TEMP", note = "renamed to `to_json`")]
-    pub(crate) fn answer(&self) -> Option<ErrorJson> {
-        self.to_json()
     }
 }
 

@@ -17,7 +17,7 @@ mod args;
 mod commands;
 mod failure;
 mod failure_report;
-mod leads;
+mod leader_guard;
 #[cfg(test)]
 mod reference;
 mod render;
@@ -98,7 +98,7 @@ enum Subcommand {
     Recover(recover::Options),
     Handover(handover::Options),
     #[cfg(feature = "gate")]
-    Gate(Box<gate::Gate>),
+    Gate(Box<gate::Options>),
     /// Test Raft state against op-conductor releases, in containers (not included in this build)
     #[cfg(not(feature = "gate"))]
     #[command(after_help = GATE_MISSING_HELP)]
@@ -114,7 +114,7 @@ impl Subcommand {
     /// Runs the subcommand.
     fn run(self) -> Result<Verdict, Failure> {
         if self.replaces_state()
-            && let Some(reason) = Processes::here().unseen()
+            && let Some(reason) = Processes::local().visibility_warning()
         {
             notice(format_args!(
                 "note: {reason}. Make sure that no op-conductor is using these state directories"
@@ -122,7 +122,7 @@ impl Subcommand {
         }
 
         match self {
-            Subcommand::Generate(options) => options.run().map(|()| Verdict::Fine),
+            Subcommand::Generate(options) => options.run().map(|()| Verdict::Passed),
             Subcommand::Info(options) => options.run(),
             Subcommand::Verify(options) => options.run(),
             Subcommand::Explain(options) => options.run(),
@@ -171,7 +171,9 @@ fn command() -> clap::Command {
     let command = Cli::command();
     // `gate` shares flags with `generate`, but they conflict with one of its own.
     #[cfg(feature = "gate")]
-    let command = command.mut_subcommand("gate", |subcommand| subcommand.mut_args(gate::adapt));
+    let command = command.mut_subcommand("gate", |subcommand| {
+        subcommand.mut_args(gate::restrict_head_flag)
+    });
     help::with_command_list(env::allow_switch_values(command))
 }
 
@@ -231,14 +233,14 @@ fn resolve(
     let normalized = normalize::normalize_values(argv);
     files_read.and(positionals_assigned).and(normalized)?;
 
-    default_directory::add_if_missing(argv, &Processes::here(), "./raft-state".as_ref())
+    default_directory::add_if_missing(argv, &Processes::local(), "./raft-state".as_ref())
 }
 
 /// Assigns the positional arguments that clap does not declare to the flags that they represent.
 fn assign_positionals(argv: &mut Argv<'_>, environment: &Environment) -> Result<(), Failure> {
     let commands = argv.commands().to_vec();
     redact::refuse_unquoted_header(argv)?;
-    restore::place_backup(argv, |arg| environment.has_value(&commands, arg))?;
+    restore::assign_backup_argument(argv, |arg| environment.has_value(&commands, arg))?;
     argv.assign_directories(|arg| environment.has_value(&commands, arg))
 }
 
@@ -267,7 +269,7 @@ fn parse_as_given(argv: &Argv<'_>) -> Result<Cli, clap::Error> {
 fn finish(result: Result<Verdict, Failure>, argv: &Argv<'_>) -> ExitCode {
     match result {
         Ok(verdict) => {
-            if verdict != Verdict::Fine {
+            if verdict != Verdict::Passed {
                 output::print_quiet_verdict();
             }
             ExitCode::from(verdict.exit_code())

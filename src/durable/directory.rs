@@ -50,11 +50,6 @@ impl Directory {
         Directory::open_with_flags(path, TRAVERSE_FLAGS)
     }
 
-    #[deprecated(since = "TEMP", note = "renamed to `open_for_traversal`")]
-    pub(crate) fn open_to_pass(path: &Path) -> io::Result<Directory> {
-        Directory::open_for_traversal(path)
-    }
-
     fn open_with_flags(path: &Path, flags: OFlags) -> io::Result<Directory> {
         let fd = rustix::fs::open(path, flags | OFlags::DIRECTORY, Mode::empty())?;
         Ok(Directory {

@@ -50,11 +50,6 @@ impl Entry {
         self.name == id || self.parent_name() == Some(id)
     }
 
-    #[deprecated(since = "TEMP", note = "renamed to `belongs_to`")]
-    pub(crate) fn is_of(&self, id: &str) -> bool {
-        self.belongs_to(id)
-    }
-
     /// Returns whether the entry is removed without a new version taking its place.
     pub(super) fn is_removal(&self) -> bool {
         self.new.is_none()

@@ -44,9 +44,9 @@ pub(crate) struct PendingReplacement {
 pub(crate) enum JournalState {
     /// There is no journal. The replacement was never committed or is complete, so the stage can
     /// be discarded.
-    Nothing,
+    Absent,
     /// The replacement is committed. Some of its entries may be old and others new.
-    Entries(Journal),
+    Committed(Journal),
     /// The journal cannot be read by this user, or was removed during the swap.
     Unknown,
 }
@@ -55,8 +55,8 @@ impl PendingReplacement {
     /// Returns whether the replacement may have moved the directory `name` or an entry in it.
     pub(crate) fn may_have_moved(&self, name: &str) -> bool {
         match &self.decided {
-            JournalState::Nothing => false,
-            JournalState::Entries(journal) => {
+            JournalState::Absent => false,
+            JournalState::Committed(journal) => {
                 journal.entries.iter().any(|entry| entry.belongs_to(name))
             }
             JournalState::Unknown => true,
@@ -65,12 +65,7 @@ impl PendingReplacement {
 
     /// Returns whether the replacement may have left a mix of old and new entries.
     pub(crate) fn may_be_partial(&self) -> bool {
-        self.decided != JournalState::Nothing
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `may_be_partial`")]
-    pub(crate) fn may_be_half(&self) -> bool {
-        self.may_be_partial()
+        self.decided != JournalState::Absent
     }
 
     /// Returns the error for a replacement that cannot be recovered, because its stage is not
@@ -230,7 +225,7 @@ fn read_journal(stage: &Directory) -> Result<JournalState, Error> {
         Err(ReadError::Io(error)) => return Err(error.into()),
     };
     match decoded {
-        Ok(journal) => Ok(JournalState::Entries(journal)),
+        Ok(journal) => Ok(JournalState::Committed(journal)),
         Err(source) => Err(Error::Journal { path, source }),
     }
 }
@@ -253,7 +248,7 @@ fn state_without_journal(stage: &Directory) -> Result<JournalState, Error> {
     if has_swap_begun && !is_uncommitted_legacy_stage(stage) {
         Ok(JournalState::Unknown)
     } else {
-        Ok(JournalState::Nothing)
+        Ok(JournalState::Absent)
     }
 }
 

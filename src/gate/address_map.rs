@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::node_spec::{DEFAULT_RAFT_PORT, RaftAddress};
 use crate::raft::{Configuration, Server};
-use crate::restore::new_names::NewNames;
+use crate::restore::rewrite_members::NewNames;
 
 /// The domain of the replacement host names. No real host has a name under `.test`. (RFC 6761)
 const REPLACEMENT_DOMAIN: &str = "gate.test";

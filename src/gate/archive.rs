@@ -61,7 +61,7 @@ impl ArchiveBuilder {
             io::empty(),
         )?;
 
-        let read_error = IoError::when("reading", source);
+        let read_error = IoError::context("reading", source);
         for entry in fs::read_dir(source).map_err(&read_error)? {
             let entry = entry.map_err(&read_error)?;
             let entry_path = format!("{archive_path}/{}", entry.file_name().to_string_lossy());
@@ -70,7 +70,7 @@ impl ArchiveBuilder {
                 self.add_directory(&entry_path, &entry.path())?;
             } else if metadata.is_file() {
                 let file =
-                    File::open(entry.path()).map_err(IoError::when("reading", &entry.path()))?;
+                    File::open(entry.path()).map_err(IoError::context("reading", &entry.path()))?;
                 self.add_entry(
                     &entry_path,
                     EntryType::Regular,
@@ -167,7 +167,7 @@ pub(super) async fn unpack(
             .all(|component| matches!(component, Component::Normal(_)));
         if stays_inside {
             unpack_entry(&mut entry, &destination.join(relative_path))
-                .map_err(IoError::when("unpacking to", destination))?;
+                .map_err(IoError::context("unpacking to", destination))?;
         }
     }
     Ok(())
@@ -186,7 +186,7 @@ fn unpack_entry(entry: &mut tar::Entry<'_, File>, path: &Path) -> io::Result<()>
 /// Wraps an error of the spool file. The file has no name, so the error names the temporary
 /// directory.
 fn spool_error(source: io::Error) -> Error {
-    IoError::when("writing a file in", &std::env::temp_dir())(source).into()
+    IoError::context("writing a file in", &std::env::temp_dir())(source).into()
 }
 
 #[cfg(test)]

@@ -41,12 +41,6 @@ pub(crate) async fn remove_abandoned_runs() -> Result<usize, Error> {
     remove_ended_runs(&connect().await?, |labels| !is_kept(labels)).await
 }
 
-/// The former name of [`remove_abandoned_runs`].
-#[deprecated(since = "TEMP", note = "renamed to `remove_abandoned_runs`")]
-pub(crate) async fn sweep_dead() -> Result<usize, Error> {
-    remove_abandoned_runs().await
-}
-
 /// Removes the containers and networks of all ended runs, including kept ones, and all images that
 /// the gate built.
 pub(crate) async fn remove_all() -> Result<CleanupSummary, Error> {

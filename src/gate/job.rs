@@ -145,12 +145,6 @@ impl Job {
             .collect();
         Some(format!("{flag} {}", names.join("..")))
     }
-
-    /// The former name of [`Job::upstream_image_flag`].
-    #[deprecated(since = "TEMP", note = "renamed to `upstream_image_flag`")]
-    pub(crate) fn instead(&self) -> Option<String> {
-        self.upstream_image_flag()
-    }
 }
 
 /// Returns whether a target requests pre-votes before an election, or `None` for an image, whose

@@ -42,8 +42,6 @@ use std::time::Duration;
 
 pub use address_map::MovedServer;
 pub(crate) use checks::CheckKind;
-#[allow(deprecated)] // TEMP
-pub(crate) use cleanup::sweep_dead; // TEMP
 pub(crate) use cleanup::{remove_abandoned_runs, remove_all};
 #[allow(deprecated)]
 pub use compat::{CallError, Happened, Moment, NoImage, StateCopyError, docker_answers};

@@ -311,7 +311,7 @@ impl TargetReport {
                 Status::Skipped => TestCaseStatus::skipped(),
                 Status::Unknown => TestCaseStatus::non_success(NonSuccessKind::Error),
             };
-            let mut case = junit::case(&self.target, &check.name, status, &check.detail);
+            let mut case = junit::test_case(&self.target, &check.name, status, &check.detail);
             case.set_time(Duration::from_secs_f64(check.seconds));
             suite.add_test_case(case);
         }

@@ -28,12 +28,6 @@ impl StateCopy {
         Ok(StateCopy::copy(output_dir.path())?)
     }
 
-    /// The former name of [`StateCopy::from_plan`].
-    #[deprecated(since = "TEMP", note = "renamed to `from_plan`")]
-    pub(crate) fn generated(plan: &Plan<'_>) -> anyhow::Result<StateCopy> {
-        StateCopy::from_plan(plan)
-    }
-
     /// Returns a state with the same members, addresses and initial leader, but with another unsafe
     /// head.
     pub(super) fn reseed(&self, head: &UnsafeHead) -> Result<StateCopy, Error> {

@@ -29,7 +29,7 @@ impl Container {
     ) -> Result<Value, Error> {
         let request = HttpRequest {
             method: method.to_owned(),
-            url: format!("http://{}{path}", self.address().await?),
+            url: format!("http://{}{path}", self.published_address().await?),
             body: body.to_owned(),
         };
         let response = tokio::task::spawn_blocking(move || request.send())
@@ -79,7 +79,7 @@ impl Container {
         let Err(cause) = wait_for(method, START_TIMEOUT, || self.poll_method(method)).await else {
             return Ok(());
         };
-        let last_line = self.lines().await?.pop().unwrap_or_default().text;
+        let last_line = self.log_lines().await?.pop().unwrap_or_default().text;
         Err(Error::NoStart {
             program: self.host.clone(),
             last: last_line,

@@ -15,11 +15,11 @@ use super::{Error, POLL_INTERVAL, SAMPLE_HEAD};
 use crate::payload::{Head, StoredHead};
 use crate::raft::{Configuration, Index, STATE_FILE};
 use crate::report::{Finding, FindingId, Severity};
-use crate::restore::new_names::{NewNames as _, rename};
+use crate::restore::rewrite_members::{NewNames as _, rewrite_members};
 use crate::state::copy::copy_state;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::entries::Entries;
-use crate::state::{Node, Servers, StateDir, StateLock, lock_shared};
+use crate::state::{Node, ServerDirs, StateDir, StateLock, lock_shared};
 use crate::verify::{self, verify};
 
 /// How long to wait for the lock on a server's state. A command that writes the state releases the
@@ -44,7 +44,7 @@ pub struct StateCopy {
     /// Whether any server has written to the state since it was generated.
     pub(super) has_been_used: bool,
     /// The startup forecast from `verify`.
-    pub outlook: verify::Outlook,
+    pub outlook: verify::StartupForecast,
     /// The errors that `verify` finds before anything is started.
     pub errors: Vec<String>,
     /// The latest configuration of each server that has been used, with the addresses of the copy.
@@ -63,7 +63,7 @@ impl StateCopy {
     ///
     /// The original is locked while it is read, and is never changed.
     pub fn copy(path: &Path) -> Result<StateCopy, Error> {
-        let servers = Servers::find(path)?;
+        let servers = ServerDirs::find(path)?;
         let root = create_temp_dir().map_err(Error::Copy)?;
         let locks = servers
             .dirs()
@@ -105,7 +105,7 @@ impl StateCopy {
         let stored_configurations = report
             .nodes
             .iter()
-            .filter(|node| !node.is_untouched())
+            .filter(|node| !node.is_freshly_generated())
             .filter_map(Node::latest_configuration)
             .map(|latest| with_new_addresses(&latest.configuration, &moved))
             .collect();
@@ -118,7 +118,7 @@ impl StateCopy {
             moved,
             candidates,
             head,
-            has_been_used: !report.nodes.iter().all(Node::is_untouched),
+            has_been_used: !report.nodes.iter().all(Node::is_freshly_generated),
             outlook: report.outlook.clone(),
             errors: findings_with_severity(report, Severity::Error)
                 .map(describe_finding)
@@ -164,7 +164,7 @@ impl StateCopy {
             return Ok(());
         }
         for id in &self.nodes {
-            rename(&StateDir::new(self.directory(id)), self.moved.as_slice())?;
+            rewrite_members(&StateDir::new(self.directory(id)), self.moved.as_slice())?;
         }
         Ok(())
     }
@@ -355,7 +355,9 @@ fn read_envelope(node: &Node, stored: StoredHead) -> Option<Vec<u8>> {
             .join(STATE_FILE);
         return fs::read(path).ok();
     }
-    let mut entries = Entries::open(&node.path, Index(stored.index)).ok()?.one();
+    let mut entries = Entries::open(&node.path, Index(stored.index))
+        .ok()?
+        .with_single_entry_first_chunk();
     let entry = entries.next_log().ok()??;
     Some(entry.data?.into_owned())
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::payload::{Release, Tried, UnknownRelease};
+use crate::payload::{Release, TestStatus, UnknownRelease};
 
 /// The versions of hashicorp/raft against which the oracle can be built.
 pub(crate) const RAFT_VERSIONS: [&str; 4] = ["1.6.1", "1.7.1", "1.7.3", "1.8.0"];
@@ -99,7 +99,7 @@ impl Target {
 
     /// Describes how the binary that the gate builds differs from the upstream release, if it does.
     pub(super) fn describe_build_difference(&self) -> Option<String> {
-        let Tried::Built {
+        let TestStatus::Built {
             with: Some(difference),
             ..
         } = self.release()?.tried

@@ -9,7 +9,7 @@ use crate::cluster::ClusterFile;
 use crate::durable::IoError;
 use crate::plan::NodePlan;
 use crate::state::dir::{self, StateDir};
-use crate::state::{Part, is_empty, read_cluster_file};
+use crate::state::{PathKind, is_empty_dir, read_cluster_file};
 
 /// How the content of a path compares with the plan.
 pub(super) enum Comparison {
@@ -40,9 +40,9 @@ pub(super) fn compare_server_dir(
 
     let mut names = dir.contents()?.unwrap_or_default();
     // Every new volume has lost+found, and an empty volume may be mounted for the snapshots.
-    names.retain(|name| match Part::of(name) {
-        Part::LostFound => false,
-        Part::Snapshots => !is_empty(&dir.snapshots_path()),
+    names.retain(|name| match PathKind::from_path(name) {
+        PathKind::LostFound => false,
+        PathKind::Snapshots => !is_empty_dir(&dir.snapshots_path()),
         _ => true,
     });
     if names.is_empty() {
@@ -53,9 +53,9 @@ pub(super) fn compare_server_dir(
     let mut different = Vec::new();
     for name in &names {
         let path = dir.path().join(name);
-        let is_as_planned = match Part::of(name) {
-            Part::Log => file_equals(&path, &databases.log)?,
-            Part::Stable => file_equals(&path, &databases.stable)?,
+        let is_as_planned = match PathKind::from_path(name) {
+            PathKind::Log => file_equals(&path, &databases.log)?,
+            PathKind::Stable => file_equals(&path, &databases.stable)?,
             _ => false,
         };
         if !is_as_planned {
@@ -98,10 +98,10 @@ pub(super) fn compare_cluster_file(
 /// Returns whether `path` is a regular file with exactly these bytes. A file of another size is not
 /// read, because a database that has been used can be large.
 fn file_equals(path: &Path, expected: &[u8]) -> Result<bool, dir::Error> {
-    let metadata = fs::symlink_metadata(path).map_err(IoError::when("reading", path))?;
+    let metadata = fs::symlink_metadata(path).map_err(IoError::context("reading", path))?;
     if !metadata.is_file() || metadata.len() != expected.len() as u64 {
         return Ok(false);
     }
-    let content = fs::read(path).map_err(IoError::when("reading", path))?;
+    let content = fs::read(path).map_err(IoError::context("reading", path))?;
     Ok(content == expected)
 }

@@ -9,11 +9,11 @@ use std::path::Path;
 
 use super::error::{Error, indented_lines};
 use crate::cluster::{CLUSTER_FILE, ClusterSpec, canonical_address, have_common_member};
-use crate::durable::{self, Decided, IoError};
+use crate::durable::{self, IoError, JournalState};
 use crate::raft::{Configuration, Suffrage};
 use crate::report::{Finding, Severity};
 use crate::state::{
-    self, Depth, Node, Part, Servers, StateDir, has_state, is_server, read_cluster_file,
+    self, CheckLevel, Node, PathKind, ServerDirs, StateDir, has_state, is_server, read_cluster_file,
 };
 
 const MOVE_AWAY_HINT: &str = "if the contents of this path are no longer needed, move them elsewhere and run this command again";
@@ -23,10 +23,10 @@ const OWN_VOLUME_HINT: &str = "mount this server's own volume. If the server's s
 #[derive(Debug)]
 pub(crate) enum ExistingState {
     /// There is no state.
-    Free,
+    Absent,
     /// The databases have no entries. op-conductor was started on an empty directory, and is
     /// waiting for a leader.
-    Waiting(Box<Node>),
+    EmptyLog(Box<Node>),
     /// The state is valid, and belongs to this server.
     Own {
         node: Box<Node>,
@@ -36,7 +36,7 @@ pub(crate) enum ExistingState {
     },
     /// The first `generate` was interrupted. [`recover_interrupted`](super::recover_interrupted)
     /// completes it.
-    Unfinished,
+    Interrupted,
 }
 
 /// Inspects the directory of server `id` in `root`, and validates its state against `spec`. A
@@ -52,7 +52,7 @@ pub(crate) fn inspect_existing_state(
     let dir = StateDir::new(root.join(id));
     let path = dir.path();
     if has_interrupted_first_generate(id, root)? {
-        return Ok(ExistingState::Unfinished);
+        return Ok(ExistingState::Interrupted);
     }
     if is_server(root)? {
         return Err(Error::refusal(
@@ -72,9 +72,9 @@ pub(crate) fn inspect_existing_state(
             MOVE_AWAY_HINT,
         )),
         Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => {
-            Ok(ExistingState::Free)
+            Ok(ExistingState::Absent)
         }
-        Err(error) => Err(state::Error::from(IoError::when("inspecting", path)(error)).into()),
+        Err(error) => Err(state::Error::from(IoError::context("inspecting", path)(error)).into()),
     }
 }
 
@@ -84,21 +84,21 @@ fn inspect_directory(
     spec: &ClusterSpec,
     root: &Path,
 ) -> Result<ExistingState, Error> {
-    if let Some(store) = dir.other_store() {
+    if let Some(store) = dir.foreign_store() {
         return Err(Error::refusal(
             format!("the Raft log is stored in {store}, a format that this tool cannot read"),
             "a fork of op-conductor uses this log format, and can start with this state. If the log is no longer needed, move it elsewhere and run this command again",
         ));
     }
     if has_state(dir.path())? {
-        return validate_state(Node::look(dir, Depth::Pages)?, spec, root);
+        return validate_state(Node::load(dir, CheckLevel::Pages)?, spec, root);
     }
 
     let mut foreign_names = dir.contents()?.unwrap_or_default();
     // Every new volume has lost+found, and an empty volume may be mounted for the snapshots.
-    foreign_names.retain(|name| Part::of(name) == Part::Foreign);
+    foreign_names.retain(|name| PathKind::from_path(name) == PathKind::Foreign);
     if foreign_names.is_empty() {
-        return Ok(ExistingState::Free);
+        return Ok(ExistingState::Absent);
     }
     let reason = format!(
         "{} contains no Raft state, but is not empty: {}",
@@ -114,14 +114,14 @@ fn inspect_directory(
 /// Refuses if `root` appears to be another server's volume. That is the case if server `id` has no
 /// directory, and the only state is that of one server which has run or belongs to another cluster.
 pub(crate) fn read_sibling_servers(id: &str, root: &Path) -> Result<Vec<Node>, Error> {
-    let servers = match Servers::find_any(root) {
+    let servers = match ServerDirs::find_any(root) {
         Err(state::Error::Io(error)) if error.is_not_found() => return Ok(Vec::new()),
         result => result?,
     };
     let mut siblings = Vec::new();
     for dir in servers.dirs() {
         if dir.id() != id {
-            siblings.push(Node::look(dir, Depth::Content)?);
+            siblings.push(Node::load(dir, CheckLevel::Content)?);
         }
     }
 
@@ -164,18 +164,18 @@ fn check_volume_is_shared(id: &str, root: &Path, sibling: &Node) -> Result<(), E
 /// Refuses if the interrupted command was replacing existing state, or if its journal is unreadable
 /// or untrusted.
 fn has_interrupted_first_generate(id: &str, root: &Path) -> Result<bool, Error> {
-    let mut replacements = durable::pending(root)?;
+    let mut replacements = durable::find_pending_replacements(root)?;
     // If the server's directory is missing or is a file, a later check reports that.
-    replacements.extend(durable::pending(&root.join(id)).unwrap_or_default());
+    replacements.extend(durable::find_pending_replacements(&root.join(id)).unwrap_or_default());
 
     for replacement in replacements {
         let journal = match &replacement.decided {
-            Decided::Nothing => continue,
-            Decided::Unknown => return Err(replacement.refusal().into()),
-            Decided::Entries(journal) => journal,
+            JournalState::Absent => continue,
+            JournalState::Unknown => return Err(replacement.refusal().into()),
+            JournalState::Committed(journal) => journal,
         };
         let is_inside_server_dir = replacement.stage.parent() != Some(root);
-        if !is_inside_server_dir && !journal.entries.iter().any(|entry| entry.is_of(id)) {
+        if !is_inside_server_dir && !journal.entries.iter().any(|entry| entry.belongs_to(id)) {
             continue;
         }
         if is_inside_server_dir || journal.entries.iter().any(|entry| entry.old.is_some()) {
@@ -199,7 +199,7 @@ fn has_interrupted_first_generate(id: &str, root: &Path) -> Result<bool, Error> 
 fn validate_state(node: Node, spec: &ClusterSpec, root: &Path) -> Result<ExistingState, Error> {
     check_intact(&node)?;
     let Some(members_entry) = node.members() else {
-        return Ok(ExistingState::Waiting(Box::new(node)));
+        return Ok(ExistingState::EmptyLog(Box::new(node)));
     };
     let members = members_entry.configuration.as_ref();
 
@@ -229,7 +229,7 @@ fn validate_state(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Existin
     configurations.check_address(&node)?;
     check_network(spec, root)?;
 
-    let is_outdated = node.is_untouched() && !matches_spec(spec, &node, members);
+    let is_outdated = node.is_freshly_generated() && !matches_spec(spec, &node, members);
     Ok(ExistingState::Own {
         node: Box::new(node),
         is_outdated,
@@ -303,7 +303,7 @@ impl Configurations<'_> {
         }
         let is_same_cluster = have_common_member(self.latest_stored, self.from_flags)
             || have_common_member(self.first_stored, self.from_flags);
-        if node.has_run() && is_same_cluster {
+        if node.has_been_used() && is_same_cluster {
             return Ok(());
         }
         Err(Error::refusal(
@@ -420,7 +420,7 @@ mod tests {
         let files = planned.files(4096).unwrap();
         fs::write(dir.path().join(LOG_FILE), files.log).unwrap();
         fs::write(dir.path().join(STABLE_FILE), files.stable).unwrap();
-        generated_for(&Node::look(&StateDir::new(dir.path()), Depth::Pages).unwrap())
+        generated_for(&Node::load(&StateDir::new(dir.path()), CheckLevel::Pages).unwrap())
     }
 
     #[test]

@@ -172,7 +172,7 @@ impl PeerEvidence {
         let used_state = self
             .nodes
             .iter()
-            .find(|node| node.has_run() || node.is_recovered() || !node.is_readable());
+            .find(|node| node.has_been_used() || node.is_recovered() || !node.is_readable());
         if is_first_start && used_state.is_none() {
             self.check_all_reachable(id)?;
             return Ok(None);
@@ -262,11 +262,6 @@ impl PeerEvidence {
             ),
             "if the cluster has never run, add --first-start. Otherwise, first start the servers that still have state. If no server has state, restore a backup (see `recover --help`)",
         )
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `query`")]
-    pub(crate) fn ask(endpoints: &[Endpoint], wait_for_leader: bool) -> PeerEvidence {
-        PeerEvidence::query(endpoints, wait_for_leader)
     }
 }
 

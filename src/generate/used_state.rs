@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
-use crate::state::{Depth, Node, StateDir, has_state};
+use crate::state::{CheckLevel, Node, StateDir, has_state};
 
 /// A summary of a server's state that has been used, or that is unreadable and may have been used.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
@@ -27,9 +27,9 @@ impl UsedState {
             return None;
         }
         let id = id.to_owned();
-        match Node::look(&StateDir::new(directory), Depth::Content) {
+        match Node::load(&StateDir::new(directory), CheckLevel::Content) {
             Ok(node) if node.is_readable() => {
-                if !node.has_run() {
+                if !node.has_been_used() {
                     return None;
                 }
                 let (last_index, _) = node.last();

@@ -11,7 +11,7 @@ use crate::cluster::CLUSTER_FILE;
 use crate::durable::{self, Root};
 use crate::plan::{Plan, Role};
 use crate::raft::Server;
-use crate::state::{StateDir, has_state, is_state, others_in, refuse_inside_server};
+use crate::state::{StateDir, has_state, is_raft_storage, refuse_inside_server, unrelated_names};
 
 /// The changes that writing a plan would make to the output directory.
 #[derive(Debug)]
@@ -68,7 +68,7 @@ impl WritePlan {
             .servers
             .iter()
             .map(|server| server.id.as_str());
-        let foreign_names = others_in(root.path(), member_ids)?;
+        let foreign_names = unrelated_names(root.path(), member_ids)?;
 
         if !options.force && !conflicts.files.is_empty() {
             return Err(conflicts.into_error(root, &foreign_names));
@@ -135,7 +135,7 @@ impl PlanComparer<'_> {
             return Ok(Change::Skipped);
         }
 
-        let directory = self.root.path_after(id);
+        let directory = self.root.effective_path(id);
         match self.compare_with_either_plan(&directory, server, role)? {
             Comparison::Identical => return Ok(Change::Unchanged),
             Comparison::Absent | Comparison::Incomplete => {}
@@ -183,12 +183,12 @@ impl PlanComparer<'_> {
     fn cluster_file_change(&self, conflicts: &mut Conflicts) -> Result<Change, Error> {
         let accepted =
             [self.plan, self.legacy_plan].map(|plan| planned_cluster_file(plan, self.options));
-        match compare_cluster_file(&self.root.path_after(CLUSTER_FILE), &accepted)? {
+        match compare_cluster_file(&self.root.effective_path(CLUSTER_FILE), &accepted)? {
             Comparison::Identical => return Ok(Change::Unchanged),
             Comparison::Absent | Comparison::Incomplete => {}
             Comparison::Different(_) => conflicts.files.push(self.root.path().join(CLUSTER_FILE)),
         }
-        self.root.check_replaceable(CLUSTER_FILE, is_state)?;
+        self.root.check_replaceable(CLUSTER_FILE, is_raft_storage)?;
         Ok(Change::Written)
     }
 }
@@ -205,7 +205,7 @@ pub(super) enum DirectoryAction {
 /// Returns how the directory of server `id` is written, or an error if it cannot be replaced.
 pub(super) fn directory_action(root: &Root, id: &str) -> Result<DirectoryAction, Error> {
     let dir = StateDir::new(root.path().join(id));
-    match root.check_replaceable(id, is_state) {
+    match root.check_replaceable(id, is_raft_storage) {
         Ok(()) => Ok(DirectoryAction::Replace),
         Err(durable::Error::MountPoint { path })
             if path == dir.snapshots_path() && !has_state(dir.path())? =>
@@ -219,7 +219,7 @@ pub(super) fn directory_action(root: &Root, id: &str) -> Result<DirectoryAction,
 /// Checks that a server's directory can be written, and has no interrupted replacement inside it.
 fn check_replaceable(root: &Root, id: &str) -> Result<(), Error> {
     directory_action(root, id)?;
-    match durable::interrupted([root.path().join(id).as_path()])? {
+    match durable::find_interrupted_stage([root.path().join(id).as_path()])? {
         Some(stage) => Err(durable::Error::Pending { stage }.into()),
         None => Ok(()),
     }
@@ -245,6 +245,6 @@ fn check_others_are_unused(plan: &Plan<'_>, root: &Root, only_id: &str) -> Resul
 
 /// Returns the used state in the directories `ids` of `root`.
 fn find_used_state<'a>(root: &Root, ids: impl Iterator<Item = &'a str>) -> Vec<UsedState> {
-    ids.filter_map(|id| UsedState::detect(id, &root.path_after(id)))
+    ids.filter_map(|id| UsedState::detect(id, &root.effective_path(id)))
         .collect()
 }

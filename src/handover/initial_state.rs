@@ -140,11 +140,6 @@ impl InitialState {
     pub(crate) fn leaves_cluster(&self) -> bool {
         self.from.has_conductor
     }
-
-    #[deprecated(since = "TEMP", note = "renamed to `query`")]
-    pub(crate) fn of(nodes: &Nodes) -> Result<InitialState, Error> {
-        InitialState::query(nodes)
-    }
 }
 
 /// Rejects two URLs of the same server. That server would count twice, and the intended one would

@@ -134,21 +134,3 @@ pub(crate) fn plan_calls(nodes: &Nodes, initial: &InitialState) -> Result<Planne
     }
     Ok(calls)
 }
-
-#[deprecated(since = "TEMP", note = "renamed to `InitialState`")]
-pub(crate) type Survey = InitialState;
-
-#[deprecated(since = "TEMP", note = "renamed to `plan_calls`")]
-pub(crate) fn calls(nodes: &Nodes, initial: &InitialState) -> Result<PlannedCalls, Error> {
-    plan_calls(nodes, initial)
-}
-
-#[deprecated(since = "TEMP", note = "renamed to `execute`")]
-pub(crate) fn run(
-    nodes: &Nodes,
-    initial: &InitialState,
-    timeouts: Timeouts,
-    watcher: &dyn Watcher,
-) -> Result<HandoverOutcome, Error> {
-    execute(nodes, initial, timeouts, watcher)
-}

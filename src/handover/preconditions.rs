@@ -184,11 +184,6 @@ impl InitialState {
         own_conductor_is_follower
             || (first_conductor_is_leader && other.has_conductor && !node.has_conductor)
     }
-
-    #[deprecated(since = "TEMP", note = "renamed to `sequencer_to_stop`")]
-    pub(crate) fn surplus(&self) -> Option<&String> {
-        self.sequencer_to_stop()
-    }
 }
 
 /// Rejects a second leader in one cluster, which usually is the first one under another URL.

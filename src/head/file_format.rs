@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use base64::prelude::{BASE64_STANDARD, Engine};
 
 use super::{Error, block_json};
-use crate::cluster::answer_in;
+use crate::cluster::strip_kubectl_messages;
 use crate::payload::Envelope;
-use crate::report::{TextError, decode_text, plain};
+use crate::report::{TextError, decode_text, trim_pasted};
 use crate::rpc::{JsonError, truncate_message};
 
 /// Decodes a block that is given as SSZ, as hexadecimal SSZ or as JSON, or as one of these in
@@ -18,7 +18,7 @@ pub(super) fn decode_file(bytes: &[u8]) -> Result<Envelope, Error> {
         Err(TextError::Encoding { .. }) => Cow::default(),
         result => result?,
     };
-    let text = plain(answer_in(&decoded_text));
+    let text = trim_pasted(strip_kubectl_messages(&decoded_text));
 
     if text.is_empty() {
         return Ok(Envelope::decode(bytes)?);

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 pub use compat::ExchangeError;
 use file_format::decode_file;
 
-use crate::durable::{ReadError, read_given};
-use crate::payload::{Envelope, EnvelopeError, Head, RightHash};
+use crate::durable::{ReadError, read_input};
+use crate::payload::{Envelope, EnvelopeError, HashMatch, Head};
 use crate::report::TextError;
 pub use crate::rpc::{BlockId, BlockIdError, Endpoint, JsonError, RpcError, TransportError};
 use crate::rpc::{ExecutionClient, MAX_RESPONSE_LEN};
@@ -64,14 +64,14 @@ pub struct UnsafeHead {
     /// The identity of the block.
     pub head: Head,
     /// The result of recomputing the block hash, or `None` if the hash was not checked.
-    pub hash: Option<RightHash>,
+    pub hash: Option<HashMatch>,
 }
 
 /// Loads a block, and verifies its hash if `check_hash` is set. The source is read only once.
 pub fn load(source: &Source, check_hash: bool) -> Result<UnsafeHead, Error> {
     let envelope = match source {
-        Source::File(path) => decode_file(&read_given(path, MAX_FILE_LEN)?)?,
-        Source::Stdin => decode_file(&read_given(Path::new("-"), MAX_FILE_LEN)?)?,
+        Source::File(path) => decode_file(&read_input(path, MAX_FILE_LEN)?)?,
+        Source::Stdin => decode_file(&read_input(Path::new("-"), MAX_FILE_LEN)?)?,
         Source::Rpc(endpoint, block) => fetch_block(endpoint, *block)?,
     };
     let hash = if check_hash {

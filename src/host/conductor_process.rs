@@ -58,13 +58,13 @@ pub(crate) enum StartupStage {
     /// op-conductor is not running.
     Stopped,
     /// The stage is unknown, because the process belongs to another user.
-    Hidden,
+    PermissionDenied,
     /// op-conductor is waiting for its op-node.
-    Starts,
+    Starting,
     /// op-conductor is waiting for a database lock. The field is the pid of the holder, if known.
-    Waits(Option<u32>),
+    WaitingForLock(Option<u32>),
     /// The RPC server is listening.
-    Runs,
+    Listening,
 }
 
 impl Processes {
@@ -105,7 +105,7 @@ impl Processes {
         let conductors = self.running_conductors();
         let hidden = conductors
             .iter()
-            .find(|conductor| conductor.stage == StartupStage::Hidden);
+            .find(|conductor| conductor.stage == StartupStage::PermissionDenied);
         if let Some(pid) = hidden.and_then(|conductor| conductor.pid) {
             return Some(format!(
                 "cannot inspect op-conductor process {pid}, because it belongs to another user"
@@ -150,7 +150,7 @@ impl Processes {
             conductor.stage = self.startup_stage(pid, rpc_port, &stores);
             conductor.stores = stores;
         } else {
-            conductor.stage = StartupStage::Hidden;
+            conductor.stage = StartupStage::PermissionDenied;
         }
         Some(conductor)
     }
@@ -169,24 +169,15 @@ impl Processes {
     /// queries its op-node, and finally starts its RPC server. (op-conductor/conductor/service.go)
     fn startup_stage(&self, pid: u32, rpc_port: u16, stores: &[OpenStore]) -> StartupStage {
         if self.process(pid).is_listening_on(rpc_port) {
-            return StartupStage::Runs;
+            return StartupStage::Listening;
         }
         let holds_lock = stores.iter().any(|store| store.is_locked);
         match stores.first() {
-            Some(store) if !holds_lock => StartupStage::Waits(self.flock_owner(pid, store.fd)),
-            _ => StartupStage::Starts,
+            Some(store) if !holds_lock => {
+                StartupStage::WaitingForLock(self.flock_owner(pid, store.fd))
+            }
+            _ => StartupStage::Starting,
         }
-    }
-
-    #[cfg(test)]
-    #[deprecated(since = "TEMP", note = "renamed to `running_conductors`")]
-    pub(crate) fn running(&self) -> Vec<ConductorProcess> {
-        self.running_conductors()
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `visibility_warning`")]
-    pub(crate) fn unseen(&self) -> Option<String> {
-        self.visibility_warning()
     }
 }
 
@@ -244,21 +235,6 @@ impl ConductorProcess {
     /// Returns the open databases that were deleted while op-conductor was running.
     pub(crate) fn deleted_stores(&self) -> impl Iterator<Item = &OpenStore> {
         self.stores.iter().filter(|store| store.is_deleted)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `uses_directory`")]
-    pub(crate) fn uses(&self, path: &Path) -> bool {
-        self.uses_directory(path)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `enter_netns`")]
-    pub(crate) fn enter(&self) -> bool {
-        self.enter_netns()
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `deleted_stores`")]
-    pub(crate) fn deleted(&self) -> impl Iterator<Item = &OpenStore> {
-        self.deleted_stores()
     }
 }
 
@@ -390,19 +366,19 @@ mod tests {
         };
 
         let listening = add_conductor(&proc, 1, &[locked_log, rpc_socket]);
-        assert_eq!(listening.stage, StartupStage::Runs);
+        assert_eq!(listening.stage, StartupStage::Listening);
         assert_eq!(listening.rpc.1, 8547);
         assert!(listening.uses_directory(&state));
         assert!(listening.uses_directory(&state.join("n1")));
         assert!(!listening.uses_directory(proc.path()));
 
         let starting = add_conductor(&proc, 2, &[locked_log]);
-        assert_eq!(starting.stage, StartupStage::Starts);
+        assert_eq!(starting.stage, StartupStage::Starting);
 
         let locks = "1: FLOCK  ADVISORY  WRITE 77 fe:00:99 0 EOF\n";
         fs::write(proc.path().join("locks"), locks).unwrap();
         let waiting = add_conductor(&proc, 3, &[unlocked_log]);
-        assert_eq!(waiting.stage, StartupStage::Waits(Some(77)));
+        assert_eq!(waiting.stage, StartupStage::WaitingForLock(Some(77)));
     }
 
     #[test]

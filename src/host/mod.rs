@@ -18,21 +18,3 @@ pub(crate) use open_stores::StoreUser;
 pub(crate) use processes::Processes;
 pub(crate) use resolver::NameResolver;
 pub(crate) use subprocess::{SubprocessError, run_with_timeout};
-
-#[deprecated(since = "TEMP", note = "renamed to `ConductorProcess`")]
-pub(crate) type Conductor = ConductorProcess;
-
-#[deprecated(since = "TEMP", note = "renamed to `StartupStage`")]
-pub(crate) type Stage = StartupStage;
-
-#[deprecated(since = "TEMP", note = "renamed to `StoreUser`")]
-pub(crate) type Writer = StoreUser;
-
-#[deprecated(since = "TEMP", note = "renamed to `run_with_timeout`")]
-pub(crate) fn tell(
-    program: impl AsRef<std::ffi::OsStr>,
-    args: &[&std::ffi::OsStr],
-    timeout: std::time::Duration,
-) -> Result<String, SubprocessError> {
-    run_with_timeout(program, args, timeout)
-}

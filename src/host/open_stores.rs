@@ -135,16 +135,6 @@ impl Processes {
             is_locked: fdinfo.contains("FLOCK"),
         })
     }
-
-    #[deprecated(since = "TEMP", note = "renamed to `find_writer`")]
-    pub(crate) fn writer<'a>(&self, dirs: impl IntoIterator<Item = &'a Path>) -> Option<StoreUser> {
-        self.find_writer(dirs)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `find_lock_holder`")]
-    pub(crate) fn holder<'a>(&self, dirs: impl IntoIterator<Item = &'a Path>) -> Option<StoreUser> {
-        self.find_lock_holder(dirs)
-    }
 }
 
 impl OpenStore {

@@ -169,21 +169,3 @@ fn listening_socket_inode(line: &str, port: u16) -> Option<&str> {
     let (_, hex_port) = local_address.rsplit_once(':')?;
     (u16::from_str_radix(hex_port, 16) == Ok(port)).then_some(inode)
 }
-
-impl Processes {
-    #[deprecated(since = "TEMP", note = "renamed to `local`")]
-    pub(crate) fn here() -> Processes {
-        Processes::local()
-    }
-
-    #[cfg(test)]
-    #[deprecated(since = "TEMP", note = "renamed to `from_proc_root`")]
-    pub(crate) fn at(proc_root: impl Into<PathBuf>) -> Processes {
-        Processes::from_proc_root(proc_root)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `own_netns_id`")]
-    pub(crate) fn network(&self) -> Option<u64> {
-        self.own_netns_id()
-    }
-}

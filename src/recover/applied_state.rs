@@ -100,13 +100,13 @@ impl LogStart {
             return Ok(start);
         }
         let first_index = snapshot_index.0.saturating_add(1);
-        let mut entries = Entries::open(&node.path, Index(first_index))?.few();
+        let mut entries = Entries::open(&node.path, Index(first_index))?.with_small_first_chunk();
         while let Some(log) = entries.next_log()? {
             match log.index.0.saturating_sub(first_index) {
                 0 => start.first = Some(EntryContent::from(&log)),
                 1 => start.second = Some(EntryContent::from(&log)),
                 _ if snapshot_kind != SnapshotKind::Later || start.second.is_none() => break,
-                _ => start.first_block = entries::head(&log),
+                _ => start.first_block = entries::block_head(&log),
             }
             if start.first_block.is_some() {
                 break;

@@ -8,11 +8,11 @@ use super::copy_detection::real_locations;
 use super::error::Error;
 use super::facts::Damage;
 use super::input::{Input, Origin};
-use crate::backup::{Backup, Content};
+use crate::backup::{Backup, BackupContent};
 use crate::durable::parent;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::{Servers, StateDir};
+use crate::state::{ServerDirs, StateDir};
 
 /// Results of comparing backups with their manifests, so that each backup is hashed only once.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ pub(super) struct BackupChecksums {
 impl BackupChecksums {
     /// Reads server directories. Those that are part of a backup are also checked against its
     /// manifest.
-    pub(super) fn read_servers(&mut self, servers: &Servers) -> Result<Vec<Input>, Error> {
+    pub(super) fn read_servers(&mut self, servers: &ServerDirs) -> Result<Vec<Input>, Error> {
         let mut inputs = Input::read_all(servers)?;
         for input in inputs
             .iter_mut()
@@ -54,7 +54,9 @@ impl BackupChecksums {
 /// findings.
 fn verify_checksums(root: &Path) -> Result<Vec<Finding>, Error> {
     match Backup::open(root) {
-        Ok(backup) if !backup.by_go_tool() => Ok(Content::read(&backup, "recover", &())?.findings),
+        Ok(backup) if !backup.by_go_tool() => {
+            Ok(BackupContent::read(&backup, "recover", &())?.findings)
+        }
         _ => Ok(Vec::new()),
     }
 }

@@ -13,7 +13,7 @@ use super::input::{BlockLocation, Input, Origin};
 use super::rollback_check::mark_rolled_back;
 use super::stored_heads::WhichHead;
 use crate::report::{check_version, decode_text};
-use crate::state::Servers;
+use crate::state::ServerDirs;
 
 /// The output of `recover collect`: the facts about the servers of one host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ pub struct CollectedServer {
 /// Collects the facts about the servers in `path`, which is a server's directory or the parent of
 /// several. No state is changed.
 pub fn collect(path: &Path) -> Result<CollectedFile, Error> {
-    let servers = Servers::find(path)?;
+    let servers = ServerDirs::find(path)?;
     let mut inputs = BackupChecksums::default().read_servers(&servers)?;
     mark_rolled_back(&mut inputs)?;
     Ok(CollectedFile {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::backup::{
     ANCESTORS_FILE as GO_TOOL_FILE, MANIFEST_FILE, Manifest, SUMS_FILE, has_backup_name,
 };
-use crate::durable::{is_left_over, read_file};
+use crate::durable::{is_internal_name, read_file};
 use crate::state::{SalvageMark, StateDir};
 
 /// Largest manifest or checksum list that is examined. A larger one is assumed to be a backup's.
@@ -50,7 +50,7 @@ fn is_salvaged(location: &Path) -> bool {
 /// Returns whether the directory is in a `.replaced-<time>` directory or in an unfinished
 /// operation's staging area.
 fn is_set_aside(location: &Path) -> bool {
-    location.iter().any(is_left_over)
+    location.iter().any(is_internal_name)
 }
 
 /// Returns whether the directory is part of a backup of this tool or of the Go tool.

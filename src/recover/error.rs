@@ -8,7 +8,7 @@ use crate::cluster::SpecErrors;
 use crate::durable::{IoError, ReadError};
 use crate::payload::{EnvelopeError, Head};
 use crate::raft::{Index, Term};
-use crate::report::{Newer, TextError};
+use crate::report::{TextError, UnsupportedVersion};
 use crate::state::{self, dir, entries};
 use crate::{backup, bolt, durable, plan};
 
@@ -142,7 +142,7 @@ pub enum FormatError {
     Format { expected: &'static str },
     /// A later release wrote the file.
     #[error(transparent)]
-    Newer(#[from] Newer),
+    Newer(#[from] UnsupportedVersion),
     /// A block is not valid hexadecimal.
     #[error("invalid block: {0}")]
     Block(FromHexError),

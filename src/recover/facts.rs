@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::payload::StoredHead;
 use crate::raft::{Configuration, ConfigurationAt, Index, Term, Vote};
 use crate::state::Node;
-use crate::verify::Proof;
+use crate::verify::VoteRecord;
 
 /// A summary of one server's Raft state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,7 +94,7 @@ impl History {
             History::Empty
         } else if node.is_recovered() {
             History::Recovered
-        } else if node.is_untouched() {
+        } else if node.is_freshly_generated() {
             History::Generated
         } else {
             History::Ran
@@ -150,7 +150,7 @@ impl ServerFacts {
     }
 
     /// Returns the server's term and vote, which can show that a candidate has lost its own term.
-    pub(super) fn vote_record(&self) -> Proof<'_> {
+    pub(super) fn vote_record(&self) -> VoteRecord<'_> {
         let vote = self
             .vote
             .as_ref()
@@ -160,7 +160,7 @@ impl ServerFacts {
             .as_ref()
             .map(|latest| latest.configuration.as_ref());
         let is_planned = matches!(self.history, History::Recovered | History::Generated);
-        Proof::new(&self.id, self.current_term, vote, members, is_planned)
+        VoteRecord::new(&self.id, self.current_term, vote, members, is_planned)
     }
 }
 

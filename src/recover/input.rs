@@ -16,7 +16,7 @@ use crate::payload::Head;
 use crate::raft::{Index, Log, LogType, Term};
 use crate::report::Severity;
 use crate::state::entries::{self, Entries};
-use crate::state::{Depth, Node, Servers, StateDir, lock_shared, snapshots};
+use crate::state::{CheckLevel, Node, ServerDirs, StateDir, lock_shared, snapshots};
 
 /// Where an input was read from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,7 +67,7 @@ impl Input {
     }
 
     /// Reads the directories of several servers. Their common parent directory is listed only once.
-    pub(super) fn read_all(servers: &Servers) -> Result<Vec<Input>, Error> {
+    pub(super) fn read_all(servers: &ServerDirs) -> Result<Vec<Input>, Error> {
         let Some(first) = servers.dirs().first() else {
             return Ok(Vec::new());
         };
@@ -108,7 +108,7 @@ impl Input {
         let snapshot_index = snapshots.listed.first().map_or(Index(0), |meta| meta.index);
 
         let mut builder = FactsBuilder::new(snapshot_index);
-        let node = Node::read(dir, Depth::Pages, &mut |entry| match entry {
+        let node = Node::read(dir, CheckLevel::Pages, &mut |entry| match entry {
             Some(entry) => builder.add_entry(entry),
             // The log is being read again from its start.
             None => builder = FactsBuilder::new(snapshot_index),
@@ -149,7 +149,7 @@ impl Input {
         };
         let mut log = Entries::open(directory, Index(0)).ok()?;
         while let Ok(Some(entry)) = log.next_log() {
-            if let Some(block) = entries::head(&entry)
+            if let Some(block) = entries::block_head(&entry)
                 && predicate(&block)
             {
                 return Some((entry.index, block));

@@ -11,11 +11,11 @@ use super::collect::CollectedFile;
 use super::error::{Error, FormatError};
 use super::input::{Input, Origin};
 use super::rollback_check::mark_rolled_back;
-use crate::backup::{self, Backup, Content};
-use crate::durable::{IoError, open_file, parent, read_given};
+use crate::backup::{self, Backup, BackupContent};
+use crate::durable::{IoError, open_file, parent, read_input};
 use crate::report::TextError;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::state::{self, Servers, StateDir, is_server};
+use crate::state::{self, ServerDirs, StateDir, is_server};
 
 /// Size limit for a `recover collect` file, which has a block of up to a few MiB for each server.
 const MAX_COLLECTED_LEN: u64 = 1 << 30;
@@ -98,7 +98,7 @@ impl Inputs {
     /// Adds the servers in a directory that failed to open as a backup with `open_error`.
     fn add_directory(&mut self, path: &Path, open_error: &backup::Error) -> Result<(), Error> {
         let holds_backups = matches!(open_error, backup::Error::Parent { .. });
-        match Servers::find(path) {
+        match ServerDirs::find(path) {
             Ok(servers) => {
                 self.list.extend(self.checksums.read_servers(&servers)?);
                 Ok(())
@@ -120,7 +120,7 @@ impl Inputs {
 
     /// Adds the servers of a backup. A file that differs from the manifest counts as damage.
     fn add_backup(&mut self, backup: &Backup) -> Result<(), Error> {
-        let content = Content::read(backup, "recover", &())?;
+        let content = BackupContent::read(backup, "recover", &())?;
         for node in &backup.manifest().nodes {
             let dir = StateDir::new(content.root.join(&node.id));
             let mut input = Input::read_stores(&dir, Origin::Backup, backup.path())?;
@@ -139,7 +139,7 @@ impl Inputs {
 /// Reads the servers in a `recover collect` file. Returns [`Error::Unknown`] for any other kind of
 /// file.
 fn read_collected_file(path: &Path) -> Result<Vec<Input>, Error> {
-    let bytes = read_given(path, MAX_COLLECTED_LEN)?;
+    let bytes = read_input(path, MAX_COLLECTED_LEN)?;
     match CollectedFile::decode(&bytes) {
         Ok(file) => file.into_inputs(path),
         Err(FormatError::Format { .. } | FormatError::Text(TextError::Encoding { .. })) => {
@@ -170,7 +170,7 @@ fn may_be_collected_file(path: &Path) -> Result<bool, Error> {
     if path.as_os_str() == "-" {
         return Ok(true);
     }
-    let read_error = IoError::when("reading", path);
+    let read_error = IoError::context("reading", path);
     let metadata = path.metadata().map_err(&read_error)?;
     if !metadata.is_file() {
         return Ok(!metadata.is_dir());

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::Error;
 use super::input::Input;
 use super::source_server::SourceServer;
-use crate::cluster::{ClusterSpec, SpecError, SpecErrors, check_id, member_meant};
+use crate::cluster::{ClusterSpec, SpecError, SpecErrors, check_id, find_member_id};
 use crate::raft::{Configuration, Server, Suffrage, Term};
 
 /// The members of the recovered cluster.
@@ -124,7 +124,7 @@ fn set_nonvoters(members: &mut Configuration, nonvoters: &[String]) -> Result<()
 /// is none.
 fn resolve_id<'a>(typed_id: &'a str, members: &'a Configuration) -> &'a str {
     let ids = members.servers.iter().map(|server| server.id.as_str());
-    member_meant(typed_id, ids).unwrap_or(typed_id)
+    find_member_id(typed_id, ids).unwrap_or(typed_id)
 }
 
 fn require_member(id: &str, members: &Configuration) -> Result<(), Error> {
@@ -153,7 +153,7 @@ pub(super) fn build_cluster_spec(
     let spec = ClusterSpec::from_members(members, leader, term).map_err(Error::Members)?;
 
     let old_members = source.facts().members().unwrap_or_default();
-    let errors = validate_new_names(members, &spec, &old_members);
+    let errors = validate_rewrite_members(members, &spec, &old_members);
     if !errors.is_empty() {
         return Err(Error::Members(SpecErrors(errors)));
     }
@@ -205,7 +205,7 @@ fn best_surviving_voter<'a>(members: &'a Configuration, inputs: &[Input]) -> Opt
 ///
 /// An unreachable address that the cluster already had is only a warning, which a safety check
 /// reports.
-fn validate_new_names(
+fn validate_rewrite_members(
     members: &Configuration,
     spec: &ClusterSpec,
     old_members: &Configuration,
@@ -222,7 +222,7 @@ fn validate_new_names(
             });
         }
     }
-    for error in spec.unreached() {
+    for error in spec.reachability_errors() {
         if let SpecError::Unreached { item: address, .. } = &error
             && old_members
                 .servers

@@ -68,19 +68,3 @@ pub(crate) use safety_checks::{explain_head_mismatch, suggested_overrides};
 pub use source_server::SourceServer;
 pub use stored_heads::WhichHead;
 pub use verify_expect::compare_with_plan;
-
-/// The former name of [`suggested_overrides`].
-#[deprecated(since = "TEMP", note = "renamed to `suggested_overrides`")]
-pub(crate) fn proposed(refused_by: &[&'static str]) -> Vec<&'static str> {
-    suggested_overrides(refused_by)
-}
-
-/// The former name of [`explain_head_mismatch`].
-#[deprecated(since = "TEMP", note = "renamed to `explain_head_mismatch`")]
-pub(crate) fn never_sequences(
-    head: &crate::payload::Head,
-    latest: &crate::payload::Head,
-    head_name: &str,
-) -> Option<String> {
-    explain_head_mismatch(head, latest, head_name)
-}

@@ -18,7 +18,7 @@ use crate::cluster::ClusterSpec;
 use crate::payload::Release;
 use crate::plan::Plan;
 use crate::raft::Index;
-use crate::report::{Finding, Severity, judge};
+use crate::report::{Finding, Severity, apply_allow_list};
 
 /// Options of [`plan()`].
 #[derive(Debug, Clone)]
@@ -91,7 +91,7 @@ pub(crate) fn assess(
     let draft = DraftPlan::new(&inputs, options)?;
 
     let mut findings = draft.run_safety_checks(options);
-    let refused_by = judge(&mut findings, options.allow, |finding| {
+    let refused_by = apply_allow_list(&mut findings, options.allow, |finding| {
         finding.severity == Severity::Error
     });
 

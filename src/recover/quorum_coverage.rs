@@ -14,7 +14,7 @@ use super::facts::History;
 use super::input::{Input, Origin};
 use super::source_server::SourceServer;
 use crate::raft::{Index, Term};
-use crate::verify::{Proof, Votes};
+use crate::verify::{VoteRecord, VoteTally};
 
 /// The voters that have usable state among the inputs, and whether they are a quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -237,12 +237,12 @@ pub(super) fn exclusion_reason(
 ///
 /// A candidate stores its term before it requests votes, so its state must have been rolled back.
 fn lost_candidacy(input: &Input, inputs: &[Input]) -> Option<Exclusion> {
-    let records: Vec<Proof<'_>> = inputs
+    let records: Vec<VoteRecord<'_>> = inputs
         .iter()
         .map(|other| other.facts.vote_record())
         .collect();
     let candidate = input.facts.vote_record();
-    let (term, voters) = Votes::of(&records).forgotten(candidate.id, candidate.term)?;
+    let (term, voters) = VoteTally::new(&records).lost_candidacy(candidate.id, candidate.term)?;
     Some(Exclusion::LostCandidacy {
         voter: (*voters.first()?).to_owned(),
         term,

@@ -7,14 +7,14 @@ use jiff::Timestamp;
 
 use super::Error;
 use super::facts::{Damage, Position, ServerFacts, last_entry};
-use crate::durable::{self, Pending, REPLACED_PREFIX, replaced_in};
+use crate::durable::{self, PendingReplacement, REPLACED_PREFIX, list_replaced_dirs};
 use crate::report::FindingId;
 use crate::state::entries::Entries;
-use crate::state::{Depth, Node, Servers, StateDir};
+use crate::state::{CheckLevel, Node, ServerDirs, StateDir};
 
 /// The journals and `.replaced-<time>` directories in the parent of the servers' directories.
 pub(super) struct ReplacementTraces {
-    interrupted: Vec<Pending>,
+    interrupted: Vec<PendingReplacement>,
     replaced_names: Vec<String>,
 }
 
@@ -30,8 +30,8 @@ struct ReplacedState {
 impl ReplacementTraces {
     pub(super) fn read(parent: &Path) -> Result<ReplacementTraces, Error> {
         Ok(ReplacementTraces {
-            interrupted: durable::pending(parent)?,
-            replaced_names: replaced_in(parent),
+            interrupted: durable::find_pending_replacements(parent)?,
+            replaced_names: list_replaced_dirs(parent),
         })
     }
 
@@ -43,9 +43,9 @@ impl ReplacementTraces {
             .interrupted
             .iter()
             .any(|pending| pending.may_have_moved(dir.id()))
-            || durable::pending(dir.path())?
+            || durable::find_pending_replacements(dir.path())?
                 .iter()
-                .any(Pending::may_be_half);
+                .any(PendingReplacement::may_be_partial);
         if !is_affected {
             return Ok(None);
         }
@@ -70,7 +70,7 @@ impl ReplacementTraces {
     ) -> Option<String> {
         for replaced in self.replaced_states(dir) {
             // A directory without state is no evidence, and neither is one behind a symbolic link.
-            let Ok(old_servers) = Servers::find(&replaced.path) else {
+            let Ok(old_servers) = ServerDirs::find(&replaced.path) else {
                 continue;
             };
             for old_dir in old_servers.dirs() {
@@ -99,7 +99,7 @@ impl ReplacementTraces {
                 path: parent.join(name).join(dir.id()),
             });
         }
-        for name in replaced_in(dir.path()) {
+        for name in list_replaced_dirs(dir.path()) {
             let path = dir.path().join(&name);
             states.push(ReplacedState { name, path });
         }
@@ -115,7 +115,7 @@ impl ReplacedState {
         let replaced_at = self
             .name
             .strip_prefix(REPLACED_PREFIX)
-            .and_then(durable::time_in_name);
+            .and_then(durable::parse_time_prefix);
         let replaced_dir = durable::parent(&self.path);
         let members = current.members().unwrap_or_default();
         last_appended_at > replaced_at
@@ -128,7 +128,7 @@ impl ReplacedState {
 /// Returns whether the state in `dir` lacks the term or the last entry of the state in `old_dir`.
 /// Old state that is unreadable or empty proves nothing.
 fn has_lost_term_or_entry(dir: &StateDir, current: &ServerFacts, old_dir: &StateDir) -> bool {
-    let Ok(old) = Node::look(old_dir, Depth::Content) else {
+    let Ok(old) = Node::load(old_dir, CheckLevel::Content) else {
         return false;
     };
     let Some(old_last) = last_entry(&old) else {
@@ -145,7 +145,9 @@ fn contains_entry(dir: &StateDir, facts: &ServerFacts, position: Position) -> bo
     {
         return true;
     }
-    let Ok(mut log) = Entries::open(dir.path(), position.index).map(Entries::one) else {
+    let Ok(mut log) =
+        Entries::open(dir.path(), position.index).map(Entries::with_single_entry_first_chunk)
+    else {
         return false;
     };
     match log.next_log() {

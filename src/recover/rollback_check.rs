@@ -62,7 +62,7 @@ fn compare_directories(inputs: &[Input]) -> Result<Vec<Rollback>, Error> {
         .into_values()
         .map(|input| StateDir::new(&input.path))
         .collect();
-    let suspects = verify::doubtful(&dirs)?;
+    let suspects = verify::check_witnesses(&dirs)?;
     if let Some((id, reason)) = suspects.stranger {
         return Err(Error::TwoClusters { id, reason });
     }

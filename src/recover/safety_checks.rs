@@ -6,7 +6,7 @@ use super::head_choice::ExecutionClient;
 use super::input::{Input, Origin};
 use super::quorum_coverage::{Coverage, Exclusion, exclusion_reason};
 use super::source_server::SourceServer;
-use crate::cluster::{ClusterSpec, unreachable};
+use crate::cluster::{ClusterSpec, unreachable_members};
 use crate::payload::{EnvelopeError, Head, Release};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, flag_with_value};
@@ -145,7 +145,7 @@ fn has_input(inputs: &[Input], id: &str) -> bool {
 /// Warns about members that keep an address at which the other members cannot reach them.
 pub(super) fn check_members_reachable(spec: &ClusterSpec) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for (server, reason) in unreachable(spec.configuration()) {
+    for (server, reason) in unreachable_members(spec.configuration()) {
         let message = format!("the address {:?} is unreachable: {reason}", server.address);
         let hint = format!(
             "pass {}=HOST:PORT with an address that all other members can reach",
@@ -369,7 +369,7 @@ pub(super) fn check_release_decodes_head(head: &Head, release: Option<Release>) 
     };
     let hint = format!(
         "use a release that supports {version}: {}",
-        Release::that_read(version)
+        Release::describe_readers(version)
     );
     Some(Finding::error(FindingId::RecoveryHeadUnreadableByRelease, message).hint(hint))
 }

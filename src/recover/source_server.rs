@@ -6,7 +6,7 @@ use super::Error;
 use super::facts::{History, ServerFacts};
 use super::input::{Input, Origin};
 use crate::raft::{ConfigurationAt, Index, Suffrage, Term};
-use crate::state::is_beyond;
+use crate::state::is_ahead_of_recovery;
 
 /// The input with the most up-to-date log. As in Raft, the last entries are compared by term and
 /// then by index.
@@ -85,7 +85,7 @@ impl<'a> SourceServer<'a> {
         let Some(snapshot) = self.facts().snapshot else {
             return false;
         };
-        is_beyond((other.index, other.term), (snapshot.index, snapshot.term))
+        is_ahead_of_recovery((other.index, other.term), (snapshot.index, snapshot.term))
     }
 
     fn most_up_to_date(candidates: impl Iterator<Item = &'a Input>) -> Option<SourceServer<'a>> {

@@ -114,7 +114,7 @@ pub(super) fn read_head(directory: &Path, index: Index) -> Result<Option<Vec<u8>
         return Ok(Some(read_file(&state_file, MAX_HEAD_LEN)?));
     }
 
-    let mut log = Entries::open(directory, index)?.one();
+    let mut log = Entries::open(directory, index)?.with_single_entry_first_chunk();
     let data = log.next_log()?.and_then(|entry| entry.data);
     Ok(data.map(Into::into))
 }

@@ -7,11 +7,11 @@ use super::{
     RepairContext, RepairPlan, RepairStep, Situation, StopReason, only_if,
 };
 use crate::raft::{Index, Server};
-use crate::verify::Unreached;
+use crate::verify::UnreachableMember;
 
 /// Plans to give unreachable `members` new addresses through the leader.
 pub(super) fn plan_addresses_by_leader(
-    members: &[Unreached],
+    members: &[UnreachableMember],
     unchecked: &[String],
     context: &RepairContext<'_>,
 ) -> RepairPlan {
@@ -35,7 +35,7 @@ pub(super) fn plan_addresses_by_leader(
 ///
 /// If the hosts have taken each other's addresses, giving them back avoids the recovery.
 pub(super) fn plan_addresses_by_recovery(
-    members: &[Unreached],
+    members: &[UnreachableMember],
     unchecked: &[String],
     context: &RepairContext<'_>,
 ) -> RepairPlan {
@@ -52,7 +52,7 @@ pub(super) fn plan_addresses_by_recovery(
 }
 
 /// Returns a step for each address that two members share, to find out which one listens there.
-fn identify_shared_addresses(members: &[Unreached]) -> Vec<RepairStep> {
+fn identify_shared_addresses(members: &[UnreachableMember]) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     for member in members {
         if let Some(other_id) = &member.twin {
@@ -68,7 +68,7 @@ fn identify_shared_addresses(members: &[Unreached]) -> Vec<RepairStep> {
 
 /// Returns the steps of a recovery that changes the addresses of `members`.
 fn recover_with_new_addresses(
-    members: &[Unreached],
+    members: &[UnreachableMember],
     unchecked: &[String],
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {

@@ -9,7 +9,7 @@ use super::{
 use crate::raft::{Index, Server, Term};
 use crate::report::FindingId;
 use crate::state::Node;
-use crate::verify::{Unseen, is_named_after};
+use crate::verify::{UncheckedMembers, is_named_after};
 
 /// Plans to complete a replacement of state that was interrupted, with the `finish` action.
 pub(super) fn plan_finish_replacement(finish: DirectoryAction) -> RepairPlan {
@@ -206,7 +206,7 @@ fn recency<'a>(
 /// that runs, or was copied, under another name, because Raft does not verify a voter's id.
 pub(super) fn handle_non_member(
     directory: &str,
-    unchecked: &Unseen,
+    unchecked: &UncheckedMembers,
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {
     let id = directory.to_owned();
@@ -255,7 +255,7 @@ pub(super) fn handle_non_member(
 /// Returns the unchecked member to which a directory with another name may belong.
 pub(super) fn likely_unchecked_owner<'a>(
     directory: &str,
-    unchecked: &'a Unseen,
+    unchecked: &'a UncheckedMembers,
 ) -> Option<&'a Server> {
     match unchecked.servers.as_slice() {
         [only] => Some(only),
@@ -271,9 +271,12 @@ fn member_with_unused_state<'a>(
     directory: &str,
     context: &RepairContext<'a>,
 ) -> Option<&'a Server> {
-    if !context.node(directory).is_some_and(Node::has_run) {
+    if !context.node(directory).is_some_and(Node::has_been_used) {
         return None;
     }
-    let unused = context.nodes.iter().find(|node| node.is_untouched())?;
+    let unused = context
+        .nodes
+        .iter()
+        .find(|node| node.is_freshly_generated())?;
     context.members.server(&unused.id)
 }

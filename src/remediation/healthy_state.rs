@@ -10,7 +10,9 @@ use super::{
 };
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
-use crate::verify::{Lead, Newest, Outlook, Sequence, Unseen, replaced_state};
+use crate::verify::{
+    Lead, NewestEntry, Sequence, StartupForecast, UncheckedMembers, replaced_state,
+};
 
 /// Size up to which compacting a log frees too little space to be worth a step.
 const MIN_COMPACTABLE_LEN: u64 = 1 << 20;
@@ -20,8 +22,8 @@ const MIN_COMPACTABLE_LEN: u64 = 1 << 20;
 /// Disks that were all rolled back together have no findings either, so only an execution client
 /// can show that the state is current.
 pub(super) fn plan_without_findings(
-    newest: Option<&Newest>,
-    unchecked: &Unseen,
+    newest: Option<&NewestEntry>,
+    unchecked: &UncheckedMembers,
     context: &RepairContext<'_>,
 ) -> RepairPlan {
     let mut steps = rejoin_unchecked_if_lost(unchecked, &[], context);
@@ -50,7 +52,7 @@ pub(super) fn plan_without_findings(
 }
 
 /// Returns the initial leader, if several servers were checked and none of them can be elected.
-fn unchecked_initial_leader(forecast: &Outlook) -> Option<&String> {
+fn unchecked_initial_leader(forecast: &StartupForecast) -> Option<&String> {
     match &forecast.lead {
         Lead::Elsewhere(candidates) if !forecast.is_of_one => {
             forecast.one_lost.first.as_ref().or(candidates.first())
@@ -63,7 +65,7 @@ fn unchecked_initial_leader(forecast: &Outlook) -> Option<&String> {
 ///
 /// A member is skipped if one of the `non_members` may be its directory under another name.
 fn rejoin_unchecked_if_lost(
-    unchecked: &Unseen,
+    unchecked: &UncheckedMembers,
     non_members: &[String],
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {
@@ -91,7 +93,7 @@ pub(super) struct ClusterWarnings<'a> {
     pub non_members: &'a [String],
     /// The servers whose directories may be copies of another server's.
     pub copied: &'a [String],
-    pub unchecked: &'a Unseen,
+    pub unchecked: &'a UncheckedMembers,
 }
 
 /// Plans the steps for a cluster that has warnings but no errors.

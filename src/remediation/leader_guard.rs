@@ -58,12 +58,13 @@ pub(crate) fn find_other_leader(
 
 /// Returns the op-conductors in this network namespace that use one of `dirs`.
 fn local_servers_using(dirs: &[&Path], limits: Limits) -> Vec<Local> {
-    let processes = Processes::here();
+    let processes = Processes::local();
     processes
         .conductors()
         .into_iter()
         .filter(|conductor| {
-            conductor.network == processes.network() && dirs.iter().any(|dir| conductor.uses(dir))
+            conductor.network == processes.own_netns_id()
+                && dirs.iter().any(|dir| conductor.uses_directory(dir))
         })
         .map(|conductor| Local::new(conductor, limits))
         .collect()

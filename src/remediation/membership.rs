@@ -6,7 +6,7 @@ use super::{
     ProcessAction, RepairContext, RepairStep,
 };
 use crate::raft::Suffrage;
-use crate::verify::Unreached;
+use crate::verify::UnreachableMember;
 
 /// Returns the step that removes server `id` from the cluster.
 pub(super) fn remove_server(id: &str, context: &RepairContext<'_>) -> RepairStep {
@@ -70,7 +70,10 @@ pub(super) fn add_empty_server(
 ///
 /// If two members share an address, either may be the one that listens there, so there is a
 /// conditional step for each.
-pub(super) fn change_address(member: &Unreached, context: &RepairContext<'_>) -> Vec<RepairStep> {
+pub(super) fn change_address(
+    member: &UnreachableMember,
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
     let Some(other_id) = &member.twin else {
         let address = member
             .meant

@@ -8,7 +8,7 @@ use crate::cluster::{CLUSTER_FILE, MembersFile, check_address};
 use crate::durable::{parent, read_file};
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::recover::{
-    self, Error, HeadChoice, Input, MemberChanges, Members, PlanOptions, Planned, WhichHead,
+    self, Error, HeadChoice, Input, MemberChanges, Members, PlanOptions, PlanOutcome, WhichHead,
 };
 use crate::report::{FindingId, decode_text, with_sources};
 use crate::verify::RecoveryHead;
@@ -118,7 +118,7 @@ impl DryRun<'_> {
         }
     }
 
-    fn run_planner(&self) -> Result<Planned, Error> {
+    fn run_planner(&self) -> Result<PlanOutcome, Error> {
         let members = match &self.explicit_members {
             Some(explicit) => Members::List(explicit.configuration.clone()),
             None => Members::Changed(planner_changes(&self.outcome.removed, self.context)),
@@ -132,7 +132,7 @@ impl DryRun<'_> {
     /// Returns the members that the plan has, or would have if it had an unsafe head.
     ///
     /// The list is empty if the planner failed for another reason, and `None` if there is no input.
-    fn planned_members(&self, result: &Result<Planned, Error>) -> Option<Vec<Arc<Server>>> {
+    fn planned_members(&self, result: &Result<PlanOutcome, Error>) -> Option<Vec<Arc<Server>>> {
         match result {
             Ok(planned) => Some(planned.file.members.clone()),
             Err(Error::NoHead | Error::Head { .. }) => {
@@ -144,7 +144,7 @@ impl DryRun<'_> {
     }
 
     /// Records the servers of a successful plan, and the risks that the operator must accept.
-    fn record_plan(&mut self, planned: &Planned) {
+    fn record_plan(&mut self, planned: &PlanOutcome) {
         let flags = &mut self.outcome.flags;
         flags.needs_execution_client = self.head_source != RecoveryHead::Stored;
         if self.head_source == RecoveryHead::ExecutionClient {
@@ -154,7 +154,7 @@ impl DryRun<'_> {
         }
         flags
             .allowed_risks
-            .extend(recover::proposed(&planned.refused_by));
+            .extend(recover::suggested_overrides(&planned.refused_by));
 
         self.outcome.initial_leader = Some(planned.file.leader.clone());
         self.outcome.servers = planned.file.ids();
@@ -306,7 +306,7 @@ pub(super) fn members_to_remove(
 }
 
 fn newest_input(inputs: &[Input]) -> Option<&Input> {
-    inputs.iter().max_by_key(|input| input.facts.rank())
+    inputs.iter().max_by_key(|input| input.facts.last_log_id())
 }
 
 /// Returns the members whose state is among the `inputs`, all as voters, and their initial leader.

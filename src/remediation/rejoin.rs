@@ -11,7 +11,7 @@ use super::{
     RepairContext, RepairPlan, RepairStep, Situation, StopReason, only_if,
 };
 use crate::raft::{Configuration, Server};
-use crate::state::{StateDir, is_member_beside};
+use crate::state::{StateDir, is_member_of_sibling};
 use crate::verify::Report;
 
 /// Placeholder for the id of a server that no checked file names.
@@ -218,7 +218,7 @@ pub(crate) fn plan_for_empty_directory(path: &Path) -> Option<RepairPlan> {
     let dir = StateDir::resolve(path).ok()?;
     let cluster_file = find_cluster_file(&[path.to_owned()]);
     let is_member = cluster_file.is_some_and(|file| file.members.server(dir.id()).is_some())
-        || is_member_beside(&dir);
+        || is_member_of_sibling(&dir);
     let id = if is_member {
         dir.id()
     } else {
@@ -226,7 +226,7 @@ pub(crate) fn plan_for_empty_directory(path: &Path) -> Option<RepairPlan> {
     };
 
     let context = RepairContext {
-        report: &Report::of_findings(Vec::new()),
+        report: &Report::from_findings(Vec::new()),
         invocation: &Invocation::default(),
         input_dirs: &[],
         nodes: &[],

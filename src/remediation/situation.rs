@@ -2,7 +2,7 @@
 
 use super::RenamedFields;
 use crate::raft::Server;
-use crate::verify::{Newest, Unreached};
+use crate::verify::{NewestEntry, UnreachableMember};
 
 /// The overall state of the checked servers. Lists of strings are server ids, unless noted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,7 +12,7 @@ pub(crate) enum Situation {
     /// The state is valid, and the execution clients agree with its unsafe head.
     ValidAndMatchesClients { block: u64 },
     /// The state is valid up to this entry. Whether newer state exists is unknown.
-    ValidUpTo(Newest),
+    ValidUpTo(NewestEntry),
     /// The state of the only checked server is valid.
     ServerValid { id: String },
     /// The state of the only checked server is valid, but it has replaced newer state.
@@ -126,7 +126,7 @@ pub(crate) enum Situation {
     },
 
     /// The other servers cannot reach these members at their recorded addresses.
-    UnreachableMembers(Vec<Unreached>),
+    UnreachableMembers(Vec<UnreachableMember>),
     /// The change that made `server` a voter may be uncommitted, and an election requires one of
     /// the `required` voters.
     UncommittedMembershipChange {

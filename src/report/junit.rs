@@ -28,15 +28,3 @@ pub(crate) fn to_xml(
 ) -> Result<String, SerializeError> {
     Report::new(name).add_test_suites(suites).to_string()
 }
-
-#[deprecated(since = "TEMP", note = "renamed to `test_case`")]
-pub(crate) fn case(class: &str, name: &str, status: TestCaseStatus, text: &str) -> TestCase {
-    test_case(class, name, status, text)
-}
-#[deprecated(since = "TEMP", note = "renamed to `to_xml`")]
-pub(crate) fn xml(
-    name: &str,
-    suites: impl IntoIterator<Item = TestSuite>,
-) -> Result<String, SerializeError> {
-    to_xml(name, suites)
-}

@@ -69,34 +69,3 @@ pub fn with_sources(error: &dyn Error) -> String {
     }
     text
 }
-
-#[deprecated(since = "TEMP", note = "renamed to `apply_allow_list`")]
-pub(crate) fn judge(
-    findings: &mut [Finding],
-    allow: &[String],
-    refuses: fn(&Finding) -> bool,
-) -> Vec<&'static str> {
-    apply_allow_list(findings, allow, refuses)
-}
-#[deprecated(since = "TEMP", note = "renamed to `sort_by_severity`")]
-pub(crate) fn worst_first(findings: &mut [Finding]) {
-    sort_by_severity(findings)
-}
-#[deprecated(since = "TEMP", note = "renamed to `split_list`")]
-pub(crate) fn items(list: &str) -> Vec<&str> {
-    split_list(list)
-}
-#[deprecated(since = "TEMP", note = "renamed to `trim_pasted`")]
-pub(crate) fn plain(text: &str) -> &str {
-    trim_pasted(text)
-}
-#[deprecated(since = "TEMP", note = "renamed to `find_placeholder`")]
-pub(crate) fn unfilled(text: &str) -> Option<&str> {
-    find_placeholder(text)
-}
-#[deprecated(since = "TEMP", note = "renamed to `utf8_reader`")]
-pub(crate) fn utf8_of(
-    source: Box<dyn std::io::BufRead + Send>,
-) -> std::io::Result<Box<dyn std::io::BufRead + Send>> {
-    utf8_reader(source)
-}

@@ -110,7 +110,7 @@ impl Comparison<'_> {
             .iter()
             .filter_map(Node::latest_configuration);
         ClusterFacts {
-            is_used: has_snapshot || peers.iter().any(Node::has_run),
+            is_used: has_snapshot || peers.iter().any(Node::has_been_used),
             configurations: peer_configurations.chain(staged_configurations).collect(),
             ..ClusterFacts::default()
         }
@@ -131,13 +131,13 @@ impl Comparison<'_> {
         let current = CurrentState::read(self.staged.stage.files.root(), targets, name)?;
 
         if let Some(current) = &current.node {
-            cluster.is_used |= current.has_run();
+            cluster.is_used |= current.has_been_used();
             cluster
                 .configurations
                 .extend(self.renamed_configuration(current));
         }
         if let Some(staged) = staged {
-            cluster.is_used |= staged.has_run();
+            cluster.is_used |= staged.has_been_used();
             if let Some(current) = &current.node {
                 self.compare_with_existing(staged, current, KnownFrom::SameServer, cluster);
             }
@@ -146,7 +146,7 @@ impl Comparison<'_> {
                     staged,
                     peer,
                     KnownFrom::Peer {
-                        is_used: peer.has_run(),
+                        is_used: peer.has_been_used(),
                     },
                     cluster,
                 );
@@ -299,8 +299,8 @@ impl Comparison<'_> {
 
         // All members may have moved since the backup. The log then still shows the common history.
         let shares_history = log_contains_head(existing, staged);
-        let matches_new_names = !are_different_clusters(&existing_members, &staged_members);
-        if matches_new_names {
+        let matches_rewrite_members = !are_different_clusters(&existing_members, &staged_members);
+        if matches_rewrite_members {
             return ClusterMatch {
                 shares_history,
                 foreign_cluster: None,
@@ -397,11 +397,13 @@ fn log_contains_head(existing: &Node, staged: &Node) -> bool {
     let Some(stored) = staged.head else {
         return false;
     };
-    let Ok(mut log) = Entries::open(&existing.path, Index(stored.index)).map(Entries::one) else {
+    let Ok(mut log) = Entries::open(&existing.path, Index(stored.index))
+        .map(Entries::with_single_entry_first_chunk)
+    else {
         return false;
     };
     let Ok(Some(entry)) = log.next_log() else {
         return false;
     };
-    entries::head(&entry).is_some_and(|block| block.hash == stored.head.hash)
+    entries::block_head(&entry).is_some_and(|block| block.hash == stored.head.hash)
 }

@@ -8,7 +8,7 @@ use super::destination::Destinations;
 use crate::durable::{self, IoError, Root};
 use crate::report::with_sources;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::state::{Depth, Node, Places, Servers, StateDir, has_state};
+use crate::state::{CheckLevel, Node, ReplacementTargets, ServerDirs, StateDir, has_state};
 
 /// The state that a server has before the restore. Both fields are `None` if it has no state.
 #[derive(Default)]
@@ -22,11 +22,15 @@ pub(super) struct CurrentState {
 impl CurrentState {
     /// Reads the state of the server `name`, as it will be once any interrupted replacement in
     /// `root` is resolved.
-    pub(super) fn read(root: &Root, targets: &Places, name: &str) -> Result<CurrentState, Error> {
-        let mut current = if targets.is_within && root.is_interrupted() {
+    pub(super) fn read(
+        root: &Root,
+        targets: &ReplacementTargets,
+        name: &str,
+    ) -> Result<CurrentState, Error> {
+        let mut current = if targets.is_inside_server && root.is_interrupted() {
             CurrentState::read_half_replaced(root)?
         } else {
-            CurrentState::read_directory(targets.dir_after(root, name).path())?
+            CurrentState::read_directory(targets.dir_after_recovery(root, name).path())?
         };
         // The directory that was read may have another name than the server.
         if let Some(node) = &mut current.node {
@@ -39,9 +43,9 @@ impl CurrentState {
     /// temporary directory of symbolic links brings them together.
     fn read_half_replaced(root: &Root) -> Result<CurrentState, Error> {
         let links = durable::temp_dir("restore")?;
-        let link_error = IoError::when("creating a directory in", links.path());
+        let link_error = IoError::context("creating a directory in", links.path());
         for name in [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR] {
-            let target = std::path::absolute(root.path_after(name)).map_err(&link_error)?;
+            let target = std::path::absolute(root.effective_path(name)).map_err(&link_error)?;
             symlink(target, links.path().join(name)).map_err(&link_error)?;
         }
         CurrentState::read_directory(links.path())
@@ -51,7 +55,7 @@ impl CurrentState {
         if !has_state(directory)? {
             return Ok(CurrentState::default());
         }
-        match Node::look(&StateDir::new(directory), Depth::Content) {
+        match Node::load(&StateDir::new(directory), CheckLevel::Content) {
             Ok(node) => Ok(CurrentState {
                 unreadable_reason: unreadable_reason(&node).map(str::to_owned),
                 node: Some(node),
@@ -82,10 +86,10 @@ pub(super) fn read_peers(
 ) -> Result<Vec<Node>, Error> {
     let mut dirs = Vec::new();
     for directory in peer_states {
-        dirs.extend_from_slice(Servers::find(directory)?.dirs());
+        dirs.extend_from_slice(ServerDirs::find(directory)?.dirs());
     }
     if destinations.is_cluster_root
-        && let Ok(siblings) = Servers::find(&destinations.targets.root)
+        && let Ok(siblings) = ServerDirs::find(&destinations.targets.root)
     {
         for dir in siblings.dirs() {
             let is_restored = destinations
@@ -98,6 +102,6 @@ pub(super) fn read_peers(
         }
     }
     dirs.iter()
-        .map(|dir| Ok(Node::look(dir, Depth::Content)?))
+        .map(|dir| Ok(Node::load(dir, CheckLevel::Content)?))
         .collect()
 }

@@ -8,12 +8,12 @@ use super::{Error, RestoreOptions};
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::{self, IoError, Owner};
 use crate::state::dir::parent_and_name;
-use crate::state::{Part, Places, Servers, StateDir, is_server};
+use crate::state::{PathKind, ReplacementTargets, ServerDirs, StateDir, is_server};
 
 /// The directories to which the selected servers are restored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Destinations {
-    pub(super) targets: Places,
+    pub(super) targets: ReplacementTargets,
     /// Whether the root of `targets` is the cluster's directory, so that other servers in it are
     /// peers.
     pub(super) is_cluster_root: bool,
@@ -49,7 +49,7 @@ impl Destinations {
 
         // op-conductor finds a server's directory by its id, so a directory without state and with
         // another name must be the parent.
-        let inspect_error = IoError::when("inspecting", state_dir);
+        let inspect_error = IoError::context("inspecting", state_dir);
         let (parent, name) = parent_and_name(state_dir).map_err(&inspect_error)?;
         let holds_cluster = holds_cluster(state_dir)?;
         if !is_server_dir && (holds_cluster || name != server.directory_name.as_str()) {
@@ -73,9 +73,9 @@ impl Destinations {
             parent
         };
         Ok(Destinations {
-            targets: Places {
+            targets: ReplacementTargets {
                 root,
-                is_within: replaces_contents,
+                is_inside_server: replaces_contents,
                 names: vec![directory_name.clone()],
             },
             is_cluster_root: false,
@@ -97,9 +97,9 @@ impl Destinations {
             .map(|server| server.directory_name.clone())
             .collect();
         Destinations {
-            targets: Places {
+            targets: ReplacementTargets {
                 root: options.state_dir.to_owned(),
-                is_within: false,
+                is_inside_server: false,
                 names,
             },
             is_cluster_root: true,
@@ -119,9 +119,9 @@ impl Destinations {
             })
             .collect();
         Destinations {
-            targets: Places {
+            targets: ReplacementTargets {
                 root: root.to_owned(),
-                is_within: is_inside_server,
+                is_inside_server,
                 names: ids,
             },
             is_cluster_root: !is_inside_server,
@@ -179,7 +179,7 @@ impl Destinations {
             None if backup_path == CLUSTER_FILE && self.has_cluster_file => {
                 Some(PathBuf::from(CLUSTER_FILE))
             }
-            Some((_, relative_path)) if Part::of(relative_path).is_file() => {
+            Some((_, relative_path)) if PathKind::from_path(relative_path).is_file() => {
                 self.target(backup_path)
             }
             _ => None,
@@ -190,7 +190,7 @@ impl Destinations {
     /// file.
     pub(super) fn directory_target(&self, backup_path: &str) -> Option<PathBuf> {
         let (_, relative_path) = split_server_path(backup_path);
-        if !Part::of(relative_path).is_directory() {
+        if !PathKind::from_path(relative_path).is_directory() {
             return None;
         }
         self.target(backup_path)
@@ -210,7 +210,7 @@ impl Destinations {
 
 /// Returns whether `directory` has server state or a `cluster.json`.
 fn holds_cluster(directory: &Path) -> Result<bool, Error> {
-    match Servers::find_any(directory) {
+    match ServerDirs::find_any(directory) {
         Ok(servers) => Ok(!servers.dirs().is_empty() || directory.join(CLUSTER_FILE).exists()),
         Err(_) if !directory.exists() => Ok(false),
         Err(error) => Err(error.into()),
@@ -228,7 +228,7 @@ fn owner_in_server_dir(dir: &StateDir, relative_path: &str) -> Option<Owner> {
     let log_owner = read_owner(&dir.log_path());
     let directory_owner =
         read_owner(dir.path()).filter(|owner| owner.uid != 0 || log_owner.is_some());
-    if Part::of(relative_path) == Part::Server {
+    if PathKind::from_path(relative_path) == PathKind::Server {
         directory_owner
     } else {
         log_owner.or(directory_owner)

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use super::FileChange;
 use crate::raft::{META_FILE, STATE_FILE};
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::{Places, Stage, StateDir};
+use crate::state::{ReplacementTargets, Stage, StateDir};
 
 /// Returns a change for each file in `written` and for each other existing Raft file, sorted by
 /// path. `written` holds relative paths and lengths.
 pub(super) fn list_file_changes(
     written: Vec<(PathBuf, u64)>,
-    targets: &Places,
+    targets: &ReplacementTargets,
     stage: &Stage,
 ) -> Vec<FileChange> {
     let mut changes = Vec::new();
@@ -37,7 +37,7 @@ pub(super) fn list_file_changes(
         // An undo keeps some files by linking them into the stage. All others are removed.
         let staged_len = stage
             .files
-            .staged(path)
+            .staged_path(path)
             .metadata()
             .ok()
             .map(|metadata| metadata.len());

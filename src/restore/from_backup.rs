@@ -8,11 +8,11 @@ use super::destination::{Destinations, ServerDestination};
 use super::stage::StagedState;
 use super::{Error, PreparedRestore, Rename, RestoreOptions, lock_and_check_space, open_backup};
 use crate::backup::{Backup, NodeEntry};
-use crate::cluster::member_meant;
+use crate::cluster::find_member_id;
 use crate::durable::{self, IoError};
 use crate::raft::Configuration;
 use crate::report::Progress;
-use crate::state::{Replacement, StateDir, is_state};
+use crate::state::{Replacement, StateDir, is_raft_storage};
 
 /// Stages and verifies the backup, and runs the safety checks. The current state is not changed.
 pub(super) fn prepare(
@@ -76,7 +76,7 @@ fn select_servers(
 ) -> Result<Vec<ServerDestination>, Error> {
     let mut ids: Vec<String> = nodes.iter().map(|node| node.id.clone()).collect();
     if let Some(only) = options.node {
-        let Some(id) = member_meant(only, ids.iter().map(String::as_str)) else {
+        let Some(id) = find_member_id(only, ids.iter().map(String::as_str)) else {
             return Err(Error::UnknownNode {
                 id: only.to_owned(),
                 known: ids,
@@ -133,14 +133,14 @@ fn validate_rename(nodes: &[NodeEntry], rename: &Rename) -> Result<(), Error> {
 /// backup inside a directory that would be replaced, because the backup would be moved away.
 fn refuse_nested_paths(backup: &Path, destinations: &Destinations) -> Result<(), Error> {
     let targets = &destinations.targets;
-    let inspect_error = IoError::when("inspecting", backup);
+    let inspect_error = IoError::context("inspecting", backup);
     if backup.is_dir() && durable::is_within(&targets.root, [backup]).map_err(&inspect_error)? {
         return Err(Error::IntoBackup {
             path: targets.root.clone(),
         });
     }
 
-    let moved_dirs = if targets.is_within {
+    let moved_dirs = if targets.is_inside_server {
         Vec::new()
     } else {
         targets.dirs()
@@ -159,13 +159,13 @@ fn check_directories_replaceable(
     replacement: &Replacement,
     destinations: &Destinations,
 ) -> Result<(), Error> {
-    if destinations.targets.is_within {
+    if destinations.targets.is_inside_server {
         return Ok(());
     }
     for name in &destinations.targets.names {
         replacement
             .root()
-            .check_replaceable(name, is_state)
+            .check_replaceable(name, is_raft_storage)
             .map_err(|error| destinations.refine_mount_point_error(error.into()))?;
     }
     Ok(())

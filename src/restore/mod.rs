@@ -32,7 +32,6 @@ pub use compat::{Options, Plan, PreparedPath, discard};
 pub use error::Error;
 pub use plan::{FileChange, NodeChange, RestorePlan};
 pub use rename::Rename;
-pub(crate) use rewrite_members as new_names; // TEMP
 #[doc(hidden)]
 pub use safety_checks::GUARDS;
 use undo::Undo;
@@ -164,16 +163,10 @@ pub fn prepare<R: Request>(options: &R, progress: &dyn Progress) -> Result<R::Pr
 /// Opens a backup, or a `.replaced-<time>` directory as if it were a backup.
 pub(crate) fn open_backup(path: &Path) -> Result<Backup, Error> {
     if is_replaced(path) {
-        Ok(Backup::of_replaced(path)?)
+        Ok(Backup::open_replaced(path)?)
     } else {
         Ok(Backup::open(path)?)
     }
-}
-
-/// The former name of [`open_backup`].
-#[deprecated(since = "TEMP", note = "renamed to `open_backup`")]
-pub(crate) fn open(path: &Path) -> Result<Backup, Error> {
-    open_backup(path)
 }
 
 /// Locks the servers, and starts a plan with the safety checks that must pass before anything is
@@ -198,7 +191,7 @@ fn lock_and_check_space(
             .push(safety_checks::databases_in_use_finding(&error)),
         Err(error) => return Err(error.into()),
     }
-    match replacement.needs(needed_len) {
+    match replacement.check_free_space(needed_len) {
         Ok(()) => {}
         Err(dir::Error::NoSpace { path, needed, free }) => plan
             .findings

@@ -8,7 +8,7 @@ use super::safety_checks::GUARDS;
 use crate::backup::NodeInfo;
 use crate::durable::Owner;
 use crate::payload::Head;
-use crate::report::{Finding, judge, lossy_path};
+use crate::report::{Finding, apply_allow_list, lossy_path};
 
 /// The changes that a restore would make, and the results of its safety checks.
 #[derive(Debug, Default, Serialize)]
@@ -75,14 +75,8 @@ impl RestorePlan {
     /// Turns the safety checks listed in `allow` into warnings, and records the other failed checks
     /// in `refused_by`.
     pub(crate) fn apply_overrides(&mut self, allow: &[String]) {
-        self.refused_by = judge(&mut self.findings, allow, |finding| {
+        self.refused_by = apply_allow_list(&mut self.findings, allow, |finding| {
             GUARDS.contains(&finding.id)
         });
-    }
-
-    /// The former name of [`RestorePlan::apply_overrides`].
-    #[deprecated(since = "TEMP", note = "renamed to `apply_overrides`")]
-    pub(crate) fn judge(&mut self, allow: &[String]) {
-        self.apply_overrides(allow);
     }
 }

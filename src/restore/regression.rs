@@ -72,7 +72,7 @@ impl Watermark {
         Watermark {
             block: info.unsafe_head.as_ref().map(|head| head.number),
             last_term: info.last_term,
-            last_index: info.last().unwrap_or(0),
+            last_index: info.highest_index().unwrap_or(0),
             term: info.current_term,
         }
     }

@@ -6,10 +6,12 @@ use std::path::Path;
 use super::Error;
 use super::rewrite_members::NewNames;
 use crate::backup::NodeInfo;
-use crate::cluster::{CLUSTER_FILE, canonical_address, check_address, check_new_id, unreachable};
+use crate::cluster::{
+    CLUSTER_FILE, canonical_address, check_address, check_new_id, unreachable_members,
+};
 use crate::durable::IoError;
 use crate::raft::{Configuration, Server};
-use crate::report::plain;
+use crate::report::trim_pasted;
 use crate::state::read_cluster_file;
 
 /// New ids and addresses for restored servers.
@@ -130,7 +132,7 @@ impl Rename {
             refuse_other_spelling(&self.addresses, &member.address, canonical_address)?;
         }
         if !self.addresses.is_empty()
-            && let Some((member, reason)) = unreachable(renamed).next()
+            && let Some((member, reason)) = unreachable_members(renamed).next()
         {
             return Err(Error::Unreached {
                 id: member.id.clone(),
@@ -154,7 +156,7 @@ impl Rename {
         };
         file.servers = self.configuration(&members)?.servers;
         file.leader = self.id(&file.leader);
-        fs::write(&path, file.encode()).map_err(IoError::when("renaming servers in", &path))?;
+        fs::write(&path, file.encode()).map_err(IoError::context("renaming servers in", &path))?;
         Ok(())
     }
 }
@@ -201,5 +203,5 @@ fn find_new_name<'a>(pairs: &'a [(String, String)], old: &str) -> Option<&'a str
 /// Returns whether a name that the user typed refers to a stored name. Typed names have lost their
 /// surrounding quotes and spaces.
 fn refers_to(typed: &str, stored: &str) -> bool {
-    typed == stored || typed == plain(stored)
+    typed == stored || typed == trim_pasted(stored)
 }

@@ -66,13 +66,6 @@ pub(crate) fn rewrite_members(
     rewrite_snapshots(&dir.snapshots_path(), names)
 }
 
-/// The former name of [`rewrite_members`].
-#[deprecated(since = "TEMP", note = "renamed to `rewrite_members`")]
-#[cfg(feature = "gate")]
-pub(crate) fn rename(dir: &StateDir, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
-    rewrite_members(dir, names)
-}
-
 /// Rewrites every configuration entry in the log database at `path`.
 fn rewrite_log(path: &Path, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
     let Some(file) = open_database(path)? else {
@@ -176,14 +169,14 @@ fn rewrite_snapshots(directory: &Path, names: &(impl NewNames + ?Sized)) -> Resu
         meta.peers.clear();
         encode_peers(&meta.configuration, &mut meta.peers);
         let path = directory.join(&meta.directory).join(META_FILE);
-        fs::write(&path, encode_meta(&meta)).map_err(IoError::when(OPERATION, &path))?;
+        fs::write(&path, encode_meta(&meta)).map_err(IoError::context(OPERATION, &path))?;
     }
     Ok(())
 }
 
 /// Opens a database for reading and writing. Returns `None` if it does not exist.
 fn open_database(path: &Path) -> Result<Option<File>, IoError> {
-    let open_error = IoError::when(OPERATION, path);
+    let open_error = IoError::context(OPERATION, path);
     // `open_file` is read-only, but rejects anything that is not a regular file.
     match open_file(path) {
         Ok(_) => {}

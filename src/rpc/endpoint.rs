@@ -22,7 +22,7 @@ use super::secrets::Secrets;
 use super::tls::TrustStore;
 use super::transport::{base_config, new_agent};
 use super::url::{RpcUrl, redact_uri};
-use crate::cluster::is_same_place;
+use crate::cluster::is_same_endpoint;
 use crate::report::redact_urls;
 
 /// The most bytes that are read of a response. The largest blocks have a few MiB, and ten times as
@@ -118,7 +118,7 @@ impl Endpoint {
     pub(crate) fn is_same_server(&self, other: &Endpoint) -> bool {
         let path = self.url.path_and_query().trim_end_matches('/');
         let other_path = other.url.path_and_query().trim_end_matches('/');
-        is_same_place(&self.host_and_port(), &other.host_and_port()) && path == other_path
+        is_same_endpoint(&self.host_and_port(), &other.host_and_port()) && path == other_path
     }
 
     /// Calls a method, and decodes its result.

@@ -152,16 +152,6 @@ impl RpcAddress {
         let socket_address = SocketAddr::new(resolve(&self.host)?, self.port);
         Some(format!("http://{credentials}{socket_address}{path}"))
     }
-
-    #[deprecated(since = "TEMP", note = "renamed to `from_url`")]
-    pub(crate) fn of_url(url: &str) -> Option<RpcAddress> {
-        RpcAddress::from_url(url)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `to_command_argument`")]
-    pub(crate) fn shown(&self) -> Option<String> {
-        self.to_command_argument()
-    }
 }
 
 impl fmt::Display for RpcAddress {

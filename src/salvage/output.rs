@@ -75,8 +75,8 @@ impl SalvageOutput {
         let path = self
             .stage
             .files
-            .staged(self.stage.path(self.source.id(), LOG_FILE));
-        let file = open_file(&path).map_err(IoError::when("opening", &path))?;
+            .staged_path(self.stage.path(self.source.id(), LOG_FILE));
+        let file = open_file(&path).map_err(IoError::context("opening", &path))?;
         Reader::open(file).map_err(Error::bolt(&path))
     }
 

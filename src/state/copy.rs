@@ -49,14 +49,6 @@ pub(crate) fn visit_state_files<E: From<IoError>>(
     Ok(())
 }
 
-#[deprecated(since = "TEMP", note = "renamed to `visit_state_files`")]
-pub(crate) fn each_part<E: From<IoError>>(
-    dir: &StateDir,
-    visit: StateFileVisitor<'_, E>,
-) -> Result<(), E> {
-    visit_state_files(dir, visit)
-}
-
 /// Visits `directory` and its content recursively, in the order of names. Skips `lost+found`.
 fn visit_directory<E: From<IoError>>(
     directory: &Path,
@@ -65,7 +57,7 @@ fn visit_directory<E: From<IoError>>(
 ) -> Result<(), E> {
     visit(CopiedAs::Directory, directory, relative_dir)?;
     let entries = fs::read_dir(directory).and_then(Iterator::collect);
-    let mut entries: Vec<DirEntry> = entries.map_err(IoError::when("reading", directory))?;
+    let mut entries: Vec<DirEntry> = entries.map_err(IoError::context("reading", directory))?;
     entries.sort_by_key(DirEntry::file_name);
 
     for entry in entries {
@@ -76,7 +68,7 @@ fn visit_directory<E: From<IoError>>(
         }
         let file_type = entry
             .file_type()
-            .map_err(IoError::when("inspecting", &path))?;
+            .map_err(IoError::context("inspecting", &path))?;
         if file_type.is_dir() {
             visit_directory(&path, &relative_path, visit)?;
         } else if file_type.is_file() {
@@ -98,7 +90,7 @@ pub(crate) fn copy_state(from: &StateDir, to: &Path) -> Result<(), IoError> {
         // Joining an empty path would add a slash.
         let to: PathBuf = to.components().chain(path.components()).collect();
         match kind {
-            CopiedAs::Directory => fs::create_dir(&to).map_err(IoError::when("creating", &to)),
+            CopiedAs::Directory => fs::create_dir(&to).map_err(IoError::context("creating", &to)),
             CopiedAs::Database | CopiedAs::File => copy_file(from, &to),
             CopiedAs::Other => Ok(()),
         }
@@ -111,10 +103,10 @@ fn copy_file(from: &Path, to: &Path) -> Result<(), IoError> {
     match fs::metadata(from) {
         Ok(metadata) if metadata.is_file() => fs::copy(from, to)
             .map(drop)
-            .map_err(IoError::when("copying", from)),
+            .map_err(IoError::context("copying", from)),
         Ok(_) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(IoError::when("copying", from)(error)),
+        Err(error) => Err(IoError::context("copying", from)(error)),
     }
 }
 

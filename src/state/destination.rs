@@ -60,7 +60,7 @@ impl Destination<'_> {
             }
         }
 
-        let (root, is_within) = match self {
+        let (root, is_inside_server) = match self {
             Destination::InPlace if must_keep_directory(servers)? => {
                 (servers.dirs()[0].path(), true)
             }
@@ -74,7 +74,7 @@ impl Destination<'_> {
             .collect();
         Ok(ReplacementTargets {
             root: root.to_owned(),
-            is_within,
+            is_inside_server,
             names,
         })
     }
@@ -87,7 +87,7 @@ fn must_keep_directory(servers: &ServerDirs) -> Result<bool, dir::Error> {
     let [dir] = servers.dirs() else {
         return Ok(false);
     };
-    let inspect_error = IoError::when("inspecting", dir.path());
+    let inspect_error = IoError::context("inspecting", dir.path());
     Ok(servers.is_single_server()
         && (dir.target().is_some() || !dir.can_be_replaced().map_err(inspect_error)?))
 }
@@ -96,7 +96,7 @@ fn must_keep_directory(servers: &ServerDirs) -> Result<bool, dir::Error> {
 /// partly new.
 fn refuse_interrupted(servers: &ServerDirs, directory: &Path) -> Result<(), dir::Error> {
     let sources = std::iter::once(servers.root()).chain(servers.dirs().iter().map(StateDir::path));
-    match durable::interrupted(sources.filter(|path| *path != directory))? {
+    match durable::find_interrupted_stage(sources.filter(|path| *path != directory))? {
         Some(stage) => Err(durable::Error::Pending { stage }.into()),
         None => Ok(()),
     }
@@ -104,7 +104,7 @@ fn refuse_interrupted(servers: &ServerDirs, directory: &Path) -> Result<(), dir:
 
 /// Fails if the output `directory` is inside one of the server directories.
 fn refuse_inside(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> {
-    let inspect_error = IoError::when("inspecting", directory);
+    let inspect_error = IoError::context("inspecting", directory);
     for dir in dirs {
         let copied: Vec<PathBuf> = dir.directories();
         if durable::is_within(directory, copied.iter().map(PathBuf::as_path))

@@ -20,7 +20,7 @@ enum OwnFiles {
 ///
 /// Returns the paths that remain: other files, symbolic links and mount points.
 pub fn discard(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
-    let remove_error = IoError::when("removing", replaced);
+    let remove_error = IoError::context("removing", replaced);
     let (Some(parent), Some(name)) = (replaced.parent(), replaced.file_name()) else {
         return Err(remove_error(std::io::ErrorKind::InvalidInput.into()).into());
     };
@@ -37,7 +37,7 @@ pub fn discard(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
 
 /// Returns the paths in the directory `replaced` that [`discard`] would not delete.
 pub(crate) fn foreign_files(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
-    let directory = Directory::open(replaced).map_err(IoError::when("reading", replaced))?;
+    let directory = Directory::open(replaced).map_err(IoError::context("reading", replaced))?;
     let mut foreign = Vec::new();
     walk(&directory, Path::new(""), OwnFiles::Keep, &mut foreign)?;
     Ok(foreign)

@@ -37,7 +37,7 @@ impl Error {
     /// to.
     pub(crate) fn from_live_read(path: &Path, error: bolt::Error) -> Error {
         match error {
-            bolt::Error::Open(source) => IoError::when("opening", path)(source).into(),
+            bolt::Error::Open(source) => IoError::context("opening", path)(source).into(),
             bolt::Error::Moving { attempts } => Error::Moving {
                 path: path.to_owned(),
                 attempts,

@@ -108,7 +108,7 @@ fn read_in_chunks(
     level: CheckLevel,
     visit: LogVisitor<'_>,
 ) -> Result<LogStoreReport, Error> {
-    let file = open_file(path).map_err(IoError::when("opening", path))?;
+    let file = open_file(path).map_err(IoError::context("opening", path))?;
     let reader = Reader::open(file).map_err(Error::bolt(path))?;
     let store = Store::from_reader(&reader);
 

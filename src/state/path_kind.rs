@@ -5,7 +5,7 @@ use std::fs::{self, DirEntry};
 use std::io;
 use std::path::Path;
 
-use crate::durable::is_left_over;
+use crate::durable::is_internal_name;
 use crate::raft::{LOG_FILE, META_FILE, SNAPSHOTS_DIR, STABLE_FILE, STATE_FILE};
 
 /// The directory that fsck creates on each volume. Only root can read it, and it is never a server
@@ -55,7 +55,7 @@ impl PathKind {
         if names.iter().any(|name| *name == LOST_FOUND) {
             return PathKind::LostFound;
         }
-        if names.iter().any(|name| is_left_over(name)) {
+        if names.iter().any(|name| is_internal_name(name)) {
             return PathKind::LeftOver;
         }
         let names: Vec<&str> = names

@@ -20,7 +20,7 @@ use super::replacement_record::{
 };
 use super::server_dirs::refuse_inside_server;
 use crate::durable::{
-    self, Committed, IoError, Moved, Owner, Recovery, Root, Staging, open_file_itself,
+    self, Committed, IoError, LockRequest, Owner, Recovery, Root, Staging, open_file_no_follow,
 };
 use crate::host::Processes;
 
@@ -34,7 +34,7 @@ pub(crate) struct ReplacementTargets {
     pub root: PathBuf,
     /// Whether `root` is the directory of the only server. That directory then stays, and its
     /// content is replaced. Otherwise `root` contains the server directories.
-    pub is_within: bool,
+    pub is_inside_server: bool,
     /// The names of the server directories.
     pub names: Vec<String>,
 }
@@ -42,7 +42,7 @@ pub(crate) struct ReplacementTargets {
 impl ReplacementTargets {
     /// Returns the directory of the server `name`.
     pub(crate) fn dir(&self, name: &str) -> StateDir {
-        StateDir::new(if self.is_within {
+        StateDir::new(if self.is_inside_server {
             self.root.clone()
         } else {
             self.root.join(name)
@@ -71,29 +71,24 @@ impl ReplacementTargets {
     /// Returns the current location of the directory that will be the server's after the
     /// interrupted replacements in `root` have been recovered.
     pub(crate) fn dir_after_recovery(&self, root: &Root, name: &str) -> StateDir {
-        if self.is_within {
+        if self.is_inside_server {
             self.dir(name)
         } else {
-            StateDir::new(root.path_after(name))
+            StateDir::new(root.effective_path(name))
         }
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `dir_after_recovery`")]
-    pub(crate) fn dir_after(&self, root: &Root, name: &str) -> StateDir {
-        self.dir_after_recovery(root, name)
     }
 
     /// Converts the path `inside` the directory of the server `name` to a path relative to the
     /// root.
     pub(crate) fn path(&self, name: &str, inside: impl AsRef<Path>) -> PathBuf {
-        let name = if self.is_within { "" } else { name };
+        let name = if self.is_inside_server { "" } else { name };
         // Joining an empty path would add a slash.
         Path::new(name).iter().chain(inside.as_ref()).collect()
     }
 
     /// Returns the name of the entry `part` of a server's directory, relative to the root.
     pub(crate) fn entry_name(&self, name: &str, part: &str) -> String {
-        if self.is_within {
+        if self.is_inside_server {
             part.to_owned()
         } else {
             format!("{name}/{part}")
@@ -108,7 +103,7 @@ impl ReplacementTargets {
             });
         }
         let parent = durable::parent(&self.root);
-        if self.is_within && is_backup(parent) {
+        if self.is_inside_server && is_backup(parent) {
             return Err(dir::Error::Backup {
                 path: parent.to_owned(),
             });
@@ -124,14 +119,14 @@ impl ReplacementTargets {
             .iter()
             .map(|dir| dir.path().to_owned())
             .collect();
-        if self.is_within {
+        if self.is_inside_server {
             let (parent, _) =
-                parent_and_name(&self.root).map_err(IoError::when("inspecting", &self.root))?;
+                parent_and_name(&self.root).map_err(IoError::context("inspecting", &self.root))?;
             paths.push(parent);
         }
         paths.retain(|path| *path != self.root);
 
-        match durable::interrupted(paths.iter().map(PathBuf::as_path))? {
+        match durable::find_interrupted_stage(paths.iter().map(PathBuf::as_path))? {
             Some(stage) => Err(durable::Error::Pending { stage }.into()),
             None => Ok(()),
         }
@@ -158,7 +153,7 @@ struct ServerLocks {
 
 impl ServerLocks {
     /// Extends the locks to the paths that are about to be moved.
-    fn lock_before_move(&mut self, moved: Moved<'_>) -> Result<(), dir::Error> {
+    fn lock_before_move(&mut self, moved: LockRequest<'_>) -> Result<(), dir::Error> {
         match &mut self.lock {
             Some(lock) => lock.lock_before_move(&self.dirs, moved),
             None => Ok(()),
@@ -240,7 +235,7 @@ impl Replacement {
     /// Fails unless `needed` bytes of new state fit next to the old state.
     pub(crate) fn check_free_space(&self, needed: u64) -> Result<(), dir::Error> {
         let root = &self.targets.root;
-        durable::room(root, needed, |free| dir::Error::NoSpace {
+        durable::ensure_free_space(root, needed, |free| dir::Error::NoSpace {
             path: root.clone(),
             needed,
             free,
@@ -251,7 +246,7 @@ impl Replacement {
     pub(crate) fn recover_interrupted(&mut self) -> Result<bool, dir::Error> {
         let recovered = self
             .root
-            .settle(&mut |moved| self.locks.lock_before_move(moved))?;
+            .recover(&mut |moved| self.locks.lock_before_move(moved))?;
         let was_interrupted = !recovered.is_empty();
         self.recovered.extend(recovered);
         Ok(was_interrupted)
@@ -281,37 +276,12 @@ impl Replacement {
             recovered,
         })
     }
-
-    #[deprecated(since = "TEMP", note = "renamed to `from_root`")]
-    pub(crate) fn at(root: Root, targets: ReplacementTargets) -> Replacement {
-        Replacement::from_root(root, targets)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `dir_after_recovery`")]
-    pub(crate) fn now(&self, name: &str) -> StateDir {
-        self.dir_after_recovery(name)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `check_free_space`")]
-    pub(crate) fn needs(&self, needed: u64) -> Result<(), dir::Error> {
-        self.check_free_space(needed)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `recover_interrupted`")]
-    pub(crate) fn settle(&mut self) -> Result<bool, dir::Error> {
-        self.recover_interrupted()
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `finish_unchanged`")]
-    pub(crate) fn leave(self) -> Result<Committed, dir::Error> {
-        self.finish_unchanged()
-    }
 }
 
 /// Waits until no other process writes to the databases in `dirs`, and fails if one still does at
 /// the `deadline`. Locks cannot detect a process that writes to a deleted file.
 fn refuse_writer(dirs: &[StateDir], deadline: Instant) -> Result<(), dir::Error> {
-    while let Some(writer) = Processes::here().writer(dirs.iter().map(StateDir::path)) {
+    while let Some(writer) = Processes::local().find_writer(dirs.iter().map(StateDir::path)) {
         if Instant::now() >= deadline {
             return Err(dir::Error::InUse {
                 by: writer.to_string(),
@@ -343,7 +313,7 @@ impl Stage {
 
     /// Keeps the directory of the server `name`, so that only the staged files in it are replaced.
     pub(crate) fn keep_directory(&mut self, name: &str) -> Result<(), durable::Error> {
-        if self.targets.is_within {
+        if self.targets.is_inside_server {
             Ok(())
         } else {
             self.files.replace_within(name)
@@ -353,7 +323,7 @@ impl Stage {
     /// Stages a new directory that replaces that of the server `name`. Does nothing if that
     /// directory is the root.
     pub(crate) fn create_directory(&mut self, name: &str) -> Result<(), durable::Error> {
-        if self.targets.is_within {
+        if self.targets.is_inside_server {
             Ok(())
         } else {
             self.files.create_dir(name, dir::DIR_MODE)
@@ -362,8 +332,8 @@ impl Stage {
 
     /// Stages a copy of a file with its permissions and owner. A symbolic link is not followed.
     pub(crate) fn copy_file(&mut self, from: &Path, to: &Path) -> Result<(), dir::Error> {
-        let copy_error = IoError::when("copying", from);
-        let mut source = open_file_itself(from).map_err(&copy_error)?;
+        let copy_error = IoError::context("copying", from);
+        let mut source = open_file_no_follow(from).map_err(&copy_error)?;
         io::copy(&mut source, &mut self.files.create_file(to)?).map_err(&copy_error)?;
         let metadata = source.metadata().map_err(copy_error)?;
         Ok(self.files.copy_attributes(to, &metadata)?)
@@ -381,7 +351,7 @@ impl Stage {
             let to = self.path(name, relative_path);
             if !is_wanted(relative_path)
                 || relative_path == SALVAGE_FILE
-                || self.files.staged(&to).exists()
+                || self.files.staged_path(&to).exists()
             {
                 return Ok(());
             }
@@ -442,7 +412,7 @@ fn describe_replacement(
     let mut entries = Vec::new();
     for name in staging.entry_names() {
         let path = root.join(name);
-        let old = OldEntry::read(&path).map_err(IoError::when("reading", &path))?;
+        let old = OldEntry::read(&path).map_err(IoError::context("reading", &path))?;
         entries.push(ReplacedEntry {
             name: name.to_owned(),
             old,
@@ -454,7 +424,7 @@ fn describe_replacement(
         let after = StateFingerprint::read(|part| {
             let name = targets.entry_name(id, part);
             if is_replaced_by(&entries, &name) {
-                staging.staged(name)
+                staging.staged_path(name)
             } else {
                 root.join(name)
             }
@@ -465,7 +435,11 @@ fn describe_replacement(
             after,
         });
     }
-    Ok(ReplacementRecord::new(targets.is_within, entries, servers))
+    Ok(ReplacementRecord::new(
+        targets.is_inside_server,
+        entries,
+        servers,
+    ))
 }
 
 #[cfg(test)]
@@ -481,7 +455,7 @@ mod tests {
     fn targets_in(root: &Path) -> ReplacementTargets {
         ReplacementTargets {
             root: root.to_owned(),
-            is_within: false,
+            is_inside_server: false,
             names: vec!["a".to_owned()],
         }
     }
@@ -492,7 +466,7 @@ mod tests {
         assert_eq!(targets.path("a", "raft-log.db"), Path::new("a/raft-log.db"));
         assert_eq!(targets.path("a", ""), Path::new("a"));
 
-        targets.is_within = true;
+        targets.is_inside_server = true;
         assert_eq!(targets.path("a", "raft-log.db"), Path::new("raft-log.db"));
         assert_eq!(targets.path("a", ""), Path::new(""));
     }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fingerprint::StateFingerprint;
 use crate::durable::{RECORD_FILE, ReadError, is_entry_name, read_file};
-use crate::report::{Newer, check_version};
+use crate::report::{UnsupportedVersion, check_version};
 
 const FORMAT_VERSION: u32 = 1;
 /// Length of the longest record that is read. A server takes about 1 KiB.
@@ -85,7 +85,7 @@ pub(crate) enum RecordError {
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]
-    Version(#[from] Newer),
+    Version(#[from] UnsupportedVersion),
     #[error(transparent)]
     Json(#[from] serde_json::Error),
     #[error("{name:?} is not a valid file name or server id")]

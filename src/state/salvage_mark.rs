@@ -46,7 +46,7 @@ impl SalvageMark {
         };
         let mark = SalvageMark::decode(&bytes)
             .map_err(io::Error::from)
-            .map_err(IoError::when("reading", &path))?;
+            .map_err(IoError::context("reading", &path))?;
         Ok(if mark.is_replaced { None } else { Some(mark) })
     }
 
@@ -68,11 +68,6 @@ impl SalvageMark {
             is_replaced: true,
         };
         Some(mark.encode())
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `tombstone`")]
-    pub(crate) fn void(directory: &Path) -> Option<Vec<u8>> {
-        SalvageMark::tombstone(directory)
     }
 
     /// Encodes the mark as indented JSON.

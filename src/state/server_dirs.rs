@@ -49,7 +49,7 @@ impl ServerDirs {
 
     /// Finds servers like [`ServerDirs::find`], but succeeds if there are none.
     pub(crate) fn find_any(path: &Path) -> Result<ServerDirs, Error> {
-        let inspect_error = IoError::when("inspecting", path);
+        let inspect_error = IoError::context("inspecting", path);
         if path.is_file() {
             let message = "expected a server directory, but found a file";
             return Err(
@@ -93,11 +93,6 @@ impl ServerDirs {
             .collect();
         names.sort();
         names
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `stray_files`")]
-    pub(crate) fn strays(&self) -> Vec<String> {
-        self.stray_files()
     }
 
     /// Returns the directory that contains the server directories. For a single server, this is the
@@ -196,7 +191,7 @@ pub(crate) fn has_state(directory: &Path) -> Result<bool, Error> {
                     error.kind(),
                     io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
                 ) => {}
-            Err(source) => return Err(IoError::when("inspecting", &path)(source).into()),
+            Err(source) => return Err(IoError::context("inspecting", &path)(source).into()),
         }
     }
     Ok(has_named_store(directory))
@@ -370,7 +365,7 @@ mod tests {
         );
         let one = ServerDirs::find(&dir.path().join("a")).unwrap();
         assert_eq!((ids(&one), one.root()), (vec!["a"], dir.path()));
-        assert_eq!(one.dirs()[0].real(), target);
+        assert_eq!(one.dirs()[0].real_path(), target);
     }
 
     #[test]

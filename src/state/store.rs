@@ -112,11 +112,6 @@ impl Store {
         }
     }
 
-    #[deprecated(since = "TEMP", note = "renamed to `from_reader`")]
-    pub(crate) fn of<R: ReadAt>(reader: &Reader<R>) -> Store {
-        Store::from_reader(reader)
-    }
-
     /// Returns the total length of the pages that are in use.
     pub(crate) fn used_len(&self) -> u64 {
         let used_pages = self
@@ -214,8 +209,10 @@ pub(super) fn read_store(
 
 /// Returns the length and the findings of a file that has no valid meta page.
 fn check_without_meta(path: &Path) -> Result<(Store, Vec<Finding>), Error> {
-    let file = open_file(path).map_err(IoError::when("opening", path))?;
-    let metadata = file.metadata().map_err(IoError::when("inspecting", path))?;
+    let file = open_file(path).map_err(IoError::context("opening", path))?;
+    let metadata = file
+        .metadata()
+        .map_err(IoError::context("inspecting", path))?;
     let check = bolt::check(file).map_err(Error::bolt(path))?;
     let store = Store {
         file_len: Some(metadata.len()),

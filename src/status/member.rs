@@ -138,13 +138,13 @@ impl Member {
             if is_ours(&it) {
                 Ok(it)
             } else {
-                Err(ProbeError::Stranger)
+                Err(ProbeError::WrongServer)
             }
         });
         let passed = if answer.is_ok() {
             passed
         } else {
-            Err(ProbeError::Stranger)
+            Err(ProbeError::WrongServer)
         };
         self.reason = answer.as_ref().err().or(passed.as_ref().err()).copied();
         (self.answer, self.passed) = (answer.ok(), passed.ok());

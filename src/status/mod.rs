@@ -26,12 +26,6 @@ pub(crate) use crate::rpc::RpcAddress;
 use crate::rpc::{Batch, BatchResponse};
 use crate::verify::Report;
 
-#[deprecated(since = "TEMP", note = "renamed to `ProbeError`")]
-pub(crate) type Silence = ProbeError;
-
-#[deprecated(since = "TEMP", note = "renamed to `RpcAddress`")]
-pub(crate) type Place = RpcAddress;
-
 /// The methods of each batch that a status check sends.
 #[cfg(test)]
 pub(crate) const METHODS: [&[&str]; 3] = [
@@ -146,8 +140,8 @@ struct Probe {
 impl Probe {
     const UNKNOWN: Probe = Probe {
         is_raft_port_open: None,
-        conductor: Err(ProbeError::Unasked),
-        proxied: Err(ProbeError::Unasked),
+        conductor: Err(ProbeError::Failed),
+        proxied: Err(ProbeError::Failed),
     };
 }
 
@@ -161,7 +155,10 @@ impl Local {
             is_full: false,
             newest: None,
         };
-        if matches!(local.it.stage, StartupStage::Runs | StartupStage::Hidden) {
+        if matches!(
+            local.it.stage,
+            StartupStage::Listening | StartupStage::PermissionDenied
+        ) {
             let names = NameResolver::from_root(&local.it.root, limits.each);
             let (host, port) = &local.it.rpc;
             if let Ok(told) = query(
@@ -177,7 +174,7 @@ impl Local {
             .it
             .dir
             .as_deref()
-            .filter(|_| local.it.stage == StartupStage::Runs)
+            .filter(|_| local.it.stage == StartupStage::Listening)
         {
             let free = run_with_timeout(
                 "stat",
@@ -269,7 +266,7 @@ impl Live {
         let told = query(&names, url, Batch::Conductor, limits.patient)?;
         let servers = Listed::all(told.get("conductor_clusterMembership"));
         if servers.is_empty() {
-            return Err(ProbeError::Unasked);
+            return Err(ProbeError::Failed);
         }
         // No answer says whose it is, except the leader's: who was asked is known by its machine.
         let leader = told
@@ -285,7 +282,7 @@ impl Live {
             _ => servers.iter().find(|it| Some(it.id.as_str()) == leader),
         };
         // Behind another name, ports may be other ones too.
-        let asked = asked.ok_or(ProbeError::Unknown)?;
+        let asked = asked.ok_or(ProbeError::UnidentifiedServer)?;
         let members = Member::all(&servers, |id| (id == asked.id).then(|| url.clone()));
         Ok(Live {
             members,
@@ -428,7 +425,7 @@ impl Live {
             } else {
                 None
             },
-            conductor: conductor.unwrap_or(Err(ProbeError::Unasked)),
+            conductor: conductor.unwrap_or(Err(ProbeError::Failed)),
             proxied,
         }
     }
@@ -592,5 +589,5 @@ impl Live {
 fn at<'a>(here: &'a [Local], id: &str) -> Option<&'a Local> {
     here.iter()
         .filter(|local| local.it.id == id)
-        .min_by_key(|local| local.it.stage != StartupStage::Runs)
+        .min_by_key(|local| local.it.stage != StartupStage::Listening)
 }

@@ -13,21 +13,21 @@ use crate::rpc::{Batch, BatchError, BatchResponse, RpcAddress, StatusClient};
 pub(crate) enum ProbeError {
     /// The request timed out.
     #[error("no answer in time")]
-    Late,
+    Timeout,
     /// The request failed, or the response is invalid.
     #[error("can't be asked")]
-    Unasked,
+    Failed,
     /// The host name could not be resolved.
     #[error("can't be seen from here")]
-    Unseen,
+    UnresolvedHost,
     /// The response comes from another server than the expected one.
     #[error("not this cluster's answer")]
-    Stranger,
+    WrongServer,
     /// The server cannot be matched to a member of its cluster.
     #[error(
         "which server this is can't be told: name it as the cluster does (conductor_clusterMembership), or ask the leader"
     )]
-    Unknown,
+    UnidentifiedServer,
 }
 
 /// Sends a batch of read-only calls to the server at `address`.
@@ -39,9 +39,9 @@ pub(super) fn query(
 ) -> Result<BatchResponse, ProbeError> {
     let response = StatusClient::new(timeout).query(address, batch, |host| resolver.resolve(host));
     response.map_err(|error| match error {
-        BatchError::UnresolvedHost => ProbeError::Unseen,
-        BatchError::Timeout => ProbeError::Late,
-        BatchError::Failed => ProbeError::Unasked,
+        BatchError::UnresolvedHost => ProbeError::UnresolvedHost,
+        BatchError::Timeout => ProbeError::Timeout,
+        BatchError::Failed => ProbeError::Failed,
     })
 }
 

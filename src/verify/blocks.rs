@@ -7,7 +7,7 @@ use super::servers::unsafe_head;
 use crate::payload::Head;
 use crate::raft::{Index, Log, Term};
 use crate::state::Node;
-use crate::state::entries::{Entries, head};
+use crate::state::entries::{Entries, block_head};
 
 /// Returns the unsafe head with the highest block number.
 pub(super) fn highest_head<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Head> {
@@ -50,7 +50,7 @@ pub(super) fn read_blocks(dir: &Path, start: Index) -> impl Iterator<Item = Logg
     let entries = Entries::open(dir, start).ok();
     map_entries(entries, |entry| {
         Some(LoggedBlock {
-            head: head(entry)?,
+            head: block_head(entry)?,
             index: entry.index,
             term: entry.term,
         })

@@ -15,7 +15,7 @@ use super::servers::{
 use crate::bolt::{PageHeader, PageKind};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::dir::LOG_FILE;
-use crate::state::{Node, Store, is_damage};
+use crate::state::{Node, Store, is_corruption};
 
 /// Findings about a directory that lacks a file, the end of a file, or its snapshots.
 const INCOMPLETE_COPY_FINDINGS: [FindingId; 4] = [
@@ -228,7 +228,7 @@ pub(super) fn rolled_back_servers<'a>(
 /// Returns the servers whose state is unused, but was written together with that of all servers
 /// that have run. This happens when the directories of all servers are copied to every host.
 fn servers_running_elsewhere(nodes: &[Node], findings: &[Finding]) -> Vec<String> {
-    let used: Vec<&Node> = nodes.iter().filter(|node| node.has_run()).collect();
+    let used: Vec<&Node> = nodes.iter().filter(|node| node.has_been_used()).collect();
     let is_reported = findings.iter().any(|finding| {
         finding.is(FindingId::FreshServerInUsedCluster) && finding.severity == Severity::Error
     });
@@ -294,7 +294,7 @@ fn has_page_of_other_transaction(node: &Node) -> bool {
             return false;
         };
         // Pages 0 and 1 are the meta pages.
-        if !is_damage(finding) || page <= 1 {
+        if !is_corruption(finding) || page <= 1 {
             return false;
         }
         let store = if file == LOG_FILE {

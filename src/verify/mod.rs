@@ -55,7 +55,7 @@ pub use forecast::{
 pub use history::TermSpan;
 pub(crate) use preflight::HostProblem;
 pub use preflight::{HostEnvironment, VolumeForecast};
-pub(crate) use recovery_witnesses::{WitnessDoubts, check_witnesses};
+pub(crate) use recovery_witnesses::check_witnesses;
 pub use report::{Counts, Report};
 pub(crate) use servers::members_of;
 pub use term_history::TermHistory;
@@ -68,40 +68,7 @@ use self::scan::StateOrigin;
 pub use crate::cluster::MembersError;
 use crate::payload::Release;
 use crate::report::{FindingId, Progress};
-use crate::state::{Depth, Error};
-
-/// The former name of [`HostProblem`].
-#[deprecated(since = "TEMP", note = "renamed to `HostProblem`")]
-pub(crate) type Objection = HostProblem;
-
-/// The former name of [`VoteRecord`].
-#[deprecated(since = "TEMP", note = "renamed to `VoteRecord`")]
-pub(crate) type Proof<'a> = VoteRecord<'a>;
-
-/// The former name of [`VoteTally`].
-#[deprecated(since = "TEMP", note = "renamed to `VoteTally`")]
-pub(crate) type Votes<'a> = VoteTally<'a>;
-
-/// The former name of [`WitnessDoubts`].
-#[deprecated(since = "TEMP", note = "renamed to `WitnessDoubts`")]
-pub(crate) type Doubts = WitnessDoubts;
-
-/// The former name of [`check_witnesses`].
-#[deprecated(since = "TEMP", note = "renamed to `check_witnesses`")]
-pub(crate) fn doubtful(dirs: &[crate::state::StateDir]) -> Result<WitnessDoubts, Error> {
-    check_witnesses(dirs)
-}
-
-/// The former name of [`verify_copies`].
-#[deprecated(since = "TEMP", note = "renamed to `verify_copies`")]
-pub(crate) fn verify_to(
-    path: &Path,
-    depth: Depth,
-    release: Option<Release>,
-    progress: &dyn Progress,
-) -> Result<Report, Error> {
-    verify_copies(path, depth, release, progress)
-}
+use crate::state::{CheckLevel, Error};
 
 /// Verifies `path`, which is one server's directory or a directory of servers' directories.
 ///
@@ -128,7 +95,7 @@ pub fn verify_all(
     }
     let mut report = verify_inputs(
         &inputs,
-        Depth::Structure,
+        CheckLevel::Structure,
         StateOrigin::InPlace,
         release,
         progress,
@@ -149,7 +116,7 @@ pub fn verify_all(
 /// Unlike [`verify`], this does not require a quorum of the cluster to be present.
 pub(crate) fn verify_copies(
     path: &Path,
-    depth: Depth,
+    depth: CheckLevel,
     release: Option<Release>,
     progress: &dyn Progress,
 ) -> Result<Report, Error> {

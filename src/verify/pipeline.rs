@@ -17,19 +17,19 @@ use crate::payload::Release;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Progress, Severity};
 use crate::state::dir::is_backup;
-use crate::state::{Depth, Error, Node, Servers, StateDir};
+use crate::state::{CheckLevel, Error, Node, ServerDirs, StateDir};
 
 /// A path that the caller passed, and the servers' directories that were found there.
 pub(super) struct InputPath {
     path: PathBuf,
-    servers: Servers,
+    servers: ServerDirs,
 }
 
 impl InputPath {
     pub(super) fn find_servers(path: &Path) -> Result<InputPath, Error> {
         Ok(InputPath {
             path: path.to_owned(),
-            servers: Servers::find_any(path)?,
+            servers: ServerDirs::find_any(path)?,
         })
     }
 }
@@ -37,7 +37,7 @@ impl InputPath {
 /// Verifies the servers of all `inputs` as one cluster.
 pub(super) fn verify_inputs(
     inputs: &[InputPath],
-    depth: Depth,
+    depth: CheckLevel,
     origin: StateOrigin,
     release: Option<Release>,
     progress: &dyn Progress,

@@ -6,7 +6,7 @@
 use super::checks::{identity, log_matching};
 use super::scan::{ClusterScan, StateOrigin};
 use super::servers::{is_about_server, lagging_servers};
-use crate::state::{Depth, Error, Node, StateDir};
+use crate::state::{CheckLevel, Error, Node, StateDir};
 
 /// Reasons not to trust servers as witnesses.
 #[derive(Debug, Default)]
@@ -27,7 +27,7 @@ impl WitnessDoubts {
 
 /// Compares the servers in `dirs`, and returns those that the others show to be unreliable.
 pub(crate) fn check_witnesses(dirs: &[StateDir]) -> Result<WitnessDoubts, Error> {
-    let scan = ClusterScan::read(dirs, Depth::Content, StateOrigin::InPlace, &())?;
+    let scan = ClusterScan::read(dirs, CheckLevel::Content, StateOrigin::InPlace, &())?;
     let mut doubts = WitnessDoubts::default();
     if let Some(finding) = scan.check_foreign_servers()?.into_iter().next() {
         doubts.stranger = finding.place.node.map(|id| (id, finding.message));

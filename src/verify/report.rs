@@ -9,7 +9,7 @@ use super::servers::{current_configuration, without_foreign};
 use super::term_history::TermHistory;
 use crate::payload::Release;
 use crate::raft::ConfigurationAt;
-use crate::report::{Finding, FindingId, Severity, worst_first};
+use crate::report::{Finding, FindingId, Severity, sort_by_severity};
 use crate::state::Node;
 
 /// The result of a verification: the checked servers, the findings and the startup forecast.
@@ -54,17 +54,11 @@ impl Report {
         }
     }
 
-    /// The former name of [`Report::from_findings`].
-    #[deprecated(since = "TEMP", note = "renamed to `from_findings`")]
-    pub(crate) fn of_findings(findings: Vec<Finding>) -> Report {
-        Report::from_findings(findings)
-    }
-
     /// Adds findings, and keeps the list sorted by severity.
     pub fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
         self.findings.extend(findings);
         self.outlook.has_errors |= self.count_with_severity(Severity::Error) > 0;
-        worst_first(&mut self.findings);
+        sort_by_severity(&mut self.findings);
     }
 
     /// Returns the cluster's configuration, as known to the most up-to-date server that has one.
@@ -101,12 +95,6 @@ impl Report {
     /// Returns the ids of the lagging servers, if the findings prove that servers were rolled back.
     pub(crate) fn rolled_back_servers(&self) -> impl Iterator<Item = &str> {
         causes::rolled_back_servers(&self.nodes, &self.findings).into_iter()
-    }
-
-    /// The former name of [`Report::rolled_back_servers`].
-    #[deprecated(since = "TEMP", note = "renamed to `rolled_back_servers`")]
-    pub(crate) fn set_back(&self) -> impl Iterator<Item = &str> {
-        self.rolled_back_servers()
     }
 
     /// Returns the operator's next step, given all findings and servers together.

@@ -13,7 +13,7 @@ use super::history::LogHistory;
 use super::servers::{databases, foreign_ids};
 use crate::raft::Log;
 use crate::report::{Finding, FindingId, Progress, Severity};
-use crate::state::{Depth, Error, Node, StateDir, Store, is_no_file};
+use crate::state::{CheckLevel, Error, Node, StateDir, Store, is_not_regular_file};
 
 /// Whether the directories are the ones that the servers run on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,7 +67,7 @@ impl LogCollector {
 /// continues only after a quorum has caught up.
 pub(super) fn scan_with_retry(
     dirs: &[StateDir],
-    depth: Depth,
+    depth: CheckLevel,
     origin: StateOrigin,
     progress: &dyn Progress,
 ) -> Result<(ClusterScan, Vec<Finding>), Error> {
@@ -108,7 +108,7 @@ impl ClusterScan {
     /// can be read.
     pub(super) fn read(
         dirs: &[StateDir],
-        depth: Depth,
+        depth: CheckLevel,
         origin: StateOrigin,
         progress: &dyn Progress,
     ) -> Result<ClusterScan, Error> {
@@ -119,8 +119,8 @@ impl ClusterScan {
                 needs_digest: dirs.len() > 1,
                 ..LogCollector::default()
             };
-            let result = match dir.other_store() {
-                Some(store) => Ok(Node::elsewhere(dir, &store)),
+            let result = match dir.foreign_store() {
+                Some(store) => Ok(Node::from_foreign_store(dir, &store)),
                 None => Node::read(dir, depth, &mut |entry: Option<&Log<'_>>| {
                     collector.visit(entry, progress)
                 }),
@@ -138,11 +138,11 @@ impl ClusterScan {
 
         for (dir, error) in unreadable {
             // A database that is not a regular file is a finding, even for a single server.
-            if scan.nodes.is_empty() && !is_no_file(&error) {
+            if scan.nodes.is_empty() && !is_not_regular_file(&error) {
                 return Err(error.into());
             }
             scan.push(
-                Node::closed(dir, &error),
+                Node::from_io_error(dir, &error),
                 LogHistory::default(),
                 LogDigest::default(),
             );

@@ -8,7 +8,7 @@ use crate::payload::Head;
 use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, StableState, Term};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::state::{Node, Store, is_beyond};
+use crate::state::{Node, Store, is_ahead_of_recovery};
 
 /// Returns the term and index of the server's last entry. Raft compares logs in this order when it
 /// grants a vote. (hashicorp/raft raft.go requestVote)
@@ -181,5 +181,5 @@ pub(super) fn start_with_same_configuration(node: &Node, other: &Node) -> bool {
 pub(super) fn has_run_since_recovery(used: &Node, recovered: &Node) -> bool {
     last_log_id(used) > last_log_id(recovered)
         || newest_snapshot(recovered)
-            .is_none_or(|planned| is_beyond(used.last(), (planned.index, planned.term)))
+            .is_none_or(|planned| is_ahead_of_recovery(used.last(), (planned.index, planned.term)))
 }

@@ -207,12 +207,6 @@ impl<'a> VoteTally<'a> {
         tally
     }
 
-    /// The former name of [`VoteTally::new`].
-    #[deprecated(since = "TEMP", note = "renamed to `new`")]
-    pub(crate) fn of(records: &[VoteRecord<'a>]) -> VoteTally<'a> {
-        VoteTally::new(records)
-    }
-
     /// Returns the term in which this server received votes but voted for another server.
     ///
     /// A candidate always votes for itself, so the real candidate was another server that used this
@@ -267,11 +261,5 @@ impl<'a> VoteTally<'a> {
             .map(|vote| vote.voter)
             .collect();
         Some((latest_term, voters))
-    }
-
-    /// The former name of [`VoteTally::lost_candidacy`].
-    #[deprecated(since = "TEMP", note = "renamed to `lost_candidacy`")]
-    pub(crate) fn forgotten(&self, id: &str, stored_term: Term) -> Option<(Term, Vec<&'a str>)> {
-        self.lost_candidacy(id, stored_term)
     }
 }

@@ -86,7 +86,7 @@ impl BackupWriter<'_> {
                 .map_err(IoError::context("reading", source))?;
             let target = self.create_file(path, &metadata)?;
             // Without a limit, the copy would never catch up with a server that appends faster.
-            let mut pages = file.take(Store::of(&reader).copied_len());
+            let mut pages = file.take(Store::from_reader(&reader).copied_len());
             let digest = copy_and_hash(
                 &mut pages,
                 source,
@@ -255,7 +255,7 @@ fn write_conf_bucket(
 
 /// Returns whether the database `log` currently has an entry at `index`.
 fn has_entry(log: &Path, index: Index) -> Result<bool, Error> {
-    let mut entries = Entries::open_file(log, index)?.few();
+    let mut entries = Entries::open_file(log, index)?.with_small_first_chunk();
     Ok(entries
         .next_bytes()?
         .is_some_and(|(first_index, _)| first_index == index))

@@ -50,10 +50,6 @@ pub(crate) struct Argv<'a> {
     unknown_flags: Vec<UnknownFlag>,
 }
 
-/// The former name of [`Argv`].
-#[deprecated(since = "TEMP", note = "renamed to `Argv`")]
-pub(crate) type Line<'a> = Argv<'a>;
-
 /// A flag together with its value, or any other single argument.
 #[derive(Clone, Default)]
 pub(crate) struct Token<'a> {
@@ -207,12 +203,6 @@ impl<'a> Argv<'a> {
     /// Returns the arguments for clap, one per token.
     pub(crate) fn to_clap_args(&self) -> Vec<OsString> {
         self.tokens.iter().map(Token::to_clap_arg).collect()
-    }
-
-    /// The former name of [`Self::invoked_command`].
-    #[deprecated(since = "TEMP", note = "renamed to `invoked_command`")]
-    pub(crate) fn verb(&self) -> &'a Command {
-        self.invoked_command()
     }
 }
 

@@ -18,8 +18,8 @@ use anyhow::{Context, anyhow, bail};
 use toml::{Table, Value};
 
 use crate::cli::failure::Failure;
-use crate::durable::read_given;
-use crate::report::{TextError, decode_text, describe_toml_error, plain};
+use crate::durable::read_input;
+use crate::report::{TextError, decode_text, describe_toml_error, trim_pasted};
 
 const MAX_FILE_LEN: u64 = 1 << 20;
 
@@ -49,7 +49,7 @@ pub(super) fn split_paths(list: &OsStr) -> Vec<PathBuf> {
 /// Removes stray quotes and white space around a path, unless a file has exactly that name.
 fn trim_unless_exists(path: &OsStr) -> &OsStr {
     match path.to_str() {
-        Some(text) if !Path::new(path).exists() => OsStr::new(plain(text)),
+        Some(text) if !Path::new(path).exists() => OsStr::new(trim_pasted(text)),
         _ => path,
     }
 }
@@ -67,7 +67,7 @@ pub(super) fn read(path: &Path) -> ConfigFile {
 
 /// Reads the file into `entries`. If the file is invalid, they are those of its valid lines.
 fn read_entries(path: &Path, entries: &mut Vec<ConfigEntry>) -> anyhow::Result<()> {
-    let bytes = read_given(path, MAX_FILE_LEN)?;
+    let bytes = read_input(path, MAX_FILE_LEN)?;
     let text = match decode_text(&bytes) {
         Err(TextError::Empty) => return Ok(()),
         decoded => decoded?,

@@ -11,7 +11,7 @@ use super::argv::Argv;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::text::shell_quote_path;
 use crate::host::Processes;
-use crate::state::{Depth, Node, Servers};
+use crate::state::{CheckLevel, Node, ServerDirs};
 
 const READ_ONLY_SUBCOMMANDS: [&str; 4] = ["info", "verify", "log", "snapshot"];
 /// The subcommands of `log` that modify state.
@@ -72,12 +72,11 @@ fn is_read_only(argv: &Argv<'_>) -> bool {
 impl DefaultDirectory {
     /// Chooses `path` if it contains Raft state.
     fn from_fallback(path: &Path) -> Option<DefaultDirectory> {
-        let servers = Servers::find(path).ok()?;
+        let servers = ServerDirs::find(path).ok()?;
         // State that cannot be read may have been used.
-        let may_be_outdated = servers
-            .dirs()
-            .iter()
-            .any(|dir| Node::look(dir, Depth::Content).map_or(true, |node| node.has_run()));
+        let may_be_outdated = servers.dirs().iter().any(|dir| {
+            Node::load(dir, CheckLevel::Content).map_or(true, |node| node.has_been_used())
+        });
         Some(DefaultDirectory {
             path: path.to_owned(),
             note: format!(
@@ -115,7 +114,7 @@ impl DefaultDirectory {
 
     /// Turns a successful verdict into a failure if the directory may be an outdated copy.
     pub(crate) fn check_verdict(&self, verdict: Verdict) -> Result<Verdict, Failure> {
-        if verdict != Verdict::Fine || !self.may_be_outdated {
+        if verdict != Verdict::Passed || !self.may_be_outdated {
             return Ok(verdict);
         }
         let error = anyhow!(
@@ -179,9 +178,9 @@ mod tests {
         fn default_for(&self, command_line: &str) -> Option<(String, u8)> {
             let command = crate::cli::command();
             let mut argv = Argv::from_strs(&command, command_line.split(' '));
-            let processes = Processes::at(self.proc.path());
+            let processes = Processes::from_proc_root(self.proc.path());
             let default = add_if_missing(&mut argv, &processes, self.fallback.path()).unwrap()?;
-            let exit_code = match default.check_verdict(Verdict::Fine) {
+            let exit_code = match default.check_verdict(Verdict::Passed) {
                 Ok(verdict) => verdict.exit_code(),
                 Err(failure) => failure.exit_code(),
             };

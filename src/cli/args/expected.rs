@@ -23,15 +23,11 @@ pub(crate) enum ExpectedCluster {
     Plan(Box<PlanFile>),
 }
 
-/// The former name of [`ExpectedCluster`].
-#[deprecated(since = "TEMP", note = "renamed to `ExpectedCluster`")]
-pub(crate) type Expected = ExpectedCluster;
-
 impl ExpectedCluster {
     /// Reads a file, and detects from its content which kind it is.
     pub(crate) fn read(path: &Path) -> Result<ExpectedCluster, Failure> {
         let text = read_text(FLAG, path, MAX_FILE_LEN)?;
-        if PlanFile::is_one(text.as_bytes()) {
+        if PlanFile::is_plan(text.as_bytes()) {
             let plan = PlanFile::decode(text.as_bytes())
                 .map_err(|reason| Failure::new(anyhow!("{FLAG}: {}: {reason}", path.display())))?;
             return Ok(ExpectedCluster::Plan(Box::new(plan)));
@@ -47,7 +43,7 @@ impl ExpectedCluster {
             ExpectedCluster::Members(members, path) => compare_members(members, &report.nodes)
                 .map_err(|error| members_file::to_failure(FLAG, path, error)),
             ExpectedCluster::Plan(plan) => {
-                recover::compare(plan, &report.nodes).map_err(Failure::new)
+                recover::compare_with_plan(plan, &report.nodes).map_err(Failure::new)
             }
         }
     }

@@ -5,12 +5,12 @@ use std::path::Path;
 use anyhow::Context;
 
 use crate::cli::failure::Failure;
-use crate::durable::read_given;
+use crate::durable::read_input;
 use crate::report::decode_text;
 
 /// Reads and decodes a text file of at most `max_len` bytes. Errors start with the name of `flag`.
 pub(super) fn read_text(flag: &str, path: &Path, max_len: u64) -> Result<String, Failure> {
-    let bytes = read_given(path, max_len)
+    let bytes = read_input(path, max_len)
         .with_context(|| flag.to_owned())
         .map_err(Failure::new)?;
     let text = decode_text(&bytes)

@@ -32,12 +32,6 @@ pub(crate) fn to_failure(flag: &str, path: &Path, error: MembersError) -> Failur
         .optional_hint(hint)
 }
 
-/// The former name of [`to_failure`].
-#[deprecated(since = "TEMP", note = "renamed to `to_failure`")]
-pub(crate) fn failure(flag: &str, path: &Path, error: MembersError) -> Failure {
-    to_failure(flag, path, error)
-}
-
 /// Turns the servers that `--nonvoters` names into nonvoters.
 pub(crate) fn make_nonvoters<'a>(
     servers: &mut [Arc<Server>],

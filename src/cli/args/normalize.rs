@@ -13,8 +13,10 @@ use super::argv::{Argv, takes_path};
 use super::path_url::url_to_local_path;
 use super::secret::takes_secret;
 use crate::cli::failure::Failure;
-use crate::report::{is_invisible, items, plain, redact_url, remember, unfilled};
-use crate::status::Place as RpcUrl;
+use crate::report::{
+    find_placeholder, is_invisible, redact_url, remember, split_list, trim_pasted,
+};
+use crate::status::RpcAddress;
 
 /// The subcommands that refer to existing members, whose ids may look like placeholders.
 const SUBCOMMANDS_WITH_EXISTING_IDS: [&str; 3] = ["plan", "apply", "restore"];
@@ -81,11 +83,11 @@ impl Normalizer {
             return normalize_path_or_rpc_url(text);
         }
         let items = if arg.get_value_delimiter().is_some() {
-            split_list(arg, text)
+            split_flag_value(arg, text)
         } else if takes_path(arg) {
             return normalize_path(text);
         } else {
-            vec![plain(text)]
+            vec![trim_pasted(text)]
         };
 
         let mut normalized = Vec::new();
@@ -149,11 +151,11 @@ fn canonical_choice(arg: &Arg, value: &str) -> String {
 ///
 /// Items may be separated by commas, semicolons or white space. But a path may contain spaces and a
 /// URL may contain semicolons, so those are split only if there is evidence of a list.
-pub(super) fn split_list<'a>(arg: &Arg, text: &'a str) -> Vec<&'a str> {
+pub(super) fn split_flag_value<'a>(arg: &Arg, text: &'a str) -> Vec<&'a str> {
     if takes_path(arg) && path_exists(text) {
         return vec![text];
     }
-    let items = items(text);
+    let items = split_list(text);
     let is_list = if takes_path(arg) {
         text.contains([',', ';', '\n']) || items.iter().any(|item| path_exists(item))
     } else if takes_free_text(arg) {
@@ -164,7 +166,11 @@ pub(super) fn split_list<'a>(arg: &Arg, text: &'a str) -> Vec<&'a str> {
     } else {
         true
     };
-    if is_list { items } else { vec![plain(text)] }
+    if is_list {
+        items
+    } else {
+        vec![trim_pasted(text)]
+    }
 }
 
 /// Returns whether anything exists at `path`, including a broken symbolic link.
@@ -174,12 +180,12 @@ fn path_exists(path: &str) -> bool {
 
 /// Normalizes the argument of `verify`, which is a path or the URL of an op-conductor.
 fn normalize_path_or_rpc_url(text: &str) -> Result<String, String> {
-    let url = plain(text);
+    let url = trim_pasted(text);
     if !url.contains("://") || url.to_ascii_lowercase().starts_with("file:") {
         return normalize_path(text);
     }
     refuse_placeholder(url)?;
-    match RpcUrl::of_url(url) {
+    match RpcAddress::from_url(url) {
         Some(_) => Ok(url.to_owned()),
         None => Err(
             "expected a directory, or a URL of the form http://host:port or https://host"
@@ -190,13 +196,13 @@ fn normalize_path_or_rpc_url(text: &str) -> Result<String, String> {
 
 /// Normalizes a path. A path that exists is left unchanged, unless it is also a URL.
 fn normalize_path(text: &str) -> Result<String, String> {
-    let from_url = url_to_local_path(plain(text))?;
+    let from_url = url_to_local_path(trim_pasted(text))?;
     if from_url.is_none() && (text.is_empty() || path_exists(text)) {
         remember(text);
         return Ok(text.to_owned());
     }
 
-    let path = from_url.as_deref().unwrap_or(plain(text));
+    let path = from_url.as_deref().unwrap_or(trim_pasted(text));
     refuse_placeholder(path)?;
     if path == "~" || path.starts_with("~/") {
         return Err(format!(
@@ -228,7 +234,7 @@ fn refuse_unexpanded_glob(path: &str) -> Result<(), String> {
 
 /// Refuses a value that still contains a variable or a placeholder.
 fn refuse_placeholder(text: &str) -> Result<(), String> {
-    let Some(placeholder) = unfilled(text) else {
+    let Some(placeholder) = find_placeholder(text) else {
         return Ok(());
     };
     // The apparent placeholder may be part of a password, and must not be quoted then.

@@ -12,7 +12,7 @@ use anyhow::anyhow;
 
 use super::input_file::read_text;
 use crate::cli::failure::Failure;
-use crate::report::plain;
+use crate::report::trim_pasted;
 
 /// The maximum size of an `@FILE`, which holds only a few URLs or headers.
 const MAX_FILE_LEN: u64 = 64 << 10;
@@ -54,7 +54,7 @@ pub(crate) fn resolve_all<'a>(flag: &str, value: &'a str) -> Result<Vec<Cow<'a, 
     let text = read_text(flag, Path::new(path), MAX_FILE_LEN)?;
     let lines: Vec<_> = text
         .lines()
-        .map(plain)
+        .map(trim_pasted)
         .filter(|line| !line.is_empty())
         .map(|line| Cow::Owned(line.to_owned()))
         .collect();
@@ -62,12 +62,6 @@ pub(crate) fn resolve_all<'a>(flag: &str, value: &'a str) -> Result<Vec<Cow<'a, 
         return Err(Failure::new(anyhow!("{flag}: {path} is empty")));
     }
     Ok(lines)
-}
-
-/// The former name of [`resolve_all`].
-#[deprecated(since = "TEMP", note = "renamed to `resolve_all`")]
-pub(crate) fn lines<'a>(flag: &str, value: &'a str) -> Result<Vec<Cow<'a, str>>, Failure> {
-    resolve_all(flag, value)
 }
 
 /// Resolves a value like [`resolve_all`], but fails if the file has more than one line.

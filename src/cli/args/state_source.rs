@@ -13,7 +13,7 @@ use crate::cli::render::text::shell_quote_path;
 use crate::durable::temp_dir;
 use crate::report::FindingId;
 use crate::restore::{self, RestoreOptions, RestorePlan};
-use crate::state::{Error, Node, Servers};
+use crate::state::{Error, Node, ServerDirs};
 
 /// The safety checks that do not apply to a temporary copy. No server starts on that copy, and the
 /// subcommand that inspects it reports such problems itself.
@@ -30,10 +30,6 @@ pub(crate) struct StateSource {
     /// The temporary directory to which the backup was unpacked, if it was.
     unpacked: Option<TempDir>,
 }
-
-/// The former name of [`StateSource`].
-#[deprecated(since = "TEMP", note = "renamed to `StateSource`")]
-pub(crate) type Source = StateSource;
 
 impl StateSource {
     /// Opens `path`, and unpacks any kind of backup. Other paths are not checked.
@@ -106,25 +102,6 @@ impl StateSource {
             }
         }
     }
-
-    /// The former name of [`Self::open_in_place`].
-    #[deprecated(since = "TEMP", note = "renamed to `open_in_place`")]
-    pub(crate) fn open_to_read(path: &Path) -> Result<StateSource, Failure> {
-        StateSource::open_in_place(path)
-    }
-
-    /// The former name of [`Self::replace_temp_path`].
-    #[deprecated(since = "TEMP", note = "renamed to `replace_temp_path`")]
-    #[cfg(feature = "gate")]
-    pub(crate) fn named(&self, text: &str) -> String {
-        self.replace_temp_path(text)
-    }
-
-    /// The former name of [`Self::replace_temp_paths_in_nodes`].
-    #[deprecated(since = "TEMP", note = "renamed to `replace_temp_paths_in_nodes`")]
-    pub(crate) fn name_nodes(&self, nodes: &mut [Node]) {
-        self.replace_temp_paths_in_nodes(nodes);
-    }
 }
 
 /// Returns `path` if it is an archive, or the latest backup in it if it contains no server.
@@ -135,7 +112,7 @@ fn find_backup(path: &Path) -> Option<PathBuf> {
             || Backup::open(path).is_ok();
         return is_archive.then(|| path.to_owned());
     }
-    let Err(Error::NoState { .. }) = Servers::find(path) else {
+    let Err(Error::NoState { .. }) = ServerDirs::find(path) else {
         return None;
     };
     let latest = backup::list(path).ok()?.pop()?;

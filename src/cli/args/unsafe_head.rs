@@ -11,7 +11,7 @@ use super::secret::{self, Secret};
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
 use crate::head::{BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, load};
-use crate::payload::{EnvelopeError, Head, RightHash};
+use crate::payload::{EnvelopeError, HashMatch, Head};
 
 const EXECUTION_RPC_FLAG: &str = "--execution-rpc";
 const HEADER_FLAG: &str = "--rpc-header";
@@ -156,7 +156,7 @@ impl HeadOptions {
                 .context(self.describe_source())
                 .optional_hint(hint)
         })?;
-        if head.hash == Some(RightHash::OnlyAsIsthmus) {
+        if head.hash == Some(HashMatch::OnlyAsIsthmus) {
             notice(
                 "warning: op-conductor cannot store this Isthmus block completely, because the chain has never had a \
                  withdrawal. Make sure that every execution client is at this block. If a client is at the parent \
@@ -164,30 +164,6 @@ impl HeadOptions {
             );
         }
         Ok(head)
-    }
-
-    /// The former name of [`Self::selects_latest_block`].
-    #[deprecated(since = "TEMP", note = "renamed to `selects_latest_block`")]
-    pub(crate) fn takes_latest(&self) -> bool {
-        self.selects_latest_block()
-    }
-
-    /// The former name of [`Self::describe_source`].
-    #[deprecated(since = "TEMP", note = "renamed to `describe_source`")]
-    pub(crate) fn place(&self) -> String {
-        self.describe_source()
-    }
-
-    /// The former name of [`Self::fetch_latest`].
-    #[deprecated(since = "TEMP", note = "renamed to `fetch_latest`")]
-    pub(crate) fn latest(&self) -> Result<Option<UnsafeHead>, Failure> {
-        self.fetch_latest()
-    }
-
-    /// The former name of [`Self::check_chain_is_halted`].
-    #[deprecated(since = "TEMP", note = "renamed to `check_chain_is_halted`")]
-    pub(crate) fn check_still(&self, head: &UnsafeHead) -> Result<(), Failure> {
-        self.check_chain_is_halted(head)
     }
 }
 
@@ -213,12 +189,6 @@ impl ClientOptions {
             None => Ok(None),
         }
     }
-
-    /// The former name of [`Self::fetch_latest`].
-    #[deprecated(since = "TEMP", note = "renamed to `fetch_latest`")]
-    pub(crate) fn latest(&self) -> Result<Option<Head>, Failure> {
-        self.fetch_latest()
-    }
 }
 
 /// The flags of the execution clients that `verify` compares the unsafe head with.
@@ -236,10 +206,6 @@ pub(crate) struct ClientListOptions {
     rpc_header: Vec<Secret>,
 }
 
-/// The former name of [`ClientListOptions`].
-#[deprecated(since = "TEMP", note = "renamed to `ClientListOptions`")]
-pub(crate) type ClientsOptions = ClientListOptions;
-
 impl ClientListOptions {
     /// Returns whether at least one execution client was given.
     pub(crate) fn is_given(&self) -> bool {
@@ -255,12 +221,6 @@ impl ClientListOptions {
             blocks.push((server_id.map(str::to_owned), block));
         }
         Ok(blocks)
-    }
-
-    /// The former name of [`Self::fetch_latest`].
-    #[deprecated(since = "TEMP", note = "renamed to `fetch_latest`")]
-    pub(crate) fn latest(&self) -> Result<Vec<(Option<String>, Head)>, Failure> {
-        self.fetch_latest()
     }
 }
 
@@ -293,16 +253,6 @@ pub(crate) fn resolve_endpoint(
         ),
         _ => Failure::new(error).context(flag),
     })
-}
-
-/// The former name of [`resolve_endpoint`].
-#[deprecated(since = "TEMP", note = "renamed to `resolve_endpoint`")]
-pub(crate) fn endpoint_of(
-    flag: &'static str,
-    url: &Secret,
-    headers: &[Secret],
-) -> Result<Endpoint, Failure> {
-    resolve_endpoint(flag, url, headers)
 }
 
 /// Fetches the latest block of an execution client. The block is only compared, so its hash is not

@@ -10,7 +10,7 @@ use nix::unistd::{Group, Uid, User as PasswdEntry};
 
 use crate::bolt::{MAX_PAGE_SIZE, MIN_PAGE_SIZE, is_page_size};
 use crate::durable::{Owner, parent};
-use crate::report::plain;
+use crate::report::trim_pasted;
 use crate::verify::User;
 
 /// A longer duration is a typing error, and could overflow the clock when a deadline is computed.
@@ -29,8 +29,8 @@ pub(crate) enum Format {
 /// the error message.
 pub(crate) fn parse_pair(text: &str, syntax: &str) -> Result<(String, String), String> {
     if let Some((left, right)) = text.split_once('=') {
-        let left = plain(left);
-        let right = plain(right);
+        let left = trim_pasted(left);
+        let right = trim_pasted(right);
         if !left.is_empty() && !right.is_empty() {
             return Ok((left.to_owned(), right.to_owned()));
         }
@@ -149,42 +149,6 @@ pub(crate) fn report_path_in_existing_dir() -> impl TypedValueParser<Value = Pat
         }
         Ok(path)
     })
-}
-
-/// The former name of [`parse_pair`].
-#[deprecated(since = "TEMP", note = "renamed to `parse_pair`")]
-pub(crate) fn pair(text: &str, syntax: &str) -> Result<(String, String), String> {
-    parse_pair(text, syntax)
-}
-
-/// The former name of [`parse_user`].
-#[deprecated(since = "TEMP", note = "renamed to `parse_user`")]
-pub(crate) fn user(text: &str) -> Result<User, String> {
-    parse_user(text)
-}
-
-/// The former name of [`parse_page_size`].
-#[deprecated(since = "TEMP", note = "renamed to `parse_page_size`")]
-pub(crate) fn page_size(text: &str) -> Result<usize, String> {
-    parse_page_size(text)
-}
-
-/// The former name of [`parse_duration`].
-#[deprecated(since = "TEMP", note = "renamed to `parse_duration`")]
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    parse_duration(text)
-}
-
-/// The former name of [`report_path`].
-#[deprecated(since = "TEMP", note = "renamed to `report_path`")]
-pub(crate) fn other_file() -> impl TypedValueParser<Value = PathBuf> {
-    report_path()
-}
-
-/// The former name of [`report_path_in_existing_dir`].
-#[deprecated(since = "TEMP", note = "renamed to `report_path_in_existing_dir`")]
-pub(crate) fn needed_file() -> impl TypedValueParser<Value = PathBuf> {
-    report_path_in_existing_dir()
 }
 
 #[cfg(test)]

@@ -8,9 +8,11 @@ use super::replaced_state::discard_replaced;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, StateDirOption};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::compact::CompactOutput;
-use crate::cli::render::progress::Bar;
-use crate::cli::render::replacement_notices::{kept_text, report_recovery};
-use crate::cli::render::text::{ResultWord, bytes, count, paragraph, result_line, table};
+use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::replacement_notices::{report_interrupted_replacement, undo_instructions};
+use crate::cli::render::text::{
+    ResultWord, format_bytes, paragraph, pluralize, result_line, table,
+};
 use crate::state::compact::{self, Compacted, Destination};
 
 const HELP: &str = "\
@@ -71,11 +73,11 @@ impl Options {
             self.state_dir.path(),
             destination,
             self.lock_timeout.get(),
-            &Bar::bytes("compact"),
+            &ProgressBar::bytes("compact"),
         )?;
 
         for recovery in &outcome.recovered {
-            report_recovery(recovery);
+            report_interrupted_replacement(recovery);
         }
         let kept = match outcome.replaced {
             Some(replaced) if self.discard_replaced => {
@@ -89,8 +91,8 @@ impl Options {
                 || render_result(&outcome.files, kept.as_deref()),
                 || CompactOutput::new(&outcome.files, kept.as_deref()),
             )
-            .map_err(|failure| failure.after("the state was compacted"))?;
-        Ok(Verdict::Fine)
+            .map_err(|failure| failure.after_success("the state was compacted"))?;
+        Ok(Verdict::Passed)
     }
 }
 
@@ -100,9 +102,9 @@ fn render_result(files: &[Compacted], kept: Option<&Path>) -> String {
     let after: u64 = files.iter().map(|file| file.after).sum();
     let summary = format!(
         "compacted {} from {} to {} ({} of the old size)",
-        count(files.len() as u64, "file", "files"),
-        bytes(before),
-        bytes(after),
+        pluralize(files.len() as u64, "file", "files"),
+        format_bytes(before),
+        format_bytes(after),
         percent(after, before)
     );
     let mut text = result_line(ResultWord::Ok, &summary);
@@ -113,7 +115,7 @@ fn render_result(files: &[Compacted], kept: Option<&Path>) -> String {
     );
     if let Some(kept) = kept {
         text.push('\n');
-        text += &kept_text(kept);
+        text += &undo_instructions(kept);
         text += &paragraph("To free the disk space, delete the directory with the old state.");
     }
     text
@@ -123,8 +125,8 @@ fn file_row(file: &Compacted) -> Vec<String> {
     vec![
         file.id.clone(),
         file.file.to_owned(),
-        bytes(file.before),
-        bytes(file.after),
+        format_bytes(file.before),
+        format_bytes(file.after),
         percent(file.after, file.before),
     ]
 }

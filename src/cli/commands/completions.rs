@@ -8,10 +8,10 @@ use clap_complete::Shell;
 use crate::backup::{self, Backup};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output::print;
-use crate::cli::render::text::word;
+use crate::cli::render::text::shell_quote;
 use crate::payload::RELEASES;
 use crate::report::explain;
-use crate::state::Servers;
+use crate::state::ServerDirs;
 
 const PROGRAM: &str = "op-conductor-init";
 /// A placeholder value in the generated script, which is replaced by a command that prints the
@@ -47,7 +47,7 @@ impl Options {
         } else {
             print(&server_id_candidates(&self.typed))?;
         }
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 }
 
@@ -99,7 +99,7 @@ fn server_id_candidates(typed: &[String]) -> String {
         if !ids.is_empty() {
             return ids
                 .into_iter()
-                .filter(|id| word(id) == *id)
+                .filter(|id| shell_quote(id) == *id)
                 .map(|id| id + "\n")
                 .collect();
         }
@@ -109,7 +109,7 @@ fn server_id_candidates(typed: &[String]) -> String {
 
 /// Returns the ids of the servers in a state directory, a backup or a directory of backups.
 fn read_server_ids(path: &Path) -> Vec<String> {
-    if let Ok(servers) = Servers::find(path) {
+    if let Ok(servers) = ServerDirs::find(path) {
         return servers
             .dirs()
             .iter()

@@ -38,8 +38,8 @@ impl Options {
         command.build();
         write_pages(&command, &self.output_dir)
             .context("--output-dir")
-            .map_err(Failure::unable)?;
-        Ok(Verdict::Fine)
+            .map_err(Failure::new)?;
+        Ok(Verdict::Passed)
     }
 }
 

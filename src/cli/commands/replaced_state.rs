@@ -24,7 +24,7 @@ pub(super) fn discard_replaced(
                 one_line(&replaced.to_string_lossy())
             )
         })
-        .map_err(Failure::unable)?;
+        .map_err(Failure::new)?;
     for path in &remaining {
         notice(format_args!(
             "note: {} was not deleted, because it is not a Raft file",

@@ -254,30 +254,6 @@ fn append_to_env_file(env_var: &str, text: &str) -> anyhow::Result<()> {
         .with_context(|| format!("{env_var}: {}", Path::new(&path).display()))
 }
 
-/// The former name of [`finding_annotations`].
-#[deprecated(since = "TEMP", note = "renamed to `finding_annotations`")]
-pub(crate) fn annotations(findings: &[Finding]) -> String {
-    finding_annotations(findings)
-}
-
-/// The former name of [`render_annotations`].
-#[deprecated(since = "TEMP", note = "renamed to `render_annotations`")]
-pub(crate) fn annotations_of(annotations: impl IntoIterator<Item = Annotation>) -> String {
-    render_annotations(annotations)
-}
-
-/// The former name of [`verify_summary`].
-#[deprecated(since = "TEMP", note = "renamed to `verify_summary`")]
-pub(crate) fn summary(word: ResultWord, result: &str, findings: &[Finding]) -> String {
-    verify_summary(word, result, findings)
-}
-
-/// The former name of [`escape_markdown`].
-#[deprecated(since = "TEMP", note = "renamed to `escape_markdown`")]
-pub(crate) fn cell_text(text: &str) -> String {
-    escape_markdown(text)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

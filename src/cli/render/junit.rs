@@ -9,7 +9,7 @@ use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use super::github::message_with_hint;
 use super::output_file::write_report;
 use crate::cli::failure::{Failure, Verdict};
-use crate::report::junit::{case, xml};
+use crate::report::junit::{test_case, to_xml};
 use crate::report::{Finding, Severity};
 use crate::verify::Report;
 
@@ -40,7 +40,7 @@ pub(crate) fn verify_suite(report: &Report, fail_on: Severity) -> TestSuite {
             .iter()
             .any(|finding| finding.place.node.as_deref() == Some(node.id.as_str()));
         if !has_findings {
-            suite.add_test_case(case(
+            suite.add_test_case(test_case(
                 &node.id,
                 "nothing found",
                 TestCaseStatus::success(),
@@ -68,7 +68,7 @@ fn finding_case(finding: &Finding, name: &str, fail_on: Severity) -> TestCase {
             .set_description(description.as_str());
     }
     let class = finding.place.node.as_deref().unwrap_or("cluster");
-    let mut test_case = case(class, name, status, &finding.message);
+    let mut test_case = test_case(class, name, status, &finding.message);
     test_case.set_system_out(description);
     test_case
 }
@@ -77,7 +77,7 @@ fn finding_case(finding: &Finding, name: &str, fail_on: Severity) -> TestCase {
 /// anything else is a JUnit error.
 pub(crate) fn failure_suite(suite_name: &str, failure: &Failure) -> TestSuite {
     let verdict = if failure.is_refusal() {
-        Verdict::Bad
+        Verdict::Failed
     } else {
         Verdict::Inconclusive
     };
@@ -92,39 +92,22 @@ pub(crate) fn verdict_suite(
     text: &str,
 ) -> TestSuite {
     let status = match verdict {
-        Verdict::Fine => TestCaseStatus::success(),
-        Verdict::Bad => TestCaseStatus::non_success(NonSuccessKind::Failure),
+        Verdict::Passed => TestCaseStatus::success(),
+        Verdict::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
         Verdict::Inconclusive => TestCaseStatus::non_success(NonSuccessKind::Error),
     };
     let mut suite = TestSuite::new(suite_name);
-    suite.add_test_case(case(suite_name, case_name, status, text));
+    suite.add_test_case(test_case(suite_name, case_name, status, text));
     suite
 }
 
 /// Returns the XML of a report with one suite.
 pub(crate) fn render(suite: TestSuite) -> anyhow::Result<String> {
-    xml("op-conductor-init", [suite]).context("--junit")
+    to_xml("op-conductor-init", [suite]).context("--junit")
 }
 
 /// Writes a report with one suite.
 pub(crate) fn write(path: &Path, suite: TestSuite) -> Result<(), Failure> {
     let xml = render(suite).map_err(Failure::new)?;
     write_report("--junit", path, &xml)
-}
-
-/// The former name of [`verify_suite`].
-#[deprecated(since = "TEMP", note = "renamed to `verify_suite`")]
-pub(crate) fn suite(report: &Report, fail_on: Severity) -> TestSuite {
-    verify_suite(report, fail_on)
-}
-
-/// The former name of [`verdict_suite`].
-#[deprecated(since = "TEMP", note = "renamed to `verdict_suite`")]
-pub(crate) fn of_verdict(
-    suite_name: &str,
-    case_name: &str,
-    verdict: Verdict,
-    text: &str,
-) -> TestSuite {
-    verdict_suite(suite_name, case_name, verdict, text)
 }

@@ -8,10 +8,6 @@ pub(crate) struct NextStep {
     commands: Vec<String>,
 }
 
-/// The former name of [`NextStep`].
-#[deprecated(since = "TEMP", note = "renamed to `NextStep`")]
-pub(crate) type Step = NextStep;
-
 impl NextStep {
     /// Creates a step without commands. The instruction may have several lines, so the caller must
     /// escape the line breaks of untrusted parts.

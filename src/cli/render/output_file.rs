@@ -176,33 +176,3 @@ pub(crate) fn unused_name(dir: &Path, stem: &str, extension: &str) -> String {
 pub(crate) fn unused_plan_name() -> String {
     unused_name(Path::new(""), "plan", ".json")
 }
-
-/// The former name of [`try_write_report`].
-#[deprecated(since = "TEMP", note = "renamed to `try_write_report`")]
-pub(crate) fn try_report(flag: &'static str, path: &Path, text: &str) -> anyhow::Result<()> {
-    try_write_report(flag, path, text)
-}
-
-/// The former name of [`warn_not_written`].
-#[deprecated(since = "TEMP", note = "renamed to `warn_not_written`")]
-pub(crate) fn warn(error: &anyhow::Error) {
-    warn_not_written(error);
-}
-
-/// The former name of [`check_distinct_reports`].
-#[deprecated(since = "TEMP", note = "renamed to `check_distinct_reports`")]
-pub(crate) fn refuse_one_file(junit: Option<&Path>, html: Option<&Path>) -> Result<(), Failure> {
-    check_distinct_reports(junit, html)
-}
-
-/// The former name of [`unused_name`].
-#[deprecated(since = "TEMP", note = "renamed to `unused_name`")]
-pub(crate) fn free_name(dir: &Path, stem: &str, extension: &str) -> String {
-    unused_name(dir, stem, extension)
-}
-
-/// The former name of [`unused_plan_name`].
-#[deprecated(since = "TEMP", note = "renamed to `unused_plan_name`")]
-pub(crate) fn free_plan() -> String {
-    unused_plan_name()
-}

@@ -25,10 +25,6 @@ pub(crate) struct ProgressBar {
     pending_units: AtomicU64,
 }
 
-/// The former name of [`ProgressBar`].
-#[deprecated(since = "TEMP", note = "renamed to `ProgressBar`")]
-pub(crate) type Bar = ProgressBar;
-
 impl ProgressBar {
     /// Creates a bar that counts bytes. The operation reports their total as it proceeds.
     pub(crate) fn bytes(label: &'static str) -> ProgressBar {

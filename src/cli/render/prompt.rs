@@ -50,12 +50,6 @@ pub(crate) fn confirm(question: &str) -> Result<bool, Failure> {
     }
 }
 
-/// The former name of [`confirm`].
-#[deprecated(since = "TEMP", note = "renamed to `confirm`")]
-pub(crate) fn confirmed(question: &str) -> Result<bool, Failure> {
-    confirm(question)
-}
-
 fn prompt_failure(error: io::Error) -> Failure {
     Failure::new(error).context("cannot ask for confirmation")
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::output::notice;
 use super::text::{name_list, shell_quote_path};
 use crate::durable::Recovery;
-use crate::state::{not_rafts, others_in};
+use crate::state::{foreign_files, unrelated_names};
 
 /// Returns the instructions for restoring the old state, which was moved to `replaced_dir`.
 pub(crate) fn undo_instructions(replaced_dir: &Path) -> String {
@@ -39,7 +39,7 @@ pub(crate) fn report_interrupted_replacement(recovery: &Recovery) {
 /// directory, because the operator may still need them.
 pub(crate) fn report_moved_files(replaced_dir: &Path) {
     let mut names = Vec::new();
-    for path in not_rafts(replaced_dir).unwrap_or_default() {
+    for path in foreign_files(replaced_dir).unwrap_or_default() {
         let relative = path.strip_prefix(replaced_dir).unwrap_or(&path);
         names.push(relative.display().to_string());
     }
@@ -53,7 +53,7 @@ pub(crate) fn report_moved_files(replaced_dir: &Path) {
 
 /// Lists the entries of `root` other than the servers that were written.
 pub(crate) fn report_other_entries<'a>(root: &Path, written_ids: impl Iterator<Item = &'a str>) {
-    report_unchanged(&others_in(root, written_ids).unwrap_or_default());
+    report_unchanged(&unrelated_names(root, written_ids).unwrap_or_default());
 }
 
 /// Lists the entries that the subcommand left unchanged, if there are any.
@@ -61,28 +61,4 @@ pub(crate) fn report_unchanged(names: &[String]) {
     if !names.is_empty() {
         notice(format_args!("note: left unchanged: {}", name_list(names)));
     }
-}
-
-/// The former name of [`undo_instructions`].
-#[deprecated(since = "TEMP", note = "renamed to `undo_instructions`")]
-pub(crate) fn kept_text(replaced_dir: &Path) -> String {
-    undo_instructions(replaced_dir)
-}
-
-/// The former name of [`report_interrupted_replacement`].
-#[deprecated(since = "TEMP", note = "renamed to `report_interrupted_replacement`")]
-pub(crate) fn report_recovery(recovery: &Recovery) {
-    report_interrupted_replacement(recovery);
-}
-
-/// The former name of [`report_moved_files`].
-#[deprecated(since = "TEMP", note = "renamed to `report_moved_files`")]
-pub(crate) fn report_moved(replaced_dir: &Path) {
-    report_moved_files(replaced_dir);
-}
-
-/// The former name of [`report_other_entries`].
-#[deprecated(since = "TEMP", note = "renamed to `report_other_entries`")]
-pub(crate) fn report_others<'a>(root: &Path, written_ids: impl Iterator<Item = &'a str>) {
-    report_other_entries(root, written_ids);
 }

@@ -1,6 +1,6 @@
 //! Lists of server ids as parts of a sentence. Every id is escaped.
 
-use super::text::listed;
+use super::text::name_list;
 use crate::report::one_line;
 
 /// Maximum number of ids that are joined with "and". A longer list is abridged.
@@ -10,9 +10,9 @@ const MAX_JOINED_IDS: usize = 20;
 pub(crate) fn join_with_and(ids: &[impl AsRef<str>]) -> String {
     match ids {
         [others @ .., last] if !others.is_empty() && ids.len() <= MAX_JOINED_IDS => {
-            format!("{} and {}", listed(others), one_line(last.as_ref()))
+            format!("{} and {}", name_list(others), one_line(last.as_ref()))
         }
-        _ => listed(ids),
+        _ => name_list(ids),
     }
 }
 

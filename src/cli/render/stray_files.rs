@@ -4,19 +4,19 @@ use std::path::Path;
 
 use super::output::notice;
 use super::text::name_list;
-use crate::state::Servers;
+use crate::state::ServerDirs;
 
 /// Prints the note for the servers in `path`. Errors are ignored, because the subcommand reports
 /// them when it reads that directory.
 pub(crate) fn note_strays_in(path: &Path) {
-    if let Ok(servers) = Servers::find(path) {
+    if let Ok(servers) = ServerDirs::find(path) {
         note_strays(&servers);
     }
 }
 
 /// Prints the note if there are stray files next to `servers`.
-pub(crate) fn note_strays(servers: &Servers) {
-    let strays = servers.strays();
+pub(crate) fn note_strays(servers: &ServerDirs) {
+    let strays = servers.stray_files();
     if !strays.is_empty() {
         notice(format_args!(
             "note: ignoring {} in {}, because op-conductor reads only the files inside a server's directory",
@@ -24,16 +24,4 @@ pub(crate) fn note_strays(servers: &Servers) {
             servers.root().display()
         ));
     }
-}
-
-/// The former name of [`note_strays_in`].
-#[deprecated(since = "TEMP", note = "renamed to `note_strays_in`")]
-pub(crate) fn note_in(path: &Path) {
-    note_strays_in(path);
-}
-
-/// The former name of [`note_strays`].
-#[deprecated(since = "TEMP", note = "renamed to `note_strays`")]
-pub(crate) fn note(servers: &Servers) {
-    note_strays(servers);
 }

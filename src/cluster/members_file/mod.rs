@@ -49,11 +49,6 @@ impl MembersFile {
         ClusterSettings::read(LenientObject::new(&self.top_level_object))
     }
 
-    #[deprecated(since = "TEMP", note = "renamed to `settings`")]
-    pub(crate) fn described(&self) -> Result<ClusterSettings, MembersError> {
-        self.settings()
-    }
-
     /// Returns the list of the network to which the servers `ids` belong. That is the only list, or
     /// else the one that contains most of them.
     ///

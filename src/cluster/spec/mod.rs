@@ -120,23 +120,6 @@ impl ClusterSpec {
         UncheckedSpec::from_members(members, leader, initial_term).validate_user_input()
     }
 
-    #[deprecated(since = "TEMP", note = "renamed to `from_user_members`")]
-    pub(crate) fn from_typed_members(
-        members: &Configuration,
-        leader: &str,
-        initial_term: Term,
-    ) -> Result<ClusterSpec, SpecErrors> {
-        Self::from_user_members(members, leader, initial_term)
-    }
-    #[deprecated(since = "TEMP", note = "renamed to `new_id_errors`")]
-    pub(crate) fn odd_ids(&self) -> Vec<SpecError> {
-        self.new_id_errors()
-    }
-    #[deprecated(since = "TEMP", note = "renamed to `reachability_errors`")]
-    pub(crate) fn unreached(&self) -> Vec<SpecError> {
-        self.reachability_errors()
-    }
-
     /// Sets which servers can win the first election.
     #[must_use]
     pub fn with_election(self, election: Election) -> ClusterSpec {

@@ -32,7 +32,7 @@ fn committed_replacement_is_inspected_without_changes() {
     let replacements = find_pending_replacements(dir.path()).unwrap();
     let [
         PendingReplacement {
-            decided: JournalState::Entries(journal),
+            decided: JournalState::Committed(journal),
             is_trusted: true,
             ..
         },

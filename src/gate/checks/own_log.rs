@@ -18,7 +18,7 @@ use crate::gate::sequencer::{ChainHead, Sequencer, SequencerUrls};
 use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Error, Image, poll_until};
 use crate::report::with_sources;
-use crate::state::{Depth, Node, StateDir};
+use crate::state::{CheckLevel, Node, StateDir};
 
 /// The values of a server's state that never decrease while it runs alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +33,7 @@ struct Watermarks {
 impl Watermarks {
     /// Reads the watermarks from a server's directory. An unreadable state fails the check.
     fn read(directory: &Path) -> CheckResult<Watermarks> {
-        let node = match Node::read(StateDir::new(directory), Depth::Content, &mut |_| {}) {
+        let node = match Node::read(StateDir::new(directory), CheckLevel::Content, &mut |_| {}) {
             Ok(node) => node,
             Err(error) => {
                 return fail(format!("the state is unreadable: {}", with_sources(&error)));

@@ -8,7 +8,7 @@ use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
 use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, ensure_running, fail};
-use crate::backup::{self, Form};
+use crate::backup::{self, BackupFormat};
 use crate::gate::exit::Shutdown;
 use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Error, poll_until};
@@ -186,7 +186,7 @@ impl CheckContext<'_> {
 /// Backs up `state` into `backups` and restores it to `destination`. The error is the reason for
 /// the failure.
 fn back_up_and_restore(state: &Path, backups: &Path, destination: &Path) -> Result<(), String> {
-    let backup = backup::backup(state, backups, Form::Directory, Duration::ZERO, &())
+    let backup = backup::backup(state, backups, BackupFormat::Directory, Duration::ZERO, &())
         .map_err(|error| format!("the backup failed: {}", with_sources(&error)))?;
     // The report already states that a server is missing.
     let allow = [FindingId::RestoreSingleServer.code().to_owned()];

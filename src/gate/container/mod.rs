@@ -194,12 +194,6 @@ impl Container {
         Ok(format!("{}:{port}", daemon_host()))
     }
 
-    /// The former name of [`Container::published_address`].
-    #[deprecated(since = "TEMP", note = "renamed to `published_address`")]
-    pub(super) async fn address(&self) -> Result<String, Error> {
-        self.published_address().await
-    }
-
     /// Returns all lines that the container has printed, oldest first.
     pub(super) async fn log_lines(&self) -> Result<Vec<LogLine>, Error> {
         let options = LogsOptionsBuilder::new()
@@ -222,12 +216,6 @@ impl Container {
         lines.extend(parse_log_lines(&stderr, OutputStream::Stderr));
         lines.sort_by_key(|line| line.time);
         Ok(lines)
-    }
-
-    /// The former name of [`Container::log_lines`].
-    #[deprecated(since = "TEMP", note = "renamed to `log_lines`")]
-    pub(super) async fn lines(&self) -> Result<Vec<LogLine>, Error> {
-        self.log_lines().await
     }
 
     /// Returns the non-empty lines that the container printed since its last start.

@@ -64,7 +64,7 @@ impl ContainerSpec<'_> {
             storage: Storage::Mount(source),
         }) = self.data_dir
         {
-            let mount_error = IoError::when("mounting", source);
+            let mount_error = IoError::context("mounting", source);
             let source = source.canonicalize().map_err(&mount_error)?;
             let metadata = source.metadata().map_err(mount_error)?;
             host_config.binds = Some(vec![format!("{}:/{path}", source.display())]);

@@ -88,7 +88,7 @@ impl<'a> ImageBuilder<'a> {
         let source_dir = temp_dir.path();
         self.recipe
             .write_sources(source_dir)
-            .map_err(IoError::when("building in", source_dir))?;
+            .map_err(IoError::context("building in", source_dir))?;
 
         let context = if has_usable_go().await {
             let daemon_arch = docker.version().await?.arch;
@@ -234,7 +234,7 @@ impl<'a> ImageBuilder<'a> {
 
 /// Returns a build context that contains the locally compiled binary and the oracle's Dockerfile.
 fn binary_context(source_dir: &Path, binary_name: &str) -> Result<ArchiveBuilder, Error> {
-    let read_error = IoError::when("building in", source_dir);
+    let read_error = IoError::context("building in", source_dir);
     let dockerfile = fs::read(source_dir.join("Dockerfile")).map_err(&read_error)?;
     let binary = fs::read(source_dir.join(format!("bin/{binary_name}"))).map_err(&read_error)?;
 

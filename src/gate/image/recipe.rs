@@ -173,7 +173,7 @@ fn is_top_level_go_file(path: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::payload::{RELEASES, Tried};
+    use crate::payload::{RELEASES, TestStatus};
 
     /// The directories of the oracle that contain only build output or material for tests.
     const NOT_EMBEDDED_DIRS: [&str; 8] = [
@@ -259,7 +259,7 @@ mod tests {
     #[test]
     fn module_files_match_the_release_table() {
         for release in RELEASES {
-            let Tried::Built { module, .. } = release.tried else {
+            let TestStatus::Built { module, .. } = release.tried else {
                 continue;
             };
             let path = format!("op-conductor/{}/go.mod", release.name);

@@ -129,7 +129,7 @@ pub(super) fn apply_with_mount_points(
     for group in prepared {
         let committed = match group {
             PreparedGroup::Staged(stage) => stage.commit()?,
-            PreparedGroup::UpToDate(replacement) => replacement.leave()?,
+            PreparedGroup::UpToDate(replacement) => replacement.finish_unchanged()?,
         };
         replaced_dirs.extend(committed.replaced);
         recovered.extend(committed.recovered);
@@ -175,10 +175,10 @@ fn lock_and_inspect(
         if group.is_server_dir() || groups.len() > 1 {
             // An interrupted replacement can leave a server's files half old and half new, so it
             // must be resolved before they are inspected.
-            replacement.settle()?;
+            replacement.recover_interrupted()?;
         }
         for id in group.ids() {
-            servers.push(group.inspect_server(file, id, &replacement.now(id))?);
+            servers.push(group.inspect_server(file, id, &replacement.dir_after_recovery(id))?);
         }
         replacements.push(replacement);
     }

@@ -7,7 +7,7 @@ use crate::recover::Error;
 use crate::recover::applied_state::{AppliedState, applied_state};
 use crate::recover::plan_file::{PlanFile, build_server_files};
 use crate::state::dir::{DIR_MODE, FILE_MODE, SNAPSHOTS_DIR, StateDir};
-use crate::state::{Depth, Node, Replacement, SALVAGE_FILE, SalvageMark, Stage};
+use crate::state::{CheckLevel, Node, Replacement, SALVAGE_FILE, SalvageMark, Stage};
 
 /// Mode of a snapshot's files. (hashicorp/raft file_snapshot.go: 0666 less the usual umask)
 const SNAPSHOT_FILE_MODE: u32 = 0o644;
@@ -56,7 +56,7 @@ fn stage_server(
         .create_dir(snapshots_path.join(&snapshot.meta.directory), DIR_MODE)?;
 
     // A directory that stays would keep the salvage mark of the old state, so the mark is voided.
-    if let Some(void_mark) = SalvageMark::void(&group.targets.root)
+    if let Some(void_mark) = SalvageMark::tombstone(&group.targets.root)
         && group.is_server_dir()
     {
         stage
@@ -79,10 +79,10 @@ fn stage_server(
 
 /// Reads a staged server back, and fails if its state differs from the plan.
 fn verify_staged_server(stage: &Stage, id: &str, file: &PlanFile) -> Result<(), Error> {
-    let dir = StateDir::new(stage.files.staged(stage.path(id, "")));
+    let dir = StateDir::new(stage.files.staged_path(stage.path(id, "")));
     let node = Node {
         id: id.to_owned(),
-        ..Node::look(&dir, Depth::Pages)?
+        ..Node::load(&dir, CheckLevel::Pages)?
     };
     match applied_state(file, &node)? {
         AppliedState::Planned | AppliedState::GoneOn => Ok(()),

@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Access, access};
 
 use super::{Destination, ServerOutcome};
-use crate::cluster::member_meant;
+use crate::cluster::find_member_id;
 use crate::durable::{self, IoError, Owner};
 use crate::recover::Error;
 use crate::recover::applied_state::{AppliedState, applied_state};
 use crate::recover::input::Input;
 use crate::recover::plan_file::PlanFile;
-use crate::state::{Depth, Node, Places, StateDir, has_state, is_server};
+use crate::state::{CheckLevel, Node, ReplacementTargets, StateDir, has_state, is_server};
 
 /// Servers that share a root directory, so that one atomic replacement can write them all.
 pub(super) struct TargetGroup {
-    pub(super) targets: Places,
+    pub(super) targets: ReplacementTargets,
     /// Whether the destination is [`Destination::New`], where no other state may be replaced.
     is_new_destination: bool,
 }
@@ -65,9 +65,9 @@ impl TargetGroup {
             });
         }
 
-        let targets = Places {
+        let targets = ReplacementTargets {
             root: path.to_owned(),
-            is_within: is_server_dir,
+            is_inside_server: is_server_dir,
             names: ids,
         };
         Ok(TargetGroup {
@@ -93,9 +93,9 @@ impl TargetGroup {
         for id in self.ids() {
             let server_dir = self.targets.root.join(id);
             if is_mount_point(&server_dir)? {
-                groups.push(self.with_targets(Places {
+                groups.push(self.with_targets(ReplacementTargets {
                     root: server_dir,
-                    is_within: true,
+                    is_inside_server: true,
                     names: vec![id.clone()],
                 }));
             } else {
@@ -106,7 +106,7 @@ impl TargetGroup {
         // A read-only directory that holds only mount points, as in a container, gets no
         // cluster.json.
         if !remaining_ids.is_empty() || access(&self.targets.root, Access::WRITE_OK).is_ok() {
-            let remaining = Places {
+            let remaining = ReplacementTargets {
                 names: remaining_ids,
                 ..self.targets.clone()
             };
@@ -115,7 +115,7 @@ impl TargetGroup {
         Ok(groups)
     }
 
-    fn with_targets(&self, targets: Places) -> TargetGroup {
+    fn with_targets(&self, targets: ReplacementTargets) -> TargetGroup {
         TargetGroup {
             targets,
             is_new_destination: self.is_new_destination,
@@ -128,7 +128,7 @@ impl TargetGroup {
 
     /// Returns whether the root is the directory of the group's only server.
     pub(super) fn is_server_dir(&self) -> bool {
-        self.targets.is_within
+        self.targets.is_inside_server
     }
 
     /// Returns the value of `--raft.storage.dir` with which op-conductor finds these servers, if
@@ -146,8 +146,8 @@ impl TargetGroup {
 
     /// Returns the owner of the first existing server directory, or else the owner of the root.
     pub(super) fn default_owner(&self) -> Option<Owner> {
-        let root_itself = Places {
-            is_within: true,
+        let root_itself = ReplacementTargets {
+            is_inside_server: true,
             ..self.targets.clone()
         };
         self.targets.owner().or_else(|| root_itself.owner())
@@ -189,7 +189,7 @@ impl TargetGroup {
         let current_hash = Input::read(current_dir)?.facts.sha256;
         let node = Node {
             id: id.to_owned(),
-            ..Node::look(current_dir, Depth::Content)?
+            ..Node::load(current_dir, CheckLevel::Content)?
         };
         match applied_state(file, &node)? {
             AppliedState::Planned => return Ok(ServerOutcome::Unchanged),
@@ -227,7 +227,7 @@ impl TargetGroup {
 fn select_ids(file: &PlanFile, only: Option<&str>) -> Result<Vec<String>, Error> {
     let all_ids = file.ids();
     let Some(only) = only else { return Ok(all_ids) };
-    match member_meant(only, all_ids.iter().map(String::as_str)) {
+    match find_member_id(only, all_ids.iter().map(String::as_str)) {
         Some(id) => Ok(vec![id.to_owned()]),
         None => Err(Error::UnknownServer {
             id: only.to_owned(),
@@ -248,7 +248,8 @@ pub(super) fn is_mount_point(path: &Path) -> Result<bool, Error> {
     let Some(name) = path.file_name() else {
         return Ok(false);
     };
-    let inspect_error = IoError::when("looking at", path);
-    let parent = durable::Directory::open_to_pass(durable::parent(path)).map_err(&inspect_error)?;
+    let inspect_error = IoError::context("looking at", path);
+    let parent =
+        durable::Directory::open_for_traversal(durable::parent(path)).map_err(&inspect_error)?;
     Ok(parent.is_mount_point(name).map_err(&inspect_error)?)
 }

@@ -34,7 +34,7 @@ fn applying_again_keeps_planned_and_used_state() {
     );
     for id in ABC {
         let node = cluster.node(id);
-        assert!(node.is_recovered() && !node.has_run(), "{id}");
+        assert!(node.is_recovered() && !node.has_been_used(), "{id}");
         assert_eq!(applied_state(&file, &node).unwrap(), AppliedState::Planned);
         assert!(
             node.findings
@@ -158,7 +158,7 @@ fn state_that_was_not_an_input_is_refused() {
         "{error}"
     );
     assert!(
-        cluster.node("a").has_run(),
+        cluster.node("a").has_been_used(),
         "no other server is replaced either"
     );
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tempfile::NamedTempFile;
 
 use super::*;
-use crate::backup::{Form, backup};
+use crate::backup::{BackupFormat, backup};
 
 /// Packs a backup directory into an archive, as tar and zstd would.
 fn pack_archive(directory: &Path) -> NamedTempFile {
@@ -46,7 +46,7 @@ fn count_manifest_damage(backup: &Path) -> usize {
 fn backup_can_be_the_source_but_does_not_count_toward_the_quorum() {
     let cluster = TestCluster::with_three_voters();
     let backups = tempfile::tempdir().unwrap();
-    for form in [Form::Directory, Form::Archive] {
+    for form in [BackupFormat::Directory, BackupFormat::Archive] {
         let created = backup(cluster.path(), backups.path(), form, Duration::ZERO, &()).unwrap();
         let inputs = read_inputs(&[&created.path]).unwrap();
 
@@ -65,7 +65,7 @@ fn modified_backup_counts_as_damage() {
     let path = backup(
         cluster.path(),
         backups.path(),
-        Form::Directory,
+        BackupFormat::Directory,
         Duration::ZERO,
         &(),
     )

@@ -29,7 +29,7 @@ use crate::raft::{
 };
 use crate::report::{Finding, Severity};
 use crate::state::dir::{LOG_FILE, STABLE_FILE, StateDir};
-use crate::state::{Depth, Node};
+use crate::state::{CheckLevel, Node};
 use crate::verify::{Report, verify};
 
 const BLOCK_100: &[u8] = include_bytes!("../../../tests/vectors/payload/v3.ssz");
@@ -243,7 +243,7 @@ impl TestCluster {
     }
 
     fn node(&self, id: &str) -> Node {
-        Node::look(&StateDir::new(self.dir(id)), Depth::Pages).unwrap()
+        Node::load(&StateDir::new(self.dir(id)), CheckLevel::Pages).unwrap()
     }
 
     /// Plans a recovery from these servers, with the default options.

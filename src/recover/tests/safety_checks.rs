@@ -95,7 +95,7 @@ fn overridden_checks_become_warnings_and_are_recorded() {
 fn check_that_fails_twice_is_listed_once() {
     let mut findings = ["RECOVER-005", "RECOVER-002", "RECOVER-005"]
         .map(|id| Finding::new(id, Severity::Error, "test error"));
-    let refused_by = crate::report::judge(&mut findings, &[], |finding| {
+    let refused_by = crate::report::apply_allow_list(&mut findings, &[], |finding| {
         finding.severity == Severity::Error
     });
     assert_eq!(refused_by, ["RECOVER-002", "RECOVER-005"]);

@@ -10,17 +10,19 @@ use std::time::SystemTime;
 
 use super::{KeptState, Provenance, ServerStatus, directory_name};
 use crate::backup::{Backup, Layout};
-use crate::durable::{IoError, RECORD_FILE, REPLACED_PREFIX, parent, replaced_in, time_in_name};
+use crate::durable::{
+    IoError, RECORD_FILE, REPLACED_PREFIX, list_replaced_dirs, parent, parse_time_prefix,
+};
 use crate::raft::{Index, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, Term};
 use crate::restore::Error;
 use crate::state::entries::Entries;
 use crate::state::fingerprint::STATE_PARTS;
 use crate::state::replacement_record::{Attributes, OldEntry, ReplacedEntry, is_replaced_by};
-use crate::state::{CLUSTER_FILE, Depth, Node, Part, Places, StateDir};
+use crate::state::{CLUSTER_FILE, CheckLevel, Node, PathKind, ReplacementTargets, StateDir};
 
 /// Infers the entries that a replacement moved to the directory `path`.
 pub(super) fn infer_kept_state(path: &Path, provenance: Provenance) -> Result<KeptState, Error> {
-    let backup = Backup::of_replaced(path)?;
+    let backup = Backup::open_replaced(path)?;
     let root = parent(path);
     let is_inside_server = backup.manifest().layout == Layout::Node;
     let ids = if is_inside_server {
@@ -33,9 +35,9 @@ pub(super) fn infer_kept_state(path: &Path, provenance: Provenance) -> Result<Ke
             .map(|node| node.id.clone())
             .collect()
     };
-    let targets = Places {
+    let targets = ReplacementTargets {
         root: root.to_owned(),
-        is_within: is_inside_server,
+        is_inside_server,
         names: ids.clone(),
     };
 
@@ -62,17 +64,17 @@ pub(super) fn infer_kept_state(path: &Path, provenance: Provenance) -> Result<Ke
 /// the replaced entries.
 fn infer_server_entries(
     kept: &Path,
-    targets: &Places,
+    targets: &ReplacementTargets,
     id: &str,
 ) -> Result<Vec<ReplacedEntry>, IoError> {
     let old = StateDir::new(kept.join(targets.path(id, "")));
-    let read_error = IoError::when("reading", old.path());
+    let read_error = IoError::context("reading", old.path());
     let mut has_only_databases = true;
     for entry in fs::read_dir(old.path()).map_err(&read_error)? {
         let name = entry.map_err(&read_error)?.file_name();
-        has_only_databases &= Part::of(&name).is_database() || name == RECORD_FILE;
+        has_only_databases &= PathKind::from_path(&name).is_database() || name == RECORD_FILE;
     }
-    if !has_only_databases && !targets.is_within {
+    if !has_only_databases && !targets.is_inside_server {
         return Ok(vec![ReplacedEntry {
             name: id.to_owned(),
             old: OldEntry::Kept,
@@ -104,19 +106,21 @@ fn infer_server_entries(
 
 /// Returns what a `snapshots/` directory was that is not in the kept directory. A replacement
 /// inside a server's directory does not keep an empty one, and op-conductor always creates it.
-fn missing_snapshots_entry(targets: &Places) -> OldEntry {
+fn missing_snapshots_entry(targets: &ReplacementTargets) -> OldEntry {
     match targets.root.join(SNAPSHOTS_DIR).metadata() {
-        Ok(metadata) if targets.is_within => OldEntry::EmptyDirectory(Attributes::from(&metadata)),
+        Ok(metadata) if targets.is_inside_server => {
+            OldEntry::EmptyDirectory(Attributes::from(&metadata))
+        }
         _ => OldEntry::Absent,
     }
 }
 
 /// Returns whether the snapshots of the `current` directory can belong to the log in the `old` one.
 fn snapshots_belong_to(old: &StateDir, current: &StateDir) -> bool {
-    let Ok(current_node) = Node::look(current, Depth::Content) else {
+    let Ok(current_node) = Node::load(current, CheckLevel::Content) else {
         return true;
     };
-    let Ok(old_node) = Node::look(old, Depth::Content) else {
+    let Ok(old_node) = Node::load(old, CheckLevel::Content) else {
         return true;
     };
     let Some(old_last) = last_entry(&old_node) else {
@@ -143,7 +147,9 @@ fn last_entry(node: &Node) -> Option<(Index, Term)> {
 
 /// Returns whether the log of `dir` has the entry that a snapshot ends with, or begins after it.
 fn log_continues(dir: &StateDir, index: Index, term: Term) -> bool {
-    let Ok(mut entries) = Entries::open(dir.path(), index).map(Entries::one) else {
+    let Ok(mut entries) =
+        Entries::open(dir.path(), index).map(Entries::with_single_entry_first_chunk)
+    else {
         return false;
     };
     match entries.next_log() {
@@ -163,7 +169,7 @@ pub(super) fn server_status(kept: &Path, current: &StateDir) -> ServerStatus {
     // The kept directory was last modified when the old state was moved into it.
     let replaced_at = modified_time(kept);
     let root = parent(kept);
-    if replaced_in(root)
+    if list_replaced_dirs(root)
         .iter()
         .any(|other| modified_time(&root.join(other)) > replaced_at)
     {
@@ -186,8 +192,8 @@ pub(super) fn server_status(kept: &Path, current: &StateDir) -> ServerStatus {
 fn has_later_entry(kept: &Path, current: &StateDir) -> bool {
     let replaced_at = kept
         .file_name()
-        .and_then(|name| time_in_name(name.to_str()?.strip_prefix(REPLACED_PREFIX)?));
-    let appended_at = Node::look(current, Depth::Content)
+        .and_then(|name| parse_time_prefix(name.to_str()?.strip_prefix(REPLACED_PREFIX)?));
+    let appended_at = Node::load(current, CheckLevel::Content)
         .ok()
         .and_then(|node| node.log.times)
         .map(|(_, last)| last);
@@ -202,7 +208,11 @@ fn modified_time(path: &Path) -> Option<SystemTime> {
 
 /// Returns the databases that the server `id` would lack after the undo. They may have been deleted
 /// from `kept`.
-pub(super) fn missing_databases(kept: &KeptState, targets: &Places, id: &str) -> Vec<String> {
+pub(super) fn missing_databases(
+    kept: &KeptState,
+    targets: &ReplacementTargets,
+    id: &str,
+) -> Vec<String> {
     let mut missing = Vec::new();
     for database in [LOG_FILE, STABLE_FILE] {
         let name = targets.entry_name(id, database);

@@ -24,12 +24,12 @@ use super::destination::Destinations;
 use super::stage::{StagedState, verify_stage};
 use super::{Error, PreparedRestore, RestoreOptions, lock_and_check_space};
 use crate::backup::NodeEntry;
-use crate::cluster::member_meant;
+use crate::cluster::find_member_id;
 use crate::durable::{IoError, RECORD_FILE, REPLACED_PREFIX, parent};
 use crate::report::{Progress, with_sources};
 use crate::state::dir::parent_and_name;
 use crate::state::replacement_record::{ReplacedEntry, ReplacementRecord, ServerRecord};
-use crate::state::{CLUSTER_FILE, Replacement, Servers, Stage};
+use crate::state::{CLUSTER_FILE, Replacement, ServerDirs, Stage};
 use crate::verify::Report;
 
 /// Returns whether `path` has the name of a directory that keeps replaced state.
@@ -130,7 +130,7 @@ impl KeptState {
         let Some(only) = only else {
             return Ok(self.ids.clone());
         };
-        match member_meant(only, self.ids.iter().map(String::as_str)) {
+        match find_member_id(only, self.ids.iter().map(String::as_str)) {
             Some(id) => Ok(vec![id.to_owned()]),
             None => Err(Error::UnknownNode {
                 id: only.to_owned(),
@@ -152,7 +152,7 @@ impl KeptState {
         }
         // The user may name the directory of the only server in place of its parent.
         let (parent_dir, name) =
-            parent_and_name(state_dir).map_err(IoError::when("resolving", state_dir))?;
+            parent_and_name(state_dir).map_err(IoError::context("resolving", state_dir))?;
         let is_only_server = matches!(selected_ids, [id] if name == id.as_str());
         if self.is_inside_server || !is_only_server || !is_same_directory(&parent_dir, origin) {
             return Ok(None);
@@ -260,11 +260,11 @@ impl Undo {
 /// Verifies the staged state. The report is empty if no server had any state before the
 /// replacement.
 fn verify_old_state(stage: &Stage, destinations: &Destinations) -> Result<Report, Error> {
-    if Servers::find_any(&stage.files.staged(""))?
+    if ServerDirs::find_any(&stage.files.staged_path(""))?
         .dirs()
         .is_empty()
     {
-        return Ok(Report::of_findings(Vec::new()));
+        return Ok(Report::from_findings(Vec::new()));
     }
     verify_stage(stage, destinations)
 }
@@ -293,7 +293,7 @@ fn entry_server_id(entry: &ReplacedEntry) -> &str {
 
 /// Returns the name of the directory at `path`, even if the path ends in `.` or `..`.
 fn directory_name(path: &Path) -> Result<String, IoError> {
-    let (_, name) = parent_and_name(path).map_err(IoError::when("resolving", path))?;
+    let (_, name) = parent_and_name(path).map_err(IoError::context("resolving", path))?;
     Ok(name.to_string_lossy().into_owned())
 }
 

@@ -5,12 +5,12 @@
 //! the cluster have done in the meantime.
 
 use super::{KeptState, Provenance, ServerStatus, legacy};
-use crate::durable::{Root, replaced_in};
+use crate::durable::{Root, list_replaced_dirs};
 use crate::report::{Finding, FindingId};
 use crate::restore::{RestorePlan, safety_checks};
 use crate::state::fingerprint::StateFingerprint;
 use crate::state::replacement_record::{ReplacementRecord, ServerRecord, is_replaced_by};
-use crate::state::{Part, Places};
+use crate::state::{PathKind, ReplacementTargets};
 
 /// Checks against rolling back, and against state that was already invalid before it was replaced.
 const WAIVED_IF_UNCHANGED: [FindingId; 6] = [
@@ -41,7 +41,11 @@ pub(super) struct UndoEvidence {
 impl UndoEvidence {
     /// Compares the current state and the kept state with the record. `targets` are the servers
     /// that the undo restores.
-    pub(super) fn gather(kept: &KeptState, targets: &Places, root: &Root) -> UndoEvidence {
+    pub(super) fn gather(
+        kept: &KeptState,
+        targets: &ReplacementTargets,
+        root: &Root,
+    ) -> UndoEvidence {
         let mut evidence = UndoEvidence {
             servers: Vec::new(),
             defects: Vec::new(),
@@ -64,14 +68,14 @@ impl UndoEvidence {
         &mut self,
         servers: &[ServerRecord],
         kept: &KeptState,
-        targets: &Places,
+        targets: &ReplacementTargets,
         root: &Root,
     ) {
         self.has_record = true;
         let other_operations = recorded_servers_in(root);
         for server in servers {
             let current = StateFingerprint::read(|part| {
-                root.path_after(&targets.entry_name(&server.id, part))
+                root.effective_path(&targets.entry_name(&server.id, part))
             });
             self.servers.push((
                 server.id.clone(),
@@ -84,7 +88,7 @@ impl UndoEvidence {
     }
 
     /// Estimates the status of each server from file times, because there is no record.
-    fn add_legacy_servers(&mut self, kept: &KeptState, targets: &Places) {
+    fn add_legacy_servers(&mut self, kept: &KeptState, targets: &ReplacementTargets) {
         for id in &kept.ids {
             self.servers.push((
                 id.clone(),
@@ -191,7 +195,7 @@ fn server_status(
 /// Returns the server records of every `.replaced-*` directory in `root` that has a valid record.
 fn recorded_servers_in(root: &Root) -> Vec<ServerRecord> {
     let mut servers = Vec::new();
-    for name in replaced_in(root.path()) {
+    for name in list_replaced_dirs(root.path()) {
         if let Ok(Some(record)) = ReplacementRecord::read(&root.path().join(name)) {
             servers.extend(record.servers);
         }
@@ -206,7 +210,7 @@ fn recorded_servers_in(root: &Root) -> Vec<ServerRecord> {
 fn lost_files(
     kept: &KeptState,
     server: &ServerRecord,
-    targets: &Places,
+    targets: &ReplacementTargets,
     root: &Root,
 ) -> Vec<String> {
     let available = StateFingerprint::read(|part| {
@@ -214,7 +218,7 @@ fn lost_files(
         if is_replaced_by(&kept.entries, &name) {
             kept.path.join(name)
         } else {
-            root.path_after(&name)
+            root.effective_path(&name)
         }
     });
     let mut lost = Vec::new();
@@ -224,7 +228,8 @@ fn lost_files(
         // The undo removes snapshots that were taken since. It keeps a stable store that has
         // advanced, and so its vote.
         let is_later_file = !server.before.contains(path);
-        let is_advanced_database = Part::of(path).is_database() && available.contains(path);
+        let is_advanced_database =
+            PathKind::from_path(path).is_database() && available.contains(path);
         if is_kept || !(is_later_file || is_advanced_database) {
             lost.push(path.to_owned());
         }

@@ -7,14 +7,14 @@ use std::{fs, io};
 use rustix::fs::{Access, access};
 
 use super::KeptState;
-use crate::durable::{IoError, Owner, Root, open_file_itself};
+use crate::durable::{IoError, Owner, Root, open_file_no_follow};
 use crate::raft::SNAPSHOTS_DIR;
 use crate::report::Progress;
 use crate::restore::Error;
 use crate::state::dir::DIR_MODE;
 use crate::state::fingerprint::{STATE_PARTS, StateFingerprint};
 use crate::state::replacement_record::{Attributes, OldEntry, is_replaced_by};
-use crate::state::{Part, Places, Stage};
+use crate::state::{PathKind, ReplacementTargets, Stage};
 
 /// Number of nested directories that are copied.
 const MAX_DEPTH: usize = 32;
@@ -91,15 +91,15 @@ impl StagePlan {
     pub(super) fn add_unreplaced_parts(
         &mut self,
         kept: &KeptState,
-        targets: &Places,
+        targets: &ReplacementTargets,
         root: &Root,
     ) -> Result<(), IoError> {
         for id in &targets.names {
-            if !targets.is_within {
+            if !targets.is_inside_server {
                 if is_replaced_by(&kept.entries, id) {
                     continue;
                 }
-                if !targets.dir_after(root, id).path().is_dir() {
+                if !targets.dir_after_recovery(root, id).path().is_dir() {
                     self.add_missing_directory(id);
                     continue;
                 }
@@ -107,7 +107,7 @@ impl StagePlan {
             }
             for part in STATE_PARTS {
                 let name = targets.entry_name(id, part);
-                let current = root.path_after(&name);
+                let current = root.effective_path(&name);
                 if is_replaced_by(&kept.entries, &name) || current.symlink_metadata().is_err() {
                     continue;
                 }
@@ -194,7 +194,7 @@ impl StagePlan {
         name: String,
         current: &Path,
         before: &StateFingerprint,
-        targets: &Places,
+        targets: &ReplacementTargets,
     ) -> Result<(), IoError> {
         let later_snapshots = before.later_snapshots(current);
         if later_snapshots.is_empty() {
@@ -202,7 +202,7 @@ impl StagePlan {
             return Ok(());
         }
         let path = PathBuf::from(name);
-        self.add_tree(current, path.clone(), targets.is_within)?;
+        self.add_tree(current, path.clone(), targets.is_inside_server)?;
         self.items.retain(|item| {
             !later_snapshots
                 .iter()
@@ -219,7 +219,7 @@ impl StagePlan {
         path: PathBuf,
         is_inside_server: bool,
     ) -> Result<(), IoError> {
-        let read_error = IoError::when("reading", source);
+        let read_error = IoError::context("reading", source);
         let metadata = source.symlink_metadata().map_err(&read_error)?;
         let attributes = Attributes::from(&metadata);
         if metadata.is_symlink() {
@@ -277,8 +277,8 @@ impl StagedEntry {
                     .create_symlink(&self.path, target, owner_to_set(self.attributes))?;
             }
             EntryContent::File { source, .. } => {
-                let copy_error = IoError::when("copying", source);
-                let mut file = open_file_itself(source).map_err(&copy_error)?;
+                let copy_error = IoError::context("copying", source);
+                let mut file = open_file_no_follow(source).map_err(&copy_error)?;
                 let len = io::copy(&mut file, &mut stage.files.create_file(&self.path)?)
                     .map_err(copy_error)?;
                 progress.advance(len);
@@ -310,7 +310,7 @@ fn can_copy(source: &Path, metadata: &fs::Metadata, path: &Path, is_inside_serve
     }
     let server_components = if is_inside_server { 0 } else { 1 };
     let path_in_server: PathBuf = path.iter().skip(server_components).collect();
-    let part = Part::of(path_in_server);
+    let part = PathKind::from_path(path_in_server);
     part.is_file() || part.is_directory() || access(source, Access::READ_OK).is_ok()
 }
 

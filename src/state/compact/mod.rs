@@ -130,9 +130,9 @@ fn refuse_corrupt(servers: &ServerDirs, root: &Root) -> Result<(), Error> {
         } else {
             format!("{}/", dir.id())
         };
-        let snapshots_dir = root.path_after(&format!("{prefix}{SNAPSHOTS_DIR}"));
+        let snapshots_dir = root.effective_path(&format!("{prefix}{SNAPSHOTS_DIR}"));
         for file in [LOG_FILE, STABLE_FILE] {
-            let database = root.path_after(&format!("{prefix}{file}"));
+            let database = root.effective_path(&format!("{prefix}{file}"));
             open_for_rewrite(&database, &snapshots_dir, KEEP_ALL)?;
         }
     }
@@ -175,7 +175,8 @@ fn estimate_size(dirs: &[StateDir], destination: Destination<'_>) -> Result<Size
 }
 
 fn read_metadata(path: &Path) -> Result<Metadata, IoError> {
-    path.metadata().map_err(IoError::when("inspecting", path))
+    path.metadata()
+        .map_err(IoError::context("inspecting", path))
 }
 
 /// Stages a recursive copy of the directory `from` with permissions and owners. Skips the
@@ -187,7 +188,7 @@ fn copy_other_files(
     relative_dir: &Path,
     stage: &mut Stage,
 ) -> Result<(), Error> {
-    let read_error = IoError::when("reading", from);
+    let read_error = IoError::context("reading", from);
     stage.files.create_dir(to, 0o700)?;
     for entry in fs::read_dir(from).map_err(&read_error)? {
         let entry = entry.map_err(&read_error)?;

@@ -19,7 +19,7 @@ pub(crate) fn open_for_rewrite(
     snapshots_dir: &Path,
     last_index: Index,
 ) -> Result<Reader<File>, Error> {
-    let file = open_file(path).map_err(IoError::when("opening", path))?;
+    let file = open_file(path).map_err(IoError::context("opening", path))?;
     let reader = Reader::open(file).map_err(bolt_error(path))?;
     let scan = IntegrityScan::new(&reader, &(Index(0)..=last_index)).map_err(bolt_error(path))?;
     scan.ensure_rewritable(path, snapshots_dir)?;

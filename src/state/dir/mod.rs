@@ -34,9 +34,6 @@ pub struct StateDir {
 /// The files that every backup of this tool has next to its server directories.
 pub(crate) const BACKUP_MARKER_FILES: [&str; 2] = ["manifest.json", "SHA256SUMS"];
 
-#[deprecated(since = "TEMP", note = "renamed to `BACKUP_MARKER_FILES`")]
-pub(crate) const OF_BACKUPS: [&str; 2] = BACKUP_MARKER_FILES;
-
 /// Returns whether the directory `path` is a backup.
 pub(crate) fn is_backup(path: &Path) -> bool {
     BACKUP_MARKER_FILES
@@ -129,7 +126,7 @@ impl StateDir {
         if access(&parent, Access::WRITE_OK).is_err() {
             return Ok(false);
         }
-        Ok(!durable::Directory::open_to_pass(&parent)?.is_mount_point(&name)?)
+        Ok(!durable::Directory::open_for_traversal(&parent)?.is_mount_point(&name)?)
     }
 
     /// Returns the path of the log store.
@@ -164,7 +161,7 @@ impl StateDir {
     /// Returns the sorted names in the directory, or `None` if the directory does not exist.
     #[doc(hidden)]
     pub fn contents(&self) -> Result<Option<Vec<String>>, Error> {
-        let read_error = IoError::when("reading", &self.path);
+        let read_error = IoError::context("reading", &self.path);
         let entries = match fs::read_dir(&self.path) {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

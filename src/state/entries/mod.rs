@@ -30,11 +30,6 @@ const MAX_ENTRIES_WITHOUT_BLOCK: usize = 1_000;
 /// a limit, a log that grows faster than it is read would never end.
 const MAX_FOLLOWED_ENTRIES: u64 = 10_000;
 
-#[deprecated(since = "TEMP", note = "renamed to `block_head`")]
-pub(crate) fn head(log: &Log<'_>) -> Option<Head> {
-    block_head(log)
-}
-
 /// A reason why entries could not be read.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -111,7 +106,7 @@ impl Entries {
 
     /// Opens the log store at `path`, starting at index `from`.
     pub fn open_file(path: &Path, from: Index) -> Result<Entries, Error> {
-        let file = open_file(path).map_err(IoError::when("opening", path))?;
+        let file = open_file(path).map_err(IoError::context("opening", path))?;
         Ok(Entries {
             path: path.to_owned(),
             file,
@@ -306,7 +301,7 @@ impl Entries {
             |reader, retry_count| read(reader, self.chunk_len >> retry_count),
         );
         result.map_err(|error| match error {
-            bolt::Error::Open(source) => IoError::when("opening", &self.path)(source).into(),
+            bolt::Error::Open(source) => IoError::context("opening", &self.path)(source).into(),
             bolt::Error::Moving { attempts } => Error::Moving {
                 path: self.path.clone(),
                 attempts,

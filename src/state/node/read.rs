@@ -101,11 +101,6 @@ impl Node {
         Node::placeholder(dir, finding)
     }
 
-    #[deprecated(since = "TEMP", note = "renamed to `from_io_error`")]
-    pub(crate) fn closed(dir: &StateDir, error: &IoError) -> Node {
-        Node::from_io_error(dir, error)
-    }
-
     /// Creates a placeholder for a server whose log is in a foreign `store`. Its bolt databases are
     /// not read, because they may be outdated.
     pub(crate) fn from_foreign_store(dir: &StateDir, store: &ForeignStore) -> Node {
@@ -126,11 +121,6 @@ impl Node {
             .in_file(&name)
             .hint(hint);
         Node::placeholder(dir, finding)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `from_foreign_store`")]
-    pub(crate) fn elsewhere(dir: &StateDir, store: &ForeignStore) -> Node {
-        Node::from_foreign_store(dir, store)
     }
 
     /// Creates a node without state, whose only `finding` explains why.

@@ -100,7 +100,7 @@ pub fn list(directory: &Path) -> Result<Snapshots, IoError> {
 
 /// Makes one attempt to list the snapshots in `directory`.
 fn list_once(directory: &Path) -> Result<Snapshots, IoError> {
-    let read_error = IoError::when("reading", directory);
+    let read_error = IoError::context("reading", directory);
     let entries = match fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Snapshots::default()),
         entries => entries.map_err(&read_error)?,
@@ -122,7 +122,7 @@ fn list_once(directory: &Path) -> Result<Snapshots, IoError> {
                 if error.source.kind() == io::ErrorKind::PermissionDenied
                     && parse_snapshot_name(&name).is_some() =>
             {
-                return Err(IoError::when("reading", &error.path)(
+                return Err(IoError::context("reading", &error.path)(
                     io::ErrorKind::PermissionDenied.into(),
                 ));
             }
@@ -171,11 +171,6 @@ fn read_snapshot_head(path: &Path, meta: &SnapshotMeta) -> Option<StoredHead> {
 pub(crate) fn parse_snapshot_name(name: &str) -> Option<[u64; 3]> {
     let numbers: Option<Vec<u64>> = name.split('-').map(|part| part.parse().ok()).collect();
     numbers?.try_into().ok()
-}
-
-#[deprecated(since = "TEMP", note = "renamed to `parse_snapshot_name`")]
-pub(crate) fn numbers_in(name: &str) -> Option<[u64; 3]> {
-    parse_snapshot_name(name)
 }
 
 /// Reads the meta.json of the snapshot in `directory`, or returns the reason why Raft ignores it.

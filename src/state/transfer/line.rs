@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 
 use crate::durable::{ReadError, read_file};
 use crate::raft::{self, AppendedAt, Index, Log, LogType, Term};
-use crate::report::{Newer, check_version};
+use crate::report::{UnsupportedVersion, check_version};
 
 /// Maximum length of a payload file, which is the maximum length of a value in bbolt.
 const MAX_PAYLOAD_LEN: u64 = (1 << 31) - 2;
@@ -140,7 +140,7 @@ pub enum LineError {
     )]
     List,
     #[error(transparent)]
-    Newer(#[from] Newer),
+    Newer(#[from] UnsupportedVersion),
     #[error("the field {field} must consist of hexadecimal digits")]
     Digits { field: &'static str },
     #[error("the entry has both data and data_file, but only one of them is allowed")]

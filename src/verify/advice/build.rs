@@ -149,7 +149,7 @@ impl ClusterModel<'_> {
     /// Returns the cluster's newest entry, or `None` if no server has run.
     fn newest_entry(&self) -> Option<NewestEntry> {
         let nodes = self.report.cluster_nodes();
-        if !nodes.iter().any(|node| node.has_run()) {
+        if !nodes.iter().any(|node| node.has_been_used()) {
             return None;
         }
         let append_times = nodes.iter().filter_map(|node| node.known_log()?.times);
@@ -351,7 +351,7 @@ impl ClusterModel<'_> {
             .cluster_nodes()
             .into_iter()
             .filter(|node| {
-                node.known_log().is_some() && !(self.may_have_run && node.is_untouched())
+                node.known_log().is_some() && !(self.may_have_run && node.is_freshly_generated())
             })
             .max_by_key(|node| (last_log_id(node), !self.faulty.contains(&node.id)));
         let unchecked_are_quorum = self.unchecked_voter_ids().len() >= self.members.quorum();

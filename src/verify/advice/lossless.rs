@@ -5,7 +5,7 @@ use super::findings::{has_error, is_state_error, servers_with_finding};
 use crate::durable::parent;
 use crate::report::{Category, FindingId, Severity};
 use crate::state::dir::is_backup;
-use crate::state::{Node, is_damage};
+use crate::state::{Node, is_corruption};
 use crate::verify::Report;
 
 /// Returns the first lossless repair that the findings call for.
@@ -116,7 +116,7 @@ fn follow_expected_plan(report: &Report) -> Option<Advice> {
 fn replace_corrupt_backup(report: &Report) -> Option<Advice> {
     let is_corrupt_backup = report.nodes.iter().any(|node| {
         let is_in_backup = is_backup(&node.path) || is_backup(parent(&node.path));
-        is_in_backup && node.findings.iter().any(is_damage)
+        is_in_backup && node.findings.iter().any(is_corruption)
     });
     is_corrupt_backup.then_some(Advice::BackUpAgain)
 }

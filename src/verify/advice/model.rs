@@ -40,7 +40,7 @@ impl ClusterModel<'_> {
         let capabilities = Capabilities::new(nodes, &report.outlook.reach, &report.findings);
         let generated_terms: BTreeSet<Term> = nodes
             .iter()
-            .filter(|node| node.is_untouched())
+            .filter(|node| node.is_freshly_generated())
             .filter_map(current_term)
             .collect();
         let may_have_run = nodes
@@ -55,7 +55,9 @@ impl ClusterModel<'_> {
                     && !faulty.contains(&node.id)
                     && !capabilities.cannot_append(&node.id)
             })
-            .filter(|node| node.members().is_some() && !(may_have_run && node.is_untouched()))
+            .filter(|node| {
+                node.members().is_some() && !(may_have_run && node.is_freshly_generated())
+            })
             .collect();
         let members = most_reliable_members(&intact, report);
         let healthy = node_ids(
@@ -127,7 +129,7 @@ impl ClusterModel<'_> {
         versions
             .filter(|version| !release.can_read(*version))
             .max()
-            .map(Release::that_read)
+            .map(Release::describe_readers)
     }
 }
 
@@ -137,14 +139,14 @@ fn may_have_run(node: &Node, generated_terms: &BTreeSet<Term>) -> bool {
     let has_no_entry = node.known_log().is_none_or(|log| log.count == 0);
     let has_initial_term =
         current_term(node).is_some_and(|term| term == Term(0) || generated_terms.contains(&term));
-    node.has_run() || (has_no_entry && !has_initial_term)
+    node.has_been_used() || (has_no_entry && !has_initial_term)
 }
 
 /// Returns whether the server has its generated state, or was started before that state was in
 /// place. In the second case it is empty and has seen no term.
 fn is_unused(node: &Node, generated_terms: &BTreeSet<Term>) -> bool {
     let was_started_early = node.is_empty() && current_term(node) == Some(Term(0));
-    node.is_untouched() || (was_started_early && !generated_terms.is_empty())
+    node.is_freshly_generated() || (was_started_early && !generated_terms.is_empty())
 }
 
 /// Returns the members according to the `intact` servers, or else the readable ones, or else any

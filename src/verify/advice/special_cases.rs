@@ -184,7 +184,7 @@ impl ClusterModel<'_> {
     /// Returns whether the server is no member of this cluster, but has run as a voter of its own.
     fn has_run_as_voter_elsewhere(&self, node: &Node) -> bool {
         !self.is_member(&node.id)
-            && node.has_run()
+            && node.has_been_used()
             && node
                 .members()
                 .is_some_and(|entry| is_voter(&entry.configuration, &node.id))
@@ -194,7 +194,7 @@ impl ClusterModel<'_> {
     /// unless the latter have run since the recovery was planned.
     fn finish_partial_recovery(&self) -> Option<Advice> {
         let mut nodes = self.report.cluster_nodes();
-        nodes.retain(|node| node.is_recovered() || node.has_run());
+        nodes.retain(|node| node.is_recovered() || node.has_been_used());
         let (recovered, used): (Vec<&Node>, Vec<&Node>) =
             nodes.into_iter().partition(|node| node.is_recovered());
         if !self.report.has_finding(FindingId::FreshServerInUsedCluster)

@@ -18,7 +18,7 @@ pub(crate) fn check(nodes: &[Node]) -> Vec<Finding> {
     for node in nodes {
         if let Some(entry) = node.latest_configuration()
             && entry.index == Index(1)
-            && node.has_run()
+            && node.has_been_used()
         {
             on_first_configuration.push((node, entry));
         }
@@ -104,7 +104,9 @@ fn check_at_risk(node: &Node, first_entry: &ConfigurationAt) -> Option<Finding> 
 /// Returns the Noop with which releases up to 0.3.0 ended the initial leader's log, if the log
 /// still has it. Its term is the first entry's term plus the number of voters.
 fn find_generated_noop(node: &Node) -> Option<(Index, Term)> {
-    let mut entries = Entries::open(&node.path, Index(0)).ok()?.few();
+    let mut entries = Entries::open(&node.path, Index(0))
+        .ok()?
+        .with_small_first_chunk();
     loop {
         let entry = entries.next_log().ok()??;
         // Generated entries have no timestamp, and precede all entries of leaders.

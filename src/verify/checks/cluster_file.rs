@@ -5,19 +5,19 @@ use std::path::Path;
 use crate::cluster::{CLUSTER_FILE, ClusterFile, Election};
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
-use crate::state::{Error, Node, Servers, read_cluster_file};
+use crate::state::{Error, Node, ServerDirs, read_cluster_file};
 
 /// Compares `nodes` and the forecast `winners` of the election with the `cluster.json` in `path`.
 /// If `path` is a single server's directory, the file may also be beside it.
 pub(crate) fn check(
     path: &Path,
-    servers: &Servers,
+    servers: &ServerDirs,
     nodes: &[Node],
     winners: Option<&[String]>,
     findings: &mut Vec<Finding>,
 ) -> Result<(), Error> {
     let mut parsed = read_cluster_file(&path.join(CLUSTER_FILE))?;
-    if parsed.is_none() && servers.is_one() {
+    if parsed.is_none() && servers.is_single_server() {
         parsed = read_cluster_file(&servers.root().join(CLUSTER_FILE))?;
     }
     match parsed {

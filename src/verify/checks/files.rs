@@ -3,7 +3,7 @@
 
 use super::text_copies;
 use crate::report::{Finding, FindingId};
-use crate::state::{Node, Store, is_damage};
+use crate::state::{Node, Store, is_corruption};
 use crate::verify::servers::databases;
 
 /// bbolt grows a file by at most 16 MiB at a time, so it never leaves this much unused space.
@@ -35,7 +35,7 @@ fn check_database(node: &Node, name: &str, store: &Store) -> Option<Finding> {
     let is_corrupt = node
         .findings
         .iter()
-        .any(|finding| finding.place.file.as_deref() == Some(name) && is_damage(finding));
+        .any(|finding| finding.place.file.as_deref() == Some(name) && is_corruption(finding));
     if !is_corrupt {
         return None;
     }

@@ -39,7 +39,7 @@ impl<'a> StoredConfiguration<'a> {
 
     /// Returns a key that ranks used state above generated state, and then newer logs above older.
     fn credibility(&self) -> (bool, (Term, Index)) {
-        (self.node.has_run(), last_log_id(self.node))
+        (self.node.has_been_used(), last_log_id(self.node))
     }
 }
 
@@ -261,7 +261,7 @@ fn group_by_members<'a>(stored: &[StoredConfiguration<'a>]) -> Vec<MemberGroup<'
 fn majority_configuration<'a>(groups: &[MemberGroup<'a>]) -> Option<StoredConfiguration<'a>> {
     let winner = groups.iter().rev().max_by_key(|group| {
         let node = group.representative.node;
-        (node.has_run(), group.count, last_log_id(node))
+        (node.has_been_used(), group.count, last_log_id(node))
     })?;
     Some(winner.representative)
 }

@@ -38,7 +38,9 @@ pub(crate) fn check_forked_logs(
     let CommittedEntry { index, term, .. } = committed;
     for log in logs {
         // A snapshot that covers the entry counts even if the log before it is gone.
-        if !log.node.has_run() || log.snapshot_covers(index, term) || !log.lacks_entry(index, term)
+        if !log.node.has_been_used()
+            || log.snapshot_covers(index, term)
+            || !log.lacks_entry(index, term)
         {
             continue;
         }
@@ -78,7 +80,7 @@ impl<'a> CommittedEntry<'a> {
             .iter()
             .copied()
             .filter(|log| {
-                log.node.has_run()
+                log.node.has_been_used()
                     && log.is_known()
                     && current_term(log.node) == Some(last_term(log.node))
             })
@@ -234,7 +236,7 @@ pub(crate) fn check_shared_addresses(nodes: &[Node], cluster_nodes: &[&Node]) ->
     let members = members_of(cluster_nodes.iter().copied());
     let foreign_nodes = nodes
         .iter()
-        .filter(|node| node.has_run() && cluster_nodes.iter().all(|own| own.id != node.id));
+        .filter(|node| node.has_been_used() && cluster_nodes.iter().all(|own| own.id != node.id));
 
     let mut findings = Vec::new();
     for node in foreign_nodes {

@@ -42,7 +42,8 @@ pub(crate) fn intended_members(node: &Node) -> Option<Configuration> {
 
 /// Returns the encoded entry, if the log is unused, has no configuration and has the Go tool's key.
 fn read_sole_entry(node: &Node) -> Option<Vec<u8>> {
-    if !node.is_untouched() || node.log.count != 1 || node.latest_configuration().is_some() {
+    if !node.is_freshly_generated() || node.log.count != 1 || node.latest_configuration().is_some()
+    {
         return None;
     }
     let entry = read_committed(&node.path.join(LOG_FILE), |database| {

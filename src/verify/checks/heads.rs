@@ -62,7 +62,7 @@ fn check_payload_versions(node: &Node, release: Release, findings: &mut Vec<Find
 fn unsupported_version_error(node: &Node, version: Version, message: String) -> Finding {
     let hint = format!(
         "use a release that supports {version}: {}",
-        Release::that_read(version)
+        Release::describe_readers(version)
     );
     Finding::error(FindingId::PayloadUnreadableByRelease, message)
         .in_node(&node.id)
@@ -81,7 +81,7 @@ fn no_unsafe_head_warning(headless: &[&Node], nodes: &[Node]) -> Finding {
         "{evidence}, so op-conductor will report \"no unsafe head\" and will not produce blocks. All known releases of \
          op-conductor also crash at their first snapshot without a block (optimism #13363)"
     );
-    let if_halted = if nodes.iter().any(Node::has_run) {
+    let if_halted = if nodes.iter().any(Node::has_been_used) {
         "run `explain 'no unsafe head'` for the RPC calls that start sequencing. Do not generate this state again, \
          because it has been used"
     } else {

@@ -5,19 +5,19 @@
 
 use std::path::Path;
 
-use crate::durable::{self, Decided, Pending};
+use crate::durable::{self, JournalState, PendingReplacement};
 use crate::report::{Finding, FindingId, with_sources};
-use crate::state::Servers;
+use crate::state::ServerDirs;
 
 pub(crate) fn has_staging_directory(path: &Path) -> bool {
-    durable::pending(path).is_ok_and(|pending| !pending.is_empty())
+    durable::find_pending_replacements(path).is_ok_and(|pending| !pending.is_empty())
 }
 
 /// Reports the staging directories in `path`, and in the other places where a command stages the
 /// state of `servers`.
-pub(crate) fn check(path: &Path, servers: &Servers) -> Vec<Finding> {
+pub(crate) fn check(path: &Path, servers: &ServerDirs) -> Vec<Finding> {
     let mut findings = check_directory(path, None);
-    if servers.is_one() {
+    if servers.is_single_server() {
         if has_staging_directory(servers.root()) {
             findings.extend(check_directory(servers.root(), None));
         }
@@ -34,7 +34,7 @@ pub(crate) fn check(path: &Path, servers: &Servers) -> Vec<Finding> {
 
 /// Reports the staging directories in `path`, which belongs to the server `server_id` if given.
 fn check_directory(path: &Path, server_id: Option<&str>) -> Vec<Finding> {
-    let interrupted = match durable::pending(path) {
+    let interrupted = match durable::find_pending_replacements(path) {
         Ok(interrupted) => interrupted,
         Err(error) => {
             let message = format!(
@@ -52,13 +52,13 @@ fn check_directory(path: &Path, server_id: Option<&str>) -> Vec<Finding> {
 }
 
 /// Returns an error if the command had begun to replace state, and otherwise a warning.
-fn interruption_finding(pending: &Pending) -> Finding {
+fn interruption_finding(pending: &PendingReplacement) -> Finding {
     let finding = match &pending.decided {
-        Decided::Unknown if pending.is_trusted => Finding::error(
+        JournalState::Unknown if pending.is_trusted => Finding::error(
             FindingId::ReplacementInterrupted,
             "a command was interrupted while it was replacing the state, and its journal has been deleted",
         ),
-        Decided::Unknown => {
+        JournalState::Unknown => {
             let message = format!(
                 "a command of another user (uid {}) is still running or was interrupted, and its staging directory \
                  cannot be read",
@@ -66,7 +66,7 @@ fn interruption_finding(pending: &Pending) -> Finding {
             );
             Finding::warning(FindingId::CommandUnfinished, message)
         }
-        Decided::Entries(journal) => {
+        JournalState::Committed(journal) => {
             let names: Vec<&str> = journal
                 .entries
                 .iter()
@@ -78,7 +78,7 @@ fn interruption_finding(pending: &Pending) -> Finding {
             );
             Finding::error(FindingId::ReplacementInterrupted, message)
         }
-        Decided::Nothing => Finding::warning(
+        JournalState::Absent => Finding::warning(
             FindingId::CommandUnfinished,
             "this staging directory belongs to a command that is still running, or that was interrupted before or \
              after it replaced the state",

@@ -10,11 +10,15 @@ use std::path::Path;
 use crate::durable::parent;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
-use crate::state::{Node, Servers, has_state, is_empty};
+use crate::state::{Node, ServerDirs, has_state, is_empty_dir};
 
 /// Reports Raft files that are one level too high or too low for op-conductor to find them.
-pub(crate) fn check_misplaced_state(path: &Path, servers: &Servers, findings: &mut Vec<Finding>) {
-    findings.extend(stray_files_warning(&servers.strays()));
+pub(crate) fn check_misplaced_state(
+    path: &Path,
+    servers: &ServerDirs,
+    findings: &mut Vec<Finding>,
+) {
+    findings.extend(stray_files_warning(&servers.stray_files()));
     for id in nested_server_ids(path, servers) {
         findings.push(nested_directory_warning(&id));
     }
@@ -24,10 +28,10 @@ pub(crate) fn check_misplaced_state(path: &Path, servers: &Servers, findings: &m
 ///
 /// Such a directory results from copying `n1` to a place where `n1` exists, or from using `n1` as
 /// op-conductor's storage directory.
-fn nested_server_ids(path: &Path, servers: &Servers) -> Vec<String> {
+fn nested_server_ids(path: &Path, servers: &ServerDirs) -> Vec<String> {
     if let [only] = servers.dirs() {
         let id = only.id();
-        if servers.is_one() {
+        if servers.is_single_server() {
             return if contains_state(&path.join(id)) {
                 vec![id.to_owned()]
             } else {
@@ -101,12 +105,12 @@ fn visible_names(path: &Path) -> Vec<String> {
 ///
 /// Non-members are not reported, because a new server is empty until the leader sends it the log.
 pub(crate) fn check_unmounted_volumes(
-    servers: &Servers,
+    servers: &ServerDirs,
     nodes: &[Node],
     members: &Configuration,
     findings: &mut Vec<Finding>,
 ) {
-    if servers.is_one() {
+    if servers.is_single_server() {
         return;
     }
     let checked_ids: HashSet<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
@@ -138,7 +142,7 @@ fn missing_state_error(path: &Path) -> Option<Finding> {
         Ok(metadata) => {
             let problem = if !metadata.is_dir() {
                 "the server's path is not a directory"
-            } else if is_empty(path) {
+            } else if is_empty_dir(path) {
                 "the server's directory is empty"
             } else {
                 "the server's directory contains no Raft files"

@@ -61,7 +61,7 @@ pub(crate) fn check(nodes: &[Node], histories: &[LogHistory]) -> Vec<Finding> {
 /// Returns how far the unsafe head of `node` is below that of `newest`, or 0 if either is unknown.
 fn blocks_behind(node: &Node, newest: &Node) -> u64 {
     match (node.head, newest.head) {
-        (Some(own), Some(newest)) if node.has_run() => {
+        (Some(own), Some(newest)) if node.has_been_used() => {
             newest.head.number.saturating_sub(own.head.number)
         }
         _ => 0,

@@ -286,7 +286,9 @@ fn attribute_conflict(logs: ScannedLogs<'_>, conflict: Conflict) -> Vec<LogMisma
 
 /// Reads the entry at `index` and returns its [`content_hash`], if the entry has this `term`.
 pub(super) fn read_content_hash(node: &Node, index: Index, term: Term) -> Option<u64> {
-    let mut entries = Entries::open(&node.path, index).ok()?.one();
+    let mut entries = Entries::open(&node.path, index)
+        .ok()?
+        .with_single_entry_first_chunk();
     let entry = entries.next_log().ok()??;
     (entry.index == index && entry.term == term).then(|| content_hash(&entry, node))
 }

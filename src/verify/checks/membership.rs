@@ -44,7 +44,7 @@ pub(crate) fn check_outdated(
             continue;
         };
         // Generated logs share only their first entry. The later ones are specific to each server.
-        let is_generated_suffix = node.is_untouched() && own.index > current.index;
+        let is_generated_suffix = node.is_freshly_generated() && own.index > current.index;
         if own.index == current.index
             || is_generated_suffix
             || have_same_members(&own.configuration, &current.configuration)

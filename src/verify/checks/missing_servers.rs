@@ -50,7 +50,7 @@ pub(crate) fn check_quorum_present(nodes: &[&Node], is_single_server: bool) -> O
         return None;
     }
 
-    let severity = if is_single_server || !nodes.iter().any(|node| node.has_run()) {
+    let severity = if is_single_server || !nodes.iter().any(|node| node.has_been_used()) {
         Severity::Note
     } else if voters.cluster_may_run_elsewhere(newest) {
         Severity::Warning

@@ -52,12 +52,6 @@ impl User {
     pub(crate) fn uid_and_gid(&self) -> String {
         format!("{}:{}", self.uid, self.gids.first().unwrap_or(&0))
     }
-
-    /// The former name of [`User::uid_and_gid`].
-    #[deprecated(since = "TEMP", note = "renamed to `uid_and_gid`")]
-    pub(crate) fn owner(&self) -> String {
-        self.uid_and_gid()
-    }
 }
 
 /// Returns the owner of a server's directory, which is the best guess for op-conductor's user.
@@ -216,10 +210,10 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::state::{Depth, StateDir};
+    use crate::state::{CheckLevel, StateDir};
 
     fn read_node(dir: &Path) -> Node {
-        Node::look(&StateDir::new(dir), Depth::Content).unwrap()
+        Node::load(&StateDir::new(dir), CheckLevel::Content).unwrap()
     }
 
     fn set_mode(path: &Path, mode: u32) {

@@ -62,7 +62,7 @@ impl<'a> QuorumCheck<'a> {
     pub(crate) fn run(&self) -> Option<QuorumViolation> {
         let current = current_configuration(self.nodes)?;
         let members = &current.configuration;
-        if !self.nodes.iter().any(Node::has_run) {
+        if !self.nodes.iter().any(Node::has_been_used) {
             return None;
         }
 

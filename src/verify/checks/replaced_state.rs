@@ -5,12 +5,12 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::durable::{parent, replaced_in};
+use crate::durable::{list_replaced_dirs, parent};
 use crate::payload::Head;
 use crate::raft::Index;
 use crate::report::{Finding, FindingId};
 use crate::state::entries::Entries;
-use crate::state::{Node, Servers, heads_of_snapshots};
+use crate::state::{Node, ServerDirs, heads_of_snapshots};
 use crate::verify::servers::unsafe_head;
 
 /// The last block is almost always among this many of a log's last entries.
@@ -19,7 +19,7 @@ const SHORT_SEARCH_LEN: u64 = 10;
 const LONG_SEARCH_LEN: u64 = 1_000;
 
 /// Reports those of `servers` whose unsafe head is missing, or older than in their replaced state.
-pub(crate) fn check(servers: &Servers, nodes: &[Node], findings: &mut Vec<Finding>) {
+pub(crate) fn check(servers: &ServerDirs, nodes: &[Node], findings: &mut Vec<Finding>) {
     for dir in servers.dirs() {
         if let Some(node) = nodes.iter().find(|node| node.path == dir.path()) {
             findings.extend(check_server(node));
@@ -63,11 +63,11 @@ pub(crate) fn replaced_state(node: &Node) -> Option<(Head, PathBuf)> {
     };
     let storage_dir = parent(&server_dir);
 
-    let beside = replaced_in(storage_dir)
+    let beside = list_replaced_dirs(storage_dir)
         .into_iter()
         .map(|name| storage_dir.join(name).join(&node.id));
     // If the server's directory is a mounted volume, the replaced state is inside it.
-    let inside = replaced_in(&node.path)
+    let inside = list_replaced_dirs(&node.path)
         .into_iter()
         .map(|name| node.path.join(name));
     beside

@@ -16,11 +16,11 @@ use crate::verify::vote_records::cast_vote;
 pub(crate) fn check(nodes: &[Node], findings: &mut Vec<Finding>) {
     let Some(used) = nodes
         .iter()
-        .find(|node| node.has_run() || node.is_recovered())
+        .find(|node| node.has_been_used() || node.is_recovered())
     else {
         return;
     };
-    for generated in nodes.iter().filter(|node| node.is_untouched()) {
+    for generated in nodes.iter().filter(|node| node.is_freshly_generated()) {
         findings.extend(unused_state_finding(generated, used, nodes));
     }
     for recovered in nodes.iter().filter(|node| node.is_recovered()) {
@@ -91,7 +91,7 @@ fn unused_state_finding(node: &Node, used: &Node, nodes: &[Node]) -> Option<Find
 /// their log continues the log of `unused`. Examples are the old sequencer after a migration, and
 /// the server that is started last after a recovery.
 fn is_safe_to_start(unused: &Node, nodes: &[Node]) -> bool {
-    let used: Vec<&Node> = nodes.iter().filter(|node| node.has_run()).collect();
+    let used: Vec<&Node> = nodes.iter().filter(|node| node.has_been_used()).collect();
     let Some(newest) = most_up_to_date(used.iter().copied()) else {
         return false;
     };
@@ -125,7 +125,7 @@ fn is_safe_to_start(unused: &Node, nodes: &[Node]) -> bool {
 /// The cluster has continued if a server has entries that the recovery plan did not see. It can
 /// also continue on its old state if the used and the unchecked voters together are a quorum.
 fn server_that_continued_without<'a>(recovered: &Node, nodes: &'a [Node]) -> Option<&'a Node> {
-    let used: Vec<&Node> = nodes.iter().filter(|node| node.has_run()).collect();
+    let used: Vec<&Node> = nodes.iter().filter(|node| node.has_been_used()).collect();
     let newest = most_up_to_date(used.iter().copied())?;
     if used
         .iter()

@@ -1,10 +1,10 @@
 //! Checks the stored votes for signs that one term could have two leaders.
 
-use crate::cluster::is_own_machine;
+use crate::cluster::is_local_address;
 use crate::raft::{Configuration, StableState, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::dir::STABLE_FILE;
-use crate::state::{Node, stable_state};
+use crate::state::{Node, read_stable_state};
 use crate::verify::history::LogHistory;
 use crate::verify::vote_records::{VoteRecord, VoteTally};
 
@@ -56,7 +56,7 @@ fn has_reached_term_since_scan(nodes: &[Node], id: &str, term: Term) -> bool {
     let node = nodes
         .iter()
         .find(|node| node.id == id && node.planned_term().is_none());
-    node.is_some_and(|node| stable_state(&node.path).is_ok_and(|stable| stable.term() >= term))
+    node.is_some_and(|node| read_stable_state(&node.path).is_ok_and(|stable| stable.term() >= term))
 }
 
 /// Reports votes for an address, such as a loopback address, that means another host on each
@@ -80,7 +80,7 @@ pub(crate) fn check_local_address_votes(
             .servers
             .iter()
             .any(|server| server.address == address);
-        if is_member_address || !is_own_machine(&address) {
+        if is_member_address || !is_local_address(&address) {
             continue;
         }
         let message = format!(

@@ -344,7 +344,7 @@ fn initial_leader(nodes: &[Node]) -> Option<String> {
     // Raft's own bootstrap writes a single entry. A vote beside it was cast in a real election.
     let all_from_plan = nodes
         .iter()
-        .all(|node| node.is_recovered() || (node.is_untouched() && node.log.count > 1));
+        .all(|node| node.is_recovered() || (node.is_freshly_generated() && node.log.count > 1));
     if !all_from_plan {
         return None;
     }

@@ -34,7 +34,7 @@ impl PendingChange {
         histories: &[LogHistory],
         capabilities: &Capabilities,
     ) -> Option<PendingChange> {
-        let newest = newest_with_configuration(nodes).filter(|node| node.has_run())?;
+        let newest = newest_with_configuration(nodes).filter(|node| node.has_been_used())?;
         let newest_log = find_server_log(nodes, histories, &newest.id)?;
         let (previous, change) = uncommitted_change(newest_log)?;
         let members = &change.configuration;

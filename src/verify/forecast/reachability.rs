@@ -1,6 +1,8 @@
 //! Predicts whether the members can reach each other at the addresses in their configuration.
 
-use crate::cluster::{Unreachable, ports_of_others, probably_meant, several_zones, unreachable};
+use crate::cluster::{
+    Unreachable, describe_mixed_zones, describe_rpc_ports, suggest_address, unreachable_members,
+};
 use crate::raft::{Configuration, Server, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
@@ -49,7 +51,7 @@ impl UnreachableMember {
             id: member.id.clone(),
             address: member.address.clone(),
             reason: problem.to_string(),
-            meant: probably_meant(&member.address),
+            meant: suggest_address(&member.address),
             is_own: *problem == Unreachable::Own,
             twin,
             is_taken: false,
@@ -111,7 +113,7 @@ pub(crate) fn find_unreachable_members(
     nodes: &[&Node],
 ) -> Vec<UnreachableMember> {
     let sole_voter = sole_voter_id(members);
-    let mut found: Vec<UnreachableMember> = unreachable(members)
+    let mut found: Vec<UnreachableMember> = unreachable_members(members)
         .filter(|(member, _)| sole_voter != Some(member.id.as_str()))
         .take(MAX_INVALID_ADDRESSES)
         .map(|(member, problem)| UnreachableMember::with_invalid_address(member, &problem))
@@ -150,7 +152,7 @@ pub(crate) fn check_addresses(
 
     let sole_voter = sole_voter_id(members);
     if let Some((voter, problem)) =
-        unreachable(members).find(|(member, _)| sole_voter == Some(member.id.as_str()))
+        unreachable_members(members).find(|(member, _)| sole_voter == Some(member.id.as_str()))
     {
         let message = format!(
             "once another voter is added, this member will be unreachable at {:?}: {problem}",
@@ -164,7 +166,7 @@ pub(crate) fn check_addresses(
                 .hint(hint),
         );
     }
-    if let Some(zones) = several_zones(members) {
+    if let Some(zones) = describe_mixed_zones(members) {
         let message = format!(
             "the members' addresses use different IPv6 zones ({zones}). A zone names a network interface of the \
              connecting host, so every host needs all of these interfaces"
@@ -173,7 +175,7 @@ pub(crate) fn check_addresses(
             "use addresses without a zone, or with an interface name that exists on every host";
         findings.push(Finding::warning(FindingId::MemberUnreachable, message).hint(hint));
     }
-    if let Some(suspicious_ports) = ports_of_others(members) {
+    if let Some(suspicious_ports) = describe_rpc_ports(members) {
         let message = format!(
             "{suspicious_ports}. If a service other than Raft listens on a member's port, that member cannot vote"
         );

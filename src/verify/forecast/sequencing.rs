@@ -283,7 +283,7 @@ pub(crate) fn check_snapshot_crash(nodes: &[Node], findings: &mut Vec<Finding>) 
 /// Returns the name of a temporary snapshot with an empty state file, if the server has run without
 /// an unsafe head.
 fn crashed_snapshot_name(node: &Node) -> Option<&str> {
-    if node.head.is_some() || !node.has_run() {
+    if node.head.is_some() || !node.has_been_used() {
         return None;
     }
     node.snapshots

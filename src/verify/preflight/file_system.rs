@@ -1,6 +1,6 @@
 //! Checks for file systems and kernels on which bbolt is known to fail or to lose data.
 
-use crate::durable::{Volume, linux_version};
+use crate::durable::{Volume, parse_linux_version};
 use crate::report::{Finding, FindingId, Severity};
 
 const NETWORK_RISK: &str = "where locking and fsync depend on the file server and the mount options. Two servers could open the same \
@@ -66,7 +66,7 @@ pub(super) fn check_fast_commit(volume: &Volume, kernel: &str) -> Option<Finding
 /// Returns whether the kernel has the bug. Linux 5.10 introduced `fast_commit`, and 5.10.94,
 /// 5.15.27 and 5.17 fixed it. (bbolt README, Known Issues; bbolt #562)
 fn has_fast_commit_bug(kernel: &str) -> bool {
-    match linux_version(kernel) {
+    match parse_linux_version(kernel) {
         Some((5, 10, patch)) => patch < 94,
         Some((5, 15, patch)) => patch < 27,
         Some((5, 11..=14 | 16, _)) => true,

@@ -4,7 +4,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::VolumeForecast;
-use crate::durable::{Volume, free_files};
+use crate::durable::{Volume, free_inodes};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
@@ -84,7 +84,7 @@ pub(super) fn check_server_directory(node: &Node) -> Vec<(Finding, VolumeFault)>
     ] {
         let path = node.path.join(name);
         if device_id(&path) != device_id(&node.path)
-            && let Ok(volume) = Volume::of(&path)
+            && let Ok(volume) = Volume::from_path(&path)
             && let Some(finding) = check_separate_volume(name, &volume, needed_len)
         {
             faults.push((finding, fault_kind(&volume)));
@@ -99,7 +99,7 @@ pub(super) fn check_server_directory(node: &Node) -> Vec<(Finding, VolumeFault)>
     } else {
         &node.path
     };
-    if let Some(finding) = free_files(directory).and_then(check_free_inodes) {
+    if let Some(finding) = free_inodes(directory).and_then(check_free_inodes) {
         faults.push((finding, VolumeFault::Full));
     }
     faults

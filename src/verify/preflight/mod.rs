@@ -88,7 +88,7 @@ impl HostEnvironment {
             .into_owned();
         let mut volumes = BTreeMap::new();
         for node in nodes {
-            volumes.insert(node.id.clone(), Volume::of(&node.path)?);
+            volumes.insert(node.id.clone(), Volume::from_path(&node.path)?);
         }
         Ok(HostEnvironment {
             kernel,

@@ -233,7 +233,7 @@ fn release_that_cannot_decode_a_head_is_replaced() {
     assert_eq!(
         report.advice(),
         Advice::OtherRelease {
-            readers: Release::that_read(Version::V4)
+            readers: Release::describe_readers(Version::V4)
         }
     );
 }

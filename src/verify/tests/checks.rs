@@ -8,7 +8,7 @@ use super::*;
 use crate::cluster::MembersFile;
 use crate::payload::Release;
 use crate::raft::{AppendedAt, Log, LogType};
-use crate::state::Servers;
+use crate::state::ServerDirs;
 use crate::state::dir::STABLE_FILE;
 use crate::verify::checks::{
     foreign_servers, heads, identity, interruptions, leaders, membership, missing_servers,
@@ -240,7 +240,7 @@ fn check_staging_directory_without_journal(owner: Option<u32>) -> Vec<Finding> {
     fs::create_dir_all(staging_dir.join("old")).unwrap();
     fs::set_permissions(&staging_dir, Permissions::from_mode(0o700)).unwrap();
     chown(&staging_dir, owner, None).unwrap();
-    interruptions::check(dir.path(), &Servers::find_any(dir.path()).unwrap())
+    interruptions::check(dir.path(), &ServerDirs::find_any(dir.path()).unwrap())
 }
 
 #[test]
@@ -297,7 +297,7 @@ fn candidate_that_reached_the_term_after_the_scan_is_not_reported() {
     assert_eq!(check_candidate(6, directory.path()).len(), 1);
 
     let stable_file = File::create_new(directory.path().join(STABLE_FILE)).unwrap();
-    crate::transfer::stable(Term(7), stable_file, 4096).unwrap();
+    crate::transfer::write_term_only_store(Term(7), stable_file, 4096).unwrap();
     assert_eq!(check_candidate(6, directory.path()), []);
 }
 

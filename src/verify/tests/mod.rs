@@ -43,8 +43,8 @@ fn first_entry(members: Configuration) -> ConfigurationAt {
 
 /// Returns a server whose databases exist but have no entry.
 fn empty_node(id: &str) -> Node {
-    let not_found = IoError::when("reading", Path::new(id))(io::ErrorKind::NotFound.into());
-    let mut node = Node::closed(&StateDir::new(Path::new("/nowhere").join(id)), &not_found);
+    let not_found = IoError::context("reading", Path::new(id))(io::ErrorKind::NotFound.into());
+    let mut node = Node::from_io_error(&StateDir::new(Path::new("/nowhere").join(id)), &not_found);
     node.findings.clear();
     for store in [&mut node.log_store, &mut node.stable_store] {
         store.file_len = Some(16_384);

@@ -5,9 +5,9 @@ use crate::verify::servers::has_run_since_recovery;
 
 #[test]
 fn only_generated_state_is_untouched() {
-    assert!(generated_node("a").is_untouched());
-    assert!(!empty_node("a").is_untouched());
-    assert!(!used_node("a", 9, 3).is_untouched());
+    assert!(generated_node("a").is_freshly_generated());
+    assert!(!empty_node("a").is_freshly_generated());
+    assert!(!used_node("a", 9, 3).is_freshly_generated());
 }
 
 #[test]

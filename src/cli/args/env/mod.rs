@@ -27,7 +27,7 @@ use names::{ENV_PREFIX, FlagNames, all_flag_names, env_var_for_key, flag_names, 
 
 use super::argv::{Argv, is_repeatable};
 use super::config::{self, ConfigEntry};
-use super::normalize::split_list;
+use super::normalize::split_flag_value;
 use crate::cli::failure::Failure;
 
 /// Variables of the Go tool of the same name that are accepted and have no effect.
@@ -311,7 +311,7 @@ fn split_setting(arg: &Arg, value: &OsStr) -> Vec<OsString> {
         // A header may contain commas and `#`, so each line is one header.
         text.lines().map(str::trim).collect()
     } else if is_repeatable(arg) {
-        split_list(arg, strip_comment(text))
+        split_flag_value(arg, strip_comment(text))
     } else {
         vec![strip_comment(text)]
     };

@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 use clap::Args;
 
-use crate::backup::{self, Error, Form};
+use crate::backup::{self, BackupFormat, Error};
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::json::backup::BackupOutput;
 use crate::cli::render::output::notice;
-use crate::cli::render::progress::Bar;
-use crate::cli::render::text::lines;
+use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::text::limited_lines;
 use crate::report::one_line;
 use crate::state::Validity;
 
@@ -74,9 +74,9 @@ pub(crate) struct Options {
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let backup_format = if self.archive {
-            Form::Archive
+            BackupFormat::Archive
         } else {
-            Form::Directory
+            BackupFormat::Directory
         };
         let state_dirs: Vec<&Path> = self.state_dir.iter().map(PathBuf::as_path).collect();
         let (created, is_state_used) = backup::backup_all(
@@ -84,11 +84,11 @@ impl Options {
             &self.backup_dir,
             backup_format,
             self.lock_timeout.get(),
-            &Bar::bytes("backup"),
+            &ProgressBar::bytes("backup"),
         )
         .map_err(backup_failure)?;
 
-        for path in lines(&created.left_out, |path| one_line(&path.to_string_lossy())) {
+        for path in limited_lines(&created.left_out, |path| one_line(&path.to_string_lossy())) {
             notice(format_args!(
                 "note: {path} is not Raft state and was not backed up"
             ));
@@ -108,8 +108,8 @@ impl Options {
         );
         self.format
             .print(|| text::render(&created), || BackupOutput::new(&created))
-            .map_err(|failure| failure.after(&completed_action))?;
-        Ok(Verdict::Fine)
+            .map_err(|failure| failure.after_success(&completed_action))?;
+        Ok(Verdict::Passed)
     }
 }
 
@@ -120,5 +120,5 @@ fn backup_failure(error: Error) -> Failure {
         return error.into();
     };
     let message = anyhow!("{error}\n\n{}", findings_text(findings).trim_end());
-    Failure::refused(message).with_hint(error.hint())
+    Failure::refused(message).optional_hint(error.hint())
 }

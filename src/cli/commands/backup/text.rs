@@ -2,7 +2,9 @@
 
 use crate::backup::{NewBackup, NodeEntry};
 use crate::cli::render::findings::findings_text;
-use crate::cli::render::text::{ResultWord, bytes, count, narrow_table, or_dash, result_line};
+use crate::cli::render::text::{
+    ResultWord, format_bytes, narrow_table, or_dash, pluralize, result_line,
+};
 use crate::report::Severity;
 use crate::state::Validity;
 
@@ -18,15 +20,15 @@ pub(super) fn render(backup: &NewBackup) -> String {
     } else {
         ResultWord::Ok
     };
-    let server_count = count(manifest.nodes.len() as u64, "server", "servers");
+    let server_count = pluralize(manifest.nodes.len() as u64, "server", "servers");
     let mut text = result_line(
         result_word,
         &format!("backed up {server_count} to {}", backup.path.display()),
     );
     text += &format!("\n{}\n", server_table(&manifest.nodes));
 
-    let file_count = count(manifest.files.len() as u64, "file", "files");
-    let size = bytes(manifest.total_size());
+    let file_count = pluralize(manifest.files.len() as u64, "file", "files");
+    let size = format_bytes(manifest.total_size());
     let action = if Validity::new(&backup.findings).passes() {
         "Copied and verified"
     } else {
@@ -65,7 +67,7 @@ fn server_row(node: &NodeEntry) -> Vec<String> {
     vec![
         node.id.clone(),
         node.info.current_term.to_string(),
-        or_dash(node.info.last()),
+        or_dash(node.info.highest_index()),
         or_dash(node.info.unsafe_head.as_ref().map(|head| head.number)),
         node.info.snapshots.len().to_string(),
         copied_while.to_owned(),

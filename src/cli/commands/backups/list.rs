@@ -6,12 +6,12 @@ use anyhow::anyhow;
 use clap::Args;
 use jiff::Timestamp;
 
-use crate::backup::{self, Backup, Listed};
+use crate::backup::{self, Backup, BackupInfo};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::BackupListOutput;
 use crate::cli::render::text::{
-    ResultWord, bytes, count, narrow_table, or_dash, paragraph, result_line,
+    ResultWord, format_bytes, narrow_table, or_dash, paragraph, pluralize, result_line,
 };
 use crate::report::one_line;
 
@@ -37,19 +37,19 @@ impl ListOptions {
                 "{} is a single backup, not a directory of backups",
                 one_line(&self.backup_dir.to_string_lossy())
             );
-            return Err(Failure::unable(error)
+            return Err(Failure::new(error)
                 .hint("pass its parent directory, or check this backup with `backups verify`"));
         }
         self.format.print(
             || render_list(&self.backup_dir, &backups),
             || BackupListOutput::new(&self.backup_dir, &backups),
         )?;
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 }
 
 /// Renders the table of backups, and a warning for each one that is unreadable.
-fn render_list(backup_dir: &Path, backups: &[Listed]) -> String {
+fn render_list(backup_dir: &Path, backups: &[BackupInfo]) -> String {
     let mut warnings = Vec::new();
     for backup in backups {
         if let Some(problem) = &backup.problem {
@@ -62,7 +62,7 @@ fn render_list(backup_dir: &Path, backups: &[Listed]) -> String {
 
     let summary = format!(
         "{} in {}",
-        count(backups.len() as u64, "backup", "backups"),
+        pluralize(backups.len() as u64, "backup", "backups"),
         backup_dir.display()
     );
     let result = if warnings.is_empty() {
@@ -90,7 +90,7 @@ fn render_list(backup_dir: &Path, backups: &[Listed]) -> String {
 }
 
 /// Returns the table row of a backup. The unsafe head is the highest one among its servers.
-fn backup_row(backup: &Listed, now: Timestamp) -> Vec<String> {
+fn backup_row(backup: &BackupInfo, now: Timestamp) -> Vec<String> {
     let unsafe_heads = backup
         .nodes
         .iter()
@@ -114,7 +114,7 @@ fn backup_row(backup: &Listed, now: Timestamp) -> Vec<String> {
         ),
         server_count,
         or_dash(unsafe_heads.map(|head| head.number).max()),
-        or_dash(backup.size.map(bytes)),
+        or_dash(backup.size.map(format_bytes)),
     ]
 }
 

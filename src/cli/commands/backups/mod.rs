@@ -12,7 +12,7 @@ use self::verify::VerifyOptions;
 use crate::backup::SkippedBackup;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output::notice;
-use crate::cli::render::text::count;
+use crate::cli::render::text::pluralize;
 use crate::report::one_line;
 
 const HELP: &str = "\
@@ -57,7 +57,7 @@ pub(crate) fn report_skipped(skipped_backups: &[SkippedBackup]) {
         let consequence = match skipped.blocks_lost {
             Some(block_count) => format!(
                 "Using an older backup loses {}.",
-                count(block_count, "block", "blocks")
+                pluralize(block_count, "block", "blocks")
             ),
             None => "Using an older backup may lose blocks.".to_owned(),
         };

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::backup::{self, Pruned};
+use crate::backup::{self, PruneReport};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::PruneOutput;
 use crate::cli::render::output::notice;
-use crate::cli::render::text::{ResultWord, count, result_line};
+use crate::cli::render::text::{ResultWord, pluralize, result_line};
 use crate::report::one_line;
 
 /// Remove old backups, but always keep the latest valid backup
@@ -55,12 +55,12 @@ impl PruneOptions {
                     pruned: &pruned,
                 },
             )
-            .map_err(|failure| failure.after("the backups were pruned"))?;
-        Ok(Verdict::Fine)
+            .map_err(|failure| failure.after_success("the backups were pruned"))?;
+        Ok(Verdict::Passed)
     }
 
     /// Prints a note or a warning for everything that was not handled according to `--keep`.
-    fn report_exceptions(&self, pruned: &Pruned) {
+    fn report_exceptions(&self, pruned: &PruneReport) {
         for name in &pruned.last_sound {
             let name = one_line(name);
             notice(format_args!(
@@ -93,14 +93,14 @@ impl PruneOptions {
     }
 
     /// Renders the result line and the names of the removed backups.
-    fn render_text(&self, pruned: &Pruned) -> String {
+    fn render_text(&self, pruned: &PruneReport) -> String {
         let has_valid_backups = pruned.none_valid.is_empty() && pruned.none_sound.is_empty();
         let result_word = if has_valid_backups {
             ResultWord::Ok
         } else {
             ResultWord::Warning
         };
-        let removed = count(pruned.removed.len() as u64, "backup", "backups");
+        let removed = pluralize(pruned.removed.len() as u64, "backup", "backups");
         let kept_count = pruned.kept.len();
         let summary = if self.dry_run {
             format!("would remove {removed} and keep {kept_count} (dry run)")

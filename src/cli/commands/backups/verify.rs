@@ -13,8 +13,8 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::{findings_text, summarize_for_quiet};
 use crate::cli::render::json::backups::BackupVerifyOutput;
 use crate::cli::render::output::notice;
-use crate::cli::render::progress::Bar;
-use crate::cli::render::text::{ResultWord, bytes, count, fields, result_line};
+use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::text::{ResultWord, fields, format_bytes, pluralize, result_line};
 use crate::report::one_line;
 use crate::state::{Node, Validity};
 
@@ -33,14 +33,14 @@ pub(super) struct VerifyOptions {
 
 impl VerifyOptions {
     pub(super) fn run(&self) -> Result<Verdict, Failure> {
-        let verified = backup::verify(&self.backup, None, &Bar::bytes("verify"))?;
+        let verified = backup::verify(&self.backup, None, &ProgressBar::bytes("verify"))?;
         let report = &verified.report;
         let verdict = if Validity::new(&report.findings).passes() {
-            Verdict::Fine
+            Verdict::Passed
         } else {
-            Verdict::Bad
+            Verdict::Failed
         };
-        if verdict == Verdict::Fine && !report.nodes.iter().any(Node::has_run) {
+        if verdict == Verdict::Passed && !report.nodes.iter().any(Node::has_been_used) {
             notice(UNUSED_STATE_NOTE);
         }
 
@@ -62,7 +62,7 @@ impl VerifyOptions {
             ("Backup", self.backup.display().to_string()),
             ("Created", created.to_string()),
             ("Source", one_line(&manifest.source)),
-            ("Size", bytes(manifest.total_size())),
+            ("Size", format_bytes(manifest.total_size())),
         ]);
         let servers = server_table(&manifest.nodes);
         let findings = findings_text(&verified.report.findings);
@@ -73,7 +73,7 @@ impl VerifyOptions {
 
 /// Renders the first line of `backups verify`.
 fn verification_result(outcome: ResultWord, server_count: usize) -> String {
-    let servers = count(server_count as u64, "server", "servers");
+    let servers = pluralize(server_count as u64, "server", "servers");
     let summary = match outcome {
         ResultWord::Ok => format!("the backup of {servers} is valid"),
         ResultWord::Warning => {

@@ -10,7 +10,7 @@ use anyhow::anyhow;
 use self::lookup::{find_error_code, look_up, look_up_log};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
-use crate::durable::read_given;
+use crate::durable::read_input;
 use crate::report::explain::Explanation;
 use crate::report::symptoms;
 
@@ -50,14 +50,14 @@ impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let query = self.words.join(" ");
         let lookup = if query == "-" {
-            let input = read_given("-".as_ref(), MAX_LOG_LEN).map_err(Failure::unable)?;
+            let input = read_input("-".as_ref(), MAX_LOG_LEN).map_err(Failure::new)?;
             let log = String::from_utf8_lossy(&input);
             look_up_log(&log).ok_or_else(|| not_found(log.lines().last().unwrap_or_default()))?
         } else {
             look_up(query.trim()).ok_or_else(|| not_found(&query))?
         };
         self.format.print(|| text::render(&lookup), || &lookup)?;
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 }
 
@@ -66,12 +66,6 @@ pub(crate) fn parse_error_code(code: &str) -> Result<&'static Explanation, Strin
     find_error_code(code).ok_or_else(|| {
         "unknown error code (run `op-conductor-init explain` to list all codes)".to_owned()
     })
-}
-
-/// The former name of [`parse_error_code`].
-#[deprecated(since = "TEMP", note = "renamed to `parse_error_code`")]
-pub(crate) fn known(code: &str) -> Result<&'static Explanation, String> {
-    parse_error_code(code)
 }
 
 /// Returns the failure for a query without results. The hint suggests the most similar known
@@ -83,5 +77,5 @@ fn not_found(query: &str) -> Failure {
                  check a server's state"
             .to_owned(),
     };
-    Failure::unable(anyhow!("no explanation found for {query:?}")).hint(hint)
+    Failure::new(anyhow!("no explanation found for {query:?}")).hint(hint)
 }

@@ -2,14 +2,14 @@
 
 use crate::cli::failure::Failure;
 use crate::cli::render::output::print;
-use crate::cli::render::text::{ResultWord, bytes, count, result_line};
+use crate::cli::render::text::{ResultWord, format_bytes, pluralize, result_line};
 use crate::gate;
 use crate::report::one_line;
 
 /// Removes the images, containers and networks of earlier runs, and prints a summary.
 pub(super) async fn remove_leftovers() -> Result<(), Failure> {
-    gate::docker_answers().await.map_err(Failure::unable)?;
-    let removed = gate::remove_all().await.map_err(Failure::unable)?;
+    gate::check_docker().await.map_err(Failure::new)?;
+    let removed = gate::remove_all().await.map_err(Failure::new)?;
 
     let result_word = if removed.left.is_empty() {
         ResultWord::Ok
@@ -18,9 +18,9 @@ pub(super) async fn remove_leftovers() -> Result<(), Failure> {
     };
     let summary = format!(
         "removed {} ({}) and the containers of {}",
-        count(removed.images as u64, "image", "images"),
-        bytes(removed.bytes),
-        count(removed.runs as u64, "run", "runs")
+        pluralize(removed.images as u64, "image", "images"),
+        format_bytes(removed.bytes),
+        pluralize(removed.runs as u64, "run", "runs")
     );
     let mut text = result_line(result_word, &summary);
     for name in &removed.left {

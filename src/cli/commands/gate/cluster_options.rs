@@ -104,7 +104,7 @@ impl ClusterOptions {
             plan = plan.with_payload(SAMPLE_HEAD);
         }
 
-        let staged = StateCopy::generated(&plan).map_err(Failure::unable)?;
+        let staged = StateCopy::from_plan(&plan).map_err(Failure::new)?;
         Ok((origin, staged))
     }
 

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::outcome::GateOutcome;
 use super::text::describe_warning;
-use crate::cli::render::github::{annotations_of, cell_text, table};
+use crate::cli::render::github::{escape_markdown, render_annotations, table};
 use crate::gate::{Status, TargetReport};
 use crate::report::{Severity, one_line};
 
@@ -50,7 +50,7 @@ pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
     annotations.insert(0, (severity, "gate".to_owned(), outcome.verdict()));
     let mut text = format!(
         "{}{}\n",
-        annotations_of(annotations),
+        render_annotations(annotations),
         one_line(&outcome.headline())
     );
     for command in outcome.suggested_commands {
@@ -71,9 +71,9 @@ pub(super) fn outputs(outcome: &GateOutcome<'_>) -> [(&'static str, String); 2] 
 
 /// Returns the job summary, in Markdown.
 pub(super) fn summary(outcome: &GateOutcome<'_>) -> String {
-    let mut text = format!("## gate: {}\n", cell_text(&outcome.verdict()));
+    let mut text = format!("## gate: {}\n", escape_markdown(&outcome.verdict()));
     for warning in &outcome.staged.warnings {
-        _ = writeln!(text, "\n{}", cell_text(&describe_warning(warning)));
+        _ = writeln!(text, "\n{}", escape_markdown(&describe_warning(warning)));
     }
     text.extend(outcome.reports.iter().map(target_summary));
     if !outcome.suggested_commands.is_empty() {
@@ -87,18 +87,18 @@ pub(super) fn summary(outcome: &GateOutcome<'_>) -> String {
 
 /// Renders the notes and the table of checks of one target, in Markdown.
 fn target_summary(report: &TargetReport) -> String {
-    let target = cell_text(&report.target);
+    let target = escape_markdown(&report.target);
     let mut text = format!(
         "\n### {target}: {} ({:.1} s)\n\n",
-        report.outcome.word(),
+        report.outcome.as_str(),
         report.seconds
     );
     for note in report.notes() {
-        _ = write!(text, "Note: {}\n\n", cell_text(&note));
+        _ = write!(text, "Note: {}\n\n", escape_markdown(&note));
     }
     let rows = report.checks.iter().map(|check| {
         [
-            check.outcome.word().to_owned(),
+            check.outcome.as_str().to_owned(),
             check.name.to_string(),
             format!("{:.1}", check.seconds),
             check.detail.clone(),

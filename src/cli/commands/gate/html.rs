@@ -5,7 +5,7 @@ use std::fmt::Write;
 use super::outcome::GateOutcome;
 use super::text::{describe_warning, status_symbol};
 use super::timeline_svg::write_timeline;
-use crate::cli::commands::verify::outlook_lines;
+use crate::cli::commands::verify::forecast_lines;
 use crate::cli::render::html::{self, escape, table};
 use crate::gate::{Status, TargetReport};
 use crate::report::one_line;
@@ -37,7 +37,7 @@ fn summary_list(outcome: &GateOutcome<'_>) -> String {
         ("State", one_line(&outcome.source.to_string())),
         ("Servers", one_line(&servers.join(", "))),
     ];
-    fields.extend(outlook_lines(&staged.outlook));
+    fields.extend(forecast_lines(&staged.outlook));
     for warning in &staged.warnings {
         fields.push(("Warning", describe_warning(warning)));
     }
@@ -104,7 +104,7 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
 fn badge(status: Status) -> String {
     format!(
         "<span class=\"badge {0}\">{1} {0}</span>",
-        status.word(),
+        status.as_str(),
         status_symbol(status)
     )
 }

@@ -29,10 +29,10 @@ use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::args::values;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::{CiFormat, CiFormatOption, add_output, add_summary};
-use crate::cli::render::output::{error_if_quiet, print, print_commands, print_json};
-use crate::cli::render::output_file::{refuse_one_file, try_report, warn};
-use crate::cli::render::text::{count, path_word};
-use crate::durable::read_given;
+use crate::cli::render::output::{error_if_quiet, print, print_json, print_workflow_commands};
+use crate::cli::render::output_file::{check_distinct_reports, try_write_report, warn_not_written};
+use crate::cli::render::text::{pluralize, shell_quote_path};
+use crate::durable::read_input;
 use crate::gate::{
     self, GateOptions, Job, MAX_SERVERS, Settings, Stack, StateCopy, Status, Target, TargetReport,
     Upgrade, VerbatimFlag,
@@ -139,22 +139,22 @@ pub(crate) struct Options {
     conductor_flag: Vec<VerbatimFlag>,
 
     /// Keep the tested release running and committing blocks for this long, to catch late crashes
-    #[arg(long, value_name = "TIME", value_parser = values::duration)]
+    #[arg(long, value_name = "TIME", value_parser = values::parse_duration)]
     soak: Option<Duration>,
 
     /// Also write a JUnit report to this file
-    #[arg(long, value_name = "FILE", value_parser = values::other_file())]
+    #[arg(long, value_name = "FILE", value_parser = values::report_path())]
     junit: Option<PathBuf>,
 
     /// Also write an HTML report to this file
-    #[arg(long, value_name = "FILE", value_parser = values::other_file())]
+    #[arg(long, value_name = "FILE", value_parser = values::report_path())]
     html: Option<PathBuf>,
 
     #[command(flatten)]
     format: CiFormatOption,
 
     /// Timeout for each expected event
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = values::duration)]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = values::parse_duration)]
     timeout: Duration,
 
     /// Number of targets to test in parallel
@@ -176,10 +176,6 @@ pub(crate) struct Options {
     head: HeadOptions,
 }
 
-/// The former name of [`Options`].
-#[deprecated(since = "TEMP", note = "renamed to `Options`")]
-pub(crate) type Gate = Options;
-
 /// Makes an unsafe head flag conflict with `--state-dir`, because it applies only to state that
 /// `gate` generates. Other flags are returned unchanged.
 pub(crate) fn restrict_head_flag(arg: clap::Arg) -> clap::Arg {
@@ -187,12 +183,6 @@ pub(crate) fn restrict_head_flag(arg: clap::Arg) -> clap::Arg {
         "unsafe_head" | "execution_rpc" | "block" | "rpc_header" => arg.conflicts_with("state_dir"),
         _ => arg,
     }
-}
-
-/// The former name of [`restrict_head_flag`].
-#[deprecated(since = "TEMP", note = "renamed to `restrict_head_flag`")]
-pub(crate) fn adapt(arg: clap::Arg) -> clap::Arg {
-    restrict_head_flag(arg)
 }
 
 /// The state that was tested, and the report of each job.
@@ -208,9 +198,9 @@ impl Options {
         let _runtime_guard = runtime.enter();
         if self.clean {
             runtime.block_on(clean::remove_leftovers())?;
-            return Ok(Verdict::Fine);
+            return Ok(Verdict::Passed);
         }
-        refuse_one_file(self.junit.as_deref(), self.html.as_deref())?;
+        check_distinct_reports(self.junit.as_deref(), self.html.as_deref())?;
 
         // Signals are handled from here on, so that an interrupt leaves no container or temporary
         // file behind.
@@ -242,7 +232,7 @@ impl Options {
                 ));
             }
         }
-        printed.map_err(Failure::after_answer)?;
+        printed.map_err(Failure::after_printed_result)?;
         Ok(outcome.exit_verdict())
     }
 
@@ -308,7 +298,7 @@ impl Options {
             &String::from_utf8_lossy(&text),
             self.conductor_flag.clone(),
         )
-        .map_err(|error| Failure::unable(error).at("--conductor-settings"))
+        .map_err(|error| Failure::new(error).context("--conductor-settings"))
     }
 
     /// Checks that the real stack, if requested, supports the jobs and the number of servers.
@@ -316,8 +306,12 @@ impl Options {
         if self.stack == Stack::Stub {
             return Ok(());
         }
-        if let Some(job) = self.jobs().iter().find(|job| !job.from().has_conductor()) {
-            return Err(Failure::unable(anyhow!(
+        if let Some(job) = self
+            .jobs()
+            .iter()
+            .find(|job| !job.initial_target().has_conductor())
+        {
+            return Err(Failure::new(anyhow!(
                 "--stack real: {job} is Raft alone, which does not use an op-node"
             )));
         }
@@ -326,7 +320,7 @@ impl Options {
             let error = anyhow!(
                 "--stack real: expected at most {MAX_SERVERS} servers, found {server_count}"
             );
-            return Err(Failure::unable(error));
+            return Err(Failure::new(error));
         }
         Ok(())
     }
@@ -360,8 +354,8 @@ impl Options {
         progress: &ProgressPrinter,
     ) -> Vec<TargetReport> {
         // Containers of a killed run only cost memory, so a failure to remove them is ignored.
-        if let Ok(run_count @ 1..) = gate::sweep_dead().await {
-            let runs = count(run_count as u64, "killed run", "killed runs");
+        if let Ok(run_count @ 1..) = gate::remove_abandoned_runs().await {
+            let runs = pluralize(run_count as u64, "killed run", "killed runs");
             progress.report_step(&format!("removed the containers of {runs}"));
         }
         let options = GateOptions {
@@ -396,7 +390,7 @@ impl Options {
     fn suggest_commands(&self, source: &StateOrigin, reports: &[TargetReport]) -> Vec<String> {
         let state_flag = match source {
             StateOrigin::Directory(path) | StateOrigin::Backup(path) => {
-                format!(" --state-dir {}", path_word(path))
+                format!(" --state-dir {}", shell_quote_path(path))
             }
             StateOrigin::Sample => String::new(),
             // The flags that describe the state may contain secrets.
@@ -419,7 +413,7 @@ impl Options {
             jobs.extend(newer.map(|release| Job::Boot(Target::Conductor(release))));
         }
         jobs.iter()
-            .filter_map(Job::instead)
+            .filter_map(Job::upstream_image_flag)
             .map(|flag| format!("op-conductor-init gate{state_flag}{stack_flag} {flag}"))
             .collect()
     }
@@ -437,7 +431,7 @@ impl Options {
             CiFormat::Text => print(&text::render(outcome)),
             CiFormat::Json => print_json(&outcome.json_output(self.state_dir())),
             CiFormat::Github => {
-                print_commands(&github::annotations(outcome))?;
+                print_workflow_commands(&github::annotations(outcome))?;
                 add_output(&github::outputs(outcome))?;
                 add_summary(&github::summary(outcome))
             }
@@ -450,16 +444,16 @@ impl Options {
         let mut errors = Vec::new();
         if let Some(path) = &self.junit {
             let suites = outcome.reports.iter().map(TargetReport::to_junit);
-            let result = junit::xml("op-conductor-init gate", suites)
+            let result = junit::to_xml("op-conductor-init gate", suites)
                 .map_err(Into::into)
-                .and_then(|xml| try_report("--junit", path, &xml));
+                .and_then(|xml| try_write_report("--junit", path, &xml));
             errors.extend(result.err());
         }
         if let Some(path) = &self.html {
-            errors.extend(try_report("--html", path, &html::render(outcome)).err());
+            errors.extend(try_write_report("--html", path, &html::render(outcome)).err());
         }
         for error in &errors {
-            warn(error);
+            warn_not_written(error);
         }
     }
 }
@@ -470,18 +464,18 @@ fn start_runtime() -> Result<Runtime, Failure> {
     let worker_count = std::thread::available_parallelism().map_or(1, usize::from);
     // The spinner and tokio's pool for blocking work need one thread each.
     crate::host::threads::check_available(worker_count + 2).map_err(|error| {
-        Failure::unable(error)
-            .at("cannot start a thread")
+        Failure::new(error)
+            .context("cannot start a thread")
             .hint("raise the process limit (ulimit -u, or the container's pids limit)")
     })?;
-    Runtime::new().map_err(Failure::unable)
+    Runtime::new().map_err(Failure::new)
 }
 
 /// Reads the file that `flag` names, if the flag was given.
 fn read_flag_file(flag: &'static str, path: Option<&Path>) -> Result<Option<Vec<u8>>, Failure> {
-    path.map(|path| read_given(path, MAX_SETTINGS_LEN))
+    path.map(|path| read_input(path, MAX_SETTINGS_LEN))
         .transpose()
-        .map_err(|error| Failure::unable(error).at(flag))
+        .map_err(|error| Failure::new(error).context(flag))
 }
 
 #[cfg(test)]

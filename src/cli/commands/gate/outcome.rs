@@ -63,8 +63,8 @@ impl GateOutcome<'_> {
     /// Returns the verdict that determines the exit status.
     pub(super) fn exit_verdict(&self) -> Verdict {
         match self.status() {
-            Status::Passed => Verdict::Fine,
-            Status::Failed => Verdict::Bad,
+            Status::Passed => Verdict::Passed,
+            Status::Failed => Verdict::Failed,
             Status::Skipped | Status::Unknown => Verdict::Inconclusive,
         }
     }
@@ -143,7 +143,7 @@ impl GateOutcome<'_> {
         if let Some(upgrade) = &report.upgrade {
             let result = if !has_failed {
                 "could not be tested"
-            } else if report.went_forward() {
+            } else if report.upgrade_passed() {
                 "passed, but the rollback failed"
             } else {
                 "failed"
@@ -223,7 +223,7 @@ fn have_same_result(first: &TargetReport, second: &TargetReport) -> bool {
     first.upgrade.is_none()
         && second.upgrade.is_none()
         && first.outcome == second.outcome
-        && first.why() == second.why()
+        && first.failure_reason() == second.failure_reason()
         && first
             .untested_checks()
             .map(|check| check.kind)

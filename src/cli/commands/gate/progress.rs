@@ -64,7 +64,7 @@ impl ProgressPrinter {
         self.report_step(&format!(
             "{target}: {}: {} ({:.1} s)",
             check.name,
-            check.outcome.word(),
+            check.outcome.as_str(),
             check.seconds
         ));
     }

@@ -23,7 +23,7 @@ pub(super) fn listen() -> Result<impl Future<Output = Failure>, Failure> {
 
     let mut listeners = Vec::new();
     for (name, kind) in kinds {
-        let mut stream = signal(kind).map_err(Failure::unable)?;
+        let mut stream = signal(kind).map_err(Failure::new)?;
         listeners.push(Box::pin(async move {
             stream.recv().await;
             Failure::interrupted(name, kind.as_raw_value())

@@ -36,9 +36,9 @@ impl fmt::Display for StateOrigin {
 
 /// Copies the state directory or the backup at `path` to a temporary directory.
 pub(super) fn copy_state(path: &Path) -> Result<(StateOrigin, StateCopy), Failure> {
-    let source = state_source::Source::open(path)?;
+    let source = state_source::StateSource::open(path)?;
     let copy = StateCopy::copy(source.path())
-        .map_err(|error| state_failure(&error, |message| source.named(message)))?;
+        .map_err(|error| state_failure(&error, |message| source.replace_temp_path(message)))?;
     let origin = if source.is_unpacked() {
         StateOrigin::Backup(source.name)
     } else {
@@ -51,5 +51,5 @@ pub(super) fn copy_state(path: &Path) -> Result<(StateOrigin, StateCopy), Failur
 /// the message with those that the user gave.
 pub(super) fn state_failure(error: &Error, rewrite_paths: impl Fn(&str) -> String) -> Failure {
     let message = rewrite_paths(&format!("--state-dir: {}", with_sources(error)));
-    Failure::refused_if(error.is_refusal(), anyhow!(message)).with_hint(error.hint())
+    Failure::refused_if(error.is_refusal(), anyhow!(message)).optional_hint(error.hint())
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::outcome::{GateOutcome, short_name};
-use crate::cli::render::text::{count, filled, table};
+use crate::cli::render::text::{pluralize, table, wrap};
 use crate::gate::{Check, StateCopy, Status, TargetReport};
 use crate::report::{Finding, one_line};
 
@@ -50,8 +50,8 @@ pub(super) fn describe_state(staged: &StateCopy) -> String {
         (None, Some(_)) => "undecodable unsafe head".to_owned(),
         (None, None) => "no unsafe head (op-conductor runs with --paused)".to_owned(),
     };
-    let servers = count(members.servers.len() as u64, "server", "servers");
-    let voters = count(members.voters().count() as u64, "voter", "voters");
+    let servers = pluralize(members.servers.len() as u64, "server", "servers");
+    let voters = pluralize(members.voters().count() as u64, "voter", "voters");
     let mut text = format!("State: {servers} ({voters}), {head}\n");
 
     if !staged.moved.is_empty() {
@@ -71,7 +71,7 @@ pub(super) fn describe_state(staged: &StateCopy) -> String {
             staged
                 .warnings
                 .iter()
-                .map(|warning| filled("", 2, &one_line(&describe_warning(warning)))),
+                .map(|warning| wrap("", 2, &one_line(&describe_warning(warning)))),
         );
     }
     text
@@ -91,7 +91,7 @@ fn target_heading(report: &TargetReport) -> String {
     format!(
         "\n{}: {} ({:.1} s)\n",
         one_line(&report.target),
-        report.outcome.word(),
+        report.outcome.as_str(),
         report.seconds
     )
 }
@@ -111,10 +111,10 @@ fn target_details(report: &TargetReport) -> String {
         );
     }
     for image in &report.images {
-        text += &filled("  image: ", 4, &image.to_string());
+        text += &wrap("  image: ", 4, &image.to_string());
     }
     for note in report.notes() {
-        text += &filled("  note: ", 4, &note);
+        text += &wrap("  note: ", 4, &note);
     }
     if let Some(kept) = &report.kept {
         _ = writeln!(
@@ -158,7 +158,7 @@ pub(super) fn check_row(target: Option<&str>, check: &Check) -> String {
         .map(|target| format!("{}: ", short_name(target)))
         .unwrap_or_default();
     if check.outcome != Status::Passed {
-        _ = write!(detail, "{}: ", check.outcome.word());
+        _ = write!(detail, "{}: ", check.outcome.as_str());
     }
     row(
         status_symbol(check.outcome),
@@ -169,7 +169,7 @@ pub(super) fn check_row(target: Option<&str>, check: &Check) -> String {
 
 /// Renders a symbol, a name and a wrapped detail in aligned columns.
 fn row(symbol: &str, name: &str, detail: &str) -> String {
-    filled(&format!("  {symbol} {name:<14}"), DETAIL_COLUMN, detail)
+    wrap(&format!("  {symbol} {name:<14}"), DETAIL_COLUMN, detail)
 }
 
 /// Returns a symbol that shows the status without colour.

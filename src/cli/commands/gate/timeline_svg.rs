@@ -8,7 +8,7 @@ use std::fmt::Write;
 use jiff::Timestamp;
 
 use crate::cli::render::html::escape;
-use crate::gate::{Happened, Moment};
+use crate::gate::{TimelineEvent, TimelineEventKind};
 use crate::report::one_line;
 
 const DRAWING_WIDTH: f64 = 900.0;
@@ -27,11 +27,11 @@ const LEGEND: &str = "Bands: <b class=\"k follower\">thin</b> follower, <b class
      Marks: \u{25b6} started, \u{25a0} stopped, \u{25c6} block committed.";
 
 /// Appends the drawing, which extends to `end`, and the same events as a list.
-pub(super) fn write_timeline(html: &mut String, events: &[Moment], end: Option<Timestamp>) {
+pub(super) fn write_timeline(html: &mut String, events: &[TimelineEvent], end: Option<Timestamp>) {
     let (Some(first), Some(last)) = (events.first(), events.last()) else {
         return;
     };
-    let mut events_by_server: BTreeMap<&str, Vec<&Moment>> = BTreeMap::new();
+    let mut events_by_server: BTreeMap<&str, Vec<&TimelineEvent>> = BTreeMap::new();
     for event in events {
         events_by_server
             .entry(&event.server)
@@ -140,7 +140,7 @@ struct ServerRow<'a> {
 
 impl ServerRow<'_> {
     /// Appends the row. The marks come after the bands, so that they are drawn on top.
-    fn write(&self, html: &mut String, server: &str, events: &[&Moment]) {
+    fn write(&self, html: &mut String, server: &str, events: &[&TimelineEvent]) {
         _ = writeln!(
             html,
             "<text class=\"server\" x=\"4\" y=\"{:.1}\">{}</text>",
@@ -155,13 +155,13 @@ impl ServerRow<'_> {
     }
 
     /// Appends one band for each Raft state, and one for each period of sequencing.
-    fn write_bands(&self, html: &mut String, events: &[&Moment]) {
+    fn write_bands(&self, html: &mut String, events: &[&TimelineEvent]) {
         let mut raft_band = None;
         let mut sequencing_band = None;
         for event in events {
             let seconds = self.axis.seconds_since_start(event.time);
             let new_state = raft_state_after(&event.what);
-            if new_state.is_some() || event.what == Happened::Stopped {
+            if new_state.is_some() || event.what == TimelineEventKind::Stopped {
                 self.close_band(html, raft_band, seconds);
                 raft_band = new_state.map(|activity| Band {
                     activity,
@@ -169,12 +169,12 @@ impl ServerRow<'_> {
                 });
             }
 
-            if event.what == Happened::Sequencing && sequencing_band.is_none() {
+            if event.what == TimelineEventKind::Sequencing && sequencing_band.is_none() {
                 sequencing_band = Some(Band {
                     activity: Activity::Sequencing,
                     start_seconds: seconds,
                 });
-            } else if event.what == Happened::SequencingStopped {
+            } else if event.what == TimelineEventKind::SequencingStopped {
                 self.close_band(html, sequencing_band.take(), seconds);
             }
         }
@@ -207,11 +207,11 @@ impl ServerRow<'_> {
     }
 
     /// Appends a symbol if the event is a start, a stop or a committed block.
-    fn write_mark(&self, html: &mut String, event: &Moment) {
+    fn write_mark(&self, html: &mut String, event: &TimelineEvent) {
         let symbol = match event.what {
-            Happened::Started { .. } => "\u{25b6}",
-            Happened::Stopped => "\u{25a0}",
-            Happened::Committed { .. } => "\u{25c6}",
+            TimelineEventKind::Started { .. } => "\u{25b6}",
+            TimelineEventKind::Stopped => "\u{25a0}",
+            TimelineEventKind::Committed { .. } => "\u{25c6}",
             _ => return,
         };
         let seconds = self.axis.seconds_since_start(event.time);
@@ -225,10 +225,10 @@ impl ServerRow<'_> {
     }
 
     /// Appends a version label wherever the server starts with a different image than before.
-    fn write_versions(&self, html: &mut String, events: &[&Moment]) {
+    fn write_versions(&self, html: &mut String, events: &[&TimelineEvent]) {
         let mut previous_image = None;
         for event in events {
-            let Happened::Started { image } = &event.what else {
+            let TimelineEventKind::Started { image } = &event.what else {
                 continue;
             };
             if previous_image == Some(image) {
@@ -248,11 +248,11 @@ impl ServerRow<'_> {
 }
 
 /// Returns the Raft state that begins with this event.
-fn raft_state_after(event: &Happened) -> Option<Activity> {
+fn raft_state_after(event: &TimelineEventKind) -> Option<Activity> {
     match event {
-        Happened::Follower => Some(Activity::Follower),
-        Happened::Candidate => Some(Activity::Candidate),
-        Happened::Leader => Some(Activity::Leader),
+        TimelineEventKind::Follower => Some(Activity::Follower),
+        TimelineEventKind::Candidate => Some(Activity::Candidate),
+        TimelineEventKind::Leader => Some(Activity::Leader),
         _ => None,
     }
 }
@@ -270,7 +270,7 @@ fn image_version(image: &str) -> &str {
 }
 
 /// Appends a collapsed list of all events, with their times relative to `start`.
-fn write_event_list(html: &mut String, start: Timestamp, events: &[Moment]) {
+fn write_event_list(html: &mut String, start: Timestamp, events: &[TimelineEvent]) {
     _ = writeln!(
         html,
         "<details><summary>List of {} events, starting at {start}</summary>\n<ol>",
@@ -288,16 +288,16 @@ fn write_event_list(html: &mut String, start: Timestamp, events: &[Moment]) {
     *html += "</ol>\n</details>\n";
 }
 
-fn describe_event(event: &Happened) -> String {
+fn describe_event(event: &TimelineEventKind) -> String {
     match event {
-        Happened::Started { image } => format!("started, image {image}"),
-        Happened::Stopped => "stopped".to_owned(),
-        Happened::Follower => "follower".to_owned(),
-        Happened::Candidate => "candidate".to_owned(),
-        Happened::Leader => "leader".to_owned(),
-        Happened::Sequencing => "sequencer started".to_owned(),
-        Happened::SequencingStopped => "sequencer stopped".to_owned(),
-        Happened::Committed { block } => format!("committed block {block}"),
+        TimelineEventKind::Started { image } => format!("started, image {image}"),
+        TimelineEventKind::Stopped => "stopped".to_owned(),
+        TimelineEventKind::Follower => "follower".to_owned(),
+        TimelineEventKind::Candidate => "candidate".to_owned(),
+        TimelineEventKind::Leader => "leader".to_owned(),
+        TimelineEventKind::Sequencing => "sequencer started".to_owned(),
+        TimelineEventKind::SequencingStopped => "sequencer stopped".to_owned(),
+        TimelineEventKind::Committed { block } => format!("committed block {block}"),
     }
 }
 

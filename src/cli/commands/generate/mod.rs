@@ -17,13 +17,15 @@ use crate::cli::args::values;
 use crate::cli::failure::Failure;
 use crate::cli::render::json::generate::GenerateOutput;
 use crate::cli::render::output::notice;
-use crate::cli::render::replacement_notices::{report_moved, report_recovery, report_unchanged};
+use crate::cli::render::replacement_notices::{
+    report_interrupted_replacement, report_moved_files, report_unchanged,
+};
 use crate::cluster::Election;
 use crate::durable::Root;
 use crate::generate::{self, Error, Generated, WriteOptions};
 use crate::plan::Plan;
 use crate::report::one_line;
-use crate::state::Places;
+use crate::state::ReplacementTargets;
 
 /// The usage lines. clap cannot express that one of two groups of flags is required.
 const USAGE: &str = "\
@@ -135,7 +137,7 @@ pub(crate) struct Options {
     owner: OwnerOption,
 
     /// Page size of the database files in bytes. Must be a power of two from 1024 to 65536
-    #[arg(long, value_name = "BYTES", default_value = "4096", value_parser = values::page_size)]
+    #[arg(long, value_name = "BYTES", default_value = "4096", value_parser = values::parse_page_size)]
     page_size: usize,
 
     /// Show the planned state without writing any file
@@ -171,11 +173,11 @@ impl Options {
         let head = self.head.load()?;
         let mut plan = Plan::new(&spec);
         if let Some(head) = &head {
-            self.head.check_still(head)?;
+            self.head.check_chain_is_halted(head)?;
             plan = plan.with_payload(&head.bytes);
         }
 
-        generate::check_only(&plan, self.only.as_deref())
+        generate::check_server_in_plan(&plan, self.only.as_deref())
             .map_err(|error| self.generate_failure(error))?;
         if self.dry_run {
             self.check_without_writing(&plan)
@@ -187,24 +189,24 @@ impl Options {
             .map_err(|error| self.generate_failure(error))?;
         report_replacements(&outcome);
         self.print_result(&plan, Some(&outcome))
-            .map_err(|failure| failure.after("the state was written"))
+            .map_err(|failure| failure.after_success("the state was written"))
     }
 
     /// Fails if a real run would be refused. A missing output directory is not created.
     fn check_without_writing(&self, plan: &Plan<'_>) -> Result<(), Error> {
         if !self.output_dir.exists() {
-            return generate::check_new(plan);
+            return generate::check_new_cluster(plan);
         }
         let root = Root::open(&self.output_dir, None, self.lock_timeout.get())?;
-        generate::look(plan, &root, &self.write_options())
+        generate::check_write(plan, &root, &self.write_options())
     }
 
     /// Writes the planned state. Without `--owner`, the files get the owner of the state that they
     /// replace.
     fn write(&self, plan: &Plan<'_>) -> Result<Generated, Error> {
-        let destination = Places {
+        let destination = ReplacementTargets {
             root: self.output_dir.clone(),
-            is_within: false,
+            is_inside_server: false,
             names: plan.nodes().map(|node| node.server.id.clone()).collect(),
         };
         let owner = self.owner.get().or_else(|| destination.owner());
@@ -248,7 +250,7 @@ impl Options {
 /// Prints notes about the files that were already in the output directory.
 fn report_replacements(outcome: &Generated) {
     for recovery in &outcome.recovered {
-        report_recovery(recovery);
+        report_interrupted_replacement(recovery);
     }
     for used_server in &outcome.run {
         notice(format_args!(
@@ -258,12 +260,12 @@ fn report_replacements(outcome: &Generated) {
     }
     report_unchanged(&outcome.foreign);
     if let Some(replaced) = &outcome.replaced {
-        report_moved(replaced);
+        report_moved_files(replaced);
     }
 }
 
 fn unknown_server_failure(id: &str) -> Failure {
-    Failure::unable(anyhow!("--only: {id:?} is not in --server-ids"))
+    Failure::new(anyhow!("--only: {id:?} is not in --server-ids"))
 }
 
 /// Converts a value of `--election` that clap has already validated.

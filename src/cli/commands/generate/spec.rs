@@ -9,15 +9,15 @@ use super::Options;
 use crate::cli::args::members_file;
 use crate::cli::failure::Failure;
 use crate::cluster::{
-    ClusterSpec, Described, Election, MembersFile, SpecErrors, SpecField, SpecText,
+    ClusterSettings, ClusterSpec, Election, MembersFile, SpecErrors, SpecField, SpecText,
 };
 use crate::raft::{Configuration, Suffrage, Term};
-use crate::report::{items, one_line};
+use crate::report::{one_line, split_list};
 
 const MEMBERS_FLAG: &str = "--members";
 
 /// Everything that specifies a cluster, apart from its members.
-struct ClusterSettings<'a> {
+struct MergedSettings<'a> {
     initial_leader: &'a str,
     initial_term: Term,
     election: Election,
@@ -28,13 +28,13 @@ impl Options {
     /// Returns the cluster to generate. Flags override the values in the `--members` file.
     pub(super) fn cluster_spec(&self) -> Result<ClusterSpec, Failure> {
         let Some(path) = &self.members else {
-            return self.spec_from_flags(&self.merge_settings(&Described::default())?);
+            return self.spec_from_flags(&self.merge_settings(&ClusterSettings::default())?);
         };
 
         let file = members_file::read(MEMBERS_FLAG, path)?;
         let file_settings = file
-            .described()
-            .map_err(|error| members_file::failure(MEMBERS_FLAG, path, error))?;
+            .settings()
+            .map_err(|error| members_file::to_failure(MEMBERS_FLAG, path, error))?;
         let settings = self.merge_settings(&file_settings)?;
         if self.server_ids.is_some() {
             self.spec_from_flags(&settings)
@@ -44,16 +44,19 @@ impl Options {
     }
 
     /// Takes each setting from its flag, or else from the file, or else from its default.
-    fn merge_settings<'a>(&'a self, file: &'a Described) -> Result<ClusterSettings<'a>, Failure> {
+    fn merge_settings<'a>(
+        &'a self,
+        file: &'a ClusterSettings,
+    ) -> Result<MergedSettings<'a>, Failure> {
         let Some(initial_leader) = self.initial_leader.as_deref().or(file.leader.as_deref()) else {
             let path = self.members.clone().unwrap_or_default();
             let error = anyhow!(
                 "{MEMBERS_FLAG}: {}: the file does not specify an initial leader",
                 one_line(&path.to_string_lossy())
             );
-            return Err(Failure::unable(error).hint("add --initial-leader ID"));
+            return Err(Failure::new(error).hint("add --initial-leader ID"));
         };
-        Ok(ClusterSettings {
+        Ok(MergedSettings {
             initial_leader,
             initial_term: self
                 .initial_term
@@ -66,7 +69,7 @@ impl Options {
     }
 
     /// Returns the cluster whose members are given by `--nodes` and `--server-ids`.
-    fn spec_from_flags(&self, settings: &ClusterSettings<'_>) -> Result<ClusterSpec, Failure> {
+    fn spec_from_flags(&self, settings: &MergedSettings<'_>) -> Result<ClusterSpec, Failure> {
         let addresses = self.nodes.as_deref().unwrap_or_default();
         let ids = self.server_ids.as_deref().unwrap_or_default();
         let text = SpecText {
@@ -84,11 +87,11 @@ impl Options {
         &self,
         file: &MembersFile,
         path: &Path,
-        settings: &ClusterSettings<'_>,
+        settings: &MergedSettings<'_>,
     ) -> Result<ClusterSpec, Failure> {
         let list = file
             .list_of_network(self.network.as_deref().map(str::trim))
-            .map_err(|error| members_file::failure(MEMBERS_FLAG, path, error))?;
+            .map_err(|error| members_file::to_failure(MEMBERS_FLAG, path, error))?;
         let mut servers = list.servers.clone();
 
         // --nonvoters replaces the suffrage of every server in the file.
@@ -96,11 +99,13 @@ impl Options {
             for server in &mut servers {
                 Arc::make_mut(server).suffrage = Suffrage::Voter;
             }
-            let ids = items(nonvoters).into_iter().filter(|id| !id.is_empty());
+            let ids = split_list(nonvoters)
+                .into_iter()
+                .filter(|id| !id.is_empty());
             members_file::make_nonvoters(&mut servers, ids)?;
         }
 
-        let spec = ClusterSpec::from_typed_members(
+        let spec = ClusterSpec::from_user_members(
             &Configuration { servers },
             settings.initial_leader,
             settings.initial_term,
@@ -126,5 +131,5 @@ pub(crate) fn spec_failure(errors: &SpecErrors, members_path: Option<&Path>) -> 
         };
         lines.push(format!("{origin}: {error}"));
     }
-    Failure::unable(anyhow!(lines.join("\nerror: ")))
+    Failure::new(anyhow!(lines.join("\nerror: ")))
 }

@@ -1,10 +1,10 @@
 //! The text output of `generate`: the result, the servers, the next steps and the warnings.
 
 use super::Options;
-use crate::cli::render::next_steps::{Step, next_steps};
-use crate::cli::render::replacement_notices::kept_text;
+use crate::cli::render::next_steps::{NextStep, next_steps};
+use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::text::{
-    ResultWord, count, fields, filled, narrow_table, paragraph, result_line,
+    ResultWord, fields, narrow_table, paragraph, pluralize, result_line, wrap,
 };
 use crate::cluster::{CLUSTER_FILE, Election};
 use crate::generate::{Change, Generated};
@@ -42,7 +42,7 @@ pub(super) fn render(plan: &Plan<'_>, options: &Options, outcome: Option<&Genera
     sections.extend(unsafe_head(plan).as_ref().map(head_fields));
     sections.push(next_steps(&startup_steps(plan)));
     sections.extend(diagnostics(plan, options));
-    sections.extend(outcome.replaced.as_deref().map(kept_text));
+    sections.extend(outcome.replaced.as_deref().map(undo_instructions));
     sections.join("\n")
 }
 
@@ -93,7 +93,7 @@ fn destination(plan: &Plan<'_>, options: &Options) -> String {
 
 /// Returns `3 servers`, or `1 of 3 servers`.
 fn servers_of_total(selected: usize, total: usize) -> String {
-    let all = count(total as u64, "server", "servers");
+    let all = pluralize(total as u64, "server", "servers");
     if selected == total {
         all
     } else {
@@ -150,12 +150,12 @@ fn change_name(change: Change) -> &'static str {
 }
 
 /// Returns the steps that start the cluster on the generated state.
-fn startup_steps(plan: &Plan<'_>) -> Vec<Step> {
-    let mut steps = vec![Step::new(
+fn startup_steps(plan: &Plan<'_>) -> Vec<NextStep> {
+    let mut steps = vec![NextStep::new(
         "Copy each server's directory into its --raft.storage.dir.",
     )];
     if let Some(head) = unsafe_head(plan) {
-        steps.push(Step::new(format!(
+        steps.push(NextStep::new(format!(
             "Keep sequencing stopped. Every execution client must be at block {} or at its parent block.",
             head.number
         )));
@@ -167,7 +167,7 @@ fn startup_steps(plan: &Plan<'_>) -> Vec<Step> {
         ),
         Election::Open => "Any voter can win the first election.".to_owned(),
     };
-    steps.push(Step::new(format!(
+    steps.push(NextStep::new(format!(
         "Start every op-conductor with --raft.bootstrap=false.\n{election}"
     )));
     steps
@@ -182,13 +182,13 @@ fn diagnostics(plan: &Plan<'_>, options: &Options) -> Vec<String> {
     if options.only.is_some() {
         let note = "note: generate the state of the other servers with the same flags. Do not use this state in a cluster that \
             has already run, because the cluster could lose blocks.";
-        diagnostics.push(filled("", 2, note));
+        diagnostics.push(wrap("", 2, note));
     }
     if plan.spec().election() == Election::Open {
         let note = "note: with --election open, never start a server with --raft.bootstrap=true. Until the first \
             membership change, a server that bootstraps on an empty disk acts as the only member, and blocks can be \
             lost.";
-        diagnostics.push(filled("", 2, note));
+        diagnostics.push(wrap("", 2, note));
     }
     diagnostics
 }
@@ -211,9 +211,9 @@ fn missing_head_warning(plan: &Plan<'_>, options: &Options) -> String {
     };
     let headline = "warning[PAY-002]: no unsafe head. The cluster will elect a leader, but will not produce blocks.";
     [
-        filled("", 2, headline),
-        filled("  New or stopped chain: ", 24, stopped_chain),
-        filled("  Live chain:           ", 24, live_chain),
+        wrap("", 2, headline),
+        wrap("  New or stopped chain: ", 24, stopped_chain),
+        wrap("  Live chain:           ", 24, live_chain),
     ]
     .concat()
 }

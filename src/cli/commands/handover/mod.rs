@@ -10,13 +10,13 @@ use clap::Args;
 use self::step_recorder::StepRecorder;
 use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::FormatOption;
-use crate::cli::args::unsafe_head::endpoint_of;
+use crate::cli::args::unsafe_head::resolve_endpoint;
 use crate::cli::args::values::{self, Format};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::handover::HandoverOutput;
 use crate::cli::render::output::print_json;
 use crate::handover::nodes::{Conductor, OpNode};
-use crate::handover::{self, Error, Limits, Nodes, Now, Survey};
+use crate::handover::{self, Error, InitialState, Nodes, SequencingStatus, Timeouts};
 
 /// The time that op-conductor gets to report a healthy sequencer. It checks every few seconds, and
 /// needs several blocks after a halt.
@@ -81,7 +81,7 @@ pub(crate) struct Options {
     rpc_header: Vec<Secret>,
 
     /// Time to wait for the new sequencer before the old sequencer is restarted
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = values::duration)]
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = values::parse_duration)]
     timeout: Duration,
 
     /// Run all checks and list the planned RPC calls without changing anything
@@ -97,20 +97,20 @@ impl Options {
         let nodes = self.create_clients()?;
         if self.dry_run {
             self.print_dry_run(&nodes)?;
-            return Ok(Verdict::Fine);
+            return Ok(Verdict::Passed);
         }
 
-        let recorder = StepRecorder::new(self.format.get()).map_err(Failure::unable)?;
-        let survey = match Survey::of(&nodes) {
+        let recorder = StepRecorder::new(self.format.get()).map_err(Failure::new)?;
+        let survey = match InitialState::query(&nodes) {
             Ok(survey) => survey,
             Err(error) => return self.fail(handover_failure(&error, &nodes, None), &recorder),
         };
 
-        let timeouts = Limits {
+        let timeouts = Timeouts {
             takeover: self.timeout,
             health: HEALTH_TIMEOUT,
         };
-        let done = match handover::run(&nodes, &survey, timeouts, &recorder) {
+        let done = match handover::execute(&nodes, &survey, timeouts, &recorder) {
             Ok(done) => done,
             Err(error) => {
                 let signal = recorder.received_signal();
@@ -118,7 +118,7 @@ impl Options {
                 if let Some(signal) = signal
                     && error.is_interrupted()
                 {
-                    failure = failure.by_signal(signal);
+                    failure = failure.caused_by_signal(signal);
                 }
                 return self.fail(failure, &recorder);
             }
@@ -129,16 +129,17 @@ impl Options {
             || text::render_success(&done, &survey),
             || HandoverOutput::from_success(&steps, &done),
         )?;
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 
     /// Runs all checks, and prints the RPC calls that a handover would make.
     fn print_dry_run(&self, nodes: &Nodes) -> Result<(), Failure> {
-        let survey = Survey::of(nodes).map_err(|error| handover_failure(&error, nodes, None))?;
-        let calls = handover::calls(nodes, &survey)
+        let survey =
+            InitialState::query(nodes).map_err(|error| handover_failure(&error, nodes, None))?;
+        let calls = handover::plan_calls(nodes, &survey)
             .map_err(|error| handover_failure(&error, nodes, Some(&survey)))?;
         self.format.print(
-            || text::render_dry_run(&calls, &Now::of(nodes)),
+            || text::render_dry_run(&calls, &SequencingStatus::query(nodes)),
             || HandoverOutput::from_dry_run(&calls),
         )
     }
@@ -146,21 +147,21 @@ impl Options {
     /// Creates the RPC clients of both op-nodes and all op-conductors.
     fn create_clients(&self) -> Result<Nodes, Failure> {
         let from = OpNode::new(
-            endpoint_of("--from", &self.from, &self.rpc_header)?,
+            resolve_endpoint("--from", &self.from, &self.rpc_header)?,
             self.timeout,
         );
         let to = OpNode::new(
-            endpoint_of("--to", &self.to, &self.rpc_header)?,
+            resolve_endpoint("--to", &self.to, &self.rpc_header)?,
             self.timeout,
         );
 
         let mut conductors = Vec::new();
         if let Some(url) = &self.conductor {
-            let endpoint = endpoint_of("--conductor", url, &self.rpc_header)?;
+            let endpoint = resolve_endpoint("--conductor", url, &self.rpc_header)?;
             conductors.push(Conductor::new(endpoint, self.timeout));
         }
         for url in &self.follower {
-            let endpoint = endpoint_of("--follower", url, &self.rpc_header)?;
+            let endpoint = resolve_endpoint("--follower", url, &self.rpc_header)?;
             conductors.push(Conductor::new(endpoint, self.timeout));
         }
         Ok(Nodes {
@@ -175,30 +176,30 @@ impl Options {
         if self.format.get() == Format::Text {
             return Err(failure);
         }
-        if let Some(error) = failure.answer() {
+        if let Some(error) = failure.to_json() {
             print_json(&HandoverOutput::from_error(&recorder.steps(), error))?;
         }
-        Err(failure.after_answer())
+        Err(failure.after_printed_result())
     }
 }
 
 /// Converts an error into a failure that also shows the current status of the servers.
 ///
 /// The `survey`, if it was completed, makes some hints more specific.
-fn handover_failure(error: &Error, nodes: &Nodes, survey: Option<&Survey>) -> Failure {
+fn handover_failure(error: &Error, nodes: &Nodes, survey: Option<&InitialState>) -> Failure {
     let mut message = error.message();
     // A repeated URL is detected before any server is queried.
     if !matches!(error, Error::OneNode { .. } | Error::OneConductor { .. }) {
         message += "\n";
-        message += text::current_status(&Now::of(nodes)).trim_end();
+        message += text::current_status(&SequencingStatus::query(nodes)).trim_end();
     }
     let specific_hint = match error {
         Error::BothActive { .. } => survey
-            .and_then(Survey::surplus)
+            .and_then(InitialState::sequencer_to_stop)
             .map(|url| handover::stop_hint(&[url])),
-        Error::NoStart { .. } => survey.and_then(Survey::start_hint).map(str::to_owned),
+        Error::NoStart { .. } => survey.and_then(InitialState::start_hint).map(str::to_owned),
         _ => None,
     };
     Failure::refused_if(error.is_refusal(), anyhow::Error::msg(message))
-        .with_hint(specific_hint.or(error.hint()))
+        .optional_hint(specific_hint.or(error.hint()))
 }

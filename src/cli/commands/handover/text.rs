@@ -1,15 +1,15 @@
 //! The text output of `handover`.
 
-use crate::cli::render::next_steps::{Step, next_steps};
+use crate::cli::render::next_steps::{NextStep, next_steps};
 use crate::cli::render::text::{ResultWord, paragraph, result_line, table};
-use crate::handover::{Calls, Done, Now, Survey};
+use crate::handover::{HandoverOutcome, InitialState, PlannedCalls, SequencingStatus};
 
 /// The advice if `--to` is already active. The op-nodes do not show whether an earlier run
 /// completed the handover or the flags are swapped.
 const ALREADY_ACTIVE: &str = "The op-node in --to is already the active sequencer. If it is the old sequencer, swap --from and --to, and run the command again.";
 
 /// Renders the current status of the servers, and the RPC calls that a handover would make.
-pub(super) fn render_dry_run(calls: &Calls, status: &Now) -> String {
+pub(super) fn render_dry_run(calls: &PlannedCalls, status: &SequencingStatus) -> String {
     let mut text = result_line(
         ResultWord::Ok,
         "all checks passed (dry run, nothing was changed)",
@@ -30,7 +30,7 @@ pub(super) fn render_dry_run(calls: &Calls, status: &Now) -> String {
 }
 
 /// Renders the result of a completed handover, and the next steps.
-pub(super) fn render_success(done: &Done, survey: &Survey) -> String {
+pub(super) fn render_success(done: &HandoverOutcome, survey: &InitialState) -> String {
     let mut text;
     if done.is_moved {
         text = result_line(ResultWord::Ok, "the new op-node is the active sequencer");
@@ -59,7 +59,7 @@ pub(super) fn render_success(done: &Done, survey: &Survey) -> String {
 }
 
 /// Returns what the operator must still do to make a successful handover permanent.
-fn remaining_steps(done: &Done, survey: &Survey) -> Vec<Step> {
+fn remaining_steps(done: &HandoverOutcome, survey: &InitialState) -> Vec<NextStep> {
     if !done.is_cluster && !done.is_moved {
         return Vec::new();
     }
@@ -75,11 +75,11 @@ fn remaining_steps(done: &Done, survey: &Survey) -> Vec<Step> {
             "Remove --sequencer.stopped from the flags of the new op-node. Otherwise its next restart halts the chain.",
         );
     }
-    instructions.into_iter().map(Step::new).collect()
+    instructions.into_iter().map(NextStep::new).collect()
 }
 
 /// Renders whether the chain is producing blocks, and the status of each server.
-pub(super) fn current_status(status: &Now) -> String {
+pub(super) fn current_status(status: &SequencingStatus) -> String {
     let rows = status
         .servers
         .iter()

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::server_text::{findings_line, role_name, vote_text};
 use super::{Detail, InspectedServer};
-use crate::cli::render::text::{index_range, known, narrow_table, or_dash, paragraph};
+use crate::cli::render::text::{index_range, narrow_table, or_dash, or_unreadable, paragraph};
 use crate::generate::stored_role;
 use crate::raft::StableState;
 use crate::state::Node;
@@ -50,9 +50,9 @@ fn server_row(node: &Node) -> Vec<String> {
     vec![
         node.id.clone(),
         role_name(&stored_role(node)),
-        known(node.known_stable().map(StableState::term)),
-        known(node.known_log().map(index_range)),
-        known(node.known_last().map(|(_, term)| term)),
+        or_unreadable(node.known_stable().map(StableState::term)),
+        or_unreadable(node.known_log().map(index_range)),
+        or_unreadable(node.known_last().map(|(_, term)| term)),
         or_dash(node.head.map(|stored| stored.head.number)),
     ]
 }

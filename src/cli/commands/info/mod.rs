@@ -11,13 +11,13 @@ use super::log::entry_text::describe_data;
 use crate::cli::args::shared::{FormatOption, StateDirOption};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::info::{EntrySummary, InfoOutput, ServerInfo};
-use crate::cli::render::progress::Bar;
+use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::stray_files;
 use crate::raft::{Index, Log};
 use crate::report::{Progress, one_line};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::entries::Entries;
-use crate::state::{Depth, Node, Servers, StateDir};
+use crate::state::{CheckLevel, Node, ServerDirs, StateDir};
 
 const HELP: &str = "\
 Examples:
@@ -68,21 +68,21 @@ struct InspectedServer {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let servers = Servers::find(self.state_dir.path()).map_err(Failure::unable)?;
-        stray_files::note(&servers);
+        let servers = ServerDirs::find(self.state_dir.path()).map_err(Failure::new)?;
+        stray_files::note_strays(&servers);
         let inspected = self.read_servers(servers.dirs())?;
 
         self.format
             .print(|| self.render_text(&inspected), || json_output(&inspected))?;
         ensure_readable(&inspected)?;
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 
     /// Reads each server, and shows a progress bar meanwhile. Log entries are collected only for a
     /// single server.
     fn read_servers(&self, dirs: &[StateDir]) -> Result<Vec<InspectedServer>, Failure> {
         let max_entries = if dirs.len() == 1 { self.entries } else { 0 };
-        let bar = Bar::bytes("info");
+        let bar = ProgressBar::bytes("info");
         for dir in dirs {
             bar.expect(
                 dir.log_path()
@@ -120,7 +120,7 @@ fn read_server(
         last_index(dir).map_or(0, |last| last.0.saturating_sub(max_entries as u64));
 
     let mut last_entries = VecDeque::new();
-    let node = Node::read(dir, Depth::Content, &mut |log: Option<&Log<'_>>| {
+    let node = Node::read(dir, CheckLevel::Content, &mut |log: Option<&Log<'_>>| {
         // `None` means that the read starts again from the beginning of the log.
         let Some(log) = log else {
             last_entries.clear();
@@ -135,7 +135,7 @@ fn read_server(
         }
         last_entries.push_back(summarize_entry(log));
     })
-    .map_err(Failure::unable)?;
+    .map_err(Failure::new)?;
     Ok(InspectedServer { node, last_entries })
 }
 
@@ -179,7 +179,7 @@ fn ensure_readable(servers: &[InspectedServer]) -> Result<(), Failure> {
     let mut errors = Vec::new();
     for InspectedServer { node, .. } in servers {
         for file in [LOG_FILE, STABLE_FILE] {
-            if let Some(finding) = node.unreadable(file) {
+            if let Some(finding) = node.read_failure(file) {
                 let path = one_line(&node.path.join(file).to_string_lossy());
                 errors.push(format!("{path}: {} ({})", finding.message, finding.id));
             }
@@ -188,7 +188,7 @@ fn ensure_readable(servers: &[InspectedServer]) -> Result<(), Failure> {
     if errors.is_empty() {
         return Ok(());
     }
-    Err(Failure::unable(anyhow!(errors.join("\nerror: ")))
+    Err(Failure::new(anyhow!(errors.join("\nerror: ")))
         .hint("run `verify` for a diagnosis and the next steps")
-        .after_answer())
+        .after_printed_result())
 }

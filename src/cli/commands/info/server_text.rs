@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::{Detail, InspectedServer};
 use crate::cli::render::json::info::EntrySummary;
 use crate::cli::render::json::server::truncate_members;
-use crate::cli::render::text::{bytes, count, filled, known, narrow_table};
+use crate::cli::render::text::{format_bytes, narrow_table, or_unreadable, pluralize, wrap};
 use crate::generate::{StoredRole, stored_role, voted_for};
 use crate::host::Processes;
 use crate::payload::{Release, StoredHead};
@@ -51,7 +51,10 @@ fn summary_fields(node: &Node) -> String {
         &one_line(&format!("{} ({})", node.id, node.path.display())),
     );
     text += &field("Role", &role_text(&stored_role(node)));
-    text += &field("Term", &known(node.known_stable().map(StableState::term)));
+    text += &field(
+        "Term",
+        &or_unreadable(node.known_stable().map(StableState::term)),
+    );
     text += &field("Last vote", &vote_text(node));
     text += &field("Log", &log_text(node));
     text += &field("Unsafe head", &head_text(node));
@@ -59,7 +62,7 @@ fn summary_fields(node: &Node) -> String {
     if node.is_recovered() {
         text += &field("History", "written by `recover apply`, and not used since");
     }
-    if let Some(writer) = Processes::here().writer([&*node.path]) {
+    if let Some(writer) = Processes::local().find_writer([&*node.path]) {
         text += &field("In use by", &one_line(&writer.to_string()));
     }
     text
@@ -90,11 +93,11 @@ fn verbose_fields(node: &Node) -> String {
     text += &field("Stable file", &store_text(&node.stable_store));
     if let Some(log) = node.known_log() {
         for (encoding, entry_count) in &log.forms {
-            let entries = count(*entry_count, "entry", "entries");
+            let entries = pluralize(*entry_count, "entry", "entries");
             text += &field("Encoding", &format!("{entries} {encoding}"));
         }
     }
-    if node.is_untouched() {
+    if node.is_freshly_generated() {
         text += &field("History", "no leader has appended an entry yet");
     }
     text
@@ -109,7 +112,7 @@ fn head_detail_fields(stored: &StoredHead) -> String {
     };
     let location = format!("{source} at index {}, term {}", stored.index, stored.term);
     let version = stored.head.version;
-    let releases = Release::that_read(version);
+    let releases = Release::describe_readers(version);
     field("Head source", &location)
         + &field(
             "Head format",
@@ -120,7 +123,7 @@ fn head_detail_fields(stored: &StoredHead) -> String {
 /// Renders one `Label:  value` line. A long value continues on the next lines, aligned with its
 /// start.
 fn field(label: &str, value: &str) -> String {
-    filled(
+    wrap(
         &format!("{:<LABEL_WIDTH$}", format!("{label}:")),
         LABEL_WIDTH,
         value,
@@ -167,7 +170,7 @@ fn candidate_name(node: &Node, address: &str) -> String {
 
 /// Describes the last vote in the stable store.
 pub(super) fn vote_text(node: &Node) -> String {
-    known(node.known_stable().map(|stable| match stable.vote() {
+    or_unreadable(node.known_stable().map(|stable| match stable.vote() {
         Some((term, address)) => format!("{}, in term {term}", candidate_name(node, &address)),
         None => "none".to_owned(),
     }))
@@ -175,11 +178,11 @@ pub(super) fn vote_text(node: &Node) -> String {
 
 /// Describes the number of entries in the log, and their index range.
 fn log_text(node: &Node) -> String {
-    known(node.known_log().map(|log| match (log.first, log.last) {
+    or_unreadable(node.known_log().map(|log| match (log.first, log.last) {
         (Some((first, _)), Some((last, _))) => {
             format!(
                 "{} (index {first} to {last})",
-                count(log.count, "entry", "entries")
+                pluralize(log.count, "entry", "entries")
             )
         }
         _ => "empty".to_owned(),
@@ -189,7 +192,7 @@ fn log_text(node: &Node) -> String {
 /// Describes the highest stored block. The files do not show whether it was committed.
 fn head_text(node: &Node) -> String {
     let Some(StoredHead { head, .. }) = node.head else {
-        return known(node.known_log().map(|_| "none"));
+        return or_unreadable(node.known_log().map(|_| "none"));
     };
     let time = head
         .time()
@@ -209,7 +212,7 @@ fn snapshots_text(node: &Node) -> String {
         snapshots.len(),
         latest.index,
         latest.term,
-        bytes(latest.size)
+        format_bytes(latest.size)
     )
 }
 
@@ -218,7 +221,7 @@ fn store_text(store: &Store) -> String {
     let Some(len) = store.file_len else {
         return "missing".to_owned();
     };
-    let mut text = format!("{}, transaction {}", bytes(len), store.txid);
+    let mut text = format!("{}, transaction {}", format_bytes(len), store.txid);
     if let Some(free) = store.free_pages {
         text += &format!(", {free} of {} pages free", store.page_count);
     }
@@ -248,7 +251,7 @@ fn entry_table(entries: &VecDeque<EntrySummary>, detail: Detail) -> String {
             entry.kind.to_lowercase(),
         ];
         if detail == Detail::Verbose {
-            row.push(bytes(entry.data_len as u64));
+            row.push(format_bytes(entry.data_len as u64));
         }
         row.push(match (&entry.content, &entry.appended_at) {
             (Some(content), _) => content.clone(),
@@ -291,6 +294,6 @@ pub(super) fn findings_line(finding_count: usize) -> String {
     }
     format!(
         "\nThis state has {}. Run `verify` for details.\n",
-        count(finding_count as u64, "finding", "findings")
+        pluralize(finding_count as u64, "finding", "findings")
     )
 }

@@ -27,11 +27,11 @@ pub(super) fn ensure_complete(
     }
     let dir = StateDir::new(directory);
     let path = one_line(&dir.log_path().to_string_lossy());
-    match check_completeness(&dir, range).map_err(Failure::unable)? {
+    match check_completeness(&dir, range).map_err(Failure::new)? {
         Completeness::Complete => Ok(()),
-        Completeness::Incomplete(defect) => {
-            Err(Failure::unable(defect).at(path).hint(MISSING_ENTRIES_HINT))
-        }
+        Completeness::Incomplete(defect) => Err(Failure::new(defect)
+            .context(path)
+            .hint(MISSING_ENTRIES_HINT)),
         Completeness::Unchecked => {
             notice(format_args!(
                 "note: the pages of {path} were not checked, because the running server changes the file faster than it can be read"

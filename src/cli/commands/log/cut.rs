@@ -8,8 +8,8 @@ use crate::cli::commands::salvage::salvage_failure;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::finding_text;
 use crate::cli::render::json::log::CutOutput;
-use crate::cli::render::progress::Bar;
-use crate::cli::render::replacement_notices::{kept_text, report_recovery};
+use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::replacement_notices::{report_interrupted_replacement, undo_instructions};
 use crate::cli::render::text::{ResultWord, paragraph, result_line};
 use crate::raft::Index;
 use crate::salvage::{CUT_GUARDS, Cut, cut_log};
@@ -61,20 +61,20 @@ impl Options {
             after,
             is_data_loss_allowed,
             self.lock_timeout.get(),
-            &Bar::bytes("cut"),
+            &ProgressBar::bytes("cut"),
         )
         .map_err(salvage_failure)?;
 
         for recovery in &cut.recovered {
-            report_recovery(recovery);
+            report_interrupted_replacement(recovery);
         }
         self.format
             .print(|| render_result(&cut, after), || CutOutput::new(&cut))
-            .map_err(|failure| failure.after("the log was cut"))?;
+            .map_err(|failure| failure.after_success("the log was cut"))?;
         Ok(if cut.refused.is_some() {
-            Verdict::Bad
+            Verdict::Failed
         } else {
-            Verdict::Fine
+            Verdict::Passed
         })
     }
 }
@@ -108,7 +108,7 @@ fn render_result(cut: &Cut, after: Index) -> String {
     let mut text = result_line(ResultWord::Ok, &format!("removed {entries} from the log"));
     if let Some(replaced) = &cut.replaced {
         text.push('\n');
-        text += &kept_text(replaced);
+        text += &undo_instructions(replaced);
     }
     text
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::cli::render::text::bytes;
+use crate::cli::render::text::format_bytes;
 use crate::payload::{Envelope, Head};
 use crate::raft::codec::decode_configuration;
 use crate::raft::{Configuration, Index, Log, LogType, Suffrage};
@@ -48,7 +48,7 @@ impl EntryTable {
             log.index,
             log.term,
             type_name(log.kind),
-            bytes(data.len() as u64)
+            format_bytes(data.len() as u64)
         );
         row.trim_end().to_owned()
     }

@@ -8,14 +8,14 @@ use super::StateDirOption;
 use super::completeness::{MISSING_ENTRIES_HINT, ensure_complete};
 use super::open::{has_corrupt_meta_page, open_log, read_bounds, read_failure};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::output::{Lines, Reader, notice};
-use crate::cli::render::progress::Bar;
+use crate::cli::render::output::{LineStream, PipeReader, notice};
+use crate::cli::render::progress::ProgressBar;
 use crate::raft::Index;
 use crate::report::{Progress, one_line};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
 use crate::state::entries::Indexes;
 use crate::state::snapshots;
-use crate::state::transfer::{Line, payload_directory};
+use crate::state::transfer::{Line, create_payload_directory};
 
 /// Export log entries as JSON lines that `log import` can read
 #[derive(Debug, clap::Args)]
@@ -49,18 +49,19 @@ impl Options {
         let directory = self.directory.path()?;
         ensure_valid_meta_pages(directory)?;
         let bounds = read_bounds("--state-dir", directory)?;
-        let range = self.indexes.clone().unwrap_or_default().within(bounds);
+        let range = self.indexes.clone().unwrap_or_default().to_range(bounds);
         let mut entries = open_log("--state-dir", directory, *range.start())?;
         let payload_dir = self
             .payloads
             .as_deref()
-            .map(payload_directory)
+            .map(create_payload_directory)
             .transpose()
             .context("--payloads: cannot create the directory")
-            .map_err(Failure::unable)?;
+            .map_err(Failure::new)?;
 
-        let mut output = Lines::new();
-        let bar = Bar::printed_entries("export", range.end().0.saturating_sub(range.start().0));
+        let mut output = LineStream::new();
+        let bar =
+            ProgressBar::printed_entries("export", range.end().0.saturating_sub(range.start().0));
         let mut read_count = 0;
         let mut previous: Option<Index> = None;
         let mut last_gap = None;
@@ -76,18 +77,18 @@ impl Options {
 
             let line = Line::new(&log, payload_dir.as_deref())
                 .context("--payloads: cannot write a payload file")
-                .map_err(Failure::unable)?;
-            if output.raw_json(&line)? == Reader::Gone {
-                return Ok(Verdict::Fine);
+                .map_err(Failure::new)?;
+            if output.write_unversioned_json(&line)? == PipeReader::Gone {
+                return Ok(Verdict::Passed);
             }
         }
-        output.end()?;
+        output.finish()?;
 
         if let Some((first, last)) = last_gap {
             report_gap(directory, first, last)?;
         }
         ensure_complete(directory, &range, read_count)?;
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 }
 
@@ -100,7 +101,7 @@ fn ensure_valid_meta_pages(directory: &Path) -> Result<(), Failure> {
         "the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} is corrupt",
         one_line(&directory.to_string_lossy())
     );
-    Err(Failure::unable(error)
+    Err(Failure::new(error)
         .hint("run `verify` for details. To save all entries, run `salvage` with --output-dir"))
 }
 
@@ -114,13 +115,13 @@ fn report_gap(directory: &Path, first: u64, last: u64) -> Result<(), Failure> {
     let text = format!(
         "the export is incomplete. Its last gap is at entries {first} to {last}, so `log import` accepts only the entries from index {next} onwards"
     );
-    let snapshots = snapshots::list(&directory.join(SNAPSHOTS_DIR)).map_err(Failure::unable)?;
+    let snapshots = snapshots::list(&directory.join(SNAPSHOTS_DIR)).map_err(Failure::new)?;
     if snapshots
         .listed
         .first()
         .is_none_or(|newest| newest.index.0 < last)
     {
-        return Err(Failure::unable(anyhow!(text)).hint(MISSING_ENTRIES_HINT));
+        return Err(Failure::new(anyhow!(text)).hint(MISSING_ENTRIES_HINT));
     }
     notice(format_args!(
         "warning: {text}. A snapshot covers the missing entries"

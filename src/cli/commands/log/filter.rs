@@ -103,7 +103,9 @@ impl FilterOptions {
                 "note: {number:#x} is treated as block number {number}. To search for a hash prefix instead, append two dots (..) to the value"
             ));
         }
-        Ok(Some(WantedBlock::Either(number, digits).decided(is_number)))
+        Ok(Some(
+            WantedBlock::Either(number, digits).disambiguate(is_number),
+        ))
     }
 }
 
@@ -115,7 +117,7 @@ fn has_hash_prefix(entries: &Entries, digits: &str) -> Result<bool, Failure> {
     };
     let mut entries = Entries::open_file(entries.path(), Index(0)).map_err(read_failure)?;
     while let Some(log) = entries.next_log().map_err(read_failure)? {
-        if filter.wants(&log) {
+        if filter.matches(&log) {
             return Ok(true);
         }
     }

@@ -11,14 +11,14 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::log::ImportOutput;
-use crate::cli::render::progress::Bar;
-use crate::cli::render::replacement_notices::report_recovery;
-use crate::cli::render::text::{ResultWord, count, fields, paragraph, result_line};
-use crate::durable::{LOCK_TIMEOUT, interrupted, open_given};
-use crate::report::{Progress, one_line, utf8_of};
+use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::replacement_notices::report_interrupted_replacement;
+use crate::cli::render::text::{ResultWord, fields, paragraph, pluralize, result_line};
+use crate::durable::{LOCK_TIMEOUT, find_interrupted_stage, open_input};
+use crate::report::{Progress, one_line, utf8_reader};
 use crate::state::dir::{self, FILE_MODE, LOG_FILE, STABLE_FILE};
 use crate::state::transfer::{self, Error, Imported, LineError};
-use crate::state::{Places, Replacement, Stage};
+use crate::state::{Replacement, ReplacementTargets, Stage};
 
 /// Create a server directory from the output of `log export`. The lines can be in any order
 #[derive(Debug, clap::Args)]
@@ -49,7 +49,7 @@ pub(crate) struct Options {
     payloads: Option<PathBuf>,
 
     /// Page size of the new databases in bytes (a power of two from 1024 to 65536)
-    #[arg(long, value_name = "BYTES", default_value = "4096", value_parser = values::page_size)]
+    #[arg(long, value_name = "BYTES", default_value = "4096", value_parser = values::parse_page_size)]
     page_size: usize,
 
     #[command(flatten)]
@@ -59,26 +59,26 @@ pub(crate) struct Options {
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let directory = self.directory.path()?;
-        let (root, name) = dir::parent_and_name(directory).map_err(Failure::unable)?;
+        let (root, name) = dir::parent_and_name(directory).map_err(Failure::new)?;
         let Some(name) = name.to_str().filter(|name| !name.is_empty()) else {
             let error = anyhow!(
                 "--state-dir: {} does not end with a valid directory name",
                 one_line(&directory.to_string_lossy())
             );
-            return Err(Failure::unable(error));
+            return Err(Failure::new(error));
         };
         if directory.symlink_metadata().is_ok() {
             finish_interrupted_import(&root, name)?;
             return Err(already_exists(directory));
         }
 
-        let lines = open_given(&self.file)
-            .and_then(utf8_of)
+        let lines = open_input(&self.file)
+            .and_then(utf8_reader)
             .with_context(|| self.input_name())
-            .map_err(Failure::unable)?;
+            .map_err(Failure::new)?;
         let replacement = lock_destination(&root, name)?;
         // Another import may have created the directory while this one waited for the lock.
-        if replacement.root().has(name)? {
+        if replacement.root().contains(name)? {
             return Err(already_exists(directory));
         }
         let imported = self.create_server(replacement.stage()?, name, lines)?;
@@ -88,8 +88,8 @@ impl Options {
                 || render_result(directory, imported),
                 || ImportOutput::new(directory, imported),
             )
-            .map_err(|failure| failure.after("the log was imported"))?;
-        Ok(Verdict::Fine)
+            .map_err(|failure| failure.after_success("the log was imported"))?;
+        Ok(Verdict::Passed)
     }
 
     /// Stages both databases of the server `name`, and moves them into place atomically.
@@ -101,7 +101,7 @@ impl Options {
     ) -> Result<Imported, Failure> {
         stage.create_directory(name)?;
 
-        let bar = Bar::bytes("import");
+        let bar = ProgressBar::bytes("import");
         // The length is only an estimate, because a compressed file yields more bytes.
         bar.expect(self.file.metadata().map_or(0, |metadata| metadata.len()));
         let log_file = create_staged_file(&mut stage, name, LOG_FILE)?;
@@ -116,11 +116,11 @@ impl Options {
         let imported = result.map_err(|error| self.import_failure(error))?;
 
         let stable_file = create_staged_file(&mut stage, name, STABLE_FILE)?;
-        transfer::stable(imported.last_term, stable_file, self.page_size)
-            .map_err(Failure::unable)?;
+        transfer::write_term_only_store(imported.last_term, stable_file, self.page_size)
+            .map_err(Failure::new)?;
 
         for recovery in &stage.commit()?.recovered {
-            report_recovery(recovery);
+            report_interrupted_replacement(recovery);
         }
         Ok(imported)
     }
@@ -145,15 +145,17 @@ impl Options {
         );
         let hint =
             needs_payloads.then_some("pass the directory of the payload files with --payloads");
-        Failure::unable(error).at(self.input_name()).with_hint(hint)
+        Failure::new(error)
+            .context(self.input_name())
+            .optional_hint(hint)
     }
 }
 
 /// Takes the locks for creating the server directory `name` in `root`.
 fn lock_destination(root: &Path, name: &str) -> Result<Replacement, dir::Error> {
-    let destination = Places {
+    let destination = ReplacementTargets {
         root: root.to_owned(),
-        is_within: false,
+        is_inside_server: false,
         names: vec![name.to_owned()],
     };
     let mut replacement = Replacement::begin(destination, None, LOCK_TIMEOUT)?;
@@ -164,9 +166,9 @@ fn lock_destination(root: &Path, name: &str) -> Result<Replacement, dir::Error> 
 /// Finishes an import that was killed after it had renamed the directory into place. No other
 /// command would do so.
 fn finish_interrupted_import(root: &Path, name: &str) -> Result<(), Failure> {
-    if interrupted([root])?.is_some() {
-        for recovery in &lock_destination(root, name)?.leave()?.recovered {
-            report_recovery(recovery);
+    if find_interrupted_stage([root])?.is_some() {
+        for recovery in &lock_destination(root, name)?.finish_unchanged()?.recovered {
+            report_interrupted_replacement(recovery);
         }
     }
     Ok(())
@@ -197,7 +199,7 @@ fn render_result(directory: &Path, imported: Imported) -> String {
         last_term,
         reordered,
     } = imported;
-    let entries = count(last_index.0 - first_index.0 + 1, "entry", "entries");
+    let entries = pluralize(last_index.0 - first_index.0 + 1, "entry", "entries");
     let mut details = vec![
         ("Log", format!("index {first_index} to {last_index}")),
         ("Term", last_term.to_string()),
@@ -207,7 +209,7 @@ fn render_result(directory: &Path, imported: Imported) -> String {
             "Sorted",
             format!(
                 "{} out of order",
-                count(reordered, "line was", "lines were")
+                pluralize(reordered, "line was", "lines were")
             ),
         ));
     }

@@ -9,8 +9,8 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::Format;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::log::EntryJson;
-use crate::cli::render::output::{Lines, Reader};
-use crate::cli::render::progress::Bar;
+use crate::cli::render::output::{LineStream, PipeReader};
+use crate::cli::render::progress::ProgressBar;
 use crate::raft::{Log, LogType};
 use crate::report::Progress;
 use crate::state::entries::{Entries, Indexes};
@@ -40,36 +40,39 @@ impl ListOptions {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let directory = self.directory.path()?;
         let bounds = read_bounds("--state-dir", directory)?;
-        let range = self.indexes.clone().unwrap_or_default().within(bounds);
+        let range = self.indexes.clone().unwrap_or_default().to_range(bounds);
         let mut entries = Entries::open(directory, *range.start()).map_err(read_failure)?;
         let filter = self.filter.to_filter(&entries)?;
 
         let table = EntryTable::new(bounds.map_or(*range.start(), |(_, last)| last));
-        let mut output = Lines::new();
-        let bar = Bar::printed_entries("log", range.end().0.saturating_sub(range.start().0));
-        if self.format.get() == Format::Text && output.text(&table.header())? == Reader::Gone {
-            return Ok(Verdict::Fine);
+        let mut output = LineStream::new();
+        let bar =
+            ProgressBar::printed_entries("log", range.end().0.saturating_sub(range.start().0));
+        if self.format.get() == Format::Text
+            && output.write_text(&table.header())? == PipeReader::Gone
+        {
+            return Ok(Verdict::Passed);
         }
 
         let mut read_count = 0;
         while let Some(log) = entries.next_log_up_to(*range.end()).map_err(read_failure)? {
             read_count += 1;
             bar.advance(1);
-            if !filter.wants(&log) {
+            if !filter.matches(&log) {
                 continue;
             }
             let reader = match self.format.get() {
-                Format::Json => output.json(&self.entry_json(&log))?,
-                Format::Text => output.text(&self.entry_text(table, &log))?,
+                Format::Json => output.write_json(&self.entry_json(&log))?,
+                Format::Text => output.write_text(&self.entry_text(table, &log))?,
             };
-            if reader == Reader::Gone {
-                return Ok(Verdict::Fine);
+            if reader == PipeReader::Gone {
+                return Ok(Verdict::Passed);
             }
         }
-        output.end()?;
+        output.finish()?;
 
         ensure_complete(directory, &range, read_count)?;
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 
     /// Renders the table row of an entry, followed by its block if `--payload` was given.

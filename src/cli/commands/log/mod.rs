@@ -90,6 +90,6 @@ impl StateDirOption {
     fn path(&self) -> Result<&Path, Failure> {
         self.state_dir
             .as_deref()
-            .ok_or_else(|| Failure::unable(anyhow!("--state-dir is required")))
+            .ok_or_else(|| Failure::new(anyhow!("--state-dir is required")))
     }
 }

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 
-use crate::cli::failure::{Failure, LOOK_AT_FILE};
+use crate::cli::failure::{Failure, RUN_VERIFY_HINT};
 use crate::cli::render::output::notice;
 use crate::raft::Index;
 use crate::report::one_line;
 use crate::state::dir::LOG_FILE;
 use crate::state::entries::{self, Bounds, Entries};
-use crate::state::{Servers, read_committed};
+use crate::state::{ServerDirs, read_committed};
 
 /// The time to wait before an invalid meta page is read again.
 const META_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -59,8 +59,9 @@ fn has_invalid_meta_page(path: &Path) -> bool {
 
 /// Fails unless `directory` is the directory of one server. `argument` names it in errors.
 pub(crate) fn ensure_single_server(argument: &str, directory: &Path) -> Result<(), Failure> {
-    let servers = Servers::find(directory).map_err(|error| Failure::unable(error).at(argument))?;
-    if servers.is_one() {
+    let servers =
+        ServerDirs::find(directory).map_err(|error| Failure::new(error).context(argument))?;
+    if servers.is_single_server() {
         return Ok(());
     }
 
@@ -72,7 +73,7 @@ pub(crate) fn ensure_single_server(argument: &str, directory: &Path) -> Result<(
         .collect();
     if let [only] = server_paths.as_slice() {
         let error = anyhow!("{argument}: {directory} is the parent of a server directory");
-        return Err(Failure::unable(error).hint(format!("pass the server's directory, {only}")));
+        return Err(Failure::new(error).hint(format!("pass the server's directory, {only}")));
     }
     let error = anyhow!(
         "{argument}: {directory} contains {} servers",
@@ -82,7 +83,7 @@ pub(crate) fn ensure_single_server(argument: &str, directory: &Path) -> Result<(
         "pass the directory of one server: {}",
         server_paths.join(", ")
     );
-    Err(Failure::unable(error).hint(hint))
+    Err(Failure::new(error).hint(hint))
 }
 
 /// Converts an error from reading the log into a failure, with a hint if the file is corrupt.
@@ -91,5 +92,5 @@ pub(super) fn read_failure(error: entries::Error) -> Failure {
         error,
         entries::Error::Bolt { .. } | entries::Error::Entry { .. }
     );
-    Failure::unable(error).with_hint(is_corrupt.then_some(LOOK_AT_FILE))
+    Failure::new(error).optional_hint(is_corrupt.then_some(RUN_VERIFY_HINT))
 }

@@ -13,9 +13,9 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::Format;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::log::{EntryJson, SnapshotMatch};
-use crate::cli::render::output::{Lines, Reader, notice};
-use crate::cli::render::progress::Bar;
-use crate::cli::render::text::{count, paragraph};
+use crate::cli::render::output::{LineStream, PipeReader, notice};
+use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::text::{paragraph, pluralize};
 use crate::payload::StoredHead;
 use crate::raft::Index;
 use crate::report::Progress;
@@ -65,18 +65,18 @@ impl Options {
         if match_count == self.most {
             notice(format_args!(
                 "note: the search stopped after {}. To see more, increase --most",
-                count(match_count, "entry", "entries")
+                pluralize(match_count, "entry", "entries")
             ));
         }
         if match_count > 0 {
-            return Ok(Verdict::Fine);
+            return Ok(Verdict::Passed);
         }
         if let Some(stored) = self.search_snapshots()? {
             self.print_snapshot_match(stored)?;
-            return Ok(Verdict::Fine);
+            return Ok(Verdict::Passed);
         }
         notice("no matching entries found");
-        Ok(Verdict::Bad)
+        Ok(Verdict::Failed)
     }
 
     /// Prints the matching entries of the log, and returns their number.
@@ -90,16 +90,16 @@ impl Options {
         if let Some(number) = self.single_block_number()
             && let Some(index) = entries.find_block(number).map_err(read_failure)?
         {
-            entries = open_log("--state-dir", directory, index)?.few();
+            entries = open_log("--state-dir", directory, index)?.with_small_first_chunk();
         }
 
         let table = EntryTable::new(last_index);
-        let mut output = Lines::new();
+        let mut output = LineStream::new();
         let entry_count = last_index
             .0
             .min(range.end().0)
             .saturating_sub(range.start().0);
-        let mut bar = Some(Bar::entries("search", entry_count));
+        let mut bar = Some(ProgressBar::entries("search", entry_count));
         let mut read_count = 0;
         let mut match_count = 0;
         while match_count < self.most
@@ -109,25 +109,25 @@ impl Options {
             if let Some(bar) = &bar {
                 bar.advance(1);
             }
-            if !filter.wants(&log) {
+            if !filter.matches(&log) {
                 continue;
             }
 
             // The progress bar would be drawn between the rows.
             bar = None;
             if match_count == 0 && self.format.get() == Format::Text {
-                output.text(&table.header())?;
+                output.write_text(&table.header())?;
             }
             match_count += 1;
             let reader = match self.format.get() {
-                Format::Text => output.text(&table.row(&log))?,
-                Format::Json => output.json(&EntryJson::new(&log))?,
+                Format::Text => output.write_text(&table.row(&log))?,
+                Format::Json => output.write_json(&EntryJson::new(&log))?,
             };
-            if reader == Reader::Gone {
+            if reader == PipeReader::Gone {
                 return Ok(match_count);
             }
         }
-        output.end()?;
+        output.finish()?;
 
         if match_count < self.most {
             ensure_complete(directory, &range, read_count)?;
@@ -158,31 +158,31 @@ impl Options {
         let Some(block) = self.filter.block() else {
             return Ok(None);
         };
-        let heads = state::heads_of_snapshots(self.directory.path()?).map_err(Failure::unable)?;
-        Ok(heads.into_iter().find(|stored| block.is(&stored.head)))
+        let heads = state::heads_of_snapshots(self.directory.path()?).map_err(Failure::new)?;
+        Ok(heads.into_iter().find(|stored| block.matches(&stored.head)))
     }
 
     fn print_snapshot_match(&self, stored: StoredHead) -> Result<(), Failure> {
         let StoredHead {
             head, index, term, ..
         } = stored;
-        let mut output = Lines::new();
+        let mut output = LineStream::new();
         match self.format.get() {
             Format::Text => {
                 let text = paragraph(&format!(
                     "The snapshot at index {index} (term {term}) has {head}"
                 ));
-                output.text(text.trim_end())?;
+                output.write_text(text.trim_end())?;
             }
             Format::Json => {
-                output.json(&SnapshotMatch {
+                output.write_json(&SnapshotMatch {
                     snapshot_index: index,
                     snapshot_term: term,
                     block: head,
                 })?;
             }
         }
-        output.end()?;
+        output.finish()?;
         Ok(())
     }
 }

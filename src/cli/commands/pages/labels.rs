@@ -2,7 +2,7 @@
 
 use crate::bolt::{PageUse, Survey};
 use crate::cli::render::json::pages::page_use_name;
-use crate::cli::render::text::filled;
+use crate::cli::render::text::wrap;
 
 /// The maximum number of bytes of a key or value that are shown.
 const MAX_SHOWN_LEN: usize = 24;
@@ -21,7 +21,7 @@ pub(super) fn corrupt_pages_text(survey: &Survey) -> String {
     survey
         .damaged
         .iter()
-        .map(|(page, error)| filled("", 2, &format!("Page {page} is corrupt: {error}")))
+        .map(|(page, error)| wrap("", 2, &format!("Page {page} is corrupt: {error}")))
         .collect()
 }
 

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use crate::bolt::{Meta, Metas};
-use crate::cli::render::text::{bytes, fields, paragraph};
+use crate::cli::render::text::{fields, format_bytes, paragraph};
 
 /// Renders both meta pages, and explains which one bbolt uses.
 pub(super) fn render(metas: &Metas, file_len: u64) -> String {
@@ -44,7 +44,7 @@ fn meta_fields(meta: &Meta) -> String {
     };
     fields(&[
         ("Transaction", meta.txid.to_string()),
-        ("Page size", bytes(u64::from(meta.page_size))),
+        ("Page size", format_bytes(u64::from(meta.page_size))),
         (
             "Root bucket",
             format!("page {}, sequence {}", meta.root.root, meta.root.sequence),

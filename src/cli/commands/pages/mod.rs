@@ -103,7 +103,7 @@ impl Options {
                 |database| Ok(MapOutput::new(&database.survey()?)),
             )?,
         }
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 
     /// Reads one committed transaction of the database with the function that `--format` selects,
@@ -114,10 +114,8 @@ impl Options {
         to_json: impl Fn(&Database) -> Result<Output, bolt::Error>,
     ) -> Result<(), Failure> {
         match self.format.get() {
-            Format::Text => print(&read_committed(&self.file, to_text).map_err(Failure::unable)?),
-            Format::Json => {
-                print_json(&read_committed(&self.file, to_json).map_err(Failure::unable)?)
-            }
+            Format::Text => print(&read_committed(&self.file, to_text).map_err(Failure::new)?),
+            Format::Json => print_json(&read_committed(&self.file, to_json).map_err(Failure::new)?),
         }
     }
 }

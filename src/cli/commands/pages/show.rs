@@ -6,7 +6,7 @@ use super::labels::{key_text, page_use_label, truncated_hex};
 use super::{hex_dump, meta};
 use crate::bolt::{self, PageId, PageKind, PageUse, PageView};
 use crate::cli::render::json::pages::ShowFlags;
-use crate::cli::render::text::{bytes, count, fields, table};
+use crate::cli::render::text::{fields, format_bytes, pluralize, table};
 use crate::state::Database;
 
 /// Renders the header and the content of one page.
@@ -27,7 +27,7 @@ pub(super) fn render(
     let kind_name = header.kind().map_or("unknown type", PageKind::name);
     let mut text = fields(&[
         ("Page", format!("{id} ({})", page_use_label(page_use))),
-        ("Size", bytes(view.bytes.len() as u64)),
+        ("Size", format_bytes(view.bytes.len() as u64)),
         ("Header id", header.id.to_string()),
         ("Flags", format!("{:#06x} ({kind_name})", header.flags)),
         ("Element count", header.count.to_string()),
@@ -73,7 +73,7 @@ fn freelist_text(ids: &[PageId]) -> String {
     };
     format!(
         "{}: {list}\n",
-        count(ids.len() as u64, "free page", "free pages")
+        pluralize(ids.len() as u64, "free page", "free pages")
     )
 }
 
@@ -107,7 +107,7 @@ fn element_rows(view: &PageView, flags: ShowFlags) -> Vec<Vec<String>> {
         rows.push(vec![
             position.to_string(),
             key,
-            bytes(value.len() as u64),
+            format_bytes(value.len() as u64),
             value_text,
         ]);
     }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::labels::key_text;
 use crate::bolt::{self, TreeItem, TreePage};
-use crate::cli::render::text::count;
+use crate::cli::render::text::pluralize;
 use crate::state::Database;
 
 /// Renders the B+ tree with one line per page or inline bucket, indented by its depth.
@@ -36,13 +36,13 @@ fn describe_page(page: &TreePage) -> String {
     };
     _ = write!(line, "{} page {}", page.kind.name(), page.id);
     if page.overflow > 0 {
-        let overflow = count(u64::from(page.overflow), "overflow page", "overflow pages");
+        let overflow = pluralize(u64::from(page.overflow), "overflow page", "overflow pages");
         _ = write!(line, " (with {overflow})");
     }
     _ = write!(
         line,
         ": {}",
-        count(page.count as u64, "element", "elements")
+        pluralize(page.count as u64, "element", "elements")
     );
     if let Some((first, last)) = &page.keys {
         _ = write!(line, ", keys {} to {}", key_text(first), key_text(last));

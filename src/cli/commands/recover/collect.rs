@@ -8,7 +8,7 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::recover::CollectOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::stray_files;
-use crate::cli::render::text::{ResultWord, count};
+use crate::cli::render::text::{ResultWord, pluralize};
 use crate::recover::{self, CollectedFile};
 use crate::report::one_line;
 
@@ -49,7 +49,7 @@ pub(crate) struct Options {
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let collected = recover::collect(&self.directory)?;
-        stray_files::note_in(&self.directory);
+        stray_files::note_strays_in(&self.directory);
         for server in &collected.servers {
             if server.facts.running {
                 notice(format_args!(
@@ -64,12 +64,12 @@ impl Options {
             || self.render_text(&collected),
             || CollectOutput::new(&collected, &self.output),
         )?;
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 
     /// Renders the result on a single line, however long the path is.
     fn render_text(&self, collected: &CollectedFile) -> String {
-        let servers = count(collected.servers.len() as u64, "server", "servers");
+        let servers = pluralize(collected.servers.len() as u64, "server", "servers");
         format!(
             "{}: wrote a summary of the Raft state of {servers} to {}\n",
             ResultWord::Ok.as_str(),

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context, anyhow};
 
 use crate::cli::failure::Failure;
-use crate::cli::render::output_file::free_plan;
+use crate::cli::render::output_file::unused_plan_name;
 use crate::durable::{parent, read_file};
 use crate::report::one_line;
 
@@ -19,7 +19,7 @@ pub(super) fn write_new(path: &Path, content: &[u8]) -> Result<(), Failure> {
         }
         result => result
             .with_context(|| format!("--output: writing {}", one_line(&path.to_string_lossy())))
-            .map_err(Failure::unable),
+            .map_err(Failure::new),
     }
 }
 
@@ -44,7 +44,7 @@ fn ensure_same_content(path: &Path, content: &[u8]) -> Result<(), Failure> {
     );
     let hint = format!(
         "keep the existing file, because it may be in use, and pass another name, such as --output {}",
-        free_plan()
+        unused_plan_name()
     );
     Err(Failure::refused(error).hint(hint))
 }

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use super::is_refused_by;
 use crate::backup;
-use crate::cli::leads;
+use crate::cli::leader_guard;
 use crate::cli::render::shell::plan_command;
-use crate::cli::render::text::{path_word, word};
+use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::durable::parent;
 use crate::report::{FindingId, flag_with_value};
 use crate::restore::{Rename, RestorePlan};
-use crate::verify::{Lead, Outlook, Report, Sequence, verify_all};
+use crate::verify::{Lead, Report, Sequence, StartupForecast, verify_all};
 
 /// The safety checks which report that the restore could lose data.
 const DATA_LOSS_CHECKS: [FindingId; 5] = [
@@ -41,13 +41,13 @@ pub(super) fn refusal_hint(
     state_dir: &Path,
 ) -> String {
     if is_refused_by(plan, FindingId::RestoreClusterHasLeader) {
-        return leads::INSTEAD.to_owned();
+        return leader_guard::OTHER_LEADER_HINT.to_owned();
     }
     if let Some(rename) = rename {
         return format!(
             "the state directory belongs to another cluster. To replace that cluster with the backup and keep its ids and addresses, run:\n  op-conductor-init restore {} {}{}{}",
-            path_word(&plan.backup),
-            path_word(state_dir),
+            shell_quote_path(&plan.backup),
+            shell_quote_path(state_dir),
             rename_flag("--rename-server", &rename.servers),
             rename_flag("--rename-address", &rename.addresses),
         );
@@ -68,7 +68,7 @@ pub(super) fn refusal_hint(
 /// restore.
 pub(super) fn restart_hint(plan: &RestorePlan, state_dir: &Path) -> String {
     let current_state = verify_all(&[state_dir], None, &()).ok();
-    let verify = format!("op-conductor-init verify {}", path_word(state_dir));
+    let verify = format!("op-conductor-init verify {}", shell_quote_path(state_dir));
     match choose_restart_method(plan, current_state.as_ref()) {
         RestartMethod::RepairServer => {
             format!("to see how to repair this server without a restore, run:\n  {verify}")
@@ -102,7 +102,7 @@ fn choose_restart_method(plan: &RestorePlan, current_state: Option<&Report>) -> 
 
 /// Returns whether the state has no errors, elects a leader, and lets that leader sequence.
 fn is_healthy(report: &Report) -> bool {
-    let Outlook { lead, sequence, .. } = &report.outlook;
+    let StartupForecast { lead, sequence, .. } = &report.outlook;
     report.counts().errors == 0
         && matches!(lead, Lead::One(_))
         && matches!(sequence, Sequence::On { .. })
@@ -141,5 +141,5 @@ fn rename_flag(flag: &str, renames: &[(String, String)]) -> String {
         .iter()
         .map(|(old, new)| format!("{old}={new}"))
         .collect();
-    format!(" {}", flag_with_value(flag, &word(&pairs.join(","))))
+    format!(" {}", flag_with_value(flag, &shell_quote(&pairs.join(","))))
 }

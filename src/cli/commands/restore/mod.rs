@@ -8,30 +8,31 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
+use clap::Args;
 use clap::builder::PossibleValuesParser;
-use clap::{Arg, Args};
 
 pub(crate) use self::positional::assign_backup_argument;
 use super::backups::report_skipped;
 use super::replaced_state::discard_replaced;
 use crate::backup::{self, Selection, SkippedBackup};
-use crate::cli::args::argv::Line;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption, StateDirOption};
 use crate::cli::args::unsafe_head::ClientOptions;
 use crate::cli::args::values::{self, Format};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::leads;
+use crate::cli::leader_guard;
 use crate::cli::render::findings::summarize_for_quiet;
 use crate::cli::render::json::restore::{RestoreOutput, RestoreStatus};
-use crate::cli::render::output::{notice, print_before_question};
-use crate::cli::render::progress::Bar;
-use crate::cli::render::prompt::confirmed;
-use crate::cli::render::replacement_notices::{report_moved, report_others, report_recovery};
-use crate::cli::render::text::listed;
+use crate::cli::render::output::{notice, print_even_if_quiet};
+use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::prompt::confirm;
+use crate::cli::render::replacement_notices::{
+    report_interrupted_replacement, report_moved_files, report_other_entries,
+};
+use crate::cli::render::text::name_list;
 use crate::payload::Head;
-use crate::recover::never_sequences;
+use crate::recover::explain_head_mismatch;
 use crate::report::{Finding, FindingId, one_line};
-use crate::restore::{self, Error, GUARDS, Prepared, Rename, RestoreOptions, RestorePlan};
+use crate::restore::{self, Error, GUARDS, PreparedRestore, Rename, RestoreOptions, RestorePlan};
 use crate::state::Validity;
 
 const HELP: &str = "\
@@ -126,16 +127,7 @@ pub(crate) struct Options {
 }
 
 fn parse_rename(text: &str) -> Result<(String, String), String> {
-    values::pair(text, "OLD=NEW")
-}
-
-/// The former name of [`assign_backup_argument`].
-#[deprecated(since = "TEMP", note = "renamed to `assign_backup_argument`")]
-pub(crate) fn place_backup(
-    line: &mut Line<'_>,
-    is_set: impl Fn(&Arg) -> bool,
-) -> Result<(), Failure> {
-    assign_backup_argument(line, is_set)
+    values::parse_pair(text, "OLD=NEW")
 }
 
 impl Options {
@@ -157,7 +149,7 @@ impl Options {
                 || text::render_dry_run(plan),
                 || RestoreOutput::new(RestoreStatus::Planned, plan, &skipped, None),
             )?;
-            return Ok(Verdict::Fine);
+            return Ok(Verdict::Passed);
         }
 
         if self.discard_replaced {
@@ -168,10 +160,10 @@ impl Options {
             self.format.print(String::new, || {
                 RestoreOutput::new(RestoreStatus::Declined, plan, &skipped, None)
             })?;
-            return Ok(Verdict::Bad);
+            return Ok(Verdict::Failed);
         }
         self.commit(prepared, &skipped)?;
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 
     /// Returns the backup to restore, and the corrupt backups that were skipped in favor of it.
@@ -183,7 +175,7 @@ impl Options {
         if restore::has_record(&self.backup_dir) {
             return Ok((self.backup_dir.clone(), Vec::new()));
         }
-        match restore::open(&self.backup_dir) {
+        match restore::open_backup(&self.backup_dir) {
             Ok(_) => return Ok((self.backup_dir.clone(), Vec::new())),
             // The path is a directory of backups.
             Err(Error::Backup(backup::Error::Parent { .. })) => {}
@@ -216,7 +208,7 @@ impl Options {
     }
 
     /// Stages the backup, and compares it with the current state.
-    fn prepare(&self, backup: &Path) -> Result<Prepared, Failure> {
+    fn prepare(&self, backup: &Path) -> Result<PreparedRestore, Failure> {
         let rename = Rename {
             servers: self.rename_server.clone(),
             addresses: self.rename_address.clone(),
@@ -229,15 +221,16 @@ impl Options {
         options.allow = &self.allow;
         options.lock_timeout = self.lock_timeout.get();
 
-        let prepared =
-            restore::prepare(&options, &Bar::bytes("restore")).map_err(|error| match error {
-                Error::UnknownNode { .. } => Failure::from(error).at("--node"),
+        let prepared = restore::prepare(&options, &ProgressBar::bytes("restore")).map_err(
+            |error| match error {
+                Error::UnknownNode { .. } => Failure::from(error).context("--node"),
                 error => error.into(),
-            })?;
+            },
+        )?;
         if !prepared.plan.left_out.is_empty() {
             notice(format_args!(
                 "note: these files in the backup are not Raft state and will not be restored: {}",
-                listed(&prepared.plan.left_out)
+                name_list(&prepared.plan.left_out)
             ));
         }
         Ok(prepared)
@@ -245,7 +238,7 @@ impl Options {
 
     /// Runs the safety checks that query the running cluster and the execution client, and applies
     /// `--allow` to the plan's findings.
-    fn run_live_checks(&self, prepared: &mut Prepared) -> Result<(), Failure> {
+    fn run_live_checks(&self, prepared: &mut PreparedRestore) -> Result<(), Failure> {
         let plan = &mut prepared.plan;
         // No server loses data in a lossless undo, so it does not matter whether another server is
         // the leader.
@@ -253,7 +246,7 @@ impl Options {
             let active_leader = find_active_leader(plan);
             plan.findings.extend(active_leader);
         }
-        plan.judge(&self.allow);
+        plan.apply_overrides(&self.allow);
 
         if is_refused_by(plan, FindingId::RestoreClusterHasLeader) {
             return Ok(());
@@ -264,9 +257,9 @@ impl Options {
     /// Refuses the restore if op-conductor could not sequence on the restored unsafe head, given
     /// the execution client's latest block.
     fn check_execution_client(&self, plan: &RestorePlan) -> Result<(), Failure> {
-        let client_head = self.client.latest()?;
+        let client_head = self.client.fetch_latest()?;
         if let (Some(restored_head), Some(client_head)) = (restored_head(plan), client_head)
-            && let Some(reason) = never_sequences(
+            && let Some(reason) = explain_head_mismatch(
                 &restored_head,
                 &client_head,
                 "the unsafe head of the backup",
@@ -281,7 +274,11 @@ impl Options {
     }
 
     /// Prints the failed safety checks, and ends the command with a refusal.
-    fn refuse(&self, prepared: &Prepared, skipped: &[SkippedBackup]) -> Result<Verdict, Failure> {
+    fn refuse(
+        &self,
+        prepared: &PreparedRestore,
+        skipped: &[SkippedBackup],
+    ) -> Result<Verdict, Failure> {
         let plan = &prepared.plan;
         summarize_for_quiet(&plan.findings, "");
         self.format.print(
@@ -294,24 +291,24 @@ impl Options {
             plan.refused_by.join(", ")
         );
         let hint = hints::refusal_hint(plan, prepared.names.as_ref(), self.state_dir.path());
-        Err(Failure::refused(error).hint(hint).after_answer())
+        Err(Failure::refused(error).hint(hint).after_printed_result())
     }
 
     /// Shows the planned changes, and returns whether the operator confirms them.
     fn confirm(&self, plan: &RestorePlan) -> Result<bool, Failure> {
         if self.format.get() == Format::Text {
-            print_before_question(&(text::render_preview(plan) + "\n"))?;
+            print_even_if_quiet(&(text::render_preview(plan) + "\n"))?;
         }
-        confirmed(&text::confirmation_question(plan))
+        confirm(&text::confirmation_question(plan))
     }
 
     /// Replaces the current state with the staged backup, and prints the result.
-    fn commit(&self, prepared: Prepared, skipped: &[SkippedBackup]) -> Result<(), Failure> {
+    fn commit(&self, prepared: PreparedRestore, skipped: &[SkippedBackup]) -> Result<(), Failure> {
         let (plan, result) = prepared.commit();
         let mut replaced = None;
         if let Some(committed) = result? {
             for recovery in &committed.recovered {
-                report_recovery(recovery);
+                report_interrupted_replacement(recovery);
             }
             replaced = committed.replaced;
         }
@@ -324,7 +321,7 @@ impl Options {
         report_unrestored_servers(&plan);
         let kept = kept.as_deref();
         if let Some(kept) = kept {
-            report_moved(kept);
+            report_moved_files(kept);
         }
 
         // Without --force, the details were shown before the prompt.
@@ -338,7 +335,7 @@ impl Options {
                 || render(&plan, kept),
                 || RestoreOutput::new(RestoreStatus::Restored, &plan, skipped, kept),
             )
-            .map_err(|failure| failure.after("the backup was restored"))
+            .map_err(|failure| failure.after_success("the backup was restored"))
     }
 }
 
@@ -365,7 +362,7 @@ fn find_active_leader(plan: &RestorePlan) -> Option<Finding> {
         .nodes
         .iter()
         .find_map(|node| node.after.as_ref()?.configuration.as_ref());
-    leads::others_lead(
+    leader_guard::check_no_other_leader(
         &directories,
         configuration.map_or(&[], |configuration| &configuration.servers),
     )
@@ -415,7 +412,7 @@ fn report_unrestored_servers(plan: &RestorePlan) {
             .nodes
             .iter()
             .filter_map(|node| node.directory.file_name()?.to_str());
-        report_others(&plan.root, restored_names);
+        report_other_entries(&plan.root, restored_names);
     }
 }
 
@@ -427,7 +424,7 @@ mod tests {
     #[test]
     fn read_only_volume_error_suggests_dry_run() {
         let error =
-            IoError::when("creating", Path::new("x"))(io::ErrorKind::ReadOnlyFilesystem.into());
+            IoError::context("creating", Path::new("x"))(io::ErrorKind::ReadOnlyFilesystem.into());
         assert!(
             Failure::from(Error::Durable(error.into()))
                 .to_string()

@@ -3,7 +3,7 @@
 use anyhow::anyhow;
 use clap::Arg;
 
-use crate::cli::args::argv::Line;
+use crate::cli::args::argv::Argv;
 use crate::cli::failure::Failure;
 use crate::durable::parent;
 use crate::restore::is_replaced;
@@ -17,7 +17,7 @@ const LATEST: &str = "latest";
 /// `--state-dir`. `latest` is removed, so that the environment supplies `--backup-dir`.
 /// `is_set_in_environment` returns whether the environment has a value for a flag.
 pub(crate) fn assign_backup_argument(
-    line: &mut Line<'_>,
+    line: &mut Argv<'_>,
     is_set_in_environment: impl Fn(&Arg) -> bool,
 ) -> Result<(), Failure> {
     let (Some(backup_flag), Some(state_flag)) =
@@ -25,7 +25,7 @@ pub(crate) fn assign_backup_argument(
     else {
         return Ok(());
     };
-    if line.verb().get_name() != "restore" || line.has(backup_flag) {
+    if line.invoked_command().get_name() != "restore" || line.has(backup_flag) {
         return Ok(());
     }
 
@@ -45,7 +45,7 @@ pub(crate) fn assign_backup_argument(
         let error = anyhow!(
             "`{LATEST}` requires the environment variable OP_CONDUCTOR_INIT_BACKUP_DIR, which is not set"
         );
-        return Err(Failure::unable(error)
+        return Err(Failure::new(error)
             .hint("set the variable, or pass the directory that contains the backups"));
     }
     Ok(())

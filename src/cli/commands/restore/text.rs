@@ -5,10 +5,10 @@ use std::path::Path;
 use super::restored_head;
 use crate::backup::NodeInfo;
 use crate::cli::render::findings::findings_text;
-use crate::cli::render::replacement_notices::kept_text;
+use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::shell::plan_command;
 use crate::cli::render::text::{
-    ResultWord, bytes, count, narrow_table, or_dash, paragraph, result_line,
+    ResultWord, format_bytes, narrow_table, or_dash, paragraph, pluralize, result_line,
 };
 use crate::payload::Head;
 use crate::report::{Severity, one_line};
@@ -19,7 +19,10 @@ const MAX_LISTED_FILES: usize = 40;
 
 /// Renders the result of a restore. `kept` is the directory that holds the old state.
 pub(super) fn render_success(plan: &RestorePlan, kept: Option<&Path>) -> String {
-    join_sections(&[success_line(plan), kept.map(kept_text).unwrap_or_default()])
+    join_sections(&[
+        success_line(plan),
+        kept.map(undo_instructions).unwrap_or_default(),
+    ])
 }
 
 /// Renders the result of a restore together with its changes and findings.
@@ -29,13 +32,13 @@ pub(super) fn render_detailed_success(plan: &RestorePlan, kept: Option<&Path>) -
         comparison_text(plan),
         unsafe_head_text(plan),
         findings_text(&plan.findings),
-        kept.map(kept_text).unwrap_or_default(),
+        kept.map(undo_instructions).unwrap_or_default(),
     ])
 }
 
 /// Renders the planned changes, and the safety checks that refused them.
 pub(super) fn render_refusal(plan: &RestorePlan) -> String {
-    let checks = count(
+    let checks = pluralize(
         plan.refused_by.len() as u64,
         "safety check",
         "safety checks",
@@ -124,7 +127,7 @@ fn success_word(plan: &RestorePlan) -> ResultWord {
 }
 
 fn server_count(plan: &RestorePlan) -> String {
-    count(plan.nodes.len() as u64, "server", "servers")
+    pluralize(plan.nodes.len() as u64, "server", "servers")
 }
 
 /// Joins the sections that are not empty, with one empty line between them.
@@ -174,10 +177,12 @@ fn unsafe_head_text(plan: &RestorePlan) -> String {
 /// Renders the sizes of the files that the restore replaces, creates or removes.
 fn files_text(plan: &RestorePlan) -> String {
     let rows = plan.files.iter().take(MAX_LISTED_FILES).map(|file| {
-        let restored_size = file.after.map_or_else(|| "removed".to_owned(), bytes);
+        let restored_size = file
+            .after
+            .map_or_else(|| "removed".to_owned(), format_bytes);
         vec![
             file.path.display().to_string(),
-            or_dash(file.now.map(bytes)),
+            or_dash(file.now.map(format_bytes)),
             restored_size,
         ]
     });
@@ -221,7 +226,7 @@ fn node_row(
     match info {
         Some(info) => row.extend([
             info.current_term.to_string(),
-            or_dash(info.last()),
+            or_dash(info.highest_index()),
             info.last_term.to_string(),
             or_dash(info.unsafe_head.as_ref().map(|head| head.number)),
         ]),

@@ -10,8 +10,8 @@ use crate::cli::args::shared::{FormatOption, LockTimeoutOption, StateDirOption};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::summarize_for_quiet;
 use crate::cli::render::json::salvage::SalvageOutput;
-use crate::cli::render::progress::Bar;
-use crate::cli::render::replacement_notices::report_recovery;
+use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::replacement_notices::report_interrupted_replacement;
 use crate::salvage::{self, Error, WhichLog};
 use crate::state::compact::Destination;
 
@@ -93,7 +93,7 @@ impl Options {
             MetaPage::Newer => WhichLog::Newest,
             MetaPage::Older => WhichLog::Older,
         };
-        let bar = Bar::bytes("salvage");
+        let bar = ProgressBar::bytes("salvage");
         let salvaged = salvage::salvage(
             self.state_dir.path(),
             log_version,
@@ -104,16 +104,16 @@ impl Options {
         .map_err(salvage_failure)?;
 
         for recovery in &salvaged.recovered {
-            report_recovery(recovery);
+            report_interrupted_replacement(recovery);
         }
         summarize_for_quiet(salvaged.damage.iter().chain(&salvaged.doubts), "");
         self.format
             .print(|| text::render(&salvaged), || SalvageOutput::new(&salvaged))
-            .map_err(|failure| failure.after("the state was salvaged"))?;
+            .map_err(|failure| failure.after_success("the state was salvaged"))?;
         Ok(if salvaged.nothing_lost {
-            Verdict::Fine
+            Verdict::Passed
         } else {
-            Verdict::Bad
+            Verdict::Failed
         })
     }
 }
@@ -126,6 +126,6 @@ pub(super) fn salvage_failure(error: Error) -> Failure {
         Error::Exchanged { .. } => {
             Failure::refused(error).hint("stop the server and swap the names of the two files")
         }
-        _ => Failure::unable(error),
+        _ => Failure::new(error),
     }
 }

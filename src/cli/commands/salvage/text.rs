@@ -1,8 +1,8 @@
 //! The text output of `salvage`.
 
 use crate::cli::render::findings::finding_text;
-use crate::cli::render::next_steps::{Step, next_steps};
-use crate::cli::render::replacement_notices::kept_text;
+use crate::cli::render::next_steps::{NextStep, next_steps};
+use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::text::{ResultWord, fields, result_line, table};
 use crate::report::Finding;
 use crate::salvage::{Origin, Salvaged, Span};
@@ -27,7 +27,7 @@ pub(super) fn render(salvaged: &Salvaged) -> String {
         ));
     }
     if let Some(replaced) = &salvaged.replaced {
-        sections.push(kept_text(replaced));
+        sections.push(undo_instructions(replaced));
     }
     if !salvaged.nothing_lost {
         sections.push(steps_after_data_loss());
@@ -109,11 +109,11 @@ fn findings_section(title: &str, findings: &[Finding]) -> String {
 
 fn steps_after_data_loss() -> String {
     next_steps(&[
-        Step::new("Do not start op-conductor on this state."),
-        Step::new(
+        NextStep::new("Do not start op-conductor on this state."),
+        NextStep::new(
             "If a quorum of the other servers is healthy, remove this server from the cluster and re-add it with an empty directory. See docs/runbooks/replace-server.md",
         ),
-        Step::new(
+        NextStep::new(
             "If there is no quorum, recover the cluster from the remaining state with `recover plan`. See docs/runbooks/disaster-recovery.md",
         ),
     ])

@@ -15,7 +15,7 @@ use crate::cli::render::findings::summarize_for_quiet;
 use crate::cli::render::json::snapshot::{SnapshotCheckOutput, SnapshotJson, SnapshotListOutput};
 use crate::report::{Finding, Severity, one_line};
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::snapshots::{self, Ignored, Snapshots, StateFile, numbers_in};
+use crate::state::snapshots::{self, Ignored, Snapshots, StateFile, parse_snapshot_name};
 
 /// The maximum number of times that the snapshots are read if a running server keeps removing them.
 const MAX_ATTEMPTS: u32 = 10;
@@ -65,7 +65,7 @@ enum SnapshotCommand {
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let Some(state_dir) = &self.state_dir else {
-            return Err(Failure::unable(anyhow!("--state-dir is required")));
+            return Err(Failure::new(anyhow!("--state-dir is required")));
         };
         ensure_single_server("--state-dir", state_dir)?;
 
@@ -83,7 +83,7 @@ impl Options {
             || text::render_list(&snapshots, &states),
             || SnapshotListOutput::new(&snapshots, &states),
         )?;
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 
     /// Shows the snapshot with this id or directory name, or by default the latest one.
@@ -101,7 +101,7 @@ impl Options {
             || text::render_snapshot(meta, state),
             || SnapshotJson::new(meta, state),
         )?;
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 
     /// Checks the snapshots that Raft lists, and reports those that it ignores.
@@ -111,9 +111,9 @@ impl Options {
         })?;
         findings.extend(ignored_snapshot_findings(&snapshots)?);
         let verdict = if is_latest_unusable(&snapshots, &findings) {
-            Verdict::Bad
+            Verdict::Failed
         } else {
-            Verdict::Fine
+            Verdict::Passed
         };
 
         let snapshot_count = snapshots.listed.len();
@@ -141,7 +141,7 @@ fn read_with_retry<T>(
     loop {
         let snapshots = snapshots::list(directory)
             .with_context(|| one_line(&directory.to_string_lossy()))
-            .map_err(Failure::unable)?;
+            .map_err(Failure::new)?;
         let result = read(directory, &snapshots);
         if attempt == MAX_ATTEMPTS
             || snapshots
@@ -173,7 +173,7 @@ fn ignored_snapshot_findings(snapshots: &Snapshots) -> Result<Vec<Finding>, Fail
         match reason {
             Ignored::Unfinished => {}
             Ignored::Unreadable(error) if error.source.kind() != io::ErrorKind::NotFound => {
-                return Err(Failure::unable(anyhow!("{error}")));
+                return Err(Failure::new(anyhow!("{error}")));
             }
             _ => findings.push(reason.finding(name)),
         }
@@ -192,7 +192,7 @@ fn is_latest_unusable(snapshots: &Snapshots, findings: &[Finding]) -> bool {
         .ignored
         .iter()
         .filter(|(_, reason)| !matches!(reason, Ignored::Unfinished))
-        .filter_map(|(name, _)| numbers_in(name))
+        .filter_map(|(name, _)| parse_snapshot_name(name))
         .any(|[term, index, _]| Some((term, index)) > latest_listed);
     is_latest_ignored
         || findings
@@ -203,7 +203,7 @@ fn is_latest_unusable(snapshots: &Snapshots, findings: &[Finding]) -> bool {
 /// Returns the failure for a snapshot that does not exist. The hint lists those that do.
 fn not_found(directory: &Path, snapshots: &Snapshots, id: Option<&str>) -> Failure {
     let directory = one_line(&directory.to_string_lossy());
-    let failure = Failure::unable(match id {
+    let failure = Failure::new(match id {
         Some(id) => anyhow!("snapshot {} was not found in {directory}", one_line(id)),
         None => anyhow!("no snapshots were found in {directory}"),
     });

@@ -4,7 +4,7 @@ use crate::cli::commands::info::server_text::members_text;
 use crate::cli::failure::Verdict;
 use crate::cli::render::findings::finding_text;
 use crate::cli::render::text::{
-    ResultWord, bytes, count, fields, or_dash, paragraph, result_line, table,
+    ResultWord, fields, format_bytes, or_dash, paragraph, pluralize, result_line, table,
 };
 use crate::raft::SnapshotMeta;
 use crate::report::Finding;
@@ -46,7 +46,7 @@ fn list_row(meta: &SnapshotMeta, state: Option<StateFile>) -> Vec<String> {
         meta.id.clone(),
         meta.index.to_string(),
         meta.term.to_string(),
-        bytes(meta.size),
+        format_bytes(meta.size),
         or_dash(head.map(|head| head.number)),
         meta.configuration.servers.len().to_string(),
         checksum.to_owned(),
@@ -65,7 +65,7 @@ pub(super) fn render_snapshot(meta: &SnapshotMeta, state: Option<StateFile>) -> 
         ("Snapshot", meta.id.clone()),
         ("Index", meta.index.to_string()),
         ("Term", meta.term.to_string()),
-        ("Size", bytes(meta.size)),
+        ("Size", format_bytes(meta.size)),
         ("Checksum", checksum),
     ];
     match state.map(|state| state.head) {
@@ -98,9 +98,9 @@ pub(super) fn check_result_line(
     snapshot_count: usize,
     findings: &[Finding],
 ) -> String {
-    let checked = count(snapshot_count as u64, "snapshot", "snapshots");
-    let problems = count(findings.len() as u64, "problem", "problems");
-    if verdict == Verdict::Bad {
+    let checked = pluralize(snapshot_count as u64, "snapshot", "snapshots");
+    let problems = pluralize(findings.len() as u64, "problem", "problems");
+    if verdict == Verdict::Failed {
         result_line(
             ResultWord::Failed,
             &format!("the latest snapshot is unusable ({checked} checked, {problems} found)"),

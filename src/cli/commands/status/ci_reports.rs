@@ -4,8 +4,8 @@ use std::path::Path;
 
 use super::Answer;
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::output::print_commands;
-use crate::cli::render::output_file::{refuse_one_file, write_report};
+use crate::cli::render::output::print_workflow_commands;
+use crate::cli::render::output_file::{check_distinct_reports, write_report};
 use crate::cli::render::{github, html, junit};
 use crate::report::Severity;
 
@@ -15,11 +15,11 @@ pub(crate) fn write_reports(
     junit_file: Option<&Path>,
     html_file: Option<&Path>,
 ) -> Result<(), Failure> {
-    refuse_one_file(junit_file, html_file)?;
+    check_distinct_reports(junit_file, html_file)?;
     if let Some(file) = junit_file {
         junit::write(
             file,
-            junit::of_verdict("verify", "cluster", answer.verdict, &answer.text),
+            junit::verdict_suite("verify", "cluster", answer.verdict, &answer.text),
         )?;
     }
     if let Some(file) = html_file {
@@ -37,14 +37,14 @@ pub(crate) fn print_for_github(answer: &Answer) -> Result<(), Failure> {
     let result = result_word(answer.verdict);
     github::add_summary(&format!(
         "## verify: {result}\n\n{}\n",
-        github::cell_text(&answer.text)
+        github::escape_markdown(&answer.text)
     ))?;
-    let severity = if answer.verdict == Verdict::Fine {
+    let severity = if answer.verdict == Verdict::Passed {
         Severity::Note
     } else {
         Severity::Error
     };
-    print_commands(&github::annotations_of([(
+    print_workflow_commands(&github::render_annotations([(
         severity,
         format!("verify: {result}"),
         answer.text.clone(),
@@ -53,8 +53,8 @@ pub(crate) fn print_for_github(answer: &Answer) -> Result<(), Failure> {
 
 fn result_word(verdict: Verdict) -> &'static str {
     match verdict {
-        Verdict::Fine => "OK",
-        Verdict::Bad => "FAILED",
+        Verdict::Passed => "OK",
+        Verdict::Failed => "FAILED",
         Verdict::Inconclusive => "INCOMPLETE",
     }
 }

@@ -20,11 +20,11 @@ use text::{page, said};
 
 use crate::cli::failure::Verdict;
 use crate::cli::render::actions::{ActionId, RenderedStep};
-use crate::cli::render::text::path_word;
-use crate::host::Conductor;
+use crate::cli::render::text::shell_quote_path;
+use crate::host::ConductorProcess;
 use crate::host::threads::map_concurrently;
 use crate::report::one_line;
-use crate::status::{Limits, Live, Local, Place, Silence};
+use crate::status::{Limits, Live, Local, ProbeError, RpcAddress};
 
 /// What is said of a cluster.
 #[derive(Debug)]
@@ -40,15 +40,19 @@ pub(crate) struct Answer {
 
 /// The answers for these op-conductors of a machine, the worst first. `own` is the network of this
 /// process.
-pub(crate) fn here(conductors: &[Conductor], own: Option<u64>, limits: Limits) -> Vec<Answer> {
-    let mut by_network: BTreeMap<Option<u64>, Vec<Conductor>> = BTreeMap::new();
+pub(crate) fn here(
+    conductors: &[ConductorProcess],
+    own: Option<u64>,
+    limits: Limits,
+) -> Vec<Answer> {
+    let mut by_network: BTreeMap<Option<u64>, Vec<ConductorProcess>> = BTreeMap::new();
     for conductor in conductors {
         by_network
             .entry(conductor.network)
             .or_default()
             .push(conductor.clone());
     }
-    let groups: Vec<Vec<Conductor>> = by_network.into_values().collect();
+    let groups: Vec<Vec<ConductorProcess>> = by_network.into_values().collect();
     let caller = thread::current().id();
     let mut answers = answer_each(
         &groups,
@@ -65,7 +69,7 @@ pub(crate) fn here(conductors: &[Conductor], own: Option<u64>, limits: Limits) -
                     name(first),
                     "no thread could be started to enter its network namespace",
                 )]
-            } else if first.enter() {
+            } else if first.enter_netns() {
                 check_clusters(group, first.pid, limits)
             } else {
                 group.iter().map(out_of_reach).collect()
@@ -73,15 +77,15 @@ pub(crate) fn here(conductors: &[Conductor], own: Option<u64>, limits: Limits) -
         },
     );
     answers.sort_by_key(|answer| match answer.verdict {
-        Verdict::Bad => 0,
+        Verdict::Failed => 0,
         Verdict::Inconclusive => 1,
-        Verdict::Fine => 2,
+        Verdict::Passed => 2,
     });
     answers
 }
 
 /// The answer of the cluster of the op-conductor at `url`.
-pub(crate) fn elsewhere(url: &Place, limits: Limits) -> Result<Answer, Silence> {
+pub(crate) fn elsewhere(url: &RpcAddress, limits: Limits) -> Result<Answer, ProbeError> {
     Live::of_url(url, limits).map(|live| of_live(url.to_string(), live, None))
 }
 
@@ -112,7 +116,11 @@ pub(crate) fn text(answers: &[Answer], has_steps: bool) -> String {
 
 /// Returns one answer per cluster for op-conductors of one network namespace. `apart` is as for
 /// [`of_live`].
-fn check_clusters(conductors: &[Conductor], apart: Option<u32>, limits: Limits) -> Vec<Answer> {
+fn check_clusters(
+    conductors: &[ConductorProcess],
+    apart: Option<u32>,
+    limits: Limits,
+) -> Vec<Answer> {
     let mut answers = Vec::new();
     let mut locals = Vec::new();
     let results = map_concurrently(conductors, |conductor| {
@@ -199,7 +207,7 @@ fn judge(cluster: Vec<Local>, apart: Option<u32>, limits: Limits) -> Answer {
         .filter(is_alone)
         .find_map(|local| steps::fault(local, None).err())
     {
-        return step_alone(name, *step, Verdict::Bad);
+        return step_alone(name, *step, Verdict::Failed);
     }
     let is_own = |local: &Local| {
         let own = local.servers.iter().find(|it| it.id == local.it.id);
@@ -223,14 +231,14 @@ fn judge(cluster: Vec<Local>, apart: Option<u32>, limits: Limits) -> Answer {
     step_alone(name, step, Verdict::Inconclusive)
 }
 
-fn name(it: &Conductor) -> String {
+fn name(it: &ConductorProcess) -> String {
     it.dir.as_deref().map_or_else(
         || format!("op-conductor {}", it.pid.unwrap_or_default()),
-        path_word,
+        shell_quote_path,
     )
 }
 
-fn out_of_reach(it: &Conductor) -> Answer {
+fn out_of_reach(it: &ConductorProcess) -> Answer {
     let text = format!(
         "Whether the chain of {} goes on can't be seen from here: it is in another network.",
         name(it)
@@ -271,11 +279,11 @@ fn of_live(name: String, live: Live, apart: Option<u32>) -> Answer {
         );
     }
     let verdict = match live.goes_on {
-        Some(true) if steps.is_empty() => Verdict::Fine,
+        Some(true) if steps.is_empty() => Verdict::Passed,
         None if steps.is_empty() => Verdict::Inconclusive,
-        _ => Verdict::Bad,
+        _ => Verdict::Failed,
     };
-    steps.extend((steps.is_empty() && verdict != Verdict::Fine).then(|| steps::hint(&live)));
+    steps.extend((steps.is_empty() && verdict != Verdict::Passed).then(|| steps::hint(&live)));
     Answer {
         name,
         text: page(&live, &steps),

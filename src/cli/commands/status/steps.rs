@@ -11,13 +11,13 @@ use crate::cli::args::values;
 use crate::cli::render::actions::{
     ActionId, ConditionId, Instruction, RenderedPlan, RenderedStep, VerifyCommand,
 };
-use crate::cli::render::shell::{curl, give_back};
-use crate::cli::render::text::{path_word, word};
+use crate::cli::render::shell::{curl_command, replay_blocks_command};
+use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::durable::{parent, temp_dir};
-use crate::host::{Stage, tell};
+use crate::host::{StartupStage, run_with_timeout};
 use crate::remediation::{Action, Diagnosis, Inspection, Invocation, plan_repair};
 use crate::report::{Finding, FindingId, Severity};
-use crate::status::{Limits, Live, Local, Member, Place, Silence, info};
+use crate::status::{Limits, Live, Local, Member, ProbeError, RpcAddress, info};
 use crate::verify::verify;
 
 /// For systemd, which may hang.
@@ -77,7 +77,7 @@ fn send(action: ActionId, text: impl Into<String>, command: String) -> RenderedS
 }
 
 fn call(members: &[&Member], method: &str) -> String {
-    curl(
+    curl_command(
         &members
             .iter()
             .map(|it| it.rpc.to_string())
@@ -111,7 +111,7 @@ pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Rend
     if !local.has_volume {
         let text = format!(
             "The volume of {id} doesn't answer: {}. The kernel may say why:",
-            path_word(own)
+            shell_quote_path(own)
         );
         return Err(run(ActionId::CheckVolume, text, "dmesg | tail").into());
     }
@@ -129,7 +129,7 @@ pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Rend
         .it
         .user
         .as_deref()
-        .and_then(|user| values::user(user).ok());
+        .and_then(|user| values::parse_user(user).ok());
     report.check_start(user.clone(), |_| true);
     let is_fault =
         |it: &Finding| it.severity == Severity::Error || it.is(FindingId::NestedDirectory);
@@ -163,7 +163,7 @@ pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Rend
         _ => run(
             ActionId::VerifyStateFiles,
             why + "The steps:",
-            format!("op-conductor-init verify {}", path_word(&dirs[0])),
+            format!("op-conductor-init verify {}", shell_quote_path(&dirs[0])),
         ),
     }))
 }
@@ -171,7 +171,7 @@ pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Rend
 /// Puts deleted databases back. A frozen server confirms nothing more, so the copies are whole.
 fn rescue(live: &Live, local: &Local) -> Option<RenderedStep> {
     let it = &local.it;
-    let (dir, pid, first) = (it.dir.as_ref()?, it.pid?, it.deleted().next()?);
+    let (dir, pid, first) = (it.dir.as_ref()?, it.pid?, it.deleted_stores().next()?);
     let text = format!(
         "The databases of {} were deleted, and op-conductor still has them. Don't stop it",
         it.id
@@ -190,12 +190,12 @@ fn rescue(live: &Live, local: &Local) -> Option<RenderedStep> {
             "install -d -o {} -g {} {}",
             owner.uid(),
             owner.gid(),
-            path_word(dir)
+            shell_quote_path(dir)
         )
     }));
     lines.extend(
-        it.deleted()
-            .map(|store| format!("cp -p {} {}", file(store.fd), path_word(&store.path))),
+        it.deleted_stores()
+            .map(|store| format!("cp -p {} {}", file(store.fd), shell_quote_path(&store.path))),
     );
     let (then, start) = restart(pid);
     lines.extend([format!("kill -KILL {pid}")].into_iter().chain(start));
@@ -272,7 +272,7 @@ fn restart(pid: u32) -> (&'static str, Option<String>) {
         .filter_map(|part| part.strip_suffix(".service"))
         .next_back();
     let is_main = |unit: &&str| {
-        let shown = tell(
+        let shown = run_with_timeout(
             "systemctl",
             &["show", "--property=MainPID", unit].map(OsStr::new),
             LIMIT,
@@ -280,7 +280,7 @@ fn restart(pid: u32) -> (&'static str, Option<String>) {
         shown.is_ok_and(|shown| shown.trim_end() == format!("MainPID={pid}"))
     };
     match unit.filter(is_main) {
-        Some(unit) => ("", Some(format!("systemctl start {}", word(unit)))),
+        Some(unit) => ("", Some(format!("systemctl start {}", shell_quote(unit)))),
         None => ("; then start op-conductor as you do", None),
     }
 }
@@ -297,24 +297,26 @@ fn start(live: &Live) -> Vec<RenderedStep> {
         let waits =
             |who: &str| format!("Op-conductor {pid} waits: {who} has the databases of {id}.");
         match it.stage {
-            Stage::Waits(Some(other)) => Some(run(
+            StartupStage::WaitingForLock(Some(other)) => Some(run(
                 ActionId::CheckLockHolder,
                 waits(&format!("process {other}")),
                 format!("ps -fp {other}"),
             )),
-            Stage::Waits(None) => Some(step(ActionId::CheckLockHolder, waits("another process"))),
-            Stage::Starts if local.has_volume => Some(step(
+            StartupStage::WaitingForLock(None) => {
+                Some(step(ActionId::CheckLockHolder, waits("another process")))
+            }
+            StartupStage::Starting if local.has_volume => Some(step(
                 ActionId::WaitForStart,
                 format!("{id} is starting: it waits for its op-node."),
             )),
-            Stage::Stopped if !runs(id) => Some(fault(local, Some(live)).map_or_else(
+            StartupStage::Stopped if !runs(id) => Some(fault(local, Some(live)).map_or_else(
                 |step| *step,
                 |is_sound| {
                     let service = it.service.as_ref().map(|name| {
                         run(
                             ActionId::StartServers,
                             "Start it:",
-                            format!("systemctl start {}", word(name)),
+                            format!("systemctl start {}", shell_quote(name)),
                         )
                     });
                     let why = format!(
@@ -360,7 +362,7 @@ fn start(live: &Live) -> Vec<RenderedStep> {
         steps.push(
             match dir.filter(|_| live.voters().filter(|it| !it.is_down).count() < live.quorum()) {
                 Some(dir) => {
-                    let plan = format!("op-conductor-init recover plan {}", path_word(dir));
+                    let plan = format!("op-conductor-init recover plan {}", shell_quote_path(dir));
                     run(
                         ActionId::CreateRecoveryPlan,
                         start.text + " Are their disks lost? Then:",
@@ -392,8 +394,8 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
     let node = it
         .settings
         .get("node.rpc")
-        .and_then(Place::of_url)
-        .and_then(|node| node.shown());
+        .and_then(RpcAddress::from_url)
+        .and_then(|node| node.to_command_argument());
     let (node, next) = (
         node.unwrap_or_else(|| "OP-NODE".to_owned()),
         head.number.saturating_add(1),
@@ -403,7 +405,7 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
             let step = send(
                 ActionId::ReplayBlocks,
                 "This gives them back; do it on each machine:",
-                give_back(&path_word(it.dir.as_ref()?), next, &node),
+                replay_blocks_command(&shell_quote_path(it.dir.as_ref()?), next, &node),
             );
             return Some(alone(
                 live,
@@ -433,7 +435,7 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
             send(
                 ActionId::StartSequencer,
                 "Start it here:",
-                curl(
+                curl_command(
                     &[node],
                     "admin_startSequencer",
                     &[head.hash.as_str().into()],
@@ -442,7 +444,7 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
         ));
     }
     let params = [own.id(), &own.listed.address].map(Into::into);
-    let command = curl(
+    let command = curl_command(
         &[leader.rpc.to_string()],
         "conductor_transferLeaderToServer",
         &params,
@@ -544,7 +546,7 @@ pub(crate) fn hint(live: &Live) -> RenderedStep {
     let hidden = live
         .here
         .iter()
-        .find(|local| local.it.stage == Stage::Hidden)
+        .find(|local| local.it.stage == StartupStage::PermissionDenied)
         .and_then(|local| local.it.pid);
     if let Some(pid) = hidden {
         let text = format!("Op-conductor {pid} is another user's. More is known to root:");
@@ -559,7 +561,7 @@ pub(crate) fn hint(live: &Live) -> RenderedStep {
         .iter()
         .find(|it| it.is_silent() && live.at(it.id()).is_none())
     {
-        let reason = silent.reason.unwrap_or(Silence::Unasked);
+        let reason = silent.reason.unwrap_or(ProbeError::Failed);
         let text = format!(
             "{}: {reason}. More is known there ({}):",
             silent.id(),

@@ -166,8 +166,12 @@ impl World {
     }
 
     fn answer_within(&self, limits: Limits) -> Answer {
-        let processes = Processes::at(self.proc.path());
-        let mut answers = here(&processes.running(), processes.network(), limits);
+        let processes = Processes::from_proc_root(self.proc.path());
+        let mut answers = here(
+            &processes.running_conductors(),
+            processes.own_netns_id(),
+            limits,
+        );
         let calls = &self.state.lock().unwrap().calls;
         assert!(
             !calls.is_empty()
@@ -277,8 +281,8 @@ fn all_is_well() {
         .text
         .replace(|letter: char| letter.is_ascii_digit(), "1")
         .replace("1111111111", "N");
-    let expected = "The chain goes on: n1 leads, block N.\nOne more server may fail.\n\n* n1  follows\n  n1  leads\n  n1  follows\n";
-    assert_eq!((text.as_str(), answer.verdict), (expected, Verdict::Fine));
+    let expected = "The chain goes on: n1 leader_guard, block N.\nOne more server may fail.\n\n* n1  follows\n  n1  leads\n  n1  follows\n";
+    assert_eq!((text.as_str(), answer.verdict), (expected, Verdict::Passed));
 }
 
 #[test]
@@ -286,7 +290,7 @@ fn clocks_that_are_wrong_give_no_alarm() {
     for clock in [-10, 10] {
         let world = World::new(&["n1", "n2", "n3"], |state| state.clock = clock);
         let answer = world.answer();
-        assert_eq!(answer.verdict, Verdict::Fine, "{}", answer.text);
+        assert_eq!(answer.verdict, Verdict::Passed, "{}", answer.text);
     }
 }
 
@@ -304,7 +308,7 @@ fn slow_blocks_and_a_slow_leader_give_no_alarm() {
     });
     assert_eq!(
         [slow.verdict, late.verdict],
-        [Verdict::Fine; 2],
+        [Verdict::Passed; 2],
         "{}{}",
         slow.text,
         late.text
@@ -329,7 +333,7 @@ fn only_a_refused_connection_means_that_a_server_does_not_run() {
         "{}",
         answer.text
     );
-    assert_eq!(answer.verdict, Verdict::Bad);
+    assert_eq!(answer.verdict, Verdict::Failed);
 }
 
 #[test]
@@ -350,7 +354,7 @@ fn a_chain_that_stands_still_names_what_wakes_it_behind_its_condition() {
     assert_eq!(step["only_if"]["condition_id"], "no_other_sequencer");
     assert_eq!(
         (&step["command"], answer.verdict),
-        (&Value::Null, Verdict::Bad)
+        (&Value::Null, Verdict::Failed)
     );
     assert!(
         step["text"]

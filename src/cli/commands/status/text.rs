@@ -1,10 +1,10 @@
 //! The status of a running cluster as text. An unreachable server is never reported as down.
 
 use crate::cli::render::actions::RenderedStep;
-use crate::cli::render::shell::COLUMNS;
-use crate::cli::render::text::filled;
+use crate::cli::render::shell::MAX_COLUMNS;
+use crate::cli::render::text::wrap;
 use crate::report::one_line;
-use crate::status::{Live, Member, Silence};
+use crate::status::{Live, Member, ProbeError};
 
 const LINES: usize = 15;
 /// A newest block that is older than this many seconds, and has a successor, is of an op-node that
@@ -47,7 +47,7 @@ pub(crate) fn said(step: &RenderedStep) -> String {
 
 /// Sentences in lines; the names in them are one line each, whatever they hold.
 fn wrapped(text: &str) -> String {
-    filled("", 0, &one_line(text))
+    wrap("", 0, &one_line(text))
 }
 
 /// Whether the chain goes on, who leads, and on which block.
@@ -65,7 +65,7 @@ fn headline(live: &Live) -> String {
         }
         (None, _) => "Whether the chain goes on can't be seen from here.".to_owned(),
         (Some(true), _) if live.is_elsewhere => format!(
-            "The chain goes on at {at}, but not by this cluster: {} leads, and another sequencer makes the blocks.",
+            "The chain goes on at {at}, but not by this cluster: {} leader_guard, and another sequencer makes the blocks.",
             leader.unwrap_or("nobody")
         ),
         (Some(true), None) => {
@@ -79,7 +79,7 @@ fn headline(live: &Live) -> String {
             } else {
                 String::new()
             };
-            format!("The chain goes on: {leader} leads, {at}{late}.")
+            format!("The chain goes on: {leader} leader_guard, {at}{late}.")
         }
         (Some(false), _) => {
             let rest = if live.sequences == Some(false) {
@@ -148,7 +148,7 @@ fn rows(live: &Live, room: usize) -> String {
             .to_owned();
         (
             is_usual,
-            line.chars().take(COLUMNS).collect::<String>() + "\n",
+            line.chars().take(MAX_COLUMNS).collect::<String>() + "\n",
         )
     };
     let mut rows: Vec<(bool, String)> = live.members.iter().map(row).collect();
@@ -205,8 +205,8 @@ fn remarks(live: &Live, it: &Member) -> Vec<String> {
     );
     if let Some(lacks) = it.lacks {
         words.push(format!("its {lacks} DOESN'T ANSWER"));
-    } else if it.answer.is_some() && it.reason == Some(Silence::Late) {
-        words.push(format!("its op-node or client: {}", Silence::Late));
+    } else if it.answer.is_some() && it.reason == Some(ProbeError::Timeout) {
+        words.push(format!("its op-node or client: {}", ProbeError::Timeout));
     } else if it.is("conductor_sequencerHealthy") == Some(false) {
         words.push("UNHEALTHY".to_owned());
     }

@@ -1,18 +1,18 @@
 //! Reads the latest blocks of the execution clients, for comparison with the unsafe head.
 
-use crate::cli::args::unsafe_head::ClientsOptions;
+use crate::cli::args::unsafe_head::ClientListOptions;
 use crate::cli::failure::Failure;
-use crate::cli::render::text::listed;
+use crate::cli::render::text::name_list;
 use crate::payload::Head;
 use crate::report::one_line;
-use crate::verify::{Client, Report};
+use crate::verify::{ClientHead, Report};
 
 /// Queries the latest block of each execution client.
-pub(super) fn query_clients(options: &ClientsOptions) -> Result<Vec<Client>, Failure> {
-    let blocks = options.latest()?;
+pub(super) fn query_clients(options: &ClientListOptions) -> Result<Vec<ClientHead>, Failure> {
+    let blocks = options.fetch_latest()?;
     Ok(blocks
         .into_iter()
-        .map(|(server, latest)| Client { server, latest })
+        .map(|(server, latest)| ClientHead { server, latest })
         .collect())
 }
 
@@ -22,10 +22,10 @@ pub(super) fn query_clients(options: &ClientsOptions) -> Result<Vec<Client>, Fai
 /// so if any of them does not fit the unsafe head, the clients are queried again. A client that
 /// has passed the unsafe head between the two queries counts as being at that head.
 pub(super) fn clients_at_read_time(
-    options: &ClientsOptions,
-    before: Vec<Client>,
+    options: &ClientListOptions,
+    before: Vec<ClientHead>,
     report: &Report,
-) -> Result<Vec<Client>, Failure> {
+) -> Result<Vec<ClientHead>, Failure> {
     let Some(head) = report.outlook.sequence.head() else {
         return Ok(before);
     };
@@ -52,7 +52,10 @@ fn has_passed_head(from: &Head, to: &Head, head: &Head) -> bool {
 }
 
 /// Refuses a client that is given for a server that is not a member, which is probably a typo.
-pub(super) fn refuse_unknown_servers(clients: &[Client], report: &Report) -> Result<(), Failure> {
+pub(super) fn refuse_unknown_servers(
+    clients: &[ClientHead],
+    report: &Report,
+) -> Result<(), Failure> {
     let members = report
         .members()
         .map(|members| members.configuration)
@@ -77,5 +80,5 @@ pub(super) fn refuse_unknown_servers(clients: &[Client], report: &Report) -> Res
         "--execution-rpc: {} is not a member of the cluster",
         one_line(unknown)
     );
-    Err(Failure::unable(error).hint(format!("use one of these server ids: {}", listed(&ids))))
+    Err(Failure::new(error).hint(format!("use one of these server ids: {}", name_list(&ids))))
 }

@@ -1,9 +1,11 @@
 //! The startup forecast as text: what happens when op-conductor starts on the checked state.
 
 use crate::cli::render::server_lists::join_with_or;
-use crate::cli::render::text::{count, filled, listed};
+use crate::cli::render::text::{name_list, pluralize, wrap};
 use crate::report::{one_line, shortened};
-use crate::verify::{Lead, Needed, OneLost, OnlyOn, Outlook, Sequence};
+use crate::verify::{
+    FaultTolerance, Lead, Sequence, StartupForecast, UnderReplicatedEntries, VotesNeeded,
+};
 
 /// Maximum number of servers that one line names. The others are counted.
 const MAX_NAMED_SERVERS: usize = 3;
@@ -11,17 +13,17 @@ const MAX_NAMED_SERVERS: usize = 3;
 const MAX_ADDRESS_LEN: usize = 40;
 
 /// Renders the forecast as a section of the text report.
-pub(super) fn forecast_text(forecast: &Outlook) -> String {
+pub(super) fn forecast_text(forecast: &StartupForecast) -> String {
     let mut text = "Startup forecast:\n".to_owned();
     for (label, prediction) in forecast_lines(forecast) {
         let label = format!("{label}:");
-        text += &filled(&format!("  {label:<13}"), 15, &prediction);
+        text += &wrap(&format!("  {label:<13}"), 15, &prediction);
     }
     text
 }
 
 /// Returns a label and a prediction for each stage of a start.
-pub(crate) fn forecast_lines(forecast: &Outlook) -> [(&'static str, String); 5] {
+pub(crate) fn forecast_lines(forecast: &StartupForecast) -> [(&'static str, String); 5] {
     [
         ("Startup", describe_startup(forecast)),
         ("Addresses", describe_addresses(forecast)),
@@ -34,8 +36,8 @@ pub(crate) fn forecast_lines(forecast: &Outlook) -> [(&'static str, String); 5] 
 /// Lists the first few ids, as in `a, b, c and 7 more`.
 fn list_abridged(ids: &[String]) -> String {
     match ids.len().saturating_sub(MAX_NAMED_SERVERS) {
-        0 => listed(ids),
-        more => format!("{} and {more} more", listed(&ids[..MAX_NAMED_SERVERS])),
+        0 => name_list(ids),
+        more => format!("{} and {more} more", name_list(&ids[..MAX_NAMED_SERVERS])),
     }
 }
 
@@ -43,14 +45,14 @@ fn list_abridged(ids: &[String]) -> String {
 fn list_alternatives(ids: &[String]) -> String {
     match ids {
         [others @ .., last] if !others.is_empty() && ids.len() <= MAX_NAMED_SERVERS => {
-            format!("{} or {}", listed(others), one_line(last))
+            format!("{} or {}", name_list(others), one_line(last))
         }
         ids => list_abridged(ids),
     }
 }
 
 /// Names the servers that fail to start or are unsafe to start, or counts those that can start.
-fn describe_startup(forecast: &Outlook) -> String {
+fn describe_startup(forecast: &StartupForecast) -> String {
     let capabilities = &forecast.capabilities;
     let mut failing = Vec::new();
     let mut unsafe_to_start = Vec::new();
@@ -81,14 +83,14 @@ fn describe_startup(forecast: &Outlook) -> String {
     if problems.is_empty() {
         return format!(
             "{} can start",
-            count(forecast.start.len() as u64, "server", "servers")
+            pluralize(forecast.start.len() as u64, "server", "servers")
         );
     }
     problems.join(", and ")
 }
 
 /// Names the members that the other servers cannot reach.
-fn describe_addresses(forecast: &Outlook) -> String {
+fn describe_addresses(forecast: &StartupForecast) -> String {
     match forecast.reach.as_slice() {
         [] if forecast.one_lost.voters == 0 => {
             "unknown, because no list of members could be read".to_owned()
@@ -116,7 +118,7 @@ fn describe_addresses(forecast: &Outlook) -> String {
 }
 
 /// Names the servers that can win the next election.
-fn describe_election(forecast: &Outlook) -> String {
+fn describe_election(forecast: &StartupForecast) -> String {
     match &forecast.lead {
         Lead::Nobody if forecast.one_lost.voters == 0 => "unknown".to_owned(),
         Lead::One(ids) => match ids.as_slice() {
@@ -139,8 +141,8 @@ fn describe_election(forecast: &Outlook) -> String {
 }
 
 /// Describes the votes that the best candidate needs from servers that were not checked.
-fn describe_needed_votes(needed: &[Needed]) -> String {
-    let Some(Needed {
+fn describe_needed_votes(needed: &[VotesNeeded]) -> String {
+    let Some(VotesNeeded {
         candidate,
         voters,
         count,
@@ -161,7 +163,7 @@ fn describe_needed_votes(needed: &[Needed]) -> String {
 }
 
 /// Describes whether the next leader starts sequencing, and from which block.
-fn describe_sequencing(forecast: &Outlook) -> String {
+fn describe_sequencing(forecast: &StartupForecast) -> String {
     match &forecast.sequence {
         Sequence::On { head } if let Some(lowest) = forecast.lowest => {
             format!("continues from block {} or block {}, depending on the leader", head.number, lowest.number)
@@ -189,7 +191,7 @@ fn describe_sequencing(forecast: &Outlook) -> String {
 }
 
 /// Describes which servers can sequence, when the execution clients leave at most one.
-fn describe_available_sequencers(forecast: &Outlook) -> String {
+fn describe_available_sequencers(forecast: &StartupForecast) -> String {
     let able: Vec<_> = forecast
         .start
         .iter()
@@ -202,8 +204,8 @@ fn describe_available_sequencers(forecast: &Outlook) -> String {
 }
 
 /// Describes what happens if one more server fails.
-fn describe_failover(forecast: &Outlook) -> String {
-    let OneLost {
+fn describe_failover(forecast: &StartupForecast) -> String {
+    let FaultTolerance {
         spare,
         quorum,
         voters,
@@ -250,7 +252,7 @@ fn describe_failover(forecast: &Outlook) -> String {
 }
 
 /// Describes the entries that are lost if the server that holds them fails.
-fn describe_unreplicated_entries(entries: &OnlyOn) -> String {
+fn describe_unreplicated_entries(entries: &UnderReplicatedEntries) -> String {
     let id = one_line(&entries.id);
     if entries.first == entries.last {
         format!("if {id} fails, entry {} is lost", entries.first)

@@ -5,10 +5,10 @@ use std::fmt::Write;
 use super::summary::{Headline, ServerRow, ServerStatus, server_rows};
 use super::text::MAX_ROWS;
 use crate::cli::render::html::{self, escape, table};
-use crate::cli::render::text::{ResultWord, count};
+use crate::cli::render::text::{ResultWord, pluralize};
 use crate::report::one_line;
 use crate::state::Node;
-use crate::verify::{Course, Report};
+use crate::verify::{Report, TermHistory};
 
 /// How a server's log compares with the newest log of the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,7 +24,7 @@ enum LogState {
 
 impl LogState {
     /// Compares the log of `node` with the newest log, which ends at `newest_index`.
-    fn new(node: &Node, history: &Course, newest_index: u64) -> LogState {
+    fn new(node: &Node, history: &TermHistory, newest_index: u64) -> LogState {
         let Some((last, _)) = node.known_last() else {
             return LogState::Unreadable;
         };
@@ -60,7 +60,9 @@ impl LogState {
             LogState::OtherCluster => "belongs to another cluster".to_owned(),
             LogState::Unused => "new, not used yet".to_owned(),
             LogState::DivergesAt(index) => format!("diverges at index {index}"),
-            LogState::Behind(entries) => format!("{} behind", count(entries, "entry", "entries")),
+            LogState::Behind(entries) => {
+                format!("{} behind", pluralize(entries, "entry", "entries"))
+            }
             LogState::Newest => "newest log".to_owned(),
         }
     }

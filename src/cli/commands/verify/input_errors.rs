@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use crate::cli::failure::Failure;
 use crate::cli::render::actions::{Detail, RenderedPlan, VerifyCommand};
-use crate::cli::render::text::listed;
+use crate::cli::render::text::name_list;
 use crate::remediation::plan_for_empty_directory;
 use crate::report::one_line;
-use crate::state::{self, Node, Servers, is_empty};
+use crate::state::{self, Node, ServerDirs, is_empty_dir};
 use crate::verify::Report;
 
 /// Number of directory levels below a path without state that are searched for state.
@@ -19,14 +19,14 @@ const MAX_SEARCH_DEPTH: u32 = 3;
 /// Converts an error from reading the state into a failure, with a hint where one is known.
 pub(super) fn read_failure(error: state::Error) -> Failure {
     let hint = match &error {
-        state::Error::NoState { path } if is_empty(path) => empty_directory_hint(path),
+        state::Error::NoState { path } if is_empty_dir(path) => empty_directory_hint(path),
         state::Error::NoState { path } => nested_state_hint(path),
         state::Error::Io(error) if error.source.kind() == ErrorKind::PermissionDenied => {
             permission_hint(&error.path)
         }
         _ => None,
     };
-    Failure::unable(error).with_hint(hint)
+    Failure::new(error).optional_hint(hint)
 }
 
 /// Returns the steps that replace a server whose directory is empty.
@@ -81,7 +81,7 @@ fn find_state_below(path: &Path, depth: u32) -> Vec<PathBuf> {
 
     let mut state_dirs = Vec::new();
     for dir in subdirs {
-        if Servers::find(&dir).is_ok() {
+        if ServerDirs::find(&dir).is_ok() {
             state_dirs.push(dir);
         } else {
             state_dirs.extend(find_state_below(&dir, depth - 1));
@@ -101,7 +101,7 @@ pub(super) fn refuse_duplicate_servers(report: &Report) -> Result<(), Failure> {
                 one_line(&earlier.path.to_string_lossy()),
                 one_line(&node.path.to_string_lossy())
             );
-            return Err(Failure::unable(error).hint(duplicate_server_hint(earlier, node, report)));
+            return Err(Failure::new(error).hint(duplicate_server_hint(earlier, node, report)));
         }
     }
     Ok(())
@@ -128,7 +128,7 @@ fn duplicate_server_hint(first: &Node, second: &Node, report: &Report) -> String
     } else {
         format!(
             "rename each directory to the id of its server: {}",
-            listed(&ids)
+            name_list(&ids)
         )
     }
 }

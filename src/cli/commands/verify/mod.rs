@@ -16,7 +16,7 @@ use std::path::PathBuf;
 pub(crate) use forecast::forecast_lines;
 pub(crate) use summary::result_word;
 
-use crate::cli::args::unsafe_head::ClientsOptions;
+use crate::cli::args::unsafe_head::ClientListOptions;
 use crate::cli::args::values;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::actions::VerifyCommand;
@@ -25,15 +25,8 @@ use crate::host::Processes;
 use crate::payload::Release;
 use crate::report::Severity;
 use crate::report::explain::Explanation;
-use crate::status::Place;
+use crate::status::RpcAddress;
 use crate::verify::User;
-
-/// The former name of [`forecast_lines`].
-#[cfg(feature = "gate")]
-#[deprecated(since = "TEMP", note = "renamed to `forecast_lines`")]
-pub(crate) fn outlook_lines(forecast: &crate::verify::Outlook) -> [(&'static str, String); 5] {
-    forecast_lines(forecast)
-}
 
 const HELP: &str = "\
 Examples:
@@ -110,14 +103,14 @@ pub(crate) struct Options {
 
     /// User that op-conductor runs as, for the permission checks of --preflight. Give a name or a
     /// number, with an optional :GROUP. The default is the owner of the state directory
-    #[arg(long, value_name = "USER", requires = "preflight", value_parser = values::user)]
+    #[arg(long, value_name = "USER", requires = "preflight", value_parser = values::parse_user)]
     user: Option<User>,
 
     #[command(flatten)]
-    clients: ClientsOptions,
+    clients: ClientListOptions,
 
     /// Ignore findings with this id, such as CLUSTER-006. Can be repeated
-    #[arg(long, value_name = "ID", value_parser = super::explain::known, value_delimiter = ',')]
+    #[arg(long, value_name = "ID", value_parser = super::explain::parse_error_code, value_delimiter = ',')]
     ignore: Vec<&'static Explanation>,
 
     /// Exit with status 1 if a finding has at least this severity
@@ -133,12 +126,12 @@ pub(crate) struct Options {
     format: CiFormatOption,
 
     /// Also write the findings to this file, as JUnit XML
-    #[arg(long, value_name = "FILE", value_parser = values::needed_file())]
+    #[arg(long, value_name = "FILE", value_parser = values::report_path_in_existing_dir())]
     junit: Option<PathBuf>,
 
     /// Also write an HTML report to this file, with a comparison of the logs, the startup forecast
     /// and the next steps
-    #[arg(long, value_name = "FILE", value_parser = values::needed_file())]
+    #[arg(long, value_name = "FILE", value_parser = values::report_path_in_existing_dir())]
     html: Option<PathBuf>,
 }
 
@@ -154,15 +147,19 @@ impl Options {
     /// Checks a URL, the given directories or, without an argument, the op-conductors of this host.
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         if let [argument] = self.state_dir.as_slice()
-            && let Some(url) = argument.to_str().and_then(Place::of_url)
+            && let Some(url) = argument.to_str().and_then(RpcAddress::from_url)
         {
             return running_cluster::check_url(self, &url);
         }
 
-        let processes = Processes::here();
+        let processes = Processes::local();
         let mut conductors = processes.conductors();
         if !self.state_dir.is_empty() {
-            conductors.retain(|conductor| self.state_dir.iter().any(|dir| conductor.uses(dir)));
+            conductors.retain(|conductor| {
+                self.state_dir
+                    .iter()
+                    .any(|dir| conductor.uses_directory(dir))
+            });
             return state_files::check(self, &self.state_dir, conductors, &processes);
         }
         if !self.requires_state_files() {
@@ -177,9 +174,7 @@ impl Options {
             let error = anyhow::anyhow!(
                 "no state directory was given, and no op-conductor was found on this host"
             );
-            return Err(
-                Failure::unable(error).hint("give the state directory with --state-dir DIR")
-            );
+            return Err(Failure::new(error).hint("give the state directory with --state-dir DIR"));
         }
         state_files::check(self, &dirs, conductors, &processes)
     }

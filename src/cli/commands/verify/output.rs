@@ -9,10 +9,10 @@ use crate::cli::commands::status::{self, Answer};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::actions::{Detail, RenderedPlan};
 use crate::cli::render::github::{self, CiFormat};
-use crate::cli::render::output::{print, print_commands, print_json};
+use crate::cli::render::output::{print, print_json, print_workflow_commands};
 use crate::cli::render::output_file::write_report;
 use crate::cli::render::{json, junit};
-use crate::host::Writer;
+use crate::host::StoreUser;
 use crate::remediation::Diagnosis;
 use crate::verify::{Report, VolumeForecast};
 
@@ -28,7 +28,7 @@ pub(super) struct StateCheckOutcome {
     pub diagnosis: Diagnosis,
     pub plan: RenderedPlan,
     /// The process that has the databases open.
-    pub lock_holder: Option<Writer>,
+    pub lock_holder: Option<StoreUser>,
     /// The volumes, if `--preflight` was given.
     pub volumes: Option<Vec<VolumeForecast>>,
     /// The status of the running clusters that use the checked directories.
@@ -96,7 +96,10 @@ impl StateCheckOutcome {
 pub(super) fn write_outcome(options: &Options, outcome: &StateCheckOutcome) -> Result<(), Failure> {
     let report = &outcome.report;
     if let Some(file) = &options.junit {
-        junit::write(file, junit::suite(report, options.failing_severity()))?;
+        junit::write(
+            file,
+            junit::verify_suite(report, options.failing_severity()),
+        )?;
     }
 
     let headline = Headline::new(
@@ -140,7 +143,7 @@ fn print_outcome(
                 outcome.clusters_text(),
             ]))
         }
-        CiFormat::Json => print_json(&json::verify(
+        CiFormat::Json => print_json(&json::verify_output(
             &outcome.displayed_path(),
             &outcome.report,
             outcome.volumes.as_deref(),
@@ -151,8 +154,12 @@ fn print_outcome(
         )),
         CiFormat::Github => {
             let findings = &outcome.report.findings;
-            github::add_summary(&github::summary(headline.word, &headline.summary, findings))?;
-            print_commands(&github::annotations(findings))
+            github::add_summary(&github::verify_summary(
+                headline.word,
+                &headline.summary,
+                findings,
+            ))?;
+            print_workflow_commands(&github::finding_annotations(findings))
         }
     }
 }

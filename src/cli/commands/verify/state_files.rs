@@ -7,20 +7,20 @@ use super::execution_clients::{clients_at_read_time, query_clients, refuse_unkno
 use super::input_errors::{read_failure, refuse_duplicate_servers};
 use super::output::{StateCheckOutcome, write_outcome};
 use super::running_cluster::query_clusters;
-use crate::cli::args::expected::Expected;
-use crate::cli::args::state_source::Source;
+use crate::cli::args::expected::ExpectedCluster;
+use crate::cli::args::state_source::StateSource;
 use crate::cli::args::values;
 use crate::cli::commands::status::{self, Answer};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::actions::RenderedPlan;
 use crate::cli::render::github::CiFormat;
 use crate::cli::render::output::print;
-use crate::cli::render::output_file::refuse_one_file;
-use crate::cli::render::progress::Bar;
-use crate::host::{Conductor, Processes, Writer};
+use crate::cli::render::output_file::check_distinct_reports;
+use crate::cli::render::progress::ProgressBar;
+use crate::host::{ConductorProcess, Processes, StoreUser};
 use crate::remediation::{Diagnosis, Invocation, plan_repair};
 use crate::report::{Finding, FindingId};
-use crate::verify::{Objection, Report, Site, User, VolumeForecast, verify_all};
+use crate::verify::{HostEnvironment, HostProblem, Report, User, VolumeForecast, verify_all};
 
 /// The results of all checks of the state files, before any running cluster is queried.
 struct CheckedState {
@@ -36,7 +36,7 @@ struct HostFacts {
     /// The user that op-conductor runs as.
     user: Option<User>,
     /// The process that has the databases open.
-    lock_holder: Option<Writer>,
+    lock_holder: Option<StoreUser>,
     /// The volumes, if `--preflight` was given.
     volumes: Option<Vec<VolumeForecast>>,
 }
@@ -45,11 +45,15 @@ struct HostFacts {
 pub(super) fn check(
     options: &Options,
     dirs: &[PathBuf],
-    mut conductors: Vec<Conductor>,
+    mut conductors: Vec<ConductorProcess>,
     processes: &Processes,
 ) -> Result<Verdict, Failure> {
-    refuse_one_file(options.junit.as_deref(), options.html.as_deref())?;
-    let expected = options.expect.as_deref().map(Expected::read).transpose()?;
+    check_distinct_reports(options.junit.as_deref(), options.html.as_deref())?;
+    let expected = options
+        .expect
+        .as_deref()
+        .map(ExpectedCluster::read)
+        .transpose()?;
     let clients_before = query_clients(&options.clients)?;
     // An unpacked backup is deleted when its source is dropped, so the sources live until the end.
     let sources = open_sources(options, dirs)?;
@@ -66,7 +70,7 @@ pub(super) fn check(
     // The diagnosis reads the directories, so it must come before they get their names in a backup.
     let diagnosis = Diagnosis::new(&report);
     for source in &sources {
-        source.name_nodes(&mut report.nodes);
+        source.replace_temp_paths_in_nodes(&mut report.nodes);
     }
 
     // The peers of a stopped server are queried only to improve a repair. A preflight check never
@@ -86,17 +90,17 @@ pub(super) fn check(
 }
 
 /// Opens the directories, and unpacks those that are backups.
-fn open_sources(options: &Options, dirs: &[PathBuf]) -> Result<Vec<Source>, Failure> {
+fn open_sources(options: &Options, dirs: &[PathBuf]) -> Result<Vec<StateSource>, Failure> {
     let sources = dirs
         .iter()
-        .map(|dir| Source::open_to_read(dir))
+        .map(|dir| StateSource::open_in_place(dir))
         .collect::<Result<Vec<_>, _>>()?;
-    if options.preflight && sources.iter().any(Source::is_unpacked) {
+    if options.preflight && sources.iter().any(StateSource::is_unpacked) {
         let error = anyhow::anyhow!(
             "--preflight cannot be used with a backup, because op-conductor does not start from one"
         );
         return Err(
-            Failure::unable(error).hint("give the server's state directory, or remove --preflight")
+            Failure::new(error).hint("give the server's state directory, or remove --preflight")
         );
     }
     Ok(sources)
@@ -107,12 +111,12 @@ fn open_sources(options: &Options, dirs: &[PathBuf]) -> Result<Vec<Source>, Fail
 /// If the state cannot be read, the text output still shows the status of the running `conductors`.
 fn read_state(
     options: &Options,
-    sources: &[Source],
-    conductors: &[Conductor],
+    sources: &[StateSource],
+    conductors: &[ConductorProcess],
     processes: &Processes,
 ) -> Result<Report, Failure> {
-    let paths: Vec<&Path> = sources.iter().map(Source::path).collect();
-    match verify_all(&paths, options.release, &Bar::bytes("verify")) {
+    let paths: Vec<&Path> = sources.iter().map(StateSource::path).collect();
+    match verify_all(&paths, options.release, &ProgressBar::bytes("verify")) {
         Ok(report) => {
             refuse_duplicate_servers(&report)?;
             Ok(report)
@@ -140,16 +144,17 @@ fn read_state(
 fn check_host(
     options: &Options,
     report: &mut Report,
-    sources: &[Source],
-    conductors: &[Conductor],
+    sources: &[StateSource],
+    conductors: &[ConductorProcess],
     processes: &Processes,
 ) -> Result<HostFacts, Failure> {
     let site = if options.preflight {
-        Some(Site::here(&report.nodes, options.user.clone()).map_err(Failure::unable)?)
+        Some(HostEnvironment::local(&report.nodes, options.user.clone()).map_err(Failure::new)?)
     } else {
         None
     };
-    let lock_holder = processes.holder(report.nodes.iter().map(|node| node.path.as_path()));
+    let lock_holder =
+        processes.find_lock_holder(report.nodes.iter().map(|node| node.path.as_path()));
     let user = options
         .user
         .clone()
@@ -158,7 +163,7 @@ fn check_host(
     if let Some(site) = &site {
         report.preflight(site);
         report.add(lock_holder.iter().map(databases_in_use));
-    } else if !sources.iter().any(Source::is_unpacked) {
+    } else if !sources.iter().any(StateSource::is_unpacked) {
         report.check_start(user.clone(), |objection| {
             conductors
                 .iter()
@@ -174,12 +179,12 @@ fn check_host(
 }
 
 /// Returns the user that an op-conductor runs as, if it is known and exists on this host.
-fn conductor_user(conductor: &Conductor) -> Option<User> {
-    values::user(conductor.user.as_ref()?).ok()
+fn conductor_user(conductor: &ConductorProcess) -> Option<User> {
+    values::parse_user(conductor.user.as_ref()?).ok()
 }
 
 /// Returns the preflight warning that another process holds the locks of the databases.
-fn databases_in_use(holder: &Writer) -> Finding {
+fn databases_in_use(holder: &StoreUser) -> Finding {
     let message = format!(
         "{holder} has the databases open, so a second op-conductor would wait for them without \
          logging anything"
@@ -189,7 +194,7 @@ fn databases_in_use(holder: &Writer) -> Finding {
 }
 
 /// Returns whether an obstacle that this process found also applies to `conductor`.
-fn is_affected(conductor: &Conductor, objection: &Objection) -> bool {
+fn is_affected(conductor: &ConductorProcess, objection: &HostProblem) -> bool {
     // Beside a running op-conductor, this process may have a read-only mount of its own.
     conductor.service.is_some() || (conductor.pid.is_some() && !objection.is_read_only())
 }
@@ -198,8 +203,8 @@ fn is_affected(conductor: &Conductor, objection: &Objection) -> bool {
 fn conclude(
     options: &Options,
     state: CheckedState,
-    sources: &[Source],
-    conductors: &[Conductor],
+    sources: &[StateSource],
+    conductors: &[ConductorProcess],
     processes: &Processes,
 ) -> StateCheckOutcome {
     let state_dirs: Vec<PathBuf> = sources.iter().map(|source| source.name.clone()).collect();
@@ -221,9 +226,9 @@ fn conclude(
         .any(|finding| finding.severity >= options.failing_severity());
     StateCheckOutcome {
         verdict: if has_failed {
-            Verdict::Bad
+            Verdict::Failed
         } else {
-            Verdict::Fine
+            Verdict::Passed
         },
         state_dirs,
         report,
@@ -243,15 +248,15 @@ fn conclude(
 /// the files have no errors but a cluster needs action.
 fn running_cluster_takes_priority(
     report: &Report,
-    conductors: &[Conductor],
+    conductors: &[ConductorProcess],
     clusters: &[Answer],
 ) -> bool {
     let has_deleted_databases = conductors
         .iter()
-        .any(|conductor| conductor.deleted().next().is_some());
+        .any(|conductor| conductor.deleted_stores().next().is_some());
     let needs_action = clusters
         .iter()
-        .any(|cluster| cluster.verdict == Verdict::Bad);
+        .any(|cluster| cluster.verdict == Verdict::Failed);
     has_deleted_databases || (needs_action && report.counts().errors == 0)
 }
 

@@ -6,11 +6,11 @@ use std::collections::{HashMap, HashSet};
 use crate::cli::failure::Verdict;
 use crate::cli::render::actions::origin_name;
 use crate::cli::render::server_lists::ids_with_verb;
-use crate::cli::render::text::{ResultWord, count, paragraph};
+use crate::cli::render::text::{ResultWord, paragraph, pluralize};
 use crate::raft::Server;
 use crate::remediation::StateOrigin;
 use crate::report::{Category, Finding, FindingId, Severity, one_line};
-use crate::state::{Node, is_damage};
+use crate::state::{Node, is_corruption};
 use crate::verify::{Advice, Report, Sequence};
 
 /// The state of the cluster, as reported by the op-conductors that use the checked directories.
@@ -78,7 +78,7 @@ impl ServerStatus {
             Severity::Error if finding.is_any(&MISSING) => ServerStatus::Missing,
             Severity::Error if finding.is(FindingId::FileUnreadable) => ServerStatus::Unreadable,
             Severity::Error if finding.is(FindingId::MemberUnreachable) => ServerStatus::BadAddress,
-            Severity::Error if is_damage(finding) || finding.is_in(Category::RaftStore) => {
+            Severity::Error if is_corruption(finding) || finding.is_in(Category::RaftStore) => {
                 ServerStatus::Corrupt
             }
             Severity::Error => ServerStatus::Error,
@@ -151,15 +151,15 @@ pub(super) fn server_rows(report: &Report) -> Vec<ServerRow<'_>> {
 /// the cluster, which is incomplete if a member is absent.
 pub(crate) fn result_word(report: &Report, verdict: Verdict) -> ResultWord {
     match verdict {
-        Verdict::Bad => ResultWord::Failed,
+        Verdict::Failed => ResultWord::Failed,
         Verdict::Inconclusive => ResultWord::Incomplete,
-        Verdict::Fine
+        Verdict::Passed
             if report.nodes.len() > 1 && server_rows(report).len() > report.nodes.len() =>
         {
             ResultWord::Incomplete
         }
-        Verdict::Fine if has_problems(report) || report.is_urgent() => ResultWord::Warning,
-        Verdict::Fine => ResultWord::Ok,
+        Verdict::Passed if has_problems(report) || report.is_urgent() => ResultWord::Warning,
+        Verdict::Passed => ResultWord::Ok,
     }
 }
 
@@ -198,7 +198,7 @@ impl Headline {
         let rows = server_rows(report);
         let checked = format!(
             "{} checked",
-            count(report.nodes.len() as u64, "server", "servers")
+            pluralize(report.nodes.len() as u64, "server", "servers")
         );
         let summary = match word {
             ResultWord::Ok => format!("{checked}, no problems found"),

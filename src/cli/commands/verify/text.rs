@@ -9,14 +9,14 @@ use crate::cli::render::actions::Detail;
 use crate::cli::render::findings::{findings_text, most_severe};
 use crate::cli::render::output::set_quiet_summary;
 use crate::cli::render::text::{
-    bytes, count, filled, listed, narrow_table, or_dash, paragraph, result_line,
+    format_bytes, name_list, narrow_table, or_dash, paragraph, pluralize, result_line, wrap,
 };
 use crate::durable::parent;
-use crate::host::Writer;
+use crate::host::StoreUser;
 use crate::payload::Release;
 use crate::raft::{Configuration, StableState};
 use crate::report::{Category, Finding, FindingId, Severity, one_line};
-use crate::state::{Growth, Node, is_damage};
+use crate::state::{Growth, Node, is_corruption};
 use crate::verify::{Advice, Report, VolumeForecast};
 
 /// Maximum number of findings with one id that are shown without `--verbose`.
@@ -38,7 +38,7 @@ pub(super) struct TextReport<'a> {
     /// The directories or the backup that were checked.
     pub path: &'a Path,
     /// The process that has the databases open.
-    pub lock_holder: Option<&'a Writer>,
+    pub lock_holder: Option<&'a StoreUser>,
     pub report: &'a Report,
     pub advice: &'a Advice,
     pub volumes: &'a [VolumeForecast],
@@ -120,7 +120,7 @@ impl TextReport<'_> {
         if self.ignored_count > 0 {
             text += &format!(
                 "{} hidden by --ignore.\n",
-                count(self.ignored_count as u64, "finding is", "findings are")
+                pluralize(self.ignored_count as u64, "finding is", "findings are")
             );
         }
         text
@@ -161,7 +161,7 @@ fn release_text(report: &Report, release: Release) -> String {
         "Release: op-conductor {} reads payload formats {} ({}). {databases} ({}).",
         release.name,
         versions.join(" and "),
-        release.tried.words(),
+        release.tried.description(),
         release.store
     ))
 }
@@ -175,7 +175,7 @@ fn volume_text(forecast: &VolumeForecast) -> String {
         .unwrap_or("unknown file system");
     let mut text = format!(
         "Volume: {file_system}, {} free.",
-        bytes(forecast.volume.free)
+        format_bytes(forecast.volume.free)
     );
     if let Some(growth) = forecast.growth {
         text += &format!(" {}.", growth_text(growth, forecast.volume.free));
@@ -186,11 +186,14 @@ fn volume_text(forecast: &VolumeForecast) -> String {
 /// Describes how fast the log grows, and when that fills a volume with `free` bytes. The text has
 /// no final full stop.
 fn growth_text(growth: Growth, free: u64) -> String {
-    let mut text = format!("The log grows by {} per hour", bytes(growth.bytes_per_hour));
+    let mut text = format!(
+        "The log grows by {} per hour",
+        format_bytes(growth.bytes_per_hour)
+    );
     if let Some(hours) = growth.hours_to_fill(free) {
         text += &format!(
             ". Without snapshots, it fills the volume in {}",
-            count(hours, "hour", "hours")
+            pluralize(hours, "hour", "hours")
         );
     }
     text
@@ -267,7 +270,7 @@ fn server_details(row: &ServerRow<'_>, members: &Configuration) -> String {
     // A long address does not fit beside its label, and moves to the next line.
     details
         .iter()
-        .map(|(label, value)| filled("", 2, &format!("{:<12}{value}", format!("{label}:"))))
+        .map(|(label, value)| wrap("", 2, &format!("{:<12}{value}", format!("{label}:"))))
         .collect()
 }
 
@@ -378,16 +381,16 @@ fn omitted_findings_note(findings: &[Finding], shown: &[&Finding]) -> String {
         return String::new();
     }
 
-    let omitted = count(omitted_count, "related finding", "related findings");
-    let ids = listed(&Vec::from_iter(omitted_ids));
-    filled("", 2, &format!("Add --verbose to see {omitted} ({ids})."))
+    let omitted = pluralize(omitted_count, "related finding", "related findings");
+    let ids = name_list(&Vec::from_iter(omitted_ids));
+    wrap("", 2, &format!("Add --verbose to see {omitted} ({ids})."))
 }
 
 /// Returns whether the finding's fix is the general one for an unusable directory, which the next
 /// steps replace.
 fn has_generic_fix(finding: &Finding) -> bool {
     let is_unusable = finding.is_in(Category::Snapshot) || finding.is(FindingId::DatabaseMissing);
-    is_damage(finding) || (finding.severity == Severity::Error && is_unusable)
+    is_corruption(finding) || (finding.severity == Severity::Error && is_unusable)
 }
 
 /// Returns whether the finding only says that some members were not checked, as the table does.
@@ -401,7 +404,7 @@ fn is_shown_by_table(finding: &Finding) -> bool {
 fn main_findings(findings: &[Finding]) -> Vec<&Finding> {
     let corrupt_files: BTreeSet<_> = findings
         .iter()
-        .filter(|finding| is_damage(finding))
+        .filter(|finding| is_corruption(finding))
         .map(server_and_file)
         .collect();
     let explained_files: BTreeSet<_> = findings

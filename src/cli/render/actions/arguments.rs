@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::cli::render::output_file::free_name;
-use crate::cli::render::shell::move_away;
-use crate::cli::render::text::path_word;
+use crate::cli::render::output_file::unused_name;
+use crate::cli::render::shell;
+use crate::cli::render::text::shell_quote_path;
 use crate::payload::Release;
 use crate::remediation::{MemberAddress, ServerDir};
 use crate::verify::User;
@@ -26,7 +26,7 @@ impl VerifyCommand<'_> {
     pub(crate) fn without_flags(&self) -> String {
         let mut command = "op-conductor-init verify".to_owned();
         for dir in self.state_dirs {
-            command += &format!(" --state-dir {}", path_word(dir));
+            command += &format!(" --state-dir {}", shell_quote_path(dir));
         }
         command
     }
@@ -35,7 +35,7 @@ impl VerifyCommand<'_> {
     pub(super) fn with_flags(&self) -> String {
         let mut command = self.without_flags();
         if let Some(file) = self.expected_file {
-            command += &format!(" --expect {}", path_word(file));
+            command += &format!(" --expect {}", shell_quote_path(file));
         }
         if let Some(release) = &self.release {
             command += &format!(" --for {}", release.name);
@@ -44,7 +44,7 @@ impl VerifyCommand<'_> {
             command += " --preflight";
         }
         if let Some(user) = self.user {
-            command += &format!(" --user {}", user.owner());
+            command += &format!(" --user {}", user.uid_and_gid());
         }
         for code in &self.ignored_codes {
             command += &format!(" --ignore {code}");
@@ -55,7 +55,7 @@ impl VerifyCommand<'_> {
 
 /// Returns a quoted directory, or a placeholder if the operator must choose it.
 pub(super) fn dir_or_placeholder(dir: Option<&Path>) -> String {
-    dir.map_or_else(|| "DIR".to_owned(), path_word)
+    dir.map_or_else(|| "DIR".to_owned(), shell_quote_path)
 }
 
 /// Returns an unquoted Raft address, or a placeholder if only the operator knows it.
@@ -69,10 +69,10 @@ pub(super) fn address_or_placeholder(address: &MemberAddress) -> &str {
 
 /// Returns an unused name in the working directory for the output of `salvage`.
 pub(super) fn salvage_output_dir() -> String {
-    free_name(Path::new(""), "salvaged-state", "")
+    unused_name(Path::new(""), "salvaged-state", "")
 }
 
 /// Returns the command that moves a server's directory aside.
 pub(super) fn move_aside_command(dir: &ServerDir) -> String {
-    move_away(&dir.path, &dir.id)
+    shell::move_aside_command(&dir.path, &dir.id)
 }

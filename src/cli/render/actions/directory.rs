@@ -6,7 +6,7 @@ use super::Instruction;
 use super::arguments::{dir_or_placeholder, move_aside_command};
 use crate::cli::render::server_lists::ids_with_noun;
 use crate::cli::render::shell;
-use crate::cli::render::text::{bytes, path_word, word};
+use crate::cli::render::text::{format_bytes, shell_quote, shell_quote_path};
 use crate::raft::Index;
 use crate::remediation::{DirectoryAction, MoveReason, ServerDir};
 use crate::report::{FindingId, one_line};
@@ -42,7 +42,7 @@ pub(super) fn render(action: &DirectoryAction) -> Instruction {
                 "Rename {} to the server id of that member, and run `verify` again.",
                 one_line(&dir.id)
             ),
-            shell::rename(&dir.path, member.as_deref().unwrap_or("ID")),
+            shell::rename_command(&dir.path, member.as_deref().unwrap_or("ID")),
         ),
         DirectoryAction::RenameAndRestart {
             dir,
@@ -160,12 +160,12 @@ fn rename_and_restart(
 ) -> Instruction {
     let mut commands = Vec::new();
     commands.extend(unused_dir.map(move_aside_command));
-    commands.push(shell::rename(&dir.path, member));
+    commands.push(shell::rename_command(&dir.path, member));
     Instruction::with_command(
         format!(
             "Stop op-conductor, rename the directory, and restart op-conductor with \
              --raft.server.id={}.",
-            word(member)
+            shell_quote(member)
         ),
         commands.join(" && "),
     )
@@ -183,12 +183,12 @@ fn compact_via_other_volume(dir: &ServerDir, used_len: u64, file_len: u64) -> In
         "Stop op-conductor on {}, and compact its raft-log.db, which uses only {} of its {}. \
          Replace OTHER-DISK with a directory on another volume.",
         one_line(&dir.id),
-        bytes(used_len),
-        bytes(file_len)
+        format_bytes(used_len),
+        format_bytes(file_len)
     );
-    let path = path_word(&dir.path);
+    let path = shell_quote_path(&dir.path);
     let compact = format!("op-conductor-init compact --state-dir {path} --output-dir OTHER-DISK");
-    let copy_back = format!("cp OTHER-DISK/{}/raft-log.db {path}", word(&dir.id));
+    let copy_back = format!("cp OTHER-DISK/{}/raft-log.db {path}", shell_quote(&dir.id));
     Instruction::with_command(text, format!("{compact} && {copy_back}"))
 }
 
@@ -199,17 +199,17 @@ fn swap_databases(dir: &ServerDir) -> Instruction {
             "Stop op-conductor on {}, and swap the names of its two databases.",
             one_line(&dir.id)
         ),
-        format!("(cd {} && {swap})", path_word(&dir.path)),
+        format!("(cd {} && {swap})", shell_quote_path(&dir.path)),
     )
 }
 
 /// Renders the move of nested state. Any Raft files at the upper level are moved aside first.
 fn move_state_up(dir: &ServerDir) -> Instruction {
-    let path = path_word(&dir.path);
-    let nested = format!("{path}/{}", word(&dir.id));
+    let path = shell_quote_path(&dir.path);
+    let nested = format!("{path}/{}", shell_quote(&dir.id));
 
     let mut commands = Vec::new();
-    commands.extend(shell::clear(&dir.path));
+    commands.extend(shell::move_files_aside_command(&dir.path));
     commands.push(format!("mv {nested}/* {path}"));
     commands.push(format!("rmdir {nested}"));
     Instruction::with_command(
@@ -222,7 +222,7 @@ fn move_state_up(dir: &ServerDir) -> Instruction {
 }
 
 fn move_snapshots_aside(dir: &ServerDir) -> Instruction {
-    let path = path_word(&dir.path);
+    let path = shell_quote_path(&dir.path);
     Instruction::with_command(
         format!(
             "Stop op-conductor on {}, and move its snapshots aside.",
@@ -241,8 +241,8 @@ fn restore_replaced_state(dir: &ServerDir, previous: &Path, block: u64) -> Instr
         format!(
             "{} && mv {} {}",
             move_aside_command(dir),
-            path_word(previous),
-            path_word(&dir.path)
+            shell_quote_path(previous),
+            shell_quote_path(&dir.path)
         ),
     )
 }
@@ -255,7 +255,7 @@ fn cut_log(dir: &ServerDir, index: Index) -> Instruction {
     );
     let command = format!(
         "op-conductor-init log cut --state-dir {} --after {} --allow {}",
-        path_word(&dir.path),
+        shell_quote_path(&dir.path),
         index.0.saturating_sub(1),
         FindingId::CutMayLoseEntries.code()
     );

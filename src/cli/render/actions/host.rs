@@ -2,7 +2,7 @@
 
 use super::Instruction;
 use crate::cli::render::server_lists::join_with_and;
-use crate::cli::render::text::path_word;
+use crate::cli::render::text::shell_quote_path;
 use crate::remediation::{HostAction, ServerDir};
 use crate::report::one_line;
 use crate::verify::User;
@@ -44,8 +44,8 @@ pub(super) fn render(action: &HostAction) -> Instruction {
 
 fn change_owner(dir: &ServerDir, user: &User) -> Instruction {
     let id = one_line(&dir.id);
-    let path = path_word(&dir.path);
-    let owner = user.owner();
+    let path = shell_quote_path(&dir.path);
+    let owner = user.uid_and_gid();
     Instruction::with_command(
         format!(
             "Make the user that runs op-conductor the owner of the files of {id}. The command \

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::arguments::{dir_or_placeholder, salvage_output_dir};
 use super::{Instruction, VerifyCommand};
 use crate::cli::render::server_lists::{ids_with_noun, join_with_and};
-use crate::cli::render::text::path_word;
+use crate::cli::render::text::shell_quote_path;
 use crate::remediation::{DEFAULT_RPC_PORT, Inspection};
 use crate::report::one_line;
 use crate::verify::Cause;
@@ -64,7 +64,10 @@ pub(super) fn render(inspection: &Inspection, verify_command: &VerifyCommand<'_>
             let url = format!("http://{host}:{DEFAULT_RPC_PORT}");
             Instruction::with_command(
                 "Check whether the cluster has a leader.",
-                format!("op-conductor-init verify {}", path_word(Path::new(&url))),
+                format!(
+                    "op-conductor-init verify {}",
+                    shell_quote_path(Path::new(&url))
+                ),
             )
         }
         Inspection::CheckBlockProduction { id } => Instruction::with_command(

@@ -23,7 +23,7 @@ use serde::Serialize;
 pub(crate) use step::{Instruction, RenderedStep};
 use step::{RpcCall, condition_prefix};
 
-use super::text::{filled, paragraph};
+use super::text::{paragraph, wrap};
 use crate::remediation::{Action, RepairPlan, RepairStep};
 
 /// Indentation of the continuation lines of a numbered step.
@@ -99,7 +99,7 @@ impl RenderedPlan {
             }
             for step in group {
                 number += 1;
-                text += &filled(
+                text += &wrap(
                     &format!("{number:>3}. "),
                     STEP_INDENT,
                     step.text_without_condition(),

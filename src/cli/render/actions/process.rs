@@ -4,7 +4,7 @@
 
 use super::Instruction;
 use crate::cli::render::server_lists::{ids_with_noun, ids_with_verb, join_with_and, join_with_or};
-use crate::cli::render::text::word;
+use crate::cli::render::text::shell_quote;
 use crate::remediation::{ProcessAction, StateOrigin, StopReason};
 use crate::report::one_line;
 
@@ -86,7 +86,7 @@ pub(super) fn render(action: &ProcessAction) -> Instruction {
         ),
         ProcessAction::StartWithId { id } => format!(
             "Start op-conductor with --raft.server.id={}, and do not change this id again.",
-            word(id)
+            shell_quote(id)
         ),
     };
     Instruction::new(text)

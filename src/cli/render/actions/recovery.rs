@@ -7,10 +7,10 @@ use super::arguments::{
     address_or_placeholder, dir_or_placeholder, move_aside_command, salvage_output_dir,
 };
 use super::{Instruction, VerifyCommand};
-use crate::cli::render::output_file::free_plan;
+use crate::cli::render::output_file::unused_plan_name;
 use crate::cli::render::server_lists::{ids_with_noun, join_with_and};
 use crate::cli::render::shell;
-use crate::cli::render::text::{path_word, word};
+use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::raft::{Server, Suffrage};
 use crate::remediation::{
     ApplyScope, GenerateTarget, PlanFlags, PlanMembers, RecoveryAction, RecoveryProposal,
@@ -84,7 +84,8 @@ pub(super) fn render(action: &RecoveryAction, verify_command: &VerifyCommand<'_>
             dir,
             must_move_aside,
         } => {
-            let plan_file = path_word(plan_file.as_deref().unwrap_or(Path::new("plan.json")));
+            let plan_file =
+                shell_quote_path(plan_file.as_deref().unwrap_or(Path::new("plan.json")));
             let mut command = apply_command(&plan_file, state_dir.as_deref(), Some(&dir.id));
             if *must_move_aside {
                 command = format!("{} && {command}", move_aside_command(dir));
@@ -132,7 +133,7 @@ pub(super) fn render(action: &RecoveryAction, verify_command: &VerifyCommand<'_>
 fn salvage_command(dir: &ServerDir) -> String {
     format!(
         "op-conductor-init salvage --state-dir {} --output-dir {}",
-        path_word(&dir.path),
+        shell_quote_path(&dir.path),
         salvage_output_dir()
     )
 }
@@ -203,7 +204,7 @@ fn plan_command(inputs: &[String], flags: &[String]) -> String {
     let mut command = format!(
         "op-conductor-init recover plan {} --output {}",
         inputs.join(" "),
-        free_plan()
+        unused_plan_name()
     );
     for flag in flags {
         command += &format!(" {flag}");
@@ -251,7 +252,7 @@ fn plan_member_flags(members: &PlanMembers) -> Vec<String> {
 
 /// Renders the application of the plan that the previous step wrote.
 fn apply_new_plan(state_dir: Option<&Path>, scope: &ApplyScope) -> Instruction {
-    let plan_file = free_plan();
+    let plan_file = unused_plan_name();
     match scope {
         ApplyScope::AllServers => Instruction::with_command(
             "Apply the plan to all servers, either on each host or to all local directories.",
@@ -334,13 +335,13 @@ fn restore_all(renamed: RenamedFields) -> Instruction {
 /// Returns the `--only` flag with a leading space, or an empty string for all servers.
 fn only_flag_suffix(only_server: Option<&str>) -> String {
     match only_server {
-        Some(id) => format!(" {}", flag_with_value("--only", &word(id))),
+        Some(id) => format!(" {}", flag_with_value("--only", &shell_quote(id))),
         None => String::new(),
     }
 }
 
 fn members_file_flag(file: &Path) -> String {
-    format!("--members {}", path_word(file))
+    format!("--members {}", shell_quote_path(file))
 }
 
 /// Returns the flags that describe a cluster of these servers.
@@ -359,7 +360,7 @@ fn member_list_flags(servers: &[Arc<Server>], leader: &str) -> String {
     let mut flags = vec![
         flag_with_value("--server-ids", &quote_list(&ids)),
         format!("--nodes {}", quote_list(&addresses)),
-        flag_with_value("--initial-leader", &word(leader)),
+        flag_with_value("--initial-leader", &shell_quote(leader)),
     ];
     if !nonvoters.is_empty() {
         flags.push(flag_with_value("--nonvoters", &quote_list(&nonvoters)));
@@ -368,7 +369,7 @@ fn member_list_flags(servers: &[Arc<Server>], leader: &str) -> String {
 }
 
 fn quote_paths(paths: &[PathBuf]) -> Vec<String> {
-    paths.iter().map(|path| path_word(path)).collect()
+    paths.iter().map(|path| shell_quote_path(path)).collect()
 }
 
 /// Quotes a comma-separated list as one argument.
@@ -378,5 +379,5 @@ fn quote_list(items: &[String]) -> String {
     if items.len() == 1 && list.contains(char::is_whitespace) {
         list.push(',');
     }
-    word(&list)
+    shell_quote(&list)
 }

@@ -1,8 +1,8 @@
 //! The wording and commands of the actions on sequencers and execution clients.
 
 use super::Instruction;
-use crate::cli::render::shell::give_back;
-use crate::cli::render::text::path_word;
+use crate::cli::render::shell::replay_blocks_command;
+use crate::cli::render::text::shell_quote_path;
 use crate::remediation::SequencingAction;
 
 /// Renders an action on the sequencers or their execution clients.
@@ -23,7 +23,7 @@ pub(super) fn render(action: &SequencingAction) -> Instruction {
         } => Instruction::with_command(
             "On each host, replay the missing blocks. Replace OP-NODE with the RPC address of the \
              local op-node.",
-            give_back(&path_word(state_dir), *first_block, "OP-NODE"),
+            replay_blocks_command(&shell_quote_path(state_dir), *first_block, "OP-NODE"),
         ),
         SequencingAction::KeepClients => Instruction::new(
             "Do not change the execution clients or wait for them. If the servers are running, \

@@ -1,10 +1,10 @@
 //! The wording of the diagnosis that introduces the steps.
 
 use crate::cli::render::server_lists::{ids_with_noun, ids_with_verb, join_with_and, join_with_or};
-use crate::cli::render::text::listed;
+use crate::cli::render::text::name_list;
 use crate::remediation::{KeptCluster, NewestLogs, RenamedFields, Situation};
 use crate::report::one_line;
-use crate::verify::Newest;
+use crate::verify::NewestEntry;
 
 /// Returns the situation in one to three sentences.
 pub(super) fn describe(situation: &Situation) -> String {
@@ -175,7 +175,7 @@ pub(super) fn describe(situation: &Situation) -> String {
         Situation::MixedClusters { clusters, kept } => {
             let clusters: Vec<String> = clusters
                 .iter()
-                .map(|ids| format!("({})", listed(ids)))
+                .map(|ids| format!("({})", name_list(ids)))
                 .collect();
             format!(
                 "The directories belong to different clusters: {}. {}.",
@@ -223,7 +223,7 @@ pub(super) fn describe(situation: &Situation) -> String {
 }
 
 /// Names the last block or, if there is none, the last entry, with the time when it was stored.
-fn describe_newest_entry(newest: &Newest) -> String {
+fn describe_newest_entry(newest: &NewestEntry) -> String {
     let mut text = match newest.block {
         Some(block) => format!("block {block}"),
         None => format!("entry {}", newest.index),

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{ActionId, ConditionId};
-use crate::cli::render::shell::{curl, folded};
+use crate::cli::render::shell::{curl_command, fold_command};
 
 /// The wording of an action, and the command that carries it out.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -172,9 +172,12 @@ impl RenderedStep {
             .as_ref()
             .map_or(&self.operation, |only_if| &only_if.operation);
         if let Some(command) = &operation.command {
-            folded(command, indent)
+            fold_command(command, indent)
         } else if let Some(call) = &operation.rpc {
-            folded(&curl(&call.addresses, call.method, &call.params), indent)
+            fold_command(
+                &curl_command(&call.addresses, call.method, &call.params),
+                indent,
+            )
         } else {
             String::new()
         }

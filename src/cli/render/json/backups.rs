@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::backup::ManifestJson;
 use super::path_string;
-use crate::backup::{Listed, Pruned, Verified};
+use crate::backup::{BackupInfo, PruneReport, Verified};
 use crate::cli::failure::Verdict;
 use crate::report::Finding;
 use crate::verify::Counts;
@@ -15,11 +15,11 @@ use crate::verify::Counts;
 #[derive(Serialize)]
 pub(crate) struct BackupListOutput<'a> {
     backup_dir: String,
-    backups: &'a [Listed],
+    backups: &'a [BackupInfo],
 }
 
 impl<'a> BackupListOutput<'a> {
-    pub(crate) fn new(backup_dir: &Path, backups: &'a [Listed]) -> Self {
+    pub(crate) fn new(backup_dir: &Path, backups: &'a [BackupInfo]) -> Self {
         BackupListOutput {
             backup_dir: path_string(backup_dir),
             backups,
@@ -57,5 +57,5 @@ impl<'a> BackupVerifyOutput<'a> {
 #[derive(Serialize)]
 pub(crate) struct PruneOutput<'a> {
     pub(crate) dry_run: bool,
-    pub(crate) pruned: &'a Pruned,
+    pub(crate) pruned: &'a PruneReport,
 }

@@ -173,7 +173,7 @@ impl<'a> IfAbsentOutput<'a> {
             id,
             path: path_string(path),
             outcome,
-            has_run: node.map(Node::has_run),
+            has_run: node.map(Node::has_been_used),
             current_term: node.map(|node| node.stable.term()),
             last_index: node.map(|node| node.last().0),
             unsafe_head: node.and_then(|node| node.head).map(|stored| stored.head),

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::cli::failure::ErrorAnswer;
-use crate::handover::{Calls, Done, Step};
+use crate::cli::failure::ErrorJson;
+use crate::handover::{HandoverOutcome, PlannedCalls, Step};
 use crate::payload::Hash;
 
 /// The output of `handover`.
@@ -17,12 +17,12 @@ pub(crate) struct HandoverOutput<'a> {
     steps: Vec<ExecutedStep<'a>>,
     /// The RPC calls that a dry run would make. A real run has none.
     calls: Vec<PlannedCall<'a>>,
-    error: Option<ErrorAnswer>,
+    error: Option<ErrorJson>,
 }
 
 impl<'a> HandoverOutput<'a> {
     /// Returns the output of a dry run.
-    pub(crate) fn from_dry_run(calls: &'a Calls) -> Self {
+    pub(crate) fn from_dry_run(calls: &'a PlannedCalls) -> Self {
         let calls = calls
             .iter()
             .map(|(url, method)| PlannedCall { url, method })
@@ -34,7 +34,7 @@ impl<'a> HandoverOutput<'a> {
     }
 
     /// Returns the output of a handover that completed.
-    pub(crate) fn from_success(steps: &'a [Step], done: &Done) -> Self {
+    pub(crate) fn from_success(steps: &'a [Step], done: &HandoverOutcome) -> Self {
         HandoverOutput {
             is_done: true,
             first_block: Some(FirstBlock {
@@ -48,7 +48,7 @@ impl<'a> HandoverOutput<'a> {
     }
 
     /// Returns the output of a handover that was refused, was rolled back or is incomplete.
-    pub(crate) fn from_error(steps: &'a [Step], error: ErrorAnswer) -> Self {
+    pub(crate) fn from_error(steps: &'a [Step], error: ErrorJson) -> Self {
         HandoverOutput {
             steps: steps.iter().map(ExecutedStep::new).collect(),
             error: Some(error),

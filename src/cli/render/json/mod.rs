@@ -26,38 +26,8 @@ use std::path::Path;
 use serde::Serialize;
 pub(crate) use verify::verify_output;
 
-use crate::cli::failure::Verdict;
 use crate::raft::Index;
 use crate::state::entries::Bounds;
-use crate::verify::{Report, VolumeForecast};
-
-// TEMP
-/// Builds an anonymous object with the given keys, in the given order.
-macro_rules! object {
-    ($($(#[$meta:meta])* $key:ident: $value:expr),+ $(,)?) => {{
-        #[derive(Serialize)]
-        struct Object<$($key),+> { $($(#[$meta])* $key: $key),+ }
-        Object { $($key: $value),+ }
-    }};
-}
-
-pub(crate) use object; // TEMP
-
-/// The former name of [`verify_output`].
-#[deprecated(since = "TEMP", note = "renamed to `verify_output`")]
-pub(crate) fn verify<'a, Steps: Serialize, Status: Serialize>(
-    state_dir: &Path,
-    report: &'a Report,
-    volumes: Option<&'a [VolumeForecast]>,
-    ignored: usize,
-    what_to_do: &'a Steps,
-    live: &'a Status,
-    verdict: Verdict,
-) -> verify::VerifyOutput<'a, Steps, Status> {
-    verify_output(
-        state_dir, report, volumes, ignored, what_to_do, live, verdict,
-    )
-}
 
 /// An inclusive range of log indexes.
 #[derive(Serialize)]

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::path_string;
-use crate::recover::{Applied, Change, CollectedFile, PlanFile, Planned};
+use crate::recover::{ApplyOutcome, CollectedFile, PlanFile, PlanOutcome, ServerOutcome};
 use crate::report::Finding;
 
 /// The output of `recover plan`.
@@ -22,7 +22,7 @@ pub(crate) struct PlanOutput<'a> {
 }
 
 impl<'a> PlanOutput<'a> {
-    pub(crate) fn new(planned: &'a Planned, output: Option<&Path>) -> Self {
+    pub(crate) fn new(planned: &'a PlanOutcome, output: Option<&Path>) -> Self {
         let is_refused = !planned.refused_by.is_empty();
         PlanOutput {
             status: if is_refused { "refused" } else { "planned" },
@@ -50,7 +50,7 @@ pub(crate) struct ApplyOutput<'a> {
 }
 
 impl<'a> ApplyOutput<'a> {
-    pub(crate) fn new(plan: &'a PlanFile, applied: &'a Applied, directory: &Path) -> Self {
+    pub(crate) fn new(plan: &'a PlanFile, applied: &'a ApplyOutcome, directory: &Path) -> Self {
         ApplyOutput {
             directory: path_string(directory),
             leader: &plan.leader,
@@ -71,7 +71,7 @@ impl<'a> ApplyOutput<'a> {
 #[derive(Serialize)]
 struct ServerChange<'a> {
     id: &'a str,
-    change: Change,
+    change: ServerOutcome,
 }
 
 /// The output of `recover collect`.

@@ -13,7 +13,8 @@ use crate::raft::Index;
 use crate::report::Finding;
 use crate::state::Node;
 use crate::verify::{
-    Counts, Lead, Needed, OneLost, Outlook, Report, Sequence, Start, Unreached, VolumeForecast,
+    Counts, FaultTolerance, Lead, Report, Sequence, ServerStart, StartupForecast,
+    UnreachableMember, VolumeForecast, VotesNeeded,
 };
 
 /// The output of `verify`.
@@ -152,7 +153,7 @@ struct ForecastJson<'a> {
 }
 
 impl<'a> ForecastJson<'a> {
-    fn new(forecast: &'a Outlook) -> Self {
+    fn new(forecast: &'a StartupForecast) -> Self {
         ForecastJson {
             good: forecast.is_good(),
             of_one_server: forecast.is_of_one,
@@ -178,7 +179,7 @@ struct StartupJson<'a> {
 }
 
 impl<'a> StartupJson<'a> {
-    fn new(startup: &'a Start) -> Self {
+    fn new(startup: &'a ServerStart) -> Self {
         StartupJson {
             id: &startup.id,
             starts: startup.obstacle.is_none(),
@@ -198,7 +199,7 @@ struct UnreachableServerJson<'a> {
 }
 
 impl<'a> UnreachableServerJson<'a> {
-    fn new(server: &'a Unreached) -> Self {
+    fn new(server: &'a UnreachableMember) -> Self {
         UnreachableServerJson {
             id: &server.id,
             address: &server.address,
@@ -252,7 +253,7 @@ struct VotesNeededJson<'a> {
 }
 
 impl<'a> VotesNeededJson<'a> {
-    fn new(needed: &'a Needed) -> Self {
+    fn new(needed: &'a VotesNeeded) -> Self {
         VotesNeededJson {
             id: &needed.candidate,
             votes: needed.count,
@@ -271,7 +272,7 @@ struct SequencingJson {
 }
 
 impl SequencingJson {
-    fn new(forecast: &Outlook) -> Self {
+    fn new(forecast: &StartupForecast) -> Self {
         let how = match &forecast.sequence {
             Sequence::On { .. } => "on_block",
             Sequence::WentBack { .. } => "went_back",
@@ -317,7 +318,7 @@ struct FaultToleranceJson<'a> {
 }
 
 impl<'a> FaultToleranceJson<'a> {
-    fn new(tolerance: &'a OneLost) -> Self {
+    fn new(tolerance: &'a FaultTolerance) -> Self {
         let only_on = tolerance
             .only_on
             .as_ref()

@@ -61,28 +61,4 @@ impl LineStream {
         };
         check_stdout_write(write_content(stdout).and_then(|()| stdout.write_all(b"\n")))
     }
-
-    /// The former name of [`Self::write_text`].
-    #[deprecated(since = "TEMP", note = "renamed to `write_text`")]
-    pub(crate) fn text(&mut self, line: &str) -> Result<PipeReader, Failure> {
-        self.write_text(line)
-    }
-
-    /// The former name of [`Self::write_json`].
-    #[deprecated(since = "TEMP", note = "renamed to `write_json`")]
-    pub(crate) fn json(&mut self, object: &impl Serialize) -> Result<PipeReader, Failure> {
-        self.write_json(object)
-    }
-
-    /// The former name of [`Self::write_unversioned_json`].
-    #[deprecated(since = "TEMP", note = "renamed to `write_unversioned_json`")]
-    pub(crate) fn raw_json(&mut self, value: &impl Serialize) -> Result<PipeReader, Failure> {
-        self.write_unversioned_json(value)
-    }
-
-    /// The former name of [`Self::finish`].
-    #[deprecated(since = "TEMP", note = "renamed to `finish`")]
-    pub(crate) fn end(self) -> Result<PipeReader, Failure> {
-        self.finish()
-    }
 }

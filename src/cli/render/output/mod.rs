@@ -209,26 +209,6 @@ pub(crate) fn print_clap_error(original: &clap::Error, redacted: &str) {
     }
 }
 
-/// The former name of [`LineStream`].
-#[deprecated(since = "TEMP", note = "renamed to `LineStream`")]
-pub(crate) type Lines = LineStream;
-
-/// The former name of [`PipeReader`].
-#[deprecated(since = "TEMP", note = "renamed to `PipeReader`")]
-pub(crate) type Reader = PipeReader;
-
-/// The former name of [`print_even_if_quiet`].
-#[deprecated(since = "TEMP", note = "renamed to `print_even_if_quiet`")]
-pub(crate) fn print_before_question(text: &str) -> Result<(), Failure> {
-    print_even_if_quiet(text)
-}
-
-/// The former name of [`print_workflow_commands`].
-#[deprecated(since = "TEMP", note = "renamed to `print_workflow_commands`")]
-pub(crate) fn print_commands(commands: &str) -> Result<(), Failure> {
-    print_workflow_commands(commands)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,7 +7,6 @@ use std::path::Path;
 
 pub(crate) use fold::fold_command;
 pub(crate) use rpc_calls::{curl_command, replay_blocks_command};
-use serde_json::Value;
 
 use super::output_file::{unused_name, unused_plan_name};
 pub(crate) use super::text::MAX_COLUMNS;
@@ -66,44 +65,4 @@ pub(crate) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {
         inputs.join(" "),
         unused_plan_name()
     )
-}
-
-/// The former name of [`MAX_COLUMNS`].
-#[deprecated(since = "TEMP", note = "renamed to `MAX_COLUMNS`")]
-pub(crate) const COLUMNS: usize = MAX_COLUMNS;
-
-/// The former name of [`rename_command`].
-#[deprecated(since = "TEMP", note = "renamed to `rename_command`")]
-pub(crate) fn rename(dir: &Path, new_name: &str) -> String {
-    rename_command(dir, new_name)
-}
-
-/// The former name of [`move_aside_command`].
-#[deprecated(since = "TEMP", note = "renamed to `move_aside_command`")]
-pub(crate) fn move_away(dir: &Path, id: &str) -> String {
-    move_aside_command(dir, id)
-}
-
-/// The former name of [`move_files_aside_command`].
-#[deprecated(since = "TEMP", note = "renamed to `move_files_aside_command`")]
-pub(crate) fn clear(dir: &Path) -> Option<String> {
-    move_files_aside_command(dir)
-}
-
-/// The former name of [`fold_command`].
-#[deprecated(since = "TEMP", note = "renamed to `fold_command`")]
-pub(crate) fn folded(command: &str, indent: usize) -> String {
-    fold_command(command, indent)
-}
-
-/// The former name of [`curl_command`].
-#[deprecated(since = "TEMP", note = "renamed to `curl_command`")]
-pub(crate) fn curl(addresses: &[String], method: &str, params: &[Value]) -> String {
-    curl_command(addresses, method, params)
-}
-
-/// The former name of [`replay_blocks_command`].
-#[deprecated(since = "TEMP", note = "renamed to `replay_blocks_command`")]
-pub(crate) fn give_back(quoted_dir: &str, first_block: u64, node: &str) -> String {
-    replay_blocks_command(quoted_dir, first_block, node)
 }

@@ -6,9 +6,7 @@
 mod quoting;
 mod tables;
 
-use std::ffi::OsStr;
 use std::fmt::Display;
-use std::path::Path;
 
 pub(crate) use quoting::{shell_quote, shell_quote_path};
 pub(crate) use tables::{fields, narrow_table, table};
@@ -148,54 +146,6 @@ pub(crate) fn format_bytes(len: u64) -> String {
     } else {
         format!("{} GiB", len / GIB)
     }
-}
-
-/// The former name of [`wrap`].
-#[deprecated(since = "TEMP", note = "renamed to `wrap`")]
-pub(crate) fn filled(prefix: &str, indent: usize, text: &str) -> String {
-    wrap(prefix, indent, text)
-}
-
-/// The former name of [`name_list`].
-#[deprecated(since = "TEMP", note = "renamed to `name_list`")]
-pub(crate) fn listed(names: &[impl AsRef<str>]) -> String {
-    name_list(names)
-}
-
-/// The former name of [`limited_lines`].
-#[deprecated(since = "TEMP", note = "renamed to `limited_lines`")]
-pub(crate) fn lines<T>(items: &[T], render_line: impl Fn(&T) -> String) -> Vec<String> {
-    limited_lines(items, render_line)
-}
-
-/// The former name of [`or_unreadable`].
-#[deprecated(since = "TEMP", note = "renamed to `or_unreadable`")]
-pub(crate) fn known(value: Option<impl Display>) -> String {
-    or_unreadable(value)
-}
-
-/// The former name of [`pluralize`].
-#[deprecated(since = "TEMP", note = "renamed to `pluralize`")]
-pub(crate) fn count(count: u64, singular: &str, plural: &str) -> String {
-    pluralize(count, singular, plural)
-}
-
-/// The former name of [`format_bytes`].
-#[deprecated(since = "TEMP", note = "renamed to `format_bytes`")]
-pub(crate) fn bytes(len: u64) -> String {
-    format_bytes(len)
-}
-
-/// The former name of [`shell_quote`].
-#[deprecated(since = "TEMP", note = "renamed to `shell_quote`")]
-pub(crate) fn word(argument: &(impl AsRef<OsStr> + ?Sized)) -> String {
-    shell_quote(argument)
-}
-
-/// The former name of [`shell_quote_path`].
-#[deprecated(since = "TEMP", note = "renamed to `shell_quote_path`")]
-pub(crate) fn path_word(path: &Path) -> String {
-    shell_quote_path(path)
 }
 
 #[cfg(test)]

@@ -13,14 +13,16 @@ use crate::cli::args::secret::{self, Secret};
 use crate::cli::failure::Failure;
 use crate::cli::render::json::generate::{IfAbsentOutput, SkipReason};
 use crate::cli::render::output::notice;
-use crate::cli::render::replacement_notices::report_recovery;
+use crate::cli::render::replacement_notices::report_interrupted_replacement;
 use crate::cluster::{ClusterSpec, check_id};
 use crate::durable::Root;
-use crate::generate::{self, Join, Peers, Place, look_at_place, servers_beside};
+use crate::generate::{
+    self, ExistingState, Join, PeerEvidence, inspect_existing_state, read_sibling_servers,
+};
 use crate::head::Endpoint;
 use crate::raft::Configuration;
 use crate::report::{one_line, with_sources};
-use crate::state::{self, Depth, Node, Servers};
+use crate::state::{self, CheckLevel, Node, ServerDirs};
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Init containers")]
@@ -77,11 +79,11 @@ impl Options {
         spec: &ClusterSpec,
     ) -> Result<Option<SkippedServer>, Failure> {
         // The id becomes part of a path.
-        check_id(id).map_err(|error| Failure::unable(anyhow!("--only: {id:?} {error}")))?;
+        check_id(id).map_err(|error| Failure::new(anyhow!("--only: {id:?} {error}")))?;
         let members = spec.configuration();
 
         let empty_node = match self.inspect_server(id, spec)? {
-            Place::Own { node, is_outdated } => {
+            ExistingState::Own { node, is_outdated } => {
                 let message = text::kept_message(&node, members, &self.absent, is_outdated);
                 return Ok(Some(SkippedServer {
                     reason: SkipReason::Kept,
@@ -90,8 +92,8 @@ impl Options {
                     message,
                 }));
             }
-            Place::Waiting(node) => Some(node),
-            Place::Free | Place::Unfinished => None,
+            ExistingState::EmptyLog(node) => Some(node),
+            ExistingState::Absent | ExistingState::Interrupted => None,
         };
 
         // The other servers are queried only if this one has no state of its own.
@@ -137,17 +139,21 @@ impl Options {
 
     /// Inspects the directory of the server `id`. An interrupted `generate` is finished first,
     /// except in a dry run.
-    fn inspect_server(&self, id: &str, spec: &ClusterSpec) -> Result<Place, generate::Error> {
-        let existing = look_at_place(id, spec, &self.output_dir)?;
-        if !matches!(existing, Place::Unfinished) || self.dry_run {
+    fn inspect_server(
+        &self,
+        id: &str,
+        spec: &ClusterSpec,
+    ) -> Result<ExistingState, generate::Error> {
+        let existing = inspect_existing_state(id, spec, &self.output_dir)?;
+        if !matches!(existing, ExistingState::Interrupted) || self.dry_run {
             return Ok(existing);
         }
 
         let root = Root::open(&self.output_dir, self.owner.get(), self.lock_timeout.get())?;
-        for recovery in &generate::settle(root, self.lock_timeout.get())? {
-            report_recovery(recovery);
+        for recovery in &generate::recover_interrupted(root, self.lock_timeout.get())? {
+            report_interrupted_replacement(recovery);
         }
-        look_at_place(id, spec, &self.output_dir)
+        inspect_existing_state(id, spec, &self.output_dir)
     }
 
     /// Queries the other servers and reads their state. Returns how the server `id` joins their
@@ -158,8 +164,8 @@ impl Options {
         members: &Configuration,
     ) -> Result<Option<Join>, Failure> {
         let options = &self.absent;
-        let mut peers = Peers::ask(&options.peer_endpoints()?, !options.first_start);
-        peers.nodes = servers_beside(id, &self.output_dir)?;
+        let mut peers = PeerEvidence::query(&options.peer_endpoints()?, !options.first_start);
+        peers.nodes = read_sibling_servers(id, &self.output_dir)?;
         for path in &options.peer_state {
             match read_servers(path) {
                 Ok(nodes) => peers
@@ -168,7 +174,7 @@ impl Options {
                 Err(error) if is_missing_state(&error) => {
                     peers.without_state.push(with_sources(&error))
                 }
-                Err(error) => return Err(Failure::unable(error).at("--peer-state")),
+                Err(error) => return Err(Failure::new(error).context("--peer-state")),
             }
         }
 
@@ -194,12 +200,12 @@ impl IfAbsentOptions {
     fn peer_endpoints(&self) -> Result<Vec<Endpoint>, Failure> {
         let mut urls = Vec::new();
         for value in &self.peer_rpc {
-            urls.extend(secret::lines("--peer-rpc", value.expose())?);
+            urls.extend(secret::resolve_all("--peer-rpc", value.expose())?);
         }
         urls.iter()
             .map(|url| {
                 Endpoint::new(url.trim(), [])
-                    .map_err(|error| Failure::unable(error).at("--peer-rpc"))
+                    .map_err(|error| Failure::new(error).context("--peer-rpc"))
             })
             .collect()
     }
@@ -207,11 +213,11 @@ impl IfAbsentOptions {
 
 /// Reads the state of every server in `path`.
 fn read_servers(path: &Path) -> Result<Vec<Node>, state::Error> {
-    let servers = Servers::find(path)?;
+    let servers = ServerDirs::find(path)?;
     servers
         .dirs()
         .iter()
-        .map(|dir| Node::look(dir, Depth::Content))
+        .map(|dir| Node::load(dir, CheckLevel::Content))
         .collect()
 }
 

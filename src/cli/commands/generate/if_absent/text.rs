@@ -138,7 +138,7 @@ pub(super) fn kept_message(
         .collect();
 
     let mut notes = Vec::new();
-    if options.first_start && node.has_run() {
+    if options.first_start && node.has_been_used() {
         notes.push(Note::Paragraph(FIRST_START_STILL_SET.to_owned()));
         notes.push(Note::Command(UNSET_FIRST_START));
     }

@@ -11,7 +11,7 @@ use super::open::{open_log, read_bounds, read_failure};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::log::{ComparedLogJson, DiffOutput, DivergenceJson};
-use crate::cli::render::progress::Bar;
+use crate::cli::render::progress::ProgressBar;
 use crate::raft::Index;
 use crate::state::entries::Bounds;
 
@@ -61,7 +61,7 @@ impl Options {
         };
         let (first, last) = range_to_compare(a.bounds, b.bounds);
 
-        let bar = Bar::entries("diff", last.0.saturating_sub(first.0));
+        let bar = ProgressBar::entries("diff", last.0.saturating_sub(first.0));
         let entries_a = open_log("first directory", &self.a, first)?;
         let entries_b = open_log("second directory", &self.b, first)?;
         let comparison = compare_logs(entries_a, entries_b, &bar).map_err(read_failure)?;
@@ -79,9 +79,9 @@ impl Options {
             || json_output(a, b, &comparison),
         )?;
         Ok(if logs_match {
-            Verdict::Fine
+            Verdict::Passed
         } else {
-            Verdict::Bad
+            Verdict::Failed
         })
     }
 }

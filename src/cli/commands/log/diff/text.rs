@@ -4,7 +4,7 @@ use super::ComparedLog;
 use super::compare::{Comparison, Divergence};
 use crate::cli::commands::log::entry_text::{describe_data, type_name};
 use crate::cli::render::text::{
-    ResultWord, bytes, count, filled, or_dash, paragraph, result_line, table,
+    ResultWord, format_bytes, or_dash, paragraph, pluralize, result_line, table, wrap,
 };
 use crate::raft::codec::decode_log;
 use crate::raft::{Index, Log};
@@ -20,7 +20,7 @@ pub(super) fn render(a: ComparedLog<'_>, b: ComparedLog<'_>, comparison: &Compar
     );
 
     if comparison.unpaired_count > 0 {
-        let entries = count(comparison.unpaired_count, "entry was", "entries were");
+        let entries = pluralize(comparison.unpaired_count, "entry was", "entries were");
         text.push('\n');
         text += &paragraph(&format!(
             "{entries} not compared, because one of the logs has a gap."
@@ -82,8 +82,8 @@ fn divergence_text(divergence: &Divergence) -> String {
             differing_fields(&a, &b).join(", ")
         ));
     }
-    text += &filled("  A: ", 5, &entry_text(encoded_a));
-    text += &filled("  B: ", 5, &entry_text(encoded_b));
+    text += &wrap("  A: ", 5, &entry_text(encoded_a));
+    text += &wrap("  B: ", 5, &entry_text(encoded_b));
     text
 }
 
@@ -99,7 +99,7 @@ fn entry_text(encoded: &[u8]) -> String {
         log.index,
         log.term,
         type_name(log.kind),
-        bytes(data.len() as u64)
+        format_bytes(data.len() as u64)
     );
     if let Some(time) = log.appended_at.timestamp() {
         text += &format!(", appended at {time:.0}");

@@ -10,7 +10,7 @@ use super::open::{open_log, read_failure};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::log_stats::{StatsOutput, TermTotals};
-use crate::cli::render::progress::Bar;
+use crate::cli::render::progress::ProgressBar;
 use crate::durable::{free_space, parent};
 use crate::raft::Index;
 use crate::report::Progress;
@@ -50,14 +50,14 @@ impl Options {
             || text::render(&statistics, growth, free_bytes),
             || json_output(&statistics, growth, free_bytes),
         )?;
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 }
 
 /// Reads all entries, and shows a progress bar meanwhile.
 fn collect_statistics(entries: &mut Entries) -> Result<LogStatistics, Failure> {
     let bounds = entries.bounds().map_err(read_failure)?;
-    let bar = Bar::entries(
+    let bar = ProgressBar::entries(
         "stats",
         bounds.map_or(0, |(first, last)| last.0.saturating_sub(first.0)),
     );

@@ -2,7 +2,7 @@
 
 use super::statistics::LogStatistics;
 use crate::cli::render::json::log_stats::EntryTotals;
-use crate::cli::render::text::{bytes, count, fields, table};
+use crate::cli::render::text::{fields, format_bytes, pluralize, table};
 use crate::state::Growth;
 
 /// The maximum number of terms in the table.
@@ -17,10 +17,10 @@ pub(super) fn render(
     let Some((first, last)) = statistics.bounds else {
         return "The log is empty.\n".to_owned();
     };
-    let entries = count(statistics.total.entries, "entry", "entries");
+    let entries = pluralize(statistics.total.entries, "entry", "entries");
     let mut details = vec![
         ("Log", format!("{entries} (index {first} to {last})")),
-        ("Data size", bytes(statistics.total.data_len)),
+        ("Data size", format_bytes(statistics.total.data_len)),
     ];
     if let Some((lowest, highest)) = statistics.block_numbers {
         details.push(("Blocks", format!("{lowest} to {highest}")));
@@ -34,10 +34,10 @@ pub(super) fn render(
     if let (Some(growth), Some(free_bytes)) = (growth, free_bytes) {
         details.push((
             "Growth",
-            format!("{} per hour", bytes(growth.bytes_per_hour)),
+            format!("{} per hour", format_bytes(growth.bytes_per_hour)),
         ));
         if let Some(hours) = growth.hours_to_fill(free_bytes) {
-            let hours = count(hours, "hour", "hours");
+            let hours = pluralize(hours, "hour", "hours");
             details.push(("Disk full", format!("in {hours}, if no snapshot is taken")));
         }
     }
@@ -61,7 +61,7 @@ fn totals_table(statistics: &LogStatistics) -> String {
     let unlisted_count = statistics.by_term.len().saturating_sub(MAX_LISTED_TERMS) as u64;
     let omitted_count = unlisted_count + statistics.dropped_term_count;
     if omitted_count > 0 {
-        let terms = count(omitted_count, "older term is", "older terms are");
+        let terms = pluralize(omitted_count, "older term is", "older terms are");
         text += &format!("\n{terms} not shown.\n");
     }
     text
@@ -75,8 +75,8 @@ fn totals_row(group: String, totals: &EntryTotals) -> Vec<String> {
     vec![
         group,
         totals.entries.to_string(),
-        bytes(totals.data_len),
-        bytes(mean_len),
-        bytes(totals.largest),
+        format_bytes(totals.data_len),
+        format_bytes(mean_len),
+        format_bytes(totals.largest),
     ]
 }

@@ -9,19 +9,21 @@ use clap::ArgGroup;
 
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::leads;
+use crate::cli::leader_guard;
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::json::recover::ApplyOutput;
 use crate::cli::render::output::notice;
-use crate::cli::render::replacement_notices::{report_moved, report_others, report_recovery};
-use crate::cli::render::shell::{move_away, plan_command};
-use crate::cli::render::text::{filled, listed};
-use crate::durable::read_given;
-use crate::recover::{
-    self, Applied, AppliedState, ApplyOptions, Destination, FormatError, PlanFile,
+use crate::cli::render::replacement_notices::{
+    report_interrupted_replacement, report_moved_files, report_other_entries,
 };
-use crate::report::{FindingId, judge, one_line};
-use crate::state::{Depth, Node, Servers, StateDir};
+use crate::cli::render::shell::{move_aside_command, plan_command};
+use crate::cli::render::text::{name_list, wrap};
+use crate::durable::read_input;
+use crate::recover::{
+    self, AppliedState, ApplyOptions, ApplyOutcome, Destination, FormatError, PlanFile,
+};
+use crate::report::{FindingId, apply_allow_list, one_line};
+use crate::state::{CheckLevel, Node, ServerDirs, StateDir};
 
 /// The maximum size of a plan file. The unsafe head takes a few MiB, and twice that in hexadecimal.
 const MAX_PLAN_LEN: u64 = 1 << 30;
@@ -90,9 +92,9 @@ pub(crate) struct Options {
 }
 
 /// A plan that was applied, and its effects.
-struct ApplyOutcome<'a> {
+struct ApplyReport<'a> {
     plan: &'a PlanFile,
-    applied: &'a Applied,
+    applied: &'a ApplyOutcome,
     /// The value of `--state-dir` or `--output-dir`.
     directory: &'a Path,
     /// The directories that hold the old state. Servers on separate volumes each have their own.
@@ -106,7 +108,7 @@ impl Options {
             (Some(path), _) => (Destination::New(path), path),
             (None, Some(path)) => (Destination::InPlace(path), path),
             (None, None) => {
-                return Err(Failure::unable(anyhow!(
+                return Err(Failure::new(anyhow!(
                     "expected --state-dir or --output-dir"
                 )));
             }
@@ -122,7 +124,7 @@ impl Options {
         let (applied, replaced_on_volumes) = recover::apply_by_volume(&plan, destination, &options)
             .map_err(|error| apply_failure(error, directory))?;
 
-        let outcome = ApplyOutcome {
+        let outcome = ApplyReport {
             plan: &plan,
             applied: &applied,
             directory,
@@ -141,7 +143,7 @@ impl Options {
         if creates_state_dir {
             warn_about_new_directory(directory);
         }
-        Ok(Verdict::Fine)
+        Ok(Verdict::Passed)
     }
 
     /// Refuses to replace a server's state while its cluster has a leader. Servers that already
@@ -162,15 +164,18 @@ impl Options {
             .collect();
         let pending_dirs: Vec<&Path> = pending_dirs.iter().map(PathBuf::as_path).collect();
 
-        let mut findings = Vec::from_iter(leads::others_lead(&pending_dirs, &plan.members));
-        let refused_by = judge(&mut findings, self.allow.as_slice(), |_| true);
+        let mut findings = Vec::from_iter(leader_guard::check_no_other_leader(
+            &pending_dirs,
+            &plan.members,
+        ));
+        let refused_by = apply_allow_list(&mut findings, self.allow.as_slice(), |_| true);
         let text = findings_text(&findings);
         if let Some(id) = refused_by.first() {
             let error = anyhow!(
                 "refused by {id}: nothing was changed\n\n{}",
                 text.trim_end()
             );
-            return Err(Failure::refused(error).hint(leads::INSTEAD));
+            return Err(Failure::refused(error).hint(leader_guard::OTHER_LEADER_HINT));
         }
 
         // A finding that --allow overrides is still shown.
@@ -181,9 +186,9 @@ impl Options {
     }
 
     /// Prints the notes and warnings about interrupted commands, other servers and the old state.
-    fn print_notices(&self, outcome: &ApplyOutcome<'_>) {
+    fn print_notices(&self, outcome: &ApplyReport<'_>) {
         for recovery in &outcome.applied.recovered {
-            report_recovery(recovery);
+            report_interrupted_replacement(recovery);
         }
 
         if let Some(id) = &self.only {
@@ -195,14 +200,14 @@ impl Options {
                 warn_about_unrecovered_servers(outcome);
             }
         } else {
-            report_others(
+            report_other_entries(
                 outcome.directory,
                 outcome.plan.servers.iter().map(|server| server.id.as_str()),
             );
         }
 
         for replaced in &outcome.replaced {
-            report_moved(replaced);
+            report_moved_files(replaced);
         }
     }
 }
@@ -210,7 +215,7 @@ impl Options {
 /// Reads a plan from a file.
 fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
     let bytes =
-        read_given(path, MAX_PLAN_LEN).map_err(|error| Failure::unable(error).at("the plan"))?;
+        read_input(path, MAX_PLAN_LEN).map_err(|error| Failure::new(error).context("the plan"))?;
     PlanFile::decode(&bytes).map_err(|reason| {
         let problem = if matches!(reason, FormatError::CutOff) {
             "not a complete recovery plan"
@@ -221,7 +226,7 @@ fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
             "{} is {problem}: {reason}",
             one_line(&path.to_string_lossy())
         );
-        Failure::unable(error).hint("create a plan with `recover plan --output FILE`")
+        Failure::new(error).hint("create a plan with `recover plan --output FILE`")
     })
 }
 
@@ -237,7 +242,7 @@ fn server_directory(directory: &Path, id: &str) -> PathBuf {
 
 /// Returns whether the server in `directory` has the planned state, or was started from it.
 fn is_plan_applied(plan: &PlanFile, directory: &Path) -> bool {
-    let Ok(node) = Node::look(&StateDir::new(directory), Depth::Content) else {
+    let Ok(node) = Node::load(&StateDir::new(directory), CheckLevel::Content) else {
         return false;
     };
     matches!(
@@ -252,7 +257,7 @@ fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
     let recover::Error::RanAgain { id, path } = &error else {
         return error.into();
     };
-    let is_readable = Node::look(&StateDir::new(path), Depth::Content)
+    let is_readable = Node::load(&StateDir::new(path), CheckLevel::Content)
         .is_ok_and(|node| node.known_log().is_some());
     let hint = if is_readable {
         format!(
@@ -263,7 +268,7 @@ fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
     } else {
         format!(
             "if the plan has the execution clients' latest block, move the corrupt state away and apply the plan again:\n  {}",
-            move_away(path, id)
+            move_aside_command(path, id)
         )
     };
     Failure::from(error).hint(hint)
@@ -271,8 +276,8 @@ fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
 
 /// Warns about other servers in the directory that still have their old state, in case `--only`
 /// named the wrong one.
-fn warn_about_unrecovered_servers(outcome: &ApplyOutcome<'_>) {
-    let Ok(servers) = Servers::find(outcome.directory) else {
+fn warn_about_unrecovered_servers(outcome: &ApplyReport<'_>) {
+    let Ok(servers) = ServerDirs::find(outcome.directory) else {
         return;
     };
 
@@ -287,7 +292,7 @@ fn warn_about_unrecovered_servers(outcome: &ApplyOutcome<'_>) {
         if !is_in_plan || was_selected {
             continue;
         }
-        if let Ok(node) = Node::look(dir, Depth::Content)
+        if let Ok(node) = Node::load(dir, CheckLevel::Content)
             && let Ok(AppliedState::Other(_)) = recover::applied_state(outcome.plan, &node)
         {
             unrecovered.push(node.id);
@@ -297,7 +302,7 @@ fn warn_about_unrecovered_servers(outcome: &ApplyOutcome<'_>) {
     if !unrecovered.is_empty() {
         notice(format_args!(
             "warning: the plan has not been applied to {}. Apply the plan before starting any server",
-            listed(&unrecovered)
+            name_list(&unrecovered)
         ));
     }
 }
@@ -308,5 +313,5 @@ fn warn_about_new_directory(directory: &Path) {
         "warning: created the directory {}. If that is not op-conductor's --raft.storage.dir, remove it and apply the plan to the correct directory.",
         one_line(&directory.to_string_lossy())
     );
-    notice(filled("\n", 0, &warning).trim_end());
+    notice(wrap("\n", 0, &warning).trim_end());
 }

@@ -1,24 +1,24 @@
 //! The text output of `recover apply`.
 
-use super::{ApplyOutcome, Options};
-use crate::cli::render::next_steps::{Step, next_steps};
-use crate::cli::render::replacement_notices::kept_text;
+use super::{ApplyReport, Options};
+use crate::cli::render::next_steps::{NextStep, next_steps};
+use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::text::{
-    ResultWord, count, narrow_table, paragraph, path_word, result_line,
+    ResultWord, narrow_table, paragraph, pluralize, result_line, shell_quote_path,
 };
-use crate::recover::Change;
+use crate::recover::ServerOutcome;
 
 /// Renders the result, the effect on each server, and the next steps.
-pub(super) fn render(options: &Options, outcome: &ApplyOutcome<'_>) -> String {
+pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
     let servers = &outcome.applied.servers;
     let written_count = servers
         .iter()
-        .filter(|(_, change)| *change == Change::Written)
+        .filter(|(_, change)| *change == ServerOutcome::Written)
         .count();
     let summary = if written_count == 0 {
         "the plan is already applied, and nothing was changed".to_owned()
     } else {
-        let written = count(written_count as u64, "server", "servers");
+        let written = pluralize(written_count as u64, "server", "servers");
         format!(
             "applied the plan to {written} in {}",
             outcome.directory.display()
@@ -34,13 +34,16 @@ pub(super) fn render(options: &Options, outcome: &ApplyOutcome<'_>) -> String {
     ];
     for replaced in &outcome.replaced {
         sections.push(
-            kept_text(replaced)
+            undo_instructions(replaced)
                 + "Never start a server on the old state while recovered servers are running.\n",
         );
     }
 
     // If every server has already been started on the recovered state, no steps remain.
-    if servers.iter().all(|(_, change)| *change == Change::GoneOn) {
+    if servers
+        .iter()
+        .all(|(_, change)| *change == ServerOutcome::GoneOn)
+    {
         return sections.join("\n");
     }
     if let Some(id) = &options.only
@@ -55,40 +58,40 @@ pub(super) fn render(options: &Options, outcome: &ApplyOutcome<'_>) -> String {
     sections.join("\n")
 }
 
-fn describe_change(change: Change) -> &'static str {
+fn describe_change(change: ServerOutcome) -> &'static str {
     match change {
-        Change::Written => "written",
-        Change::Unchanged => "unchanged (already has the planned state)",
-        Change::GoneOn => "unchanged (started from this plan, and has been used since)",
+        ServerOutcome::Written => "written",
+        ServerOutcome::Unchanged => "unchanged (already has the planned state)",
+        ServerOutcome::GoneOn => "unchanged (started from this plan, and has been used since)",
     }
 }
 
 /// Returns the steps that check the state, put it where op-conductor expects it, and start the
 /// cluster.
-fn remaining_steps(options: &Options, outcome: &ApplyOutcome<'_>) -> Vec<Step> {
+fn remaining_steps(options: &Options, outcome: &ApplyReport<'_>) -> Vec<NextStep> {
     let verify = format!(
         "op-conductor-init verify {} --expect {}",
-        path_word(outcome.directory),
-        path_word(&options.plan)
+        shell_quote_path(outcome.directory),
+        shell_quote_path(&options.plan)
     );
-    let mut steps = vec![Step::new("Check the state.").with_command(verify)];
+    let mut steps = vec![NextStep::new("Check the state.").with_command(verify)];
 
     if options.output_dir.is_some() {
-        steps.push(Step::new(
+        steps.push(NextStep::new(
             "Copy each server's directory into --raft.storage.dir on its host, in place of the old directory.",
         ));
     } else if let Some(storage_dir) = &outcome.applied.storage_dir {
-        steps.push(Step::new(format!(
+        steps.push(NextStep::new(format!(
             "Check that op-conductor uses --raft.storage.dir={}",
-            path_word(storage_dir)
+            shell_quote_path(storage_dir)
         )));
     } else if let Some(id) = &options.only {
-        steps.push(Step::new(format!(
+        steps.push(NextStep::new(format!(
             "Rename or mount this directory as {id} inside --raft.storage.dir."
         )));
     }
 
-    steps.push(Step::new(format!(
+    steps.push(NextStep::new(format!(
         "When the plan is applied to every member, start every op-conductor with --raft.bootstrap=false. Server {} must be running for the first election.",
         outcome.plan.leader
     )));

@@ -98,7 +98,7 @@ impl MemberOptions {
             Some(network) => file.list_of_network(Some(network)),
             None => file.list_of(&input_ids),
         };
-        let list = list.map_err(|error| members_file::failure("--members", path, error))?;
+        let list = list.map_err(|error| members_file::to_failure("--members", path, error))?;
         Ok(list.servers.clone())
     }
 }
@@ -106,7 +106,7 @@ impl MemberOptions {
 /// Pairs the values of `--server-ids` and `--nodes` into voters.
 fn voters_from_lists(ids: &[String], addresses: &[String]) -> Result<Vec<Arc<Server>>, Failure> {
     if ids.len() != addresses.len() {
-        return Err(Failure::unable(anyhow!(
+        return Err(Failure::new(anyhow!(
             "--nodes: expected {} addresses (one for each of --server-ids), found {}",
             ids.len(),
             addresses.len()
@@ -122,7 +122,7 @@ fn voters_from_lists(ids: &[String], addresses: &[String]) -> Result<Vec<Arc<Ser
 
 /// Parses `ID=HOST:PORT`, and checks the address.
 fn parse_member(text: &str) -> Result<(String, String), String> {
-    let (id, address) = values::pair(text, "ID=HOST:PORT")?;
+    let (id, address) = values::parse_pair(text, "ID=HOST:PORT")?;
     check_address(&address).map_err(|error| format!("the address {address:?} {error}"))?;
     Ok((id, address))
 }

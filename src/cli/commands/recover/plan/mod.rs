@@ -18,16 +18,16 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::commands::backups::report_skipped;
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::leads;
+use crate::cli::leader_guard;
 use crate::cli::render::findings::summarize_for_quiet;
 use crate::cli::render::json::recover::PlanOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::stray_files;
-use crate::cli::render::text::listed;
+use crate::cli::render::text::name_list;
 use crate::payload::Release;
 use crate::raft::{Index, Server};
 use crate::recover::{
-    self, Assessment, Client, GUARDS, HeadChoice, Inputs, PlanFile, PlanOptions, WhichHead,
+    self, Assessment, ExecutionClient, GUARDS, HeadChoice, Inputs, PlanFile, PlanOptions, WhichHead,
 };
 use crate::report::{FindingId, Severity};
 
@@ -136,7 +136,7 @@ impl Options {
         let inputs = recover::read_inputs(&self.inputs)?;
         report_skipped(&inputs.skipped_backups);
         let paths: Vec<&Path> = self.inputs.iter().map(PathBuf::as_path).collect();
-        let active_leader = leads::others_lead(&paths, &[]);
+        let active_leader = leader_guard::check_no_other_leader(&paths, &[]);
         self.report_ignored_files(&inputs);
 
         let Assessment {
@@ -160,18 +160,18 @@ impl Options {
             || PlanOutput::new(&planned, output),
         )?;
         if is_accepted {
-            return Ok(Verdict::Fine);
+            return Ok(Verdict::Passed);
         }
 
         let hint = match active_leader {
-            Some(_) => leads::INSTEAD.to_owned(),
+            Some(_) => leader_guard::OTHER_LEADER_HINT.to_owned(),
             None => refusal_hint(&planned.refused_by, replay_from),
         };
         let error = anyhow!(
             "refused by {}: no plan was written",
             planned.refused_by.join(", ")
         );
-        Err(Failure::refused(error).hint(hint).after_answer())
+        Err(Failure::refused(error).hint(hint).after_printed_result())
     }
 
     /// Prints notes about the files among the inputs that are not Raft state.
@@ -184,11 +184,11 @@ impl Options {
                 .collect();
             notice(format_args!(
                 "note: ignored files that hold no Raft state: {}",
-                listed(&names)
+                name_list(&names)
             ));
         }
         for path in self.inputs.iter().filter(|path| path.is_dir()) {
-            stray_files::note_in(path);
+            stray_files::note_strays_in(path);
         }
     }
 
@@ -205,17 +205,19 @@ impl Options {
     }
 
     /// Returns the choice of unsafe head, and the execution client's latest block if one was given.
-    fn choose_head(&self) -> Result<(HeadChoice, Option<Client>), Failure> {
-        let latest = self.head_options.latest()?;
-        let client = latest.as_ref().map(|latest| Client { head: latest.head });
+    fn choose_head(&self) -> Result<(HeadChoice, Option<ExecutionClient>), Failure> {
+        let latest = self.head_options.fetch_latest()?;
+        let client = latest
+            .as_ref()
+            .map(|latest| ExecutionClient { head: latest.head });
         if let Some(block) = self.head {
             return Ok((HeadChoice::Base(Some(block.into())), client));
         }
 
-        let source = self.head_options.place();
+        let source = self.head_options.describe_source();
         // The client is queried only once, because its latest block can change.
         if let Some(latest) = latest
-            && self.head_options.takes_latest()
+            && self.head_options.selects_latest_block()
         {
             return Ok((
                 HeadChoice::Client {
@@ -245,7 +247,7 @@ fn refusal_hint(refused_by: &[&'static str], replay_from: Option<Index>) -> Stri
             "replay the blocks from index {index} to the execution clients, and run this command again"
         );
     }
-    let allowable = recover::proposed(refused_by);
+    let allowable = recover::suggested_overrides(refused_by);
     if allowable.is_empty() {
         return "stop every op-conductor, and run this command again".to_owned();
     }

@@ -3,27 +3,27 @@
 use std::path::Path;
 
 use super::missing_members;
-use crate::cli::render::next_steps::Step;
-use crate::cli::render::output_file::free_plan;
-use crate::cli::render::text::{path_word, word};
+use crate::cli::render::next_steps::NextStep;
+use crate::cli::render::output_file::unused_plan_name;
+use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::raft::Suffrage;
 use crate::recover::PlanFile;
 use crate::report::flag_with_value;
 
 /// Returns the steps that carry out a plan. `output` is the file that the plan was written to.
-pub(super) fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<Step> {
-    let plan_path = output.map_or_else(free_plan, path_word);
+pub(super) fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<NextStep> {
+    let plan_path = output.map_or_else(unused_plan_name, shell_quote_path);
     let mut steps = Vec::new();
     if output.is_none() {
-        steps.push(Step::new(format!(
+        steps.push(NextStep::new(format!(
             "To write the plan, run this command again with --output {plan_path}."
         )));
     }
-    steps.push(Step::new(
+    steps.push(NextStep::new(
         "Stop sequencing and stop every op-conductor. Never start a server on its old state again.",
     ));
     if !file.coverage.covered {
-        steps.push(Step::new(
+        steps.push(NextStep::new(
             "Stop the sequencers of the lost servers. Wipe those servers, or isolate them from every address in this plan.",
         ));
     }
@@ -32,12 +32,12 @@ pub(super) fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<Step> {
     steps.push(execution_client_step(file));
     steps.push(apply_step(file, &plan_path));
     let verify = format!("op-conductor-init verify DIR --expect {plan_path}");
-    steps.push(Step::new("Check the state on every host.").with_command(verify));
+    steps.push(NextStep::new("Check the state on every host.").with_command(verify));
     steps.push(start_step(file));
 
     // A cluster needs three servers to tolerate a failure.
     if file.members.len() < file.members_before.len().min(3) {
-        steps.push(Step::new(
+        steps.push(NextStep::new(
             "Re-add the other servers. Start each on an empty directory with --raft.bootstrap=false, then call conductor_addServerAsVoter on the leader.",
         ));
     }
@@ -45,21 +45,21 @@ pub(super) fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<Step> {
 }
 
 /// Returns a step if the plan keeps members whose state is missing.
-fn missing_members_step(file: &PlanFile) -> Option<Step> {
+fn missing_members_step(file: &PlanFile) -> Option<NextStep> {
     let missing = missing_members(file, &file.members);
     if missing.is_empty() {
         return None;
     }
-    Some(Step::new(format!(
+    Some(NextStep::new(format!(
         "Provide a host for each member that has no state ({}). To continue without those members, plan again with {}.",
         missing.join(", "),
-        flag_with_value("--remove", &word(&missing.join(",")))
+        flag_with_value("--remove", &shell_quote(&missing.join(",")))
     )))
 }
 
 /// Returns the step that checks the execution clients. Clients must be rolled back if the planned
 /// head is below the source server's head.
-fn execution_client_step(file: &PlanFile) -> Step {
+fn execution_client_step(file: &PlanFile) -> NextStep {
     let number = file.head.number;
     let source = file
         .inputs
@@ -71,17 +71,17 @@ fn execution_client_step(file: &PlanFile) -> Step {
     } else {
         "If a client is ahead, its op-conductor cannot sequence."
     };
-    Step::new(format!(
+    NextStep::new(format!(
         "Check that every execution client is at block {number} or at its parent. {consequence}"
     ))
 }
 
 /// Returns the step that applies the plan, with one command per member.
-fn apply_step(file: &PlanFile, plan_path: &str) -> Step {
+fn apply_step(file: &PlanFile, plan_path: &str) -> NextStep {
     let mut step =
-        Step::new("Apply the plan on every host. DIR is op-conductor's --raft.storage.dir.");
+        NextStep::new("Apply the plan on every host. DIR is op-conductor's --raft.storage.dir.");
     for server in &file.members {
-        let only = flag_with_value("--only", &word(&server.id));
+        let only = flag_with_value("--only", &shell_quote(&server.id));
         step = step.with_command(format!(
             "op-conductor-init recover apply {plan_path} --state-dir DIR {only}"
         ));
@@ -90,7 +90,7 @@ fn apply_step(file: &PlanFile, plan_path: &str) -> Step {
 }
 
 /// Returns the step that starts the cluster, with a warning if it has a single voter.
-fn start_step(file: &PlanFile) -> Step {
+fn start_step(file: &PlanFile) -> NextStep {
     let leader = &file.leader;
     let mut instruction = format!(
         "Start every op-conductor with --raft.bootstrap=false. Server {leader} must be running for the first election. If {leader} cannot start, plan again from the recovered directories with another --initial-leader."
@@ -102,5 +102,5 @@ fn start_step(file: &PlanFile) -> Step {
     if voters.count() == 1 {
         instruction += " A single op-conductor stops permanently when its op-node loses its only peer. Until there are three servers again, run op-node without --conductor.enabled and --sequencer.stopped.";
     }
-    Step::new(instruction)
+    NextStep::new(instruction)
 }

@@ -7,15 +7,15 @@ use super::{find_server, missing_members};
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::next_steps::next_steps;
 use crate::cli::render::text::{
-    ResultWord, filled, listed, narrow_table, or_dash, paragraph, result_line,
+    ResultWord, name_list, narrow_table, or_dash, paragraph, result_line, wrap,
 };
 use crate::raft::{Server, Suffrage};
-use crate::recover::{Origin, PlanFile, Planned, PlannedHead, PlannedInput};
+use crate::recover::{Origin, PlanFile, PlanOutcome, PlannedHead, PlannedInput};
 use crate::report::{Severity, one_line};
 
 /// Renders the result, the inputs and the findings, and for an accepted plan also the new cluster
 /// and the next steps.
-pub(super) fn render(planned: &Planned, output: Option<&Path>) -> String {
+pub(super) fn render(planned: &PlanOutcome, output: Option<&Path>) -> String {
     let file = &planned.file;
     let mut text = headline(planned, output);
     text += &paragraph(&file.coverage.sentence);
@@ -31,7 +31,7 @@ pub(super) fn render(planned: &Planned, output: Option<&Path>) -> String {
 }
 
 /// Renders the first line, which states whether the plan was refused, written or only previewed.
-fn headline(planned: &Planned, output: Option<&Path>) -> String {
+fn headline(planned: &PlanOutcome, output: Option<&Path>) -> String {
     if !planned.refused_by.is_empty() {
         let reason = if planned.file.coverage.covered {
             "the plan failed a safety check"
@@ -67,12 +67,12 @@ fn source_line(file: &PlanFile) -> String {
     );
     let missing = missing_members(file, &file.members_before);
     if !missing.is_empty() {
-        line += &format!(" Missing: {}.", listed(&missing));
+        line += &format!(" Missing: {}.", name_list(&missing));
     }
     if let Some(newer) = file
         .inputs
         .iter()
-        .find(|input| input.facts.rank() > Some((source.term, source.index)))
+        .find(|input| input.facts.last_log_id() > Some((source.term, source.index)))
     {
         let reason = newer
             .uncounted
@@ -94,7 +94,7 @@ fn head_text(head: &PlannedHead) -> String {
         head.form,
         one_line(&head.source)
     );
-    format!("{}  {}\n", filled("", 2, &description), head.hash)
+    format!("{}  {}\n", wrap("", 2, &description), head.hash)
 }
 
 fn inputs_table(file: &PlanFile) -> String {

@@ -11,10 +11,6 @@ use crate::report::{Finding, FindingId, one_line};
 /// The hint that ends a refusal by [`check_no_other_leader`].
 pub(crate) const OTHER_LEADER_HINT: &str = "the cluster still has a leader. To see how to repair this server, run:\n  op-conductor-init verify";
 
-/// The former name of [`OTHER_LEADER_HINT`].
-#[deprecated(since = "TEMP", note = "renamed to `OTHER_LEADER_HINT`")]
-pub(crate) const INSTEAD: &str = OTHER_LEADER_HINT;
-
 /// Returns an error finding if a local op-conductor uses one of `dirs` and another member is the
 /// leader. See [`find_other_leader`] for the details.
 pub(crate) fn check_no_other_leader(
@@ -37,10 +33,4 @@ pub(crate) fn check_no_other_leader(
         "start {id} with its existing state. If that state is lost or corrupt, call conductor_removeServer at {rpc}, start {id} with an empty directory, and call conductor_addServerAsVoter"
     );
     Some(Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint))
-}
-
-/// The former name of [`check_no_other_leader`].
-#[deprecated(since = "TEMP", note = "renamed to `check_no_other_leader`")]
-pub(crate) fn others_lead(dirs: &[&Path], members: &[Arc<Server>]) -> Option<Finding> {
-    check_no_other_leader(dirs, members)
 }
