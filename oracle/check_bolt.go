@@ -1,3 +1,5 @@
+// This file implements the check subcommand, which runs bbolt's consistency check on files.
+
 package main
 
 import (
@@ -15,9 +17,11 @@ import (
 	"time"
 )
 
-// maxProblems bounds the answer for a file in which everything is wrong.
+// maxProblems limits the output for a file that is corrupt throughout.
 const maxProblems = 1000
 
+// checkResult is the output line for one file. Problems holds bbolt's findings, Error says why the
+// check could not finish, and Panic says why it crashed.
 type checkResult struct {
 	File     string   `json:"file"`
 	OK       bool     `json:"ok"`
@@ -26,10 +30,11 @@ type checkResult struct {
 	Panic    string   `json:"panic,omitempty"`
 }
 
+// runCheck checks each file in a child process, and prints one result per file.
 func runCheck(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("check", flag.ExitOnError)
-	limit := flags.Duration("time-limit", 10*time.Second, "give up on a file after this `time`")
-	child := flags.Bool("child", false, "check one file in this very process (used by check itself)")
+	timeout := flags.Duration("time-limit", 10*time.Second, "give up on a file after this `time`")
+	child := flags.Bool("child", false, "check one file in the current process (internal)")
 	_ = flags.Parse(args)
 	if *child {
 		return printJSON(os.Stdout, checkFile(flags.Arg(0)))
@@ -39,9 +44,9 @@ func runCheck(ctx context.Context, args []string) error {
 	}
 	var outcome error
 	for _, file := range flags.Args() {
-		result := checkInChild(ctx, file, *limit)
+		result := checkInChild(ctx, file, *timeout)
 		if !result.OK {
-			outcome = errFound
+			outcome = errProblemFound
 		}
 		if err := printJSON(os.Stdout, result); err != nil {
 			return err
@@ -50,24 +55,24 @@ func runCheck(ctx context.Context, args []string) error {
 	return outcome
 }
 
-// checkInChild spends a process on the file: bbolt checks in a goroutine of its own, whose panic nobody can recover,
-// and on a cycle it may not end.
-func checkInChild(ctx context.Context, file string, limit time.Duration) checkResult {
+// checkInChild checks a file in a child process. bbolt runs its check in a separate goroutine,
+// whose panic cannot be recovered, and may never finish if the pages form a cycle.
+func checkInChild(ctx context.Context, file string, timeout time.Duration) checkResult {
 	result := checkResult{File: file, Problems: []string{}}
-	self, err := os.Executable()
+	executable, err := os.Executable()
 	if err != nil {
 		result.Error = err.Error()
 		return result
 	}
-	timed, cancel := context.WithTimeout(ctx, limit)
+	timeoutCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	command := exec.CommandContext(timed, self, "check", "--child", "--", file)
+	command := exec.CommandContext(timeoutCtx, executable, "check", "--child", "--", file)
 	var stdout, stderr bytes.Buffer
 	command.Stdout, command.Stderr = &stdout, &stderr
 	err = command.Run()
 	switch {
-	case timed.Err() != nil:
-		result.Error = fmt.Sprintf("not done after %v", limit)
+	case timeoutCtx.Err() != nil:
+		result.Error = fmt.Sprintf("not done after %v", timeout)
 	case err != nil:
 		result.Panic = panicText(stderr.String(), err)
 	default:
@@ -78,12 +83,13 @@ func checkInChild(ctx context.Context, file string, limit time.Duration) checkRe
 	return result
 }
 
-// panicText keeps the lines of Go's crash report that say why, without the stacks.
+// panicText extracts the reasons from a Go crash report, without the stack traces. It returns the
+// text of err if stderr contains no report.
 func panicText(stderr string, err error) string {
 	var reasons []string
 	for line := range strings.Lines(stderr) {
-		for _, start := range []string{"panic: ", "fatal error: ", "unexpected fault address ", "[signal "} {
-			if strings.HasPrefix(line, start) {
+		for _, prefix := range []string{"panic: ", "fatal error: ", "unexpected fault address ", "[signal "} {
+			if strings.HasPrefix(line, prefix) {
 				reasons = append(reasons, strings.TrimSpace(line))
 			}
 		}
@@ -94,8 +100,9 @@ func panicText(stderr string, err error) string {
 	return strings.Join(reasons, "; ")
 }
 
+// checkFile checks a file in the current process, which may crash if the file is corrupt.
 func checkFile(file string) checkResult {
-	// Go's own bound, 1 GB, would let a cyclic tree take that much first.
+	// With Go's default limit, a cyclic tree would use 1 GB of stack before the process crashes.
 	debug.SetMaxStack(64 << 20)
 	result := checkResult{File: file, Problems: []string{}}
 	if err := checkDB(file, &result.Problems); err != nil {
@@ -105,6 +112,7 @@ func checkFile(file string) checkResult {
 	return result
 }
 
+// checkDB runs bbolt's check on a file, and appends the findings to problems.
 func checkDB(file string, problems *[]string) error {
 	if err := requireFile(file); err != nil {
 		return err
@@ -114,21 +122,22 @@ func checkDB(file string, problems *[]string) error {
 		return err
 	}
 	err = db.View(func(tx *boltTx) error {
-		goroutines := runtime.NumGoroutine()
+		goroutinesBefore := runtime.NumGoroutine()
 		for problem := range tx.Check() {
 			if len(*problems) == maxProblems {
 				return fmt.Errorf("more than %d problems", maxProblems)
 			}
 			*problems = append(*problems, problem.Error())
 		}
-		// The check's goroutine closes its channel also when it panics, a moment before that ends the process.
-		for runtime.NumGoroutine() > goroutines {
+		// The checking goroutine also closes its channel when it panics, just before the process
+		// crashes. Wait for it to exit, so that a crash is not reported as success.
+		for runtime.NumGoroutine() > goroutinesBefore {
 			runtime.Gosched()
 		}
 		return nil
 	})
 	if err != nil {
-		// Left open: after maxProblems the check still runs.
+		// The database stays open, because the check is still running after maxProblems.
 		return err
 	}
 	return db.Close()

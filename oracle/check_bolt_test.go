@@ -8,21 +8,21 @@ import (
 	"time"
 )
 
-func TestCheckSurvivesTheCrashThatADamagedFileCauses(t *testing.T) {
-	good := filepath.Join(writeExample(t), "sequencer-1", logFile)
-	content, err := os.ReadFile(good)
+func TestCheckReportsCrashOnTruncatedFile(t *testing.T) {
+	intact := filepath.Join(writeExample(t), "sequencer-1", logFile)
+	content, err := os.ReadFile(intact)
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The metas are whole and point past the end, so bbolt reads memory that isn't there.
-	cut := filepath.Join(t.TempDir(), "cut.db")
-	if err := os.WriteFile(cut, content[:8192], 0o600); err != nil {
+	// The meta pages are intact and point past the end of the file, so bbolt gets a memory fault.
+	truncated := filepath.Join(t.TempDir(), "cut.db")
+	if err := os.WriteFile(truncated, content[:8192], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if result := checkInChild(t.Context(), cut, 10*time.Second); result.OK || !strings.Contains(result.Panic, "SIGBUS") {
+	if result := checkInChild(t.Context(), truncated, 10*time.Second); result.OK || !strings.Contains(result.Panic, "SIGBUS") {
 		t.Errorf("expected SIGBUS as a result, found %+v", result)
 	}
-	if result := checkInChild(t.Context(), good, 10*time.Second); !result.OK {
+	if result := checkInChild(t.Context(), intact, 10*time.Second); !result.OK {
 		t.Errorf("expected no problem in the next file, found %+v", result)
 	}
 }
@@ -33,7 +33,7 @@ func TestCheckReportsALeakedPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Transaction 3 wrote its freelist to page 3; without its ids the pages that it lists belong to nobody.
+	// Transaction 3 wrote its freelist to page 3. Setting its count to 0 leaks the free pages.
 	freelist := content[3*4096:]
 	freelist[10], freelist[11] = 0, 0
 	if err := os.WriteFile(file, content, 0o600); err != nil {
@@ -45,7 +45,7 @@ func TestCheckReportsALeakedPage(t *testing.T) {
 	}
 }
 
-func TestCheckMakesNoFile(t *testing.T) {
+func TestCheckDoesNotCreateMissingFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "absent.db")
 	if result := checkFile(file); result.Error == "" {
 		t.Errorf("expected an error, found %+v", result)

@@ -1,3 +1,6 @@
+// This file defines the input and output of the history subcommand, which simulates a cluster,
+// damages its disks, and boots it again.
+
 package main
 
 import (
@@ -8,80 +11,87 @@ import (
 	"os"
 )
 
-// historyJob asks for one of two things: a cluster's history that ends with something done to its disks, or the boot of
-// what is left.
+// historyJob is one line of input. It requests either a simulation that ends with damage to the
+// disks, or a boot from the disks that a simulation left.
 type historyJob struct {
-	// Dir holds the servers' directories.
+	// Dir contains one directory per server.
 	Dir  string `json:"dir"`
 	Seed uint64 `json:"seed"`
-	// Servers asks for a short life of so many voters: all restart once, with commands before and after. 0: a random one.
+	// Servers, if positive, selects a fixed scenario with this many voters, which all restart once
+	// and commit blocks before and after. Zero selects a random scenario.
 	Servers int `json:"servers"`
-	// Damage is what happens to the disks; empty: one is chosen.
+	// Damage names the fault to inject. If it is empty, a random fault is chosen.
 	Damage string `json:"damage"`
-	// Boot is nil for a history, and its answer for the boot.
-	Boot *historyMade `json:"boot"`
-	// Orders are done one after the other at the boot; without any, all servers start.
-	Orders []historyOrder `json:"orders"`
-	// Patience is how many seconds a boot waits at least for a leader, and for the others to have what that has.
-	Patience int `json:"patience"`
+	// Boot is nil for a simulation. For a boot, it is the result of the earlier simulation.
+	Boot *historyResult `json:"boot"`
+	// BootSteps are executed in order during a boot. If there are none, all servers start.
+	BootSteps []bootStep `json:"orders"`
+	// TimeoutSeconds is the minimum time that a boot waits for a leader, and for the followers to
+	// catch up.
+	TimeoutSeconds int `json:"patience"`
 }
 
-// historyOrder starts servers, waits until one leads, stops that, calls op-conductor's RPC on the one that leads then, and commits commands.
-type historyOrder struct {
-	Start      []string `json:"start"`
-	Lead       bool     `json:"lead"`
-	StopLeader bool     `json:"stop_leader"`
-	Method     string   `json:"method"`
-	Params     []any    `json:"params"`
-	// Apply is how many more commands are committed. If servers were started, all agree before.
-	Apply int `json:"apply"`
+// bootStep is one step of a boot. Its optional actions run in this order: start servers, wait for a
+// leader, stop the leader, call an op-conductor RPC method on the current leader, commit blocks.
+type bootStep struct {
+	Start       []string `json:"start"`
+	AwaitLeader bool     `json:"lead"`
+	StopLeader  bool     `json:"stop_leader"`
+	Method      string   `json:"method"`
+	Params      []any    `json:"params"`
+	// CommitCount is the number of blocks to commit. If the step starts servers, it first waits
+	// until all running servers have applied the same entries.
+	CommitCount int `json:"apply"`
 }
 
-// historyMade is what a history leaves.
-type historyMade struct {
-	// Servers that were ever started, and may be again, by id.
+// historyResult describes a finished simulation.
+type historyResult struct {
+	// Servers holds the ids of all servers that were ever started.
 	Servers []string `json:"servers"`
-	// Acked are the numbers of the commands that were acknowledged.
+	// Acked holds the numbers of the blocks whose commit was acknowledged.
 	Acked []uint64 `json:"acked"`
-	// Damage is what was done to the disks, and Victims to whose.
-	Damage  string   `json:"damage"`
-	Victims []string `json:"victims"`
-	// Steps of the history, for people.
+	// Damage names the injected fault, and AffectedServers lists the servers that it was applied
+	// to.
+	Damage          string   `json:"damage"`
+	AffectedServers []string `json:"victims"`
+	// Steps is a human-readable trace of the simulation.
 	Steps []string `json:"steps"`
 }
 
-// historyBooted is what the real cluster made of it.
-type historyBooted struct {
-	// Refused are servers that did not start, and why.
-	Refused map[string]string `json:"refused"`
-	// First is the server that led first; empty when none led.
-	First string `json:"first"`
-	// Acked are the numbers of all commands that were acknowledged, also before.
+// bootResult describes how the cluster behaved after a boot.
+type bootResult struct {
+	// StartErrors maps the id of each server that failed to start to its error.
+	StartErrors map[string]string `json:"refused"`
+	// FirstLeader is the winner of the first election, or empty if no leader was elected.
+	FirstLeader string `json:"first"`
+	// Acked holds the numbers of all acknowledged blocks, including those of the simulation.
 	Acked []uint64 `json:"acked"`
-	// Lost are acknowledged commands that the cluster doesn't have any more.
+	// Lost holds the acknowledged blocks that the leader no longer has.
 	Lost []uint64 `json:"lost"`
-	// Held are those of the lost that some disk still had before the boot: the others left no trace.
-	Held []uint64 `json:"held"`
-	// Apart are servers that never got what the leader has, or have something else.
-	Apart []string `json:"apart"`
-	// Head is the highest block that the leader has.
+	// LostButOnDisk holds the lost blocks that were still on some disk before the boot.
+	LostButOnDisk []uint64 `json:"held"`
+	// Diverged lists the servers whose applied blocks never became equal to the leader's.
+	Diverged []string `json:"apart"`
+	// Head is the highest block number that the leader has applied.
 	Head uint64 `json:"head"`
-	// Stuck says that no leader could commit.
-	Stuck bool `json:"stuck"`
-	// GoesOn says that others led and committed after the leader was lost.
-	GoesOn bool `json:"goes_on"`
+	// IsStuck is true if no leader could commit.
+	IsStuck bool `json:"stuck"`
+	// SurvivesFailover is true if another leader committed after the leader was stopped.
+	SurvivesFailover bool `json:"goes_on"`
 }
 
-// runHistory answers jobs, one JSON object a line.
+// runHistory reads one JSON job per line, and prints one result per job.
 func runHistory(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("history", flag.ExitOnError)
-	file := flags.String("blocks", "", "`file` with the blocks that are committed, from number 1 on, each envelope after its length")
-	payload := flags.String("payload", "", "`file` with one envelope that all blocks are like, in place of --blocks: their hashes are wrong")
+	blocksFile := flags.String("blocks", "",
+		"`file` of length-prefixed envelopes to commit, starting at block 1")
+	payloadFile := flags.String("payload", "",
+		"`file` with one envelope to copy for every block, with wrong hashes; overrides --blocks")
 	_ = flags.Parse(args)
-	blocks, err := readChain(*file)
-	if *payload != "" {
-		blocks = chain{}
-		blocks.last, err = os.ReadFile(*payload)
+	blocks, err := readBlockChain(*blocksFile)
+	if *payloadFile != "" {
+		blocks = blockChain{}
+		blocks.last, err = os.ReadFile(*payloadFile)
 	}
 	if err != nil {
 		return err
@@ -93,16 +103,16 @@ func runHistory(ctx context.Context, args []string) error {
 		if err := json.Unmarshal(lines.Bytes(), &job); err != nil {
 			return err
 		}
-		var answer any
+		var result any
 		if job.Boot == nil {
-			answer, err = makeHistory(job, blocks)
+			result, err = simulateHistory(job, blocks)
 		} else {
-			answer, err = bootHistory(job, blocks)
+			result, err = bootHistory(job, blocks)
 		}
 		if err != nil {
 			return err
 		}
-		if err := printJSON(os.Stdout, answer); err != nil {
+		if err := printJSON(os.Stdout, result); err != nil {
 			return err
 		}
 	}

@@ -1,3 +1,5 @@
+// This file boots a simulated cluster from its disks, and reports which blocks survived.
+
 package main
 
 import (
@@ -13,153 +15,200 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// These constants control how a boot waits for the cluster.
 const (
-	historyElection = 40 * historyHeartbeat
-	historySettle   = 20 * historyHeartbeat
-	// Far above all numbers of a history.
-	settleNumber = 1 << 40
+	minElectionWait = 40 * heartbeatTimeout
+	minCatchUpWait  = 20 * heartbeatTimeout
+	// probeBlockNumber marks a block that only tests whether a leader can commit. It is far above
+	// the numbers that a simulation uses.
+	probeBlockNumber = 1 << 40
 )
 
-// bootHistory starts all servers on what is in their directories, and says what became of the cluster. Those whose
-// directory is gone start with an empty one, as a container with a new volume does.
-func bootHistory(job historyJob, blocks chain) (*historyBooted, error) {
-	booted := &historyBooted{Refused: map[string]string{}, Lost: []uint64{}, Held: []uint64{}, Apart: []string{}}
-	onDisk := map[uint64]bool{}
-	for _, id := range job.Boot.Servers {
-		// What can't be read is found elsewhere.
-		_ = guard(func() error { return commandsOnDisk(filepath.Join(job.Dir, id), onDisk) })
-	}
-	var first firstLeader
-	running := map[string]*historyNode{}
-	start := func(ids []string) error {
-		for _, id := range ids {
-			if _, isRunning := running[id]; isRunning {
-				continue
-			}
-			if err := os.MkdirAll(filepath.Join(job.Dir, id), 0o755); err != nil {
-				return err
-			}
-			var n *historyNode
-			err := guard(func() (err error) {
-				n, err = startHistoryNode(job.Dir, id, 1000, first.won)
-				return err
-			})
-			if err != nil {
-				booted.Refused[id] = err.Error()
-				continue
-			}
-			for _, other := range running {
-				connect(n, other)
-			}
-			for _, own := range ownAddresses {
-				n.transport.Connect(raft.ServerAddress(own), n.transport)
-			}
-			running[id] = n
-		}
-		return nil
-	}
-	patience := time.Duration(job.Patience) * time.Second
-	if len(job.Orders) == 0 {
-		job.Orders = []historyOrder{{Start: job.Boot.Servers}}
-	}
-	for _, order := range job.Orders {
-		if err := start(order.Start); err != nil {
-			return nil, err
-		}
-		if order.Lead {
-			settle(running, blocks.command(settleNumber), patience)
-		}
-		if order.StopLeader {
-			leader := settle(running, blocks.command(settleNumber), patience)
-			if leader == nil {
-				return nil, errors.New("no leader to stop")
-			}
-			delete(running, leader.id)
-			if err := leader.stop(); err != nil {
-				return nil, err
-			}
-		}
-		if err := order.call(running); err != nil {
-			return nil, err
-		}
-		if order.Apply > 0 && len(order.Start) > 0 {
-			agree(running, patience)
-		}
-		for range order.Apply {
-			next := uint64(len(job.Boot.Acked)) + 1
-			if settle(running, blocks.command(next), patience) != nil {
-				job.Boot.Acked = append(job.Boot.Acked, next)
-			}
-		}
-	}
-	booted.Acked = job.Boot.Acked
-	leader := settle(running, blocks.command(settleNumber), patience)
-	// raft reports the leader to a goroutine, which may come to it only after the leader's first commit.
-	for leader != nil && first.get() == "" {
-		time.Sleep(time.Millisecond)
-	}
-	booted.First = first.get()
-	booted.judge(job.Boot, running, leader, patience)
-	for _, number := range booted.Lost {
-		if onDisk[number] {
-			booted.Held = append(booted.Held, number)
-		}
-	}
-	var stopped error
-	if leader != nil {
-		stopped = leader.stop()
-		delete(running, leader.id)
-		booted.GoesOn = len(running) > 0 && settle(running, blocks.command(settleNumber), patience) != nil
-	}
-	for _, n := range running {
-		stopped = errors.Join(stopped, n.stop())
-	}
-	return booted, stopped
+// bootedCluster is a cluster that is started from the directories of an earlier simulation.
+type bootedCluster struct {
+	dir         string
+	blocks      blockChain
+	timeout     time.Duration
+	running     map[string]*historyNode
+	firstLeader firstLeaderRecorder
+	result      *bootResult
 }
 
-// call does what op-conductor does on the leader: op-conductor/rpc/api.go.
-func (o historyOrder) call(running map[string]*historyNode) error {
-	if o.Method == "" {
-		return nil
+// bootHistory starts the servers from their directories, runs the job's steps, and reports the
+// state of the cluster. Finally it stops the leader, to test whether the others can continue.
+func bootHistory(job historyJob, blocks blockChain) (*bootResult, error) {
+	result := &bootResult{
+		StartErrors:   map[string]string{},
+		Acked:         job.Boot.Acked,
+		Lost:          []uint64{},
+		LostButOnDisk: []uint64{},
+		Diverged:      []string{},
 	}
-	param := func(at int) string {
-		if at < len(o.Params) {
-			text, _ := o.Params[at].(string)
-			return text
+	cluster := &bootedCluster{
+		dir:     job.Dir,
+		blocks:  blocks,
+		timeout: time.Duration(job.TimeoutSeconds) * time.Second,
+		running: map[string]*historyNode{},
+		result:  result,
+	}
+	onDisk := blockNumbersOnDisk(job.Dir, job.Boot.Servers)
+
+	steps := job.BootSteps
+	if len(steps) == 0 {
+		steps = []bootStep{{Start: job.Boot.Servers}}
+	}
+	for _, step := range steps {
+		if err := cluster.runStep(step); err != nil {
+			return nil, err
 		}
-		return ""
 	}
+
+	leader := cluster.commitBlock(probeBlockNumber)
+	// The goroutine that records the leader may run only after the leader's first commit.
+	for leader != nil && cluster.firstLeader.get() == "" {
+		time.Sleep(time.Millisecond)
+	}
+	result.FirstLeader = cluster.firstLeader.get()
+	result.IsStuck = leader == nil
+	if leader != nil {
+		result.recordBlocks(leader.fsm.appliedNumbers(), onDisk)
+		result.Diverged = append(result.Diverged, cluster.findDiverged(leader, job.Boot.Servers)...)
+	}
+	return result, cluster.failOverAndStop(leader)
+}
+
+// startServers starts the listed servers that are not running. A server whose directory is missing
+// gets an empty one, like a container with a new volume. Raft's errors are recorded in the result.
+func (c *bootedCluster) startServers(ids []string) error {
+	for _, id := range ids {
+		if _, isRunning := c.running[id]; isRunning {
+			continue
+		}
+		if err := os.MkdirAll(filepath.Join(c.dir, id), 0o755); err != nil {
+			return err
+		}
+
+		var started *historyNode
+		err := catchPanic(func() (err error) {
+			started, err = startHistoryNode(c.dir, id, 1000, c.firstLeader.record)
+			return err
+		})
+		if err != nil {
+			c.result.StartErrors[id] = err.Error()
+			continue
+		}
+
+		for _, other := range c.running {
+			connect(started, other)
+		}
+		for _, address := range loopbackAddresses {
+			started.transport.Connect(raft.ServerAddress(address), started.transport)
+		}
+		c.running[id] = started
+	}
+	return nil
+}
+
+// runStep performs the actions of one step.
+func (c *bootedCluster) runStep(step bootStep) error {
+	if err := c.startServers(step.Start); err != nil {
+		return err
+	}
+	if step.AwaitLeader {
+		c.commitBlock(probeBlockNumber)
+	}
+	if step.StopLeader {
+		leader := c.commitBlock(probeBlockNumber)
+		if leader == nil {
+			return errors.New("no leader to stop")
+		}
+		delete(c.running, leader.id)
+		if err := leader.stop(); err != nil {
+			return err
+		}
+	}
+	if step.Method != "" {
+		if err := c.changeMembership(step); err != nil {
+			return err
+		}
+	}
+
+	if step.CommitCount > 0 && len(step.Start) > 0 {
+		c.awaitAgreement()
+	}
+	for range step.CommitCount {
+		number := uint64(len(c.result.Acked)) + 1
+		if c.commitBlock(number) != nil {
+			c.result.Acked = append(c.result.Acked, number)
+		}
+	}
+	return nil
+}
+
+// failOverAndStop stops the leader, if there is one, and records whether the remaining servers can
+// still commit. It then stops those servers too.
+func (c *bootedCluster) failOverAndStop(leader *historyNode) error {
 	var err error
-	for wait := time.Now().Add(2 * historyElection); time.Now().Before(wait); time.Sleep(5 * time.Millisecond) {
+	if leader != nil {
+		err = leader.stop()
+		delete(c.running, leader.id)
+		c.result.SurvivesFailover = len(c.running) > 0 && c.commitBlock(probeBlockNumber) != nil
+	}
+	for _, n := range c.running {
+		err = errors.Join(err, n.stop())
+	}
+	return err
+}
+
+// changeMembership makes the Raft call with which op-conductor implements the step's RPC method
+// (op-conductor/rpc/api.go). It retries until a leader accepts the change or the time is up.
+func (c *bootedCluster) changeMembership(step bootStep) error {
+	id := raft.ServerID(step.stringParam(0))
+	address := raft.ServerAddress(step.stringParam(1))
+
+	var err error
+	deadline := time.Now().Add(2 * minElectionWait)
+	for time.Now().Before(deadline) {
 		err = errors.New("no leader")
-		for _, n := range running {
+		for _, n := range c.running {
 			if n.raft.State() != raft.Leader {
 				continue
 			}
-			id, address := raft.ServerID(param(0)), raft.ServerAddress(param(1))
-			switch o.Method {
+			switch step.Method {
 			case "conductor_removeServer":
-				err = soon(n.raft.RemoveServer(id, 0, time.Second))
+				err = awaitFuture(n.raft.RemoveServer(id, 0, time.Second))
 			case "conductor_addServerAsVoter":
-				err = soon(n.raft.AddVoter(id, address, 0, time.Second))
+				err = awaitFuture(n.raft.AddVoter(id, address, 0, time.Second))
 			case "conductor_addServerAsNonvoter":
-				err = soon(n.raft.AddNonvoter(id, address, 0, time.Second))
+				err = awaitFuture(n.raft.AddNonvoter(id, address, 0, time.Second))
 			default:
-				return fmt.Errorf("op-conductor has no method %q that changes the members", o.Method)
+				return fmt.Errorf("op-conductor has no method %q that changes the members", step.Method)
 			}
 			if err == nil {
 				return nil
 			}
 		}
+		time.Sleep(5 * time.Millisecond)
 	}
-	return fmt.Errorf("%s %v: %w", o.Method, o.Params, err)
+	return fmt.Errorf("%s %v: %w", step.Method, step.Params, err)
 }
 
-// expects gives the servers that should have what the leader has: members, and others that don't know that they are none.
-func (n *historyNode) expects(ids []string, running map[string]*historyNode) []string {
+// stringParam returns the RPC parameter at index, or "" if it is missing or not a string.
+func (s bootStep) stringParam(index int) string {
+	if index >= len(s.Params) {
+		return ""
+	}
+	text, _ := s.Params[index].(string)
+	return text
+}
+
+// expectedReplicas returns the servers among ids that should have the same blocks as the leader n.
+// These are the members, and the running non-members that have a log and so may consider themselves
+// members.
+func (n *historyNode) expectedReplicas(ids []string, running map[string]*historyNode) []string {
 	var expected []string
 	members := n.raft.GetConfiguration()
-	if soon(members) != nil {
+	if awaitFuture(members) != nil {
 		return ids
 	}
 	for _, id := range ids {
@@ -175,17 +224,35 @@ func (n *historyNode) expects(ids []string, running map[string]*historyNode) []s
 	return expected
 }
 
-// commandsOnDisk adds the numbers of the commands in a server's log and snapshots.
-func commandsOnDisk(dir string, numbers map[uint64]bool) error {
+// blockNumbersOnDisk returns the numbers of all blocks in the logs and snapshots of the servers.
+func blockNumbersOnDisk(dir string, ids []string) map[uint64]bool {
+	numbers := map[uint64]bool{}
+	for _, id := range ids {
+		// Unreadable state is skipped here, because it is reported when the server starts.
+		_ = catchPanic(func() error { return collectBlockNumbers(filepath.Join(dir, id), numbers) })
+	}
+	return numbers
+}
+
+// collectBlockNumbers adds the numbers of the blocks in one server's snapshots and log to numbers.
+func collectBlockNumbers(dir string, numbers map[uint64]bool) error {
 	if err := requireFile(filepath.Join(dir, logFile)); err != nil {
 		return err
 	}
-	s, err := openStores(dir, readOnlyOptions())
+	stores, err := openStores(dir, readOnlyOptions())
 	if err != nil {
 		return err
 	}
-	defer s.Close()
-	var all historyFSM
+	defer stores.Close()
+
+	if err := collectFromSnapshots(dir, numbers); err != nil {
+		return err
+	}
+	return collectFromLog(stores.log, numbers)
+}
+
+// collectFromSnapshots adds the numbers of the blocks in all readable snapshots to numbers.
+func collectFromSnapshots(dir string, numbers map[uint64]bool) error {
 	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, 1, hclog.NewNullLogger())
 	if err != nil {
 		return err
@@ -195,39 +262,46 @@ func commandsOnDisk(dir string, numbers map[uint64]bool) error {
 		return err
 	}
 	for _, meta := range metas {
-		if _, content, err := snapshots.Open(meta.ID); err == nil && all.Restore(content) == nil {
-			for _, number := range all.numbers {
-				numbers[number] = true
-			}
+		var restored historyFSM
+		_, content, err := snapshots.Open(meta.ID)
+		if err != nil || restored.Restore(content) != nil {
+			continue
+		}
+		for _, number := range restored.numbers {
+			numbers[number] = true
 		}
 	}
-	first, err := s.log.FirstIndex()
+	return nil
+}
+
+// collectFromLog adds the numbers of the blocks in all readable log entries to numbers.
+func collectFromLog(log *boltStore, numbers map[uint64]bool) error {
+	first, last, err := indexRange(log)
 	if err != nil {
 		return err
 	}
-	last, err := s.log.LastIndex()
-	if err != nil {
-		return err
-	}
-	all.numbers = nil
+	var replayed historyFSM
 	for index := first; index != 0 && index <= last; index++ {
 		var entry raft.Log
-		if s.log.GetLog(index, &entry) == nil && entry.Type == raft.LogCommand {
-			all.Apply(&entry)
+		if log.GetLog(index, &entry) == nil && entry.Type == raft.LogCommand {
+			replayed.Apply(&entry)
 		}
 	}
-	for _, number := range all.numbers {
+	for _, number := range replayed.numbers {
 		numbers[number] = true
 	}
 	return nil
 }
 
-type firstLeader struct {
+// firstLeaderRecorder remembers which server became the leader first. It is safe for concurrent
+// use.
+type firstLeaderRecorder struct {
 	mu sync.Mutex
 	id string
 }
 
-func (f *firstLeader) won(id string) {
+// record stores id unless an earlier leader has been recorded.
+func (f *firstLeaderRecorder) record(id string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.id == "" {
@@ -235,68 +309,84 @@ func (f *firstLeader) won(id string) {
 	}
 }
 
-func (f *firstLeader) get() string {
+// get returns the id of the first leader, or "" if there has been none.
+func (f *firstLeaderRecorder) get() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.id
 }
 
-// agree waits until all servers follow one leader, and have applied the same entries.
-func agree(running map[string]*historyNode, patience time.Duration) {
-	for wait := time.Now().Add(max(historySettle, patience)); time.Now().Before(wait); time.Sleep(5 * time.Millisecond) {
-		views, isLed := map[string]bool{}, true
-		for _, n := range running {
+// awaitAgreement waits until all running servers follow the same leader and have applied the same
+// entries, or until the time is up.
+func (c *bootedCluster) awaitAgreement() {
+	deadline := time.Now().Add(max(minCatchUpWait, c.timeout))
+	for time.Now().Before(deadline) {
+		views := map[string]bool{}
+		allHaveLeader := true
+		for _, n := range c.running {
 			_, leader := n.raft.LeaderWithID()
 			views[fmt.Sprint(leader, n.raft.AppliedIndex())] = true
-			isLed = isLed && leader != ""
+			allHaveLeader = allHaveLeader && leader != ""
 		}
-		if len(views) == 1 && isLed {
+		if len(views) == 1 && allHaveLeader {
 			return
 		}
+		time.Sleep(5 * time.Millisecond)
 	}
 }
 
-// settle waits until a leader has committed the command, and gives it.
-func settle(running map[string]*historyNode, command []byte, patience time.Duration) *historyNode {
-	for wait := time.Now().Add(max(historyElection, patience)); time.Now().Before(wait); time.Sleep(2 * time.Millisecond) {
-		for _, n := range running {
+// commitBlock retries until a leader has committed the block, and returns that leader. It returns
+// nil if the time is up.
+func (c *bootedCluster) commitBlock(number uint64) *historyNode {
+	envelope := c.blocks.envelope(number)
+	deadline := time.Now().Add(max(minElectionWait, c.timeout))
+	for time.Now().Before(deadline) {
+		for _, n := range c.running {
 			if n.raft.State() != raft.Leader {
 				continue
 			}
-			if soon(n.raft.Apply(command, 10*historyHeartbeat)) == nil {
+			if awaitFuture(n.raft.Apply(envelope, 10*heartbeatTimeout)) == nil {
 				return n
 			}
 		}
+		time.Sleep(2 * time.Millisecond)
 	}
 	return nil
 }
 
-// judge compares what the leader has with what was acknowledged, and what the others have with it.
-func (b *historyBooted) judge(made *historyMade, running map[string]*historyNode, leader *historyNode, patience time.Duration) {
-	if leader == nil {
-		b.Stuck = true
-		return
-	}
-	has := leader.fsm.all()
-	for _, number := range has {
-		if number != settleNumber {
-			b.Head = max(b.Head, number)
+// recordBlocks derives the head and the lost blocks from the blocks that the leader has applied.
+func (r *bootResult) recordBlocks(applied []uint64, onDisk map[uint64]bool) {
+	for _, number := range applied {
+		if number != probeBlockNumber {
+			r.Head = max(r.Head, number)
 		}
 	}
-	for _, number := range made.Acked {
-		if !slices.Contains(has, number) {
-			b.Lost = append(b.Lost, number)
+	for _, number := range r.Acked {
+		if slices.Contains(applied, number) {
+			continue
+		}
+		r.Lost = append(r.Lost, number)
+		if onDisk[number] {
+			r.LostButOnDisk = append(r.LostButOnDisk, number)
 		}
 	}
-	waiting := leader.expects(made.Servers, running)
-	for wait := time.Now().Add(max(historySettle, patience)); len(waiting) > 0 && time.Now().Before(wait); time.Sleep(5 * time.Millisecond) {
-		var apart []string
-		for _, id := range waiting {
-			if n, ok := running[id]; ok && !slices.Equal(n.fsm.all(), leader.fsm.all()) {
-				apart = append(apart, id)
+}
+
+// findDiverged waits for the running servers among ids to apply the same blocks as the leader, and
+// returns those that have not done so when the time is up.
+func (c *bootedCluster) findDiverged(leader *historyNode, ids []string) []string {
+	pending := leader.expectedReplicas(ids, c.running)
+	deadline := time.Now().Add(max(minCatchUpWait, c.timeout))
+	for len(pending) > 0 && time.Now().Before(deadline) {
+		var diverged []string
+		for _, id := range pending {
+			n, isRunning := c.running[id]
+			if isRunning && !slices.Equal(n.fsm.appliedNumbers(), leader.fsm.appliedNumbers()) {
+				diverged = append(diverged, id)
 			}
 		}
-		waiting = apart
+		pending = diverged
+		time.Sleep(5 * time.Millisecond)
 	}
-	b.Apart = append(b.Apart, waiting...)
+	return pending
 }

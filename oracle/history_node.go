@@ -1,3 +1,6 @@
+// This file holds the in-process Raft server of a simulation, its state machine, and the blocks
+// that it commits.
+
 package main
 
 import (
@@ -14,53 +17,56 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Twenty times as fast as op-conductor.
+// These timeouts make a simulated cluster twenty times as fast as op-conductor.
 const (
-	historyHeartbeat = 50 * time.Millisecond
-	historyLease     = 25 * time.Millisecond
+	heartbeatTimeout = 50 * time.Millisecond
+	leaseTimeout     = 25 * time.Millisecond
 )
 
-// payloadNumber is the place of the number in an envelope: op-service/eth/ssz.go.
-const payloadNumber = 32 + 404
+// blockNumberOffset is the position of the block number in an SSZ envelope (op-service/eth/ssz.go).
+const blockNumberOffset = 32 + 404
 
-// chain has the envelopes of blocks, from number 1 on. Those above are like the last one, with a hash that isn't theirs.
-type chain struct {
+// blockChain holds the envelopes that a simulation commits, starting at block 1. The last envelope
+// is the template for all higher blocks.
+type blockChain struct {
 	blocks [][]byte
 	last   []byte
 }
 
-// readChain reads envelopes that each follow their length, which has four bytes.
-func readChain(file string) (chain, error) {
+// readBlockChain reads a file of envelopes, each preceded by its length as a big-endian uint32.
+func readBlockChain(file string) (blockChain, error) {
 	rest, err := os.ReadFile(file)
 	if err != nil {
-		return chain{}, err
+		return blockChain{}, err
 	}
-	var c chain
+	var c blockChain
 	for len(rest) >= 4 {
 		end := 4 + int(binary.BigEndian.Uint32(rest))
 		if end > len(rest) {
-			return chain{}, io.ErrUnexpectedEOF
+			return blockChain{}, io.ErrUnexpectedEOF
 		}
 		c.last, rest = rest[4:end], rest[end:]
 		c.blocks = append(c.blocks, c.last)
 	}
-	if len(c.last) < payloadNumber+8 {
-		return chain{}, errors.New("no blocks")
+	if len(c.last) < blockNumberOffset+8 {
+		return blockChain{}, errors.New("no blocks")
 	}
 	return c, nil
 }
 
-// command is the envelope of block number.
-func (c chain) command(number uint64) []byte {
+// envelope returns the encoded block with the given number. A block beyond the end of the chain is
+// a renumbered copy of the last one, so its hash is wrong.
+func (c blockChain) envelope(number uint64) []byte {
 	if number <= uint64(len(c.blocks)) {
 		return c.blocks[number-1]
 	}
-	command := append([]byte{}, c.last...)
-	binary.LittleEndian.PutUint64(command[payloadNumber:], number)
-	return command
+	envelope := append([]byte{}, c.last...)
+	binary.LittleEndian.PutUint64(envelope[blockNumberOffset:], number)
+	return envelope
 }
 
-// historyFSM remembers the numbers of all commands in their order.
+// historyFSM is a state machine that records the last envelope and the numbers of all applied
+// blocks.
 type historyFSM struct {
 	mu      sync.Mutex
 	last    []byte
@@ -72,24 +78,28 @@ func (f *historyFSM) Apply(log *raft.Log) interface{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.last = append([]byte{}, log.Data...)
-	if len(log.Data) >= payloadNumber+8 {
-		f.numbers = append(f.numbers, binary.LittleEndian.Uint64(log.Data[payloadNumber:]))
+	if len(log.Data) >= blockNumberOffset+8 {
+		f.numbers = append(f.numbers, binary.LittleEndian.Uint64(log.Data[blockNumberOffset:]))
 	}
 	return nil
 }
 
-func (f *historyFSM) all() []uint64 {
+// appliedNumbers returns a copy of the block numbers, in the order in which they were applied.
+func (f *historyFSM) appliedNumbers() []uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return append([]uint64{}, f.numbers...)
 }
 
-// Snapshot implements raft.FSM: the last envelope, as op-conductor has it, and all numbers behind it.
+// Snapshot implements raft.FSM. Like op-conductor's, the snapshot starts with the last envelope. It
+// continues with all block numbers as JSON, and the length of that JSON as a big-endian uint32.
 func (f *historyFSM) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	numbers, err := json.Marshal(f.numbers)
-	state := binary.BigEndian.AppendUint32(append(append([]byte{}, f.last...), numbers...), uint32(len(numbers)))
+	state := append([]byte{}, f.last...)
+	state = append(state, numbers...)
+	state = binary.BigEndian.AppendUint32(state, uint32(len(numbers)))
 	return fsmSnapshot(state), err
 }
 
@@ -106,9 +116,10 @@ func (f *historyFSM) Restore(content io.ReadCloser) error {
 	if len(state) < 4 {
 		return errors.New("a state of another kind")
 	}
-	// A plan of recover has the envelope alone, as op-conductor's snapshots.
-	if len(state) >= payloadNumber+8 && state[len(state)-5] != ']' {
-		f.numbers = []uint64{binary.LittleEndian.Uint64(state[payloadNumber:])}
+	// Snapshots from op-conductor or from a recovery plan hold only the envelope, so they lack the
+	// closing bracket of the JSON list.
+	if len(state) >= blockNumberOffset+8 && state[len(state)-5] != ']' {
+		f.numbers = []uint64{binary.LittleEndian.Uint64(state[blockNumberOffset:])}
 		return nil
 	}
 	end := len(state) - 4
@@ -121,63 +132,68 @@ func (f *historyFSM) Restore(content io.ReadCloser) error {
 	return json.Unmarshal(state[start:end], &f.numbers)
 }
 
-// historyNode is one server in this process.
+// historyNode is a Raft server that runs in this process, on an in-memory transport.
 type historyNode struct {
 	id        string
 	raft      *raft.Raft
-	stores    *stores
+	stores    *serverStores
 	fsm       *historyFSM
 	transport *raft.InmemTransport
 	notify    chan bool
 }
 
+// historyAddress returns the Raft address of a simulated server.
 func historyAddress(id string) raft.ServerAddress {
 	return raft.ServerAddress(id + ".example:50050")
 }
 
-func historyConfig(id string, trailing uint64) *raft.Config {
+// historyConfig returns the Raft settings of a simulated server, which takes snapshots only on
+// request.
+func historyConfig(id string, trailingLogs uint64) *raft.Config {
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(id)
-	config.HeartbeatTimeout, config.ElectionTimeout = historyHeartbeat, historyHeartbeat
-	config.LeaderLeaseTimeout = historyLease
+	config.HeartbeatTimeout, config.ElectionTimeout = heartbeatTimeout, heartbeatTimeout
+	config.LeaderLeaseTimeout = leaseTimeout
 	config.CommitTimeout = 5 * time.Millisecond
 	config.SnapshotInterval, config.SnapshotThreshold = time.Hour, 1<<40
-	config.TrailingLogs = trailing
+	config.TrailingLogs = trailingLogs
 	config.ShutdownOnRemove = false
 	config.Logger = hclog.NewNullLogger()
 	return config
 }
 
-// startHistoryNode opens the directory and starts raft on it, connected to nobody. won is called when it leads.
-func startHistoryNode(dir, id string, trailing uint64, won func(id string)) (*historyNode, error) {
+// startHistoryNode starts Raft on a server's directory, without connections to other servers. If
+// onLeader is not nil, it is called whenever the server becomes the leader.
+func startHistoryNode(dir, id string, trailingLogs uint64, onLeader func(id string)) (*historyNode, error) {
 	path := filepath.Join(dir, id)
-	opened, err := openStores(path, storeOptions{noSync: true, timeout: time.Second})
+	stores, err := openStores(path, storeOptions{noSync: true, timeout: time.Second})
 	if err != nil {
 		return nil, err
 	}
-	config := historyConfig(id, trailing)
-	n := &historyNode{id: id, stores: opened, fsm: &historyFSM{}}
+	config := historyConfig(id, trailingLogs)
+	n := &historyNode{id: id, stores: stores, fsm: &historyFSM{}}
 	snapshots, err := raft.NewFileSnapshotStoreWithLogger(path, 1, config.Logger)
 	if err != nil {
-		return nil, errors.Join(err, opened.Close())
+		return nil, errors.Join(err, stores.Close())
 	}
 	notify := make(chan bool, 64)
 	config.NotifyCh, n.notify = notify, notify
-	_, n.transport = raft.NewInmemTransportWithTimeout(historyAddress(id), historyHeartbeat)
-	n.raft, err = raft.NewRaft(config, n.fsm, opened.log, opened.stable, snapshots, n.transport)
+	_, n.transport = raft.NewInmemTransportWithTimeout(historyAddress(id), heartbeatTimeout)
+	n.raft, err = raft.NewRaft(config, n.fsm, stores.log, stores.stable, snapshots, n.transport)
 	if err != nil {
-		return nil, errors.Join(err, opened.Close())
+		return nil, errors.Join(err, stores.Close())
 	}
 	go func() {
-		for leads := range notify {
-			if leads && won != nil {
-				won(id)
+		for isLeader := range notify {
+			if isLeader && onLeader != nil {
+				onLeader(id)
 			}
 		}
 	}()
 	return n, nil
 }
 
+// stop shuts down Raft and closes the stores.
 func (n *historyNode) stop() error {
 	n.transport.DisconnectAll()
 	err := errors.Join(n.raft.Shutdown().Error(), n.stores.Close())
@@ -185,25 +201,26 @@ func (n *historyNode) stop() error {
 	return err
 }
 
-// soon waits for a future, but not for ever: a leader whose followers answer and can't store what it sends keeps its
-// lease, and never commits.
-func soon(future raft.Future) error {
+// awaitFuture waits for a future, with a timeout. A leader whose followers respond but cannot store
+// entries keeps its lease and never commits, so its futures never complete.
+func awaitFuture(future raft.Future) error {
 	result := make(chan error, 1)
 	go func() { result <- future.Error() }()
 	select {
 	case err := <-result:
 		return err
-	case <-time.After(20 * historyHeartbeat):
+	case <-time.After(20 * heartbeatTimeout):
 		return errors.New("not done in time")
 	}
 }
 
-// connect lets the servers reach each other.
+// connect lets two servers reach each other.
 func connect(a, b *historyNode) {
 	a.transport.Connect(b.transport.LocalAddr(), b.transport)
 	b.transport.Connect(a.transport.LocalAddr(), a.transport)
 }
 
+// disconnect cuts the connection between two servers in both directions.
 func disconnect(a, b *historyNode) {
 	a.transport.Disconnect(b.transport.LocalAddr())
 	b.transport.Disconnect(a.transport.LocalAddr())

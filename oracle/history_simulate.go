@@ -1,3 +1,6 @@
+// This file runs a cluster through a seeded sequence of commits, partitions, restarts and
+// membership changes. The order of the random draws determines what a seed produces.
+
 package main
 
 import (
@@ -5,162 +8,184 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"sort"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// history is a cluster that lives.
-type history struct {
-	random   splitmix
-	dir      string
-	blocks   chain
-	trailing uint64
-	next     uint64
-	running  map[string]*historyNode
-	// Servers that reach nobody.
-	away map[string]bool
-	// Images of servers' directories, taken while they were stopped.
-	images map[string][]string
-	made   historyMade
+// simulation is a running cluster, together with the random generator that drives it.
+type simulation struct {
+	random       splitmix
+	dir          string
+	blocks       blockChain
+	trailingLogs uint64
+	// nextBlock is the number of the first block that has not been acknowledged.
+	nextBlock uint64
+	running   map[string]*historyNode
+	// isolated marks the servers that are disconnected from all others.
+	isolated map[string]bool
+	// diskImages maps a server to copies of its directory, taken while it was stopped.
+	diskImages map[string][]string
+	result     historyResult
 }
 
-func (h *history) chance(percent int) bool { return int(h.random.next()%100) < percent }
-func (h *history) index(n int) int         { return int(h.random.next() % uint64(n)) }
-func (h *history) say(format string, args ...any) {
-	h.made.Steps = append(h.made.Steps, fmt.Sprintf(format, args...))
+// chance returns true with the given probability.
+func (sim *simulation) chance(percent int) bool { return int(sim.random.next()%100) < percent }
+
+// randomIndex returns a random number from 0 to n-1.
+func (sim *simulation) randomIndex(n int) int { return int(sim.random.next() % uint64(n)) }
+
+// recordStep adds a line to the human-readable trace.
+func (sim *simulation) recordStep(format string, args ...any) {
+	sim.result.Steps = append(sim.result.Steps, fmt.Sprintf(format, args...))
 }
 
-// makeHistory lets a cluster live in job.Dir, stops it, and does something to its disks.
-func makeHistory(job historyJob, blocks chain) (*historyMade, error) {
-	h := &history{
-		random: splitmix(job.Seed), dir: job.Dir, blocks: blocks, next: 1,
-		running: map[string]*historyNode{}, away: map[string]bool{}, images: map[string][]string{},
+// simulateHistory runs a cluster in job.Dir, stops it, and injects a fault into its disks.
+func simulateHistory(job historyJob, blocks blockChain) (*historyResult, error) {
+	sim := &simulation{
+		random:     splitmix(job.Seed),
+		dir:        job.Dir,
+		blocks:     blocks,
+		nextBlock:  1,
+		running:    map[string]*historyNode{},
+		isolated:   map[string]bool{},
+		diskImages: map[string][]string{},
+		result:     historyResult{Acked: []uint64{}, AffectedServers: []string{}},
 	}
-	h.made.Acked, h.made.Victims = []uint64{}, []string{}
-	if err := h.live(job); err != nil {
+	if err := sim.runScenario(job); err != nil {
 		return nil, err
 	}
-	if job.Damage == anotherAddress || (job.Damage == "" && h.chance(10)) {
-		job.Damage = anotherAddress
-		h.changeAddress()
+	if job.Damage == damageChangedAddress || (job.Damage == "" && sim.chance(10)) {
+		job.Damage = damageChangedAddress
+		sim.changeAddress()
 	}
-	if err := h.stopAll(); err != nil {
+	if err := sim.stopAll(); err != nil {
 		return nil, err
 	}
-	if err := h.damage(job.Damage); err != nil {
+	if err := sim.injectDamage(job.Damage); err != nil {
 		return nil, err
 	}
-	for _, images := range h.images {
+	if err := sim.removeDiskImages(); err != nil {
+		return nil, err
+	}
+	return &sim.result, nil
+}
+
+// removeDiskImages deletes all copies that saveDiskImage made.
+func (sim *simulation) removeDiskImages() error {
+	for _, images := range sim.diskImages {
 		for _, image := range images {
 			if err := os.RemoveAll(image); err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
-	return &h.made, nil
+	return nil
 }
 
-func (h *history) live(job historyJob) error {
+// runScenario runs the fixed scenario if the job sets a number of servers, and a random one
+// otherwise.
+func (sim *simulation) runScenario(job historyJob) error {
 	if job.Servers > 0 {
-		return h.short(job)
+		return sim.runFixedScenario(job)
 	}
-	h.trailing = []uint64{0, 3, 10, 1000}[h.index(4)]
-	if err := h.bootstrap(1+h.index(5), 10); err != nil {
+	sim.trailingLogs = []uint64{0, 3, 10, 1000}[sim.randomIndex(4)]
+	if err := sim.bootstrap(1+sim.randomIndex(5), 10); err != nil {
 		return err
 	}
-	for steps := 3 + h.index(8); steps > 0; steps-- {
-		if err := h.step(); err != nil {
+	for steps := 3 + sim.randomIndex(8); steps > 0; steps-- {
+		if err := sim.runRandomStep(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// short is a life without surprises, of voters that keep all entries.
-func (h *history) short(job historyJob) error {
-	h.trailing = 1000
-	if err := h.bootstrap(job.Servers, 0); err != nil {
+// runFixedScenario bootstraps voters that keep all log entries, restarts them once, and commits
+// blocks. If the job requests it, a follower is then isolated and removed.
+func (sim *simulation) runFixedScenario(job historyJob) error {
+	sim.trailingLogs = 1000
+	if err := sim.bootstrap(job.Servers, 0); err != nil {
 		return err
 	}
-	if err := h.restartAll(); err != nil {
+	if err := sim.restartAll(); err != nil {
 		return err
 	}
-	h.apply(10)
-	if job.Damage != removedWhileAway {
+	sim.commitBlocks(10)
+	if job.Damage != damageRemovedWhileIsolated {
 		return nil
 	}
-	for _, id := range h.ids() {
-		if leader := h.leader(); leader != nil && leader.id != id {
-			h.away[id] = true
-			h.wire()
-			h.say("remove %s: %v", id, soon(leader.raft.RemoveServer(raft.ServerID(id), 0, time.Second)))
+	for _, id := range sim.runningIDs() {
+		if leader := sim.awaitLeader(); leader != nil && leader.id != id {
+			sim.isolated[id] = true
+			sim.updateConnections()
+			sim.recordStep("remove %s: %v", id,
+				awaitFuture(leader.raft.RemoveServer(raft.ServerID(id), 0, time.Second)))
 			break
 		}
 	}
-	h.apply(3)
+	sim.commitBlocks(3)
 	return nil
 }
 
-// bootstrap starts count servers; some of them are nonvoters.
-func (h *history) bootstrap(count, percentNonvoters int) error {
+// bootstrap starts a new cluster of count servers, and commits its first blocks. Each server except
+// the first is a nonvoter with the given probability.
+func (sim *simulation) bootstrap(count, percentNonvoters int) error {
 	var members raft.Configuration
 	for i := 1; i <= count; i++ {
 		id := fmt.Sprintf("n%d", i)
 		suffrage := raft.Voter
-		if i > 1 && percentNonvoters > 0 && h.chance(percentNonvoters) {
+		if i > 1 && percentNonvoters > 0 && sim.chance(percentNonvoters) {
 			suffrage = raft.Nonvoter
 		}
-		members.Servers = append(members.Servers, raft.Server{Suffrage: suffrage, ID: raft.ServerID(id), Address: historyAddress(id)})
+		members.Servers = append(members.Servers,
+			raft.Server{Suffrage: suffrage, ID: raft.ServerID(id), Address: historyAddress(id)})
 	}
 	for _, member := range members.Servers {
-		n, err := h.start(string(member.ID))
+		n, err := sim.startServer(string(member.ID))
 		if err != nil {
 			return err
 		}
-		// raft refuses it on a nonvoter, which gets the members from the leader.
+		// Raft refuses to bootstrap a nonvoter, which gets the configuration from the leader.
 		if member.Suffrage != raft.Voter {
 			continue
 		}
-		// On a busy machine it may have heard from a leader already, and then it has the members.
+		// On a busy host, the server may already have received the configuration from a leader.
 		if err := n.raft.BootstrapCluster(members).Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 			return err
 		}
 	}
-	h.say("%d servers", count)
-	h.apply(2 + h.index(10))
+	sim.recordStep("%d servers", count)
+	sim.commitBlocks(2 + sim.randomIndex(10))
 	return nil
 }
 
-func (h *history) start(id string) (*historyNode, error) {
-	if err := os.MkdirAll(filepath.Join(h.dir, id), 0o755); err != nil {
+// startServer starts a server on its directory, which is created if necessary, and connects it.
+func (sim *simulation) startServer(id string) (*historyNode, error) {
+	if err := os.MkdirAll(filepath.Join(sim.dir, id), 0o755); err != nil {
 		return nil, err
 	}
-	n, err := startHistoryNode(h.dir, id, h.trailing, nil)
+	n, err := startHistoryNode(sim.dir, id, sim.trailingLogs, nil)
 	if err != nil {
 		return nil, err
 	}
-	h.running[id] = n
-	known := false
-	for _, server := range h.made.Servers {
-		known = known || server == id
+	sim.running[id] = n
+	if !slices.Contains(sim.result.Servers, id) {
+		sim.result.Servers = append(sim.result.Servers, id)
 	}
-	if !known {
-		h.made.Servers = append(h.made.Servers, id)
-	}
-	h.wire()
+	sim.updateConnections()
 	return n, nil
 }
 
-// wire connects all that run and are not away.
-func (h *history) wire() {
-	for a, nodeA := range h.running {
-		for b, nodeB := range h.running {
+// updateConnections connects all running servers to each other, except for the isolated ones.
+func (sim *simulation) updateConnections() {
+	for a, nodeA := range sim.running {
+		for b, nodeB := range sim.running {
 			if a == b {
 				continue
 			}
-			if h.away[a] || h.away[b] {
+			if sim.isolated[a] || sim.isolated[b] {
 				disconnect(nodeA, nodeB)
 			} else {
 				connect(nodeA, nodeB)
@@ -169,22 +194,24 @@ func (h *history) wire() {
 	}
 }
 
-// ids of those that run, in order, so that a seed makes the same choices.
-func (h *history) ids() []string {
-	ids := make([]string, 0, len(h.running))
-	for id := range h.running {
+// runningIDs returns the ids of the running servers. They are sorted, so that a seed always makes
+// the same choices.
+func (sim *simulation) runningIDs() []string {
+	ids := make([]string, 0, len(sim.running))
+	for id := range sim.running {
 		ids = append(ids, id)
 	}
-	sort.Strings(ids)
+	slices.Sort(ids)
 	return ids
 }
 
-// leader waits for a while for one that others can reach.
-func (h *history) leader() *historyNode {
-	for wait := time.Now().Add(20 * historyHeartbeat); time.Now().Before(wait); time.Sleep(2 * time.Millisecond) {
-		for _, id := range h.ids() {
-			n := h.running[id]
-			if !h.away[id] && n.raft.State() == raft.Leader && soon(n.raft.VerifyLeader()) == nil {
+// awaitLeader returns a confirmed leader that is not isolated, or nil if none appears in time.
+func (sim *simulation) awaitLeader() *historyNode {
+	deadline := time.Now().Add(20 * heartbeatTimeout)
+	for ; time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
+		for _, id := range sim.runningIDs() {
+			n := sim.running[id]
+			if !sim.isolated[id] && n.raft.State() == raft.Leader && awaitFuture(n.raft.VerifyLeader()) == nil {
 				return n
 			}
 		}
@@ -192,176 +219,193 @@ func (h *history) leader() *historyNode {
 	return nil
 }
 
-// apply sends blocks to the leader as a sequencer does, each when the one before is acknowledged, and remembers them.
-// (op-node/rollup/sequencing/sequencer.go onBuildSealed)
-func (h *history) apply(count int) {
-	leader := h.leader()
+// commitBlocks waits for a leader, and commits up to count blocks on it.
+func (sim *simulation) commitBlocks(count int) {
+	leader := sim.awaitLeader()
 	if leader == nil {
-		h.say("no leader")
+		sim.recordStep("no leader")
 		return
 	}
-	h.applyTo(leader, count)
+	sim.commitBlocksOn(leader, count)
 }
 
-func (h *history) applyTo(n *historyNode, count int) {
+// commitBlocksOn commits up to count blocks on n, and records those that were acknowledged. Like a
+// sequencer, it sends a block only after the previous one was acknowledged
+// (op-node/rollup/sequencing/sequencer.go onBuildSealed).
+func (sim *simulation) commitBlocksOn(n *historyNode, count int) {
 	acked := 0
 	for ; acked < count; acked++ {
-		if soon(n.raft.Apply(h.blocks.command(h.next), time.Second)) != nil {
+		if awaitFuture(n.raft.Apply(sim.blocks.envelope(sim.nextBlock), time.Second)) != nil {
 			break
 		}
-		h.made.Acked = append(h.made.Acked, h.next)
-		h.next++
+		sim.result.Acked = append(sim.result.Acked, sim.nextBlock)
+		sim.nextBlock++
 	}
-	h.say("%s: %d of %d acknowledged", n.id, acked, count)
+	sim.recordStep("%s: %d of %d acknowledged", n.id, acked, count)
 }
 
-func (h *history) step() error {
-	ids := h.ids()
-	some := ids[h.index(len(ids))]
-	switch h.index(12) {
+// runRandomStep performs one random event. Commits and single restarts are the most likely ones.
+func (sim *simulation) runRandomStep() error {
+	ids := sim.runningIDs()
+	id := ids[sim.randomIndex(len(ids))]
+	switch sim.randomIndex(12) {
 	case 0, 1, 2:
-		h.apply(1 + h.index(20))
+		sim.commitBlocks(1 + sim.randomIndex(20))
 	case 3:
-		h.away[some] = !h.away[some]
-		h.say("%s away: %v", some, h.away[some])
-		h.wire()
-		h.apply(1 + h.index(10))
+		sim.isolated[id] = !sim.isolated[id]
+		sim.recordStep("%s away: %v", id, sim.isolated[id])
+		sim.updateConnections()
+		sim.commitBlocks(1 + sim.randomIndex(10))
 	case 4:
-		h.loseLeader()
+		sim.isolateLeader()
 	case 5:
-		err := soon(h.running[some].raft.Snapshot())
-		h.say("snapshot of %s: %v", some, err)
+		err := awaitFuture(sim.running[id].raft.Snapshot())
+		sim.recordStep("snapshot of %s: %v", id, err)
 	case 6, 7:
-		return h.restart(some)
+		return sim.restart(id)
 	case 8:
-		return h.add()
+		return sim.addServer()
 	case 9:
-		h.change(some)
+		sim.removeOrDemote(id)
 	case 10:
-		if leader := h.leader(); leader != nil {
-			h.say("transfer: %v", soon(leader.raft.LeadershipTransfer()))
+		if leader := sim.awaitLeader(); leader != nil {
+			sim.recordStep("transfer: %v", awaitFuture(leader.raft.LeadershipTransfer()))
 		}
 	case 11:
-		return h.restartAll()
+		return sim.restartAll()
 	}
 	return nil
 }
 
-// loseLeader cuts the leader off while it appends what nobody else gets.
-func (h *history) loseLeader() {
-	leader := h.leader()
-	if leader == nil || len(h.running) < 3 {
+// isolateLeader disconnects the leader and makes it append entries that are never replicated. The
+// other servers continue, and the old leader may be reconnected.
+func (sim *simulation) isolateLeader() {
+	leader := sim.awaitLeader()
+	if leader == nil || len(sim.running) < 3 {
 		return
 	}
-	h.away[leader.id] = true
-	h.wire()
-	// The sequencer tries the same block again.
-	tries := 1 + h.index(4)
+	sim.isolated[leader.id] = true
+	sim.updateConnections()
+	// A sequencer retries the same block.
+	tries := 1 + sim.randomIndex(4)
 	for range tries {
-		leader.raft.Apply(h.blocks.command(h.next), time.Second)
+		leader.raft.Apply(sim.blocks.envelope(sim.nextBlock), time.Second)
 	}
-	h.say("%s: alone with %d tries", leader.id, tries)
-	h.apply(1 + h.index(5))
-	if h.chance(60) {
-		delete(h.away, leader.id)
-		h.wire()
-		h.apply(1)
+	sim.recordStep("%s: alone with %d tries", leader.id, tries)
+	sim.commitBlocks(1 + sim.randomIndex(5))
+	if sim.chance(60) {
+		delete(sim.isolated, leader.id)
+		sim.updateConnections()
+		sim.commitBlocks(1)
 	}
 }
 
-// restart stops a server, takes an image of its directory, and starts it again.
-func (h *history) restart(id string) error {
-	if err := h.running[id].stop(); err != nil {
+// restart stops a server, saves a disk image, and starts it again. The other servers may commit
+// blocks in the meantime.
+func (sim *simulation) restart(id string) error {
+	if err := sim.running[id].stop(); err != nil {
 		return err
 	}
-	delete(h.running, id)
-	image := filepath.Join(filepath.Dir(h.dir), fmt.Sprintf("%s.image-%s-%d", filepath.Base(h.dir), id, len(h.images[id])))
-	if err := os.CopyFS(image, os.DirFS(filepath.Join(h.dir, id))); err != nil {
+	delete(sim.running, id)
+	if err := sim.saveDiskImage(id); err != nil {
 		return err
 	}
-	h.images[id] = append(h.images[id], image)
-	if h.chance(50) {
-		h.apply(1 + h.index(10))
+	if sim.chance(50) {
+		sim.commitBlocks(1 + sim.randomIndex(10))
 	}
-	_, err := h.start(id)
-	h.say("%s restarted", id)
+	_, err := sim.startServer(id)
+	sim.recordStep("%s restarted", id)
 	return err
 }
 
-func (h *history) restartAll() error {
-	for _, id := range h.ids() {
-		if err := h.running[id].stop(); err != nil {
-			return err
-		}
+// saveDiskImage copies the directory of a stopped server to a sibling of the cluster's directory.
+func (sim *simulation) saveDiskImage(id string) error {
+	name := fmt.Sprintf("%s.image-%s-%d", filepath.Base(sim.dir), id, len(sim.diskImages[id]))
+	image := filepath.Join(filepath.Dir(sim.dir), name)
+	if err := os.CopyFS(image, os.DirFS(sim.serverDir(id))); err != nil {
+		return err
 	}
-	for _, id := range h.ids() {
-		image := filepath.Join(filepath.Dir(h.dir), fmt.Sprintf("%s.image-%s-%d", filepath.Base(h.dir), id, len(h.images[id])))
-		if err := os.CopyFS(image, os.DirFS(filepath.Join(h.dir, id))); err != nil {
-			return err
-		}
-		h.images[id] = append(h.images[id], image)
-	}
-	stopped := h.ids()
-	h.running = map[string]*historyNode{}
-	for _, id := range stopped {
-		if _, err := h.start(id); err != nil {
-			return err
-		}
-	}
-	h.say("all restarted")
-	h.apply(1 + h.index(5))
+	sim.diskImages[id] = append(sim.diskImages[id], image)
 	return nil
 }
 
-func (h *history) add() error {
-	leader := h.leader()
-	if leader == nil || len(h.made.Servers) >= 6 {
+// restartAll stops all servers, saves their disk images, starts them again, and commits blocks.
+func (sim *simulation) restartAll() error {
+	for _, id := range sim.runningIDs() {
+		if err := sim.running[id].stop(); err != nil {
+			return err
+		}
+	}
+	for _, id := range sim.runningIDs() {
+		if err := sim.saveDiskImage(id); err != nil {
+			return err
+		}
+	}
+	stopped := sim.runningIDs()
+	sim.running = map[string]*historyNode{}
+	for _, id := range stopped {
+		if _, err := sim.startServer(id); err != nil {
+			return err
+		}
+	}
+	sim.recordStep("all restarted")
+	sim.commitBlocks(1 + sim.randomIndex(5))
+	return nil
+}
+
+// addServer adds a new voter or nonvoter, unless there is no leader or six servers exist already.
+func (sim *simulation) addServer() error {
+	leader := sim.awaitLeader()
+	if leader == nil || len(sim.result.Servers) >= 6 {
 		return nil
 	}
-	id := fmt.Sprintf("n%d", len(h.made.Servers)+1)
-	if _, err := h.start(id); err != nil {
+	id := fmt.Sprintf("n%d", len(sim.result.Servers)+1)
+	if _, err := sim.startServer(id); err != nil {
 		return err
 	}
 	var future raft.IndexFuture
-	if h.chance(70) {
+	if sim.chance(70) {
 		future = leader.raft.AddVoter(raft.ServerID(id), historyAddress(id), 0, time.Second)
 	} else {
 		future = leader.raft.AddNonvoter(raft.ServerID(id), historyAddress(id), 0, time.Second)
 	}
-	h.say("add %s: %v", id, soon(future))
-	h.apply(1 + h.index(5))
+	sim.recordStep("add %s: %v", id, awaitFuture(future))
+	sim.commitBlocks(1 + sim.randomIndex(5))
 	return nil
 }
 
-// change removes or demotes a server, which may be away.
-func (h *history) change(id string) {
-	if len(h.running) < 3 {
+// removeOrDemote removes or demotes a follower, which may be isolated first. It does nothing if
+// fewer than three servers are running.
+func (sim *simulation) removeOrDemote(id string) {
+	if len(sim.running) < 3 {
 		return
 	}
-	if h.chance(50) {
-		h.away[id] = true
-		h.wire()
+	if sim.chance(50) {
+		sim.isolated[id] = true
+		sim.updateConnections()
 	}
-	leader := h.leader()
+	leader := sim.awaitLeader()
 	if leader == nil || leader.id == id {
 		return
 	}
-	if h.chance(70) {
-		h.say("remove %s: %v", id, soon(leader.raft.RemoveServer(raft.ServerID(id), 0, time.Second)))
+	if sim.chance(70) {
+		sim.recordStep("remove %s: %v", id,
+			awaitFuture(leader.raft.RemoveServer(raft.ServerID(id), 0, time.Second)))
 	} else {
-		h.say("demote %s: %v", id, soon(leader.raft.DemoteVoter(raft.ServerID(id), 0, time.Second)))
+		sim.recordStep("demote %s: %v", id,
+			awaitFuture(leader.raft.DemoteVoter(raft.ServerID(id), 0, time.Second)))
 	}
-	h.apply(1 + h.index(5))
+	sim.commitBlocks(1 + sim.randomIndex(5))
 }
 
-// stopAll stops the servers one after the other, or all at once.
-func (h *history) stopAll() error {
-	var all error
-	for _, id := range h.ids() {
-		if h.chance(30) {
-			time.Sleep(time.Duration(h.index(40)) * time.Millisecond)
+// stopAll stops all servers, with random pauses between some of them.
+func (sim *simulation) stopAll() error {
+	var stopErr error
+	for _, id := range sim.runningIDs() {
+		if sim.chance(30) {
+			time.Sleep(time.Duration(sim.randomIndex(40)) * time.Millisecond)
 		}
-		all = errors.Join(all, h.running[id].stop())
+		stopErr = errors.Join(stopErr, sim.running[id].stop())
 	}
-	return all
+	return stopErr
 }

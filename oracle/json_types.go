@@ -1,3 +1,5 @@
+// This file defines the JSON forms of Raft's types, which several subcommands share.
+
 package main
 
 import (
@@ -8,9 +10,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hexBytes are bytes as hex text; nil is null, which msgpack keeps apart from empty.
+// jsonObject is a JSON object that is built for output.
+type jsonObject map[string]any
+
+// hexBytes is a byte slice that appears in JSON as a hexadecimal string. A nil slice appears as
+// null, because msgpack distinguishes nil from empty.
 type hexBytes []byte
 
+// MarshalJSON implements json.Marshaler.
 func (b hexBytes) MarshalJSON() ([]byte, error) {
 	if b == nil {
 		return []byte("null"), nil
@@ -18,6 +25,7 @@ func (b hexBytes) MarshalJSON() ([]byte, error) {
 	return json.Marshal(hex.EncodeToString(b))
 }
 
+// UnmarshalJSON implements json.Unmarshaler.
 func (b *hexBytes) UnmarshalJSON(text []byte) error {
 	var digits *string
 	if err := json.Unmarshal(text, &digits); err != nil {
@@ -32,12 +40,14 @@ func (b *hexBytes) UnmarshalJSON(text []byte) error {
 	return err
 }
 
+// server is the JSON form of raft.Server.
 type server struct {
 	Suffrage raft.ServerSuffrage `json:"suffrage"`
 	ID       raft.ServerID       `json:"id"`
 	Address  raft.ServerAddress  `json:"address"`
 }
 
+// configuration is the JSON form of raft.Configuration.
 type configuration struct {
 	Servers []server `json:"servers"`
 }
@@ -53,13 +63,14 @@ func fromRaftConfiguration(c raft.Configuration) *configuration {
 func (c *configuration) toRaft() raft.Configuration {
 	var converted raft.Configuration
 	for _, s := range c.Servers {
-		converted.Servers = append(converted.Servers, raft.Server{Suffrage: s.Suffrage, ID: s.ID, Address: s.Address})
+		converted.Servers = append(converted.Servers,
+			raft.Server{Suffrage: s.Suffrage, ID: s.ID, Address: s.Address})
 	}
 	return converted
 }
 
-// entry is one raft.Log, the same in write's plan and in read's answer.
-type entry struct {
+// logEntry is the JSON form of raft.Log, in both the input of write and the output of read.
+type logEntry struct {
 	Index         uint64         `json:"index"`
 	Term          uint64         `json:"term"`
 	Type          raft.LogType   `json:"type"`
@@ -69,22 +80,38 @@ type entry struct {
 	Configuration *configuration `json:"configuration,omitempty"`
 }
 
-func fromRaftLog(log *raft.Log) (entry, error) {
-	e := entry{Index: log.Index, Term: log.Term, Type: log.Type, Data: log.Data, Extensions: log.Extensions, AppendedAt: log.AppendedAt}
+// fromRaftLog converts a log entry, and decodes its data if it is a configuration entry.
+func fromRaftLog(log *raft.Log) (logEntry, error) {
+	e := logEntry{
+		Index:      log.Index,
+		Term:       log.Term,
+		Type:       log.Type,
+		Data:       log.Data,
+		Extensions: log.Extensions,
+		AppendedAt: log.AppendedAt,
+	}
 	if log.Type != raft.LogConfiguration {
 		return e, nil
 	}
-	// raft.DecodeConfiguration panics on what it can't decode.
-	err := guard(func() error {
+	// raft.DecodeConfiguration panics on invalid data.
+	err := catchPanic(func() error {
 		e.Configuration = fromRaftConfiguration(raft.DecodeConfiguration(log.Data))
 		return nil
 	})
 	return e, err
 }
 
-// toRaft takes Data if it is there, else the encoded Configuration.
-func (e entry) toRaft() *raft.Log {
-	log := &raft.Log{Index: e.Index, Term: e.Term, Type: e.Type, Data: e.Data, Extensions: e.Extensions, AppendedAt: e.AppendedAt}
+// toRaft converts the entry to a raft.Log. If Data is nil, the encoded Configuration is used as
+// data.
+func (e logEntry) toRaft() *raft.Log {
+	log := &raft.Log{
+		Index:      e.Index,
+		Term:       e.Term,
+		Type:       e.Type,
+		Data:       e.Data,
+		Extensions: e.Extensions,
+		AppendedAt: e.AppendedAt,
+	}
 	if e.Data == nil && e.Configuration != nil {
 		log.Data = raft.EncodeConfiguration(e.Configuration.toRaft())
 	}

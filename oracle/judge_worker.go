@@ -1,3 +1,6 @@
+// This file implements the judge subcommand, which tests in a child process whether Raft can use
+// the directory of a server.
+
 package main
 
 import (
@@ -15,78 +18,63 @@ import (
 	"runtime/debug"
 	"syscall"
 	"time"
-
-	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 )
 
-// judgement says whether bbolt, raft-boltdb and raft live with a server's directory, and what failed first if not.
-type judgement struct {
+// directoryResult says whether bbolt, raft-boltdb and Raft accept a server's directory, and
+// otherwise which step failed first.
+type directoryResult struct {
 	Dir   string `json:"dir"`
 	OK    bool   `json:"ok"`
 	Step  string `json:"step,omitempty"`
 	Error string `json:"error,omitempty"`
 }
 
-// judgeMemory bounds the address space of a child: a damaged length must not take the machine's memory.
-const judgeMemory = 8 << 30
+// maxChildMemory limits the address space of the child process, so that a corrupt length cannot
+// exhaust the host's memory.
+const maxChildMemory = 8 << 30
 
-// judgeSteps are what a node does with its directory, from the least to the most. bbolt's check comes last: it also minds what
-// the next commits mend, and a node never runs it.
-func judgeSteps() []struct {
-	name string
-	run  func(dir string) error
-} {
-	return []struct {
-		name string
-		run  func(dir string) error
-	}{
-		{"read", judgeRead},
-		{"start", judgeStart},
-		{"write", judgeWrite},
-		{"check", judgeCheck},
-	}
-}
-
+// runJudge reads one directory per line, and prints one result per directory.
 func runJudge(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("judge", flag.ExitOnError)
-	limit := flags.Duration("time-limit", 10*time.Second, "give up on a directory after this `time`")
-	child := flags.Bool("child", false, "judge in this very process (used by judge itself)")
+	timeout := flags.Duration("time-limit", 10*time.Second, "give up on a directory after this `time`")
+	child := flags.Bool("child", false, "validate in the current process (internal)")
 	_ = flags.Parse(args)
 	if *child {
-		return judgeHere(os.Stdin, os.Stdout)
+		return runValidationChild(os.Stdin, os.Stdout)
 	}
-	worker := &judgeWorker{limit: *limit}
+	worker := &validationWorker{timeout: *timeout}
 	defer worker.stop()
 	lines := bufio.NewScanner(os.Stdin)
 	for ctx.Err() == nil && lines.Scan() {
-		verdict, err := worker.judge(ctx, lines.Text())
+		result, err := worker.validate(ctx, lines.Text())
 		if err != nil {
 			return err
 		}
-		if err := printJSON(os.Stdout, verdict); err != nil {
+		if err := printJSON(os.Stdout, result); err != nil {
 			return err
 		}
 	}
 	return lines.Err()
 }
 
-// judgeWorker keeps a child for as long as it lives: a panic in one of bbolt's or raft's goroutines ends it, and a cycle
-// may never end.
-type judgeWorker struct {
-	limit  time.Duration
-	child  *exec.Cmd
-	stdin  io.WriteCloser
-	stdout *bufio.Reader
-	stderr bytes.Buffer
+// validationWorker validates directories in a child process, which it reuses until a directory
+// fails. A child is needed because a panic in a goroutine of bbolt or Raft ends the process, and
+// because a cycle of pages may cause an endless loop.
+type validationWorker struct {
+	timeout time.Duration
+	child   *exec.Cmd
+	stdin   io.WriteCloser
+	stdout  *bufio.Reader
+	stderr  bytes.Buffer
 }
 
-func (w *judgeWorker) start(ctx context.Context) error {
-	self, err := os.Executable()
+// start starts the child process.
+func (w *validationWorker) start(ctx context.Context) error {
+	executable, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	w.child = exec.CommandContext(ctx, self, "judge", "--child")
+	w.child = exec.CommandContext(ctx, executable, "judge", "--child")
 	w.stderr.Reset()
 	w.child.Stderr = &w.stderr
 	if w.stdin, err = w.child.StdinPipe(); err != nil {
@@ -100,7 +88,8 @@ func (w *judgeWorker) start(ctx context.Context) error {
 	return w.child.Start()
 }
 
-func (w *judgeWorker) stop() {
+// stop kills the child process, if there is one.
+func (w *validationWorker) stop() {
 	if w.child != nil {
 		_ = w.stdin.Close()
 		_ = w.child.Process.Kill()
@@ -109,206 +98,103 @@ func (w *judgeWorker) stop() {
 	}
 }
 
-// judge gives the child a copy of the directory, which is removed whatever becomes of the child.
-func (w *judgeWorker) judge(ctx context.Context, dir string) (verdict judgement, err error) {
+// validate validates a temporary copy of dir, because the steps write to it. The copy is removed
+// even if the child crashes.
+func (w *validationWorker) validate(ctx context.Context, dir string) (result directoryResult, err error) {
 	scratch, err := os.MkdirTemp("", "judge-")
 	if err != nil {
-		return judgement{}, err
+		return directoryResult{}, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
 	dirCopy := filepath.Join(scratch, filepath.Base(dir))
 	if err := os.CopyFS(dirCopy, os.DirFS(dir)); err != nil {
-		return judgement{}, err
+		return directoryResult{}, err
 	}
-	verdict, err = w.judgeCopy(ctx, dirCopy)
-	verdict.Dir = dir
-	return verdict, err
+	result, err = w.validateInChild(ctx, dirCopy)
+	result.Dir = dir
+	return result, err
 }
 
-// judgeCopy reads the child's lines: the names of the steps as they begin, then the verdict.
-func (w *judgeWorker) judgeCopy(ctx context.Context, dir string) (judgement, error) {
+// validateInChild sends dir to the child and returns its result. A crash or a timeout of the child
+// is reported as a failure of the step that was running.
+func (w *validationWorker) validateInChild(ctx context.Context, dir string) (directoryResult, error) {
 	if w.child == nil {
 		if err := w.start(ctx); err != nil {
-			return judgement{}, err
+			return directoryResult{}, err
 		}
 	}
-	timer := time.AfterFunc(w.limit, func() { _ = w.child.Process.Kill() })
-	_, err := fmt.Fprintln(w.stdin, dir)
-	verdict := judgement{Dir: dir}
-	for err == nil {
-		var line []byte
-		if line, err = w.stdout.ReadBytes('\n'); err == nil {
-			err = json.Unmarshal(line, &verdict)
+
+	timer := time.AfterFunc(w.timeout, func() { _ = w.child.Process.Kill() })
+	result, err := w.requestResult(dir)
+	timedOut := !timer.Stop()
+	if err == nil {
+		// After a failure, a leftover goroutine could crash the child during the next directory.
+		if timedOut || !result.OK {
+			w.stop()
 		}
-		if err == nil && (verdict.OK || verdict.Error != "") {
-			// A goroutine that goes on with what failed must not end the child in the middle of the next directory.
-			if !timer.Stop() || !verdict.OK {
-				w.stop()
-			}
-			return verdict, nil
-		}
+		return result, nil
 	}
-	isLate := !timer.Stop()
-	exit := w.child.Wait()
+
+	exitErr := w.child.Wait()
 	w.child = nil
 	if ctx.Err() != nil {
-		return judgement{}, ctx.Err()
+		return directoryResult{}, ctx.Err()
 	}
-	verdict.Error = fmt.Sprintf("not done after %v", w.limit)
-	if !isLate {
-		if exit == nil {
-			exit = err
-		}
-		verdict.Error = panicText(w.stderr.String(), exit)
+	if timedOut {
+		result.Error = fmt.Sprintf("not done after %v", w.timeout)
+		return result, nil
 	}
-	return verdict, nil
+	if exitErr == nil {
+		exitErr = err
+	}
+	result.Error = panicText(w.stderr.String(), exitErr)
+	return result, nil
 }
 
-// judgeHere judges directories one after the other, and writes to them.
-func judgeHere(in io.Reader, out io.Writer) error {
+// requestResult sends dir to the child, which prints the name of each step as it begins, and then
+// the result. If the output ends early, the returned result names the last step that began.
+func (w *validationWorker) requestResult(dir string) (directoryResult, error) {
+	result := directoryResult{Dir: dir}
+	if _, err := fmt.Fprintln(w.stdin, dir); err != nil {
+		return result, err
+	}
+	for !result.OK && result.Error == "" {
+		line, err := w.stdout.ReadBytes('\n')
+		if err != nil {
+			return result, err
+		}
+		if err := json.Unmarshal(line, &result); err != nil {
+			return result, err
+		}
+	}
+	return result, nil
+}
+
+// runValidationChild is the main loop of the child process. It validates, and thereby modifies,
+// each directory that is named on a line of in.
+func runValidationChild(in io.Reader, out io.Writer) error {
 	debug.SetMaxStack(64 << 20)
-	if err := syscall.Setrlimit(syscall.RLIMIT_AS, &syscall.Rlimit{Cur: judgeMemory, Max: judgeMemory}); err != nil {
+	if err := syscall.Setrlimit(syscall.RLIMIT_AS, &syscall.Rlimit{Cur: maxChildMemory, Max: maxChildMemory}); err != nil {
 		return err
 	}
 	lines := bufio.NewScanner(in)
 	for lines.Scan() {
-		if err := judgeOne(lines.Text(), out); err != nil {
+		if err := validateDirectory(lines.Text(), out); err != nil {
 			return err
 		}
 	}
 	return lines.Err()
 }
 
-func judgeOne(dir string, out io.Writer) error {
-	for _, step := range judgeSteps() {
-		if err := printJSON(out, fields{"step": step.name}); err != nil {
+// validateDirectory prints the name of each step before running it, and finally prints the result.
+func validateDirectory(dir string, out io.Writer) error {
+	for _, step := range validationSteps() {
+		if err := printJSON(out, jsonObject{"step": step.name}); err != nil {
 			return err
 		}
-		if err := guard(func() error { return step.run(dir) }); err != nil {
-			return printJSON(out, judgement{Dir: dir, Step: step.name, Error: err.Error()})
+		if err := catchPanic(func() error { return step.run(dir) }); err != nil {
+			return printJSON(out, directoryResult{Dir: dir, Step: step.name, Error: err.Error()})
 		}
 	}
-	return printJSON(out, judgement{Dir: dir, OK: true, Step: "done"})
-}
-
-func judgeCheck(dir string) error {
-	for _, name := range []string{logFile, stableFile} {
-		problems := []string{}
-		if err := checkDB(filepath.Join(dir, name), &problems); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		if len(problems) > 0 {
-			return fmt.Errorf("%s: %s", name, problems[0])
-		}
-	}
-	return nil
-}
-
-// judgeRead reads all that raft-boltdb gives, the stable keys by the calls that raft makes.
-func judgeRead(dir string) error {
-	s, err := openStores(dir, readOnlyOptions())
-	if err != nil {
-		return err
-	}
-	defer s.Close()
-	err = judgeEntries(s.log, dir)
-	for _, key := range []string{"CurrentTerm", "LastVoteTerm"} {
-		_, stableErr := s.stable.GetUint64([]byte(key))
-		if stableErr != nil && stableErr.Error() == "not found" {
-			stableErr = nil
-		}
-		err = errors.Join(err, stableErr)
-	}
-	return err
-}
-
-// judgeEntries reads every entry. Those that the newest snapshot has may be missing: raft never asks for them.
-func judgeEntries(log *boltStore, dir string) error {
-	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, 1, hclog.NewNullLogger())
-	if err != nil {
-		return err
-	}
-	metas, err := snapshots.List()
-	if err != nil {
-		return err
-	}
-	var snapshot uint64
-	if len(metas) > 0 {
-		snapshot = metas[0].Index
-	}
-	first, err := log.FirstIndex()
-	if err != nil {
-		return err
-	}
-	last, err := log.LastIndex()
-	if err != nil {
-		return err
-	}
-	for index := first; index != 0 && index <= last; index++ {
-		var entry raft.Log
-		err := log.GetLog(index, &entry)
-		if err != nil && !(errors.Is(err, raft.ErrLogNotFound) && index <= snapshot) {
-			return fmt.Errorf("index %d: %w", index, err)
-		}
-	}
-	return nil
-}
-
-// judgeStart starts raft as op-conductor does, but for a transport that reaches nobody, and stops it.
-func judgeStart(dir string) error {
-	s, err := openStores(dir, storeOptions{noSync: true})
-	if err != nil {
-		return err
-	}
-	defer s.Close()
-	f, err := parseNodeFlags([]string{"--id", filepath.Base(dir), "--dir", filepath.Dir(dir), "--heartbeat-timeout", "1h", "--election-timeout", "1h"})
-	if err != nil {
-		return err
-	}
-	logger := hclog.NewNullLogger()
-	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, 1, logger)
-	if err != nil {
-		return err
-	}
-	_, transport := raft.NewInmemTransport("")
-	n, err := raft.NewRaft(f.raftConfig(logger, make(chan bool, 16)), &fsm{journal: newJournal(io.Discard, "a")}, s.log, s.stable, snapshots, transport)
-	if err != nil {
-		return err
-	}
-	return n.Shutdown().Error()
-}
-
-// judgeWrite does what a follower does next: two new terms, three entries, and the oldest ones deleted.
-func judgeWrite(dir string) error {
-	s, err := openStores(dir, storeOptions{noSync: true})
-	if err != nil {
-		return err
-	}
-	defer s.Close()
-	term, err := s.stable.GetUint64(currentTerm)
-	if err != nil && err.Error() != "not found" {
-		return err
-	}
-	for range 2 {
-		term++
-		if err := s.stable.SetUint64(currentTerm, term); err != nil {
-			return err
-		}
-	}
-	first, err := s.log.FirstIndex()
-	if err != nil {
-		return err
-	}
-	last, err := s.log.LastIndex()
-	if err != nil {
-		return err
-	}
-	var logs []*raft.Log
-	for index := last + 1; index <= last+3; index++ {
-		logs = append(logs, &raft.Log{Index: index, Term: term, Type: raft.LogCommand, Data: streamBytes(index, 3000)})
-	}
-	if err := s.log.StoreLogs(logs); err != nil {
-		return err
-	}
-	return s.log.DeleteRange(first, first+(last-first)/2)
+	return printJSON(out, directoryResult{Dir: dir, OK: true, Step: "done"})
 }

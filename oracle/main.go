@@ -1,8 +1,7 @@
-// Command oracle does, with the real hashicorp/raft, raft-boltdb and bbolt, what op-conductor-init does by itself.
-// Tests run both on the same input and compare.
-//
-// The answer goes to stdout as JSON, talk goes to stderr. Exit status: 0 fine; 1 looked and found something wrong;
-// 2 couldn't look.
+// Command oracle performs the operations of op-conductor-init with the real hashicorp/raft,
+// raft-boltdb and bbolt libraries. Tests run both programs on the same input and compare the
+// results, which the oracle prints to standard output as JSON. Diagnostics go to standard error.
+// The exit status is 0 for success, 1 if a check found a problem, and 2 if the check could not run.
 package main
 
 import (
@@ -16,27 +15,28 @@ import (
 	"syscall"
 )
 
-// errFound says that the verb did its work and that its answer reports something wrong.
-var errFound = errors.New("found something wrong")
+// errProblemFound means that a subcommand completed, and that its output reports a problem.
+var errProblemFound = errors.New("found something wrong")
 
-type verb struct {
-	name  string
-	about string
-	run   func(ctx context.Context, args []string) error
+// subcommand is one entry of the command-line interface.
+type subcommand struct {
+	name    string
+	summary string
+	run     func(ctx context.Context, args []string) error
 }
 
-func verbs() []verb {
-	return []verb{
+func subcommands() []subcommand {
+	return []subcommand{
 		{"write", "write stores and snapshots from a JSON plan on stdin", runWrite},
 		{"read", "print the stores of a server's directory", runRead},
 		{"check", "run bbolt's own check on files", runCheck},
-		{"judge", "check, read, start raft on and write to copies of directories named on stdin", runJudge},
-		{"history", "let clusters live, damage their disks, and boot what is left, as JSON jobs on stdin say", runHistory},
-		{"puts", "make files from sequences of puts on stdin", runPuts},
+		{"judge", "test whether Raft can use the directories listed on stdin", runJudge},
+		{"history", "simulate clusters, disk faults and restarts from JSON jobs on stdin", runHistory},
+		{"puts", "write bolt files from sequences of puts on stdin", runPuts},
 		{"node", "run one raft node", runNode},
 		{"hammer", "append to the stores of a directory without pause", runHammer},
-		{"bench", "time the store's and the codec's calls", runBench},
-		{"version", "print the versions of the modules inside", runVersion},
+		{"bench", "benchmark the log store and its codec", runBench},
+		{"version", "print the versions of the linked Go modules", runVersion},
 	}
 }
 
@@ -47,26 +47,28 @@ func main() {
 	os.Exit(status)
 }
 
+// run dispatches to the subcommand that args names, and returns the exit status.
 func run(ctx context.Context, args []string) int {
 	if len(args) > 0 {
-		for _, v := range verbs() {
-			if v.name == args[0] {
-				return exitStatus(v.run(ctx, args[1:]))
+		for _, command := range subcommands() {
+			if command.name == args[0] {
+				return exitStatus(command.run(ctx, args[1:]))
 			}
 		}
 	}
-	fmt.Fprintln(os.Stderr, "usage: oracle VERB [FLAGS]; oracle VERB -h shows the flags")
-	for _, v := range verbs() {
-		fmt.Fprintf(os.Stderr, "  %-8s %s\n", v.name, v.about)
+	fmt.Fprintln(os.Stderr, "usage: oracle SUBCOMMAND [FLAGS]; oracle SUBCOMMAND -h shows the flags")
+	for _, command := range subcommands() {
+		fmt.Fprintf(os.Stderr, "  %-8s %s\n", command.name, command.summary)
 	}
 	return 2
 }
 
+// exitStatus maps the result of a subcommand to an exit status, and prints unexpected errors.
 func exitStatus(err error) int {
 	switch {
 	case err == nil:
 		return 0
-	case errors.Is(err, errFound):
+	case errors.Is(err, errProblemFound):
 		return 1
 	default:
 		fmt.Fprintln(os.Stderr, "oracle:", err)
@@ -74,7 +76,7 @@ func exitStatus(err error) int {
 	}
 }
 
-// printJSON writes one value on one line.
+// printJSON writes value as one line of JSON.
 func printJSON(w io.Writer, value any) error {
 	encoder := json.NewEncoder(w)
 	encoder.SetEscapeHTML(false)

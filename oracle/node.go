@@ -1,3 +1,6 @@
+// This file implements the node subcommand, which runs one Raft server with op-conductor's
+// settings.
+
 package main
 
 import (
@@ -14,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// nodeFlags holds the command-line options of the node subcommand.
 type nodeFlags struct {
 	id, dir, bind, advertise, http  string
 	heartbeat, election, lease      time.Duration
@@ -23,47 +27,54 @@ type nodeFlags struct {
 	snapshotLikeOpConductor         bool
 }
 
-// parseNodeFlags has op-conductor v1.19's settings as defaults: flags/flags.go and consensus/raft.go NewRaftConsensus.
+// parseNodeFlags parses the options. The defaults are those of op-conductor v1.19 (flags/flags.go,
+// and consensus/raft.go NewRaftConsensus).
 func parseNodeFlags(args []string) (nodeFlags, error) {
-	var f nodeFlags
+	var options nodeFlags
 	flags := flag.NewFlagSet("node", flag.ExitOnError)
-	flags.StringVar(&f.id, "id", "", "server `id` (required)")
-	flags.StringVar(&f.dir, "dir", "", "storage `directory`: the state is in its subdirectory named as the id (required)")
-	flags.StringVar(&f.bind, "bind", "0.0.0.0:50050", "`address` to listen on for raft")
-	flags.StringVar(&f.advertise, "advertise", "", "`host:port` that the others dial, resolved at start; default: the address bound")
-	flags.StringVar(&f.http, "http", "", "`address` of the HTTP control; default: none")
-	flags.DurationVar(&f.heartbeat, "heartbeat-timeout", time.Second, "raft's HeartbeatTimeout")
-	flags.DurationVar(&f.election, "election-timeout", time.Second, "raft's ElectionTimeout")
-	flags.DurationVar(&f.lease, "lease-timeout", 500*time.Millisecond, "raft's LeaderLeaseTimeout")
-	flags.DurationVar(&f.snapshotInterval, "snapshot-interval", 120*time.Second, "raft's SnapshotInterval")
-	flags.Uint64Var(&f.snapshotThreshold, "snapshot-threshold", 8192, "raft's SnapshotThreshold")
-	flags.Uint64Var(&f.trailingLogs, "trailing-logs", 10240, "raft's TrailingLogs")
-	flags.DurationVar(&f.runFor, "run-for", 0, "stop after this `time`; 0: never")
-	flags.BoolVar(&f.exitOnLeader, "exit-on-leader", false, "exit with status 9 at the moment of becoming leader")
-	flags.BoolVar(&f.snapshotLikeOpConductor, "snapshot-like-op-conductor", false, "a snapshot holds the last command alone, as op-conductor's holds its head")
+	flags.StringVar(&options.id, "id", "", "server `id` (required)")
+	flags.StringVar(&options.dir, "dir", "",
+		"storage `directory`: the state is in its subdirectory named after the id (required)")
+	flags.StringVar(&options.bind, "bind", "0.0.0.0:50050", "`address` to listen on for raft")
+	flags.StringVar(&options.advertise, "advertise", "",
+		"`host:port` that the others dial, resolved at start; default: the address bound")
+	flags.StringVar(&options.http, "http", "", "`address` of the HTTP control; default: none")
+	flags.DurationVar(&options.heartbeat, "heartbeat-timeout", time.Second, "raft's HeartbeatTimeout")
+	flags.DurationVar(&options.election, "election-timeout", time.Second, "raft's ElectionTimeout")
+	flags.DurationVar(&options.lease, "lease-timeout", 500*time.Millisecond, "raft's LeaderLeaseTimeout")
+	flags.DurationVar(&options.snapshotInterval, "snapshot-interval", 120*time.Second,
+		"raft's SnapshotInterval")
+	flags.Uint64Var(&options.snapshotThreshold, "snapshot-threshold", 8192, "raft's SnapshotThreshold")
+	flags.Uint64Var(&options.trailingLogs, "trailing-logs", 10240, "raft's TrailingLogs")
+	flags.DurationVar(&options.runFor, "run-for", 0, "stop after this `time`; 0: never")
+	flags.BoolVar(&options.exitOnLeader, "exit-on-leader", false,
+		"exit with status 9 at the moment of becoming leader")
+	flags.BoolVar(&options.snapshotLikeOpConductor, "snapshot-like-op-conductor", false,
+		"store only the last command in snapshots, as op-conductor does")
 	_ = flags.Parse(args)
-	if f.id == "" || f.dir == "" {
-		return f, errors.New("--id and --dir are required")
+	if options.id == "" || options.dir == "" {
+		return options, errors.New("--id and --dir are required")
 	}
-	return f, nil
+	return options, nil
 }
 
+// runNode runs a server until it gets a signal or --run-for has passed.
 func runNode(ctx context.Context, args []string) error {
-	f, err := parseNodeFlags(args)
+	options, err := parseNodeFlags(args)
 	if err != nil {
 		return err
 	}
-	if f.runFor > 0 {
-		timed, cancel := context.WithTimeout(ctx, f.runFor)
+	if options.runFor > 0 {
+		timeoutCtx, cancel := context.WithTimeout(ctx, options.runFor)
 		defer cancel()
-		ctx = timed
+		ctx = timeoutCtx
 	}
-	n, err := startNode(f, newJournal(os.Stdout, f.id))
+	n, err := startNode(options, newEventLog(os.Stdout, options.id))
 	if err != nil {
 		return err
 	}
-	if f.http != "" {
-		if err := n.serveHTTP(f.http); err != nil {
+	if options.http != "" {
+		if err := n.serveHTTP(options.http); err != nil {
 			return errors.Join(err, n.stop())
 		}
 	}
@@ -71,43 +82,49 @@ func runNode(ctx context.Context, args []string) error {
 	return n.stop()
 }
 
+// node is a running Raft server on a TCP transport.
 type node struct {
 	raft      *raft.Raft
 	transport *raft.NetworkTransport
-	stores    *stores
+	stores    *serverStores
 	fsm       *fsm
-	journal   *journal
+	eventLog  *eventLog
 }
 
-func startNode(f nodeFlags, j *journal) (*node, error) {
-	dir := filepath.Join(f.dir, f.id)
+// startNode opens the stores, starts Raft, and emits the "started" event.
+func startNode(options nodeFlags, events *eventLog) (*node, error) {
+	dir := filepath.Join(options.dir, options.id)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	s, err := openStores(dir, storeOptions{})
+	stores, err := openStores(dir, storeOptions{})
 	if err != nil {
 		return nil, err
 	}
-	n := &node{stores: s, fsm: &fsm{journal: j, onlyLast: f.snapshotLikeOpConductor}, journal: j}
-	if err := n.startRaft(f, dir); err != nil {
-		return nil, errors.Join(err, s.Close())
+	stateMachine := &fsm{eventLog: events, snapshotOnlyLastCommand: options.snapshotLikeOpConductor}
+	n := &node{stores: stores, fsm: stateMachine, eventLog: events}
+	if err := n.startRaft(options, dir); err != nil {
+		return nil, errors.Join(err, stores.Close())
 	}
-	j.emit("started", fields{"address": n.transport.LocalAddr(), "last_index": n.raft.LastIndex(), "term": n.term()})
+	events.emit("started", jsonObject{"address": n.transport.LocalAddr(),
+		"last_index": n.raft.LastIndex(), "term": n.currentTerm()})
 	return n, nil
 }
 
-func (n *node) startRaft(f nodeFlags, dir string) error {
+// startRaft creates the snapshot store and the transport, and starts Raft with them.
+func (n *node) startRaft(options nodeFlags, dir string) error {
 	notify := make(chan bool)
-	config := f.raftConfig(n.logger(f.exitOnLeader), notify)
+	config := options.raftConfig(n.newLogger(options.exitOnLeader), notify)
 	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, 1, config.Logger)
 	if err != nil {
 		return err
 	}
-	advertised, err := resolve(f.advertise)
+	advertised, err := resolveAdvertised(options.advertise)
 	if err != nil {
 		return err
 	}
-	n.transport, err = raft.NewTCPTransportWithLogger(f.bind, advertised, 10, 5*time.Second, config.Logger)
+	n.transport, err = raft.NewTCPTransportWithLogger(options.bind, advertised, 10, 5*time.Second,
+		config.Logger)
 	if err != nil {
 		return err
 	}
@@ -119,23 +136,25 @@ func (n *node) startRaft(f nodeFlags, dir string) error {
 	return nil
 }
 
-func (f nodeFlags) raftConfig(logger hclog.Logger, notify chan bool) *raft.Config {
+// raftConfig returns the Raft settings that the options select.
+func (options nodeFlags) raftConfig(logger hclog.Logger, notify chan bool) *raft.Config {
 	config := raft.DefaultConfig()
-	config.LocalID = raft.ServerID(f.id)
-	config.HeartbeatTimeout = f.heartbeat
-	config.ElectionTimeout = f.election
-	config.LeaderLeaseTimeout = f.lease
-	config.SnapshotInterval = f.snapshotInterval
-	config.SnapshotThreshold = f.snapshotThreshold
-	config.TrailingLogs = f.trailingLogs
+	config.LocalID = raft.ServerID(options.id)
+	config.HeartbeatTimeout = options.heartbeat
+	config.ElectionTimeout = options.election
+	config.LeaderLeaseTimeout = options.lease
+	config.SnapshotInterval = options.snapshotInterval
+	config.SnapshotThreshold = options.snapshotThreshold
+	config.TrailingLogs = options.trailingLogs
 	config.ShutdownOnRemove = false
 	config.Logger = logger
 	config.NotifyCh = notify
 	return config
 }
 
-// resolve does what op-conductor does with --consensus.advertised; nil means the address bound.
-func resolve(advertise string) (net.Addr, error) {
+// resolveAdvertised resolves an address as op-conductor resolves --consensus.advertised. For an
+// empty address it returns nil, which makes Raft advertise the bound address.
+func resolveAdvertised(advertise string) (net.Addr, error) {
 	if advertise == "" {
 		return nil, nil
 	}
@@ -146,18 +165,20 @@ func resolve(advertise string) (net.Addr, error) {
 	return address, nil
 }
 
-// term is read from the store, where raft writes it before it acts on it, because raft 1.6 has no call for it and
-// the log's sink runs inside raft's own calls.
-func (n *node) term() uint64 {
-	term, err := n.stores.stable.GetUint64(currentTerm)
+// currentTerm returns the term in the stable store, or 0 if it cannot be read. Raft stores a term
+// before acting on it. Raft itself is not queried, because version 1.6 has no method for the term
+// and because the log sink runs inside Raft's own calls.
+func (n *node) currentTerm() uint64 {
+	term, err := n.stores.stable.GetUint64(currentTermKey)
 	if err != nil {
 		return 0
 	}
 	return term
 }
 
+// stop shuts down the server and emits the "stopped" event.
 func (n *node) stop() error {
 	err := errors.Join(n.raft.Shutdown().Error(), n.transport.Close(), n.stores.Close())
-	n.journal.emit("stopped", nil)
+	n.eventLog.emit("stopped", nil)
 	return err
 }

@@ -1,3 +1,5 @@
+// This file reports the events of a running node as JSON lines.
+
 package main
 
 import (
@@ -14,122 +16,137 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-type fields map[string]any
-
-// journal prints a node's events, one JSON object a line, unbuffered: the last one counts when the process is killed.
-type journal struct {
+// eventLog prints the events of a node, one JSON object per line. It does not buffer, so that the
+// last event survives if the process is killed.
+type eventLog struct {
 	mu    sync.Mutex
 	out   io.Writer
 	node  string
 	start time.Time
 }
 
-func newJournal(out io.Writer, node string) *journal {
-	return &journal{out: out, node: node, start: time.Now()}
+func newEventLog(out io.Writer, node string) *eventLog {
+	return &eventLog{out: out, node: node, start: time.Now()}
 }
 
-func (j *journal) emit(event string, more fields) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+// emit prints an event with its time, the id of the node, and the given details.
+func (l *eventLog) emit(event string, details jsonObject) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	now := time.Now()
-	line := fields{"time": now.Format(time.RFC3339Nano), "ms": now.Sub(j.start).Milliseconds(), "node": j.node, "event": event}
-	for key, value := range more {
+	line := jsonObject{
+		"time": now.Format(time.RFC3339Nano), "ms": now.Sub(l.start).Milliseconds(), "node": l.node, "event": event,
+	}
+	for key, value := range details {
 		line[key] = value
 	}
-	if err := printJSON(j.out, line); err != nil {
+	if err := printJSON(l.out, line); err != nil {
 		fmt.Fprintln(os.Stderr, "oracle: event lost:", err)
 	}
 }
 
-// logger gives raft a logger whose lines go to stderr and, at the same moment, to the node's sink.
-func (n *node) logger(exitOnLeader bool) hclog.Logger {
-	logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Debug, Output: os.Stderr})
+// newLogger returns a Raft logger that writes each line to standard error and passes it to a
+// logSink.
+func (n *node) newLogger(exitOnLeader bool) hclog.Logger {
+	logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Debug,
+		Output: os.Stderr})
 	logger.RegisterSink(&logSink{n, exitOnLeader})
 	return logger
 }
 
-// logSink makes events of raft's log lines. They are the truth about who campaigned: raft writes them in the goroutine
-// that changes state, so none is missed, however short the state. "entering leader state" comes before the leader
-// replicates anything (raft.go runLeader).
+// logSink turns Raft's log lines into events. These lines are the most reliable record of
+// elections, because Raft writes them in the goroutine that changes the state, so even a brief
+// state is seen. "entering leader state" is logged before the leader replicates anything (raft.go
+// runLeader).
 type logSink struct {
 	node         *node
 	exitOnLeader bool
 }
 
+// Accept implements hclog.SinkAdapter.
 func (s *logSink) Accept(_ string, _ hclog.Level, message string, args ...interface{}) {
 	switch {
 	case message == "entering follower state":
-		s.state("follower")
+		s.emitState("follower")
 	case message == "entering candidate state":
-		s.state("candidate")
+		s.emitState("candidate")
 	case message == "entering leader state":
-		s.state("leader")
+		s.emitState("leader")
 		if s.exitOnLeader {
 			os.Exit(9)
 		}
 	case message == "snapshot complete up to":
-		s.node.journal.emit("snapshot", pairs(args))
+		s.node.eventLog.emit("snapshot", logArgsToJSON(args))
 	case strings.Contains(message, "pre-vote"):
-		more := pairs(args)
-		more["message"] = message
-		s.node.journal.emit("pre_vote", more)
+		details := logArgsToJSON(args)
+		details["message"] = message
+		s.node.eventLog.emit("pre_vote", details)
 	}
 }
 
-func (s *logSink) state(name string) {
-	s.node.journal.emit("state", fields{"source": "log", "state": name, "term": s.node.term()})
+// emitState reports that Raft has logged a change to the named state.
+func (s *logSink) emitState(name string) {
+	s.node.eventLog.emit("state", jsonObject{"source": "log", "state": name, "term": s.node.currentTerm()})
 }
 
-// pairs makes fields of hclog's alternating keys and values.
-func pairs(args []interface{}) fields {
-	made := fields{}
+// logArgsToJSON converts hclog's alternating keys and values to a JSON object.
+func logArgsToJSON(args []interface{}) jsonObject {
+	object := jsonObject{}
 	for i := 0; i+1 < len(args); i += 2 {
-		made[fmt.Sprint(args[i])] = plain(args[i+1])
+		object[fmt.Sprint(args[i])] = toJSONValue(args[i+1])
 	}
-	return made
+	return object
 }
 
-func plain(value any) any {
+// toJSONValue keeps a uint64 as a number, and formats any other value as a string.
+func toJSONValue(value any) any {
 	if number, ok := value.(uint64); ok {
 		return number
 	}
 	return fmt.Sprint(value)
 }
 
-// observe adds the two other sources: raft's observer, in the filter that raft calls synchronously and so never drops
-// anything, and its notify channel.
+// observe subscribes to Raft's observer and its notification channel. Observations are handled in
+// the observer's filter, because Raft calls the filter synchronously and so drops none.
 func (n *node) observe(notify <-chan bool) {
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, n.onObservation))
 	go func() {
-		for leads := range notify {
-			n.journal.emit("leadership", fields{"leads": leads, "term": n.term()})
+		for isLeader := range notify {
+			n.eventLog.emit("leadership", jsonObject{"leads": isLeader, "term": n.currentTerm()})
 		}
 	}()
 }
 
+// onObservation emits the event for an observation. It returns false, because the observer has no
+// channel to deliver to.
 func (n *node) onObservation(o *raft.Observation) bool {
 	switch data := o.Data.(type) {
 	case raft.RaftState:
-		n.journal.emit("state", fields{"source": "observer", "state": strings.ToLower(data.String()), "term": n.term()})
+		n.eventLog.emit("state",
+			jsonObject{"source": "observer", "state": strings.ToLower(data.String()),
+				"term": n.currentTerm()})
 	case raft.LeaderObservation:
-		n.journal.emit("leader_seen", fields{"leader_id": data.LeaderID, "leader_address": data.LeaderAddr, "term": n.term()})
+		n.eventLog.emit("leader_seen",
+			jsonObject{"leader_id": data.LeaderID, "leader_address": data.LeaderAddr,
+				"term": n.currentTerm()})
 	case raft.PeerObservation:
-		n.journal.emit("peer", fields{"removed": data.Removed, "id": data.Peer.ID, "address": data.Peer.Address})
+		n.eventLog.emit("peer",
+			jsonObject{"removed": data.Removed, "id": data.Peer.ID, "address": data.Peer.Address})
 	}
 	return false
 }
 
-// watchConfiguration prints the latest configuration at the start and each change until the context ends; raft
-// announces only committed ones, so it looks every 20 ms.
+// watchConfiguration emits the latest configuration and each change to it, until ctx is done. It
+// polls, because Raft announces only committed configurations.
 func (n *node) watchConfiguration(ctx context.Context) {
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
-	var known *configuration
+	var previous *configuration
 	for {
 		latest := fromRaftConfiguration(n.raft.GetConfiguration().Configuration())
-		if !reflect.DeepEqual(known, latest) {
-			known = latest
-			n.journal.emit("configuration", fields{"servers": latest.Servers})
+		if !reflect.DeepEqual(previous, latest) {
+			previous = latest
+			n.eventLog.emit("configuration", jsonObject{"servers": latest.Servers})
 		}
 		select {
 		case <-ctx.Done():

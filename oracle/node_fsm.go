@@ -1,3 +1,5 @@
+// This file holds the state machine of the node subcommand.
+
 package main
 
 import (
@@ -10,27 +12,32 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fsm remembers how many commands came, in which order, and the last one.
+// fsm is a state machine that records the count, a rolling hash and the last of the applied
+// commands.
 type fsm struct {
-	journal  *journal
-	onlyLast bool // in snapshots
-	mu       sync.Mutex
-	state    fsmState
+	eventLog                *eventLog
+	snapshotOnlyLastCommand bool // selects op-conductor's snapshot format
+	mu                      sync.Mutex
+	state                   fsmState
 }
 
-// fsmState is also what a snapshot holds. Sum is sha256(the sum before, the command), so that equal sums mean equal
-// sequences.
+// fsmState is the state of an fsm, and the content of its snapshots. Sum is the SHA-256 of the
+// previous Sum and the command, so equal sums imply equal sequences of commands.
 type fsmState struct {
 	Count uint64   `json:"count"`
 	Sum   hexBytes `json:"sha256"`
 	Last  hexBytes `json:"last"`
 }
 
+// add updates the state with one command.
 func (s *fsmState) add(command []byte) {
 	sum := sha256.Sum256(append(append([]byte{}, s.Sum...), command...))
-	s.Count, s.Sum, s.Last = s.Count+1, sum[:], append([]byte{}, command...)
+	s.Count++
+	s.Sum = sum[:]
+	s.Last = append([]byte{}, command...)
 }
 
+// current returns the state under the lock.
 func (f *fsm) current() fsmState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -42,7 +49,7 @@ func (f *fsm) Apply(log *raft.Log) interface{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.state.add(log.Data)
-	f.journal.emit("applied", fields{
+	f.eventLog.emit("applied", jsonObject{
 		"index": log.Index, "term": log.Term, "len": len(log.Data), "sha256": sha256Hex(log.Data),
 		"count": f.state.Count, "rolling_sha256": f.state.Sum,
 	})
@@ -52,14 +59,15 @@ func (f *fsm) Apply(log *raft.Log) interface{} {
 // Snapshot implements raft.FSM.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	state := f.current()
-	if f.onlyLast {
+	if f.snapshotOnlyLastCommand {
 		return fsmSnapshot(state.Last), nil
 	}
 	encoded, err := json.Marshal(state)
 	return fsmSnapshot(encoded), err
 }
 
-// Restore implements raft.FSM. A state.bin that isn't ours is one of op-conductor's, which holds its last command.
+// Restore implements raft.FSM. Content that is not an fsmState in JSON is treated as a snapshot of
+// op-conductor, which holds only the last command.
 func (f *fsm) Restore(content io.ReadCloser) error {
 	defer content.Close()
 	encoded, err := io.ReadAll(content)
@@ -74,10 +82,12 @@ func (f *fsm) Restore(content io.ReadCloser) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.state = restored
-	f.journal.emit("restored", fields{"count": restored.Count, "rolling_sha256": restored.Sum, "len": len(encoded)})
+	f.eventLog.emit("restored",
+		jsonObject{"count": restored.Count, "rolling_sha256": restored.Sum, "len": len(encoded)})
 	return nil
 }
 
+// fsmSnapshot is an encoded state that is ready to be persisted.
 type fsmSnapshot []byte
 
 // Persist implements raft.FSMSnapshot.

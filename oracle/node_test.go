@@ -10,15 +10,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// startAlone starts a one-server cluster on a state that write made.
-func startAlone(t *testing.T, dir string, events *bytes.Buffer) *node {
+// startSingleServer starts a one-server cluster from existing state, and waits until it has a
+// leader.
+func startSingleServer(t *testing.T, dir string, events *bytes.Buffer) *node {
 	t.Helper()
 	f, err := parseNodeFlags([]string{"--id", "a", "--dir", dir, "--bind", "127.0.0.1:0",
 		"--heartbeat-timeout", "50ms", "--election-timeout", "50ms", "--lease-timeout", "50ms"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := startNode(f, newJournal(events, "a"))
+	n, err := startNode(f, newEventLog(events, "a"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,22 +31,23 @@ func startAlone(t *testing.T, dir string, events *bytes.Buffer) *node {
 	return n
 }
 
-func TestNodeLeadsAppliesSnapshotsAndRestoresIt(t *testing.T) {
+func TestNodeRestoresAppliedCommandsFromSnapshot(t *testing.T) {
 	dir := t.TempDir()
 	seed := nodePlan{
-		Dir:    filepath.Join(dir, "a"),
-		Log:    []entry{{Index: 1, Term: 1, Type: raft.LogConfiguration, Configuration: &configuration{[]server{{ID: "a", Address: "127.0.0.1:1"}}}}},
+		Dir: filepath.Join(dir, "a"),
+		Log: []logEntry{{Index: 1, Term: 1, Type: raft.LogConfiguration,
+			Configuration: &configuration{[]server{{ID: "a", Address: "127.0.0.1:1"}}}}},
 		Stable: []stablePlan{{Key: "CurrentTerm", Uint64: &firstTerm}},
 	}
 	if err := writeNode(seed, storeOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	var events bytes.Buffer
-	n := startAlone(t, dir, &events)
-	if _, err := n.apply(json.RawMessage(`{"len": 100, "seed": 1, "count": 3}`)); err != nil {
+	n := startSingleServer(t, dir, &events)
+	if _, err := n.handleApply(json.RawMessage(`{"len": 100, "seed": 1, "count": 3}`)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.snapshot(nil); err != nil {
+	if _, err := n.handleSnapshot(nil); err != nil {
 		t.Fatal(err)
 	}
 	before := n.fsm.current()
@@ -61,9 +63,9 @@ func TestNodeLeadsAppliesSnapshotsAndRestoresIt(t *testing.T) {
 		}
 	}
 
-	again := startAlone(t, dir, &bytes.Buffer{})
-	after := again.fsm.current()
-	if err := again.stop(); err != nil {
+	restarted := startSingleServer(t, dir, &bytes.Buffer{})
+	after := restarted.fsm.current()
+	if err := restarted.stop(); err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(after.Sum, before.Sum) || after.Count != before.Count {
@@ -72,7 +74,7 @@ func TestNodeLeadsAppliesSnapshotsAndRestoresIt(t *testing.T) {
 }
 
 func TestForeignSnapshotBecomesTheLastCommand(t *testing.T) {
-	f := &fsm{journal: newJournal(&bytes.Buffer{}, "a")}
+	f := &fsm{eventLog: newEventLog(&bytes.Buffer{}, "a")}
 	if err := f.Restore(readCloser{bytes.NewReader([]byte{0, 1, 2})}); err != nil {
 		t.Fatal(err)
 	}

@@ -5,13 +5,14 @@ import (
 	"runtime/debug"
 )
 
-// guard turns a panic, a fault in mapped memory included, into an error: raft and bbolt panic on damaged files.
-func guard(do func() error) (err error) {
+// catchPanic runs operation and converts a panic, including a fault in mapped memory, into an
+// error. Raft and bbolt panic on corrupt files.
+func catchPanic(operation func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if reason := recover(); reason != nil {
 			err = fmt.Errorf("panic: %v", reason)
 		}
 	}()
-	return do()
+	return operation()
 }

@@ -1,3 +1,6 @@
+// This file implements the puts subcommand, which replays bolt transactions and hashes the
+// resulting files for byte-exact comparisons.
+
 package main
 
 import (
@@ -14,59 +17,63 @@ import (
 	"os"
 )
 
-// sequence is a file's whole history: what each transaction puts, and where the file is closed and opened again.
-type sequence struct {
-	File     string   `json:"file"`
-	PageSize int      `json:"page_size"`
-	Txs      []putsTx `json:"txs"`
+// txSequence describes every transaction of one file, from its creation.
+type txSequence struct {
+	File     string      `json:"file"`
+	PageSize int         `json:"page_size"`
+	Txs      []plannedTx `json:"txs"`
 }
 
-type putsTx struct {
-	Reopen bool   `json:"reopen"`
-	Bucket string `json:"bucket"`
-	Puts   []put  `json:"puts"`
-	// First and last key of what is deleted before that, as raft-boltdb's DeleteRange does it.
+// plannedTx is one write transaction. If Reopen is set, the file is closed and opened again first.
+type plannedTx struct {
+	Reopen bool         `json:"reopen"`
+	Bucket string       `json:"bucket"`
+	Puts   []plannedPut `json:"puts"`
+	// Delete holds the first and the last key of a range that is deleted before the puts, in the
+	// same way as raft-boltdb's DeleteRange.
 	Delete []hexBytes `json:"delete"`
 }
 
-// put's value is the stream of its seed, streamBytes, unless it is given.
-type put struct {
+// plannedPut is one key and value. If Value is empty, the value is streamBytes(Seed, Len).
+type plannedPut struct {
 	Key   hexBytes `json:"key"`
 	Len   int      `json:"len"`
 	Seed  uint64   `json:"seed"`
 	Value hexBytes `json:"value"`
 }
 
-type putsResult struct {
+// fileDigest is the size and the hash of a file.
+type fileDigest struct {
 	File   string `json:"file"`
 	Size   int64  `json:"size"`
 	SHA256 string `json:"sha256"`
 }
 
+// runPuts replays each sequence on standard input, and prints the digest of its file.
 func runPuts(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("puts", flag.ExitOnError)
 	keep := flags.Bool("keep", true, "keep the files; false removes each after hashing")
 	_ = flags.Parse(args)
-	in := json.NewDecoder(bufio.NewReader(os.Stdin))
-	in.DisallowUnknownFields()
+	decoder := json.NewDecoder(bufio.NewReader(os.Stdin))
+	decoder.DisallowUnknownFields()
 	out := bufio.NewWriter(os.Stdout)
 	defer out.Flush()
 	for ctx.Err() == nil {
-		var s sequence
-		if err := in.Decode(&s); errors.Is(err, io.EOF) {
+		var sequence txSequence
+		if err := decoder.Decode(&sequence); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
 			return err
 		}
-		result, err := playSequence(s)
+		result, err := replaySequence(sequence)
 		if err != nil {
-			return fmt.Errorf("%s: %w", s.File, err)
+			return fmt.Errorf("%s: %w", sequence.File, err)
 		}
 		if err := printJSON(out, result); err != nil {
 			return err
 		}
 		if !*keep {
-			if err := os.Remove(s.File); err != nil {
+			if err := os.Remove(sequence.File); err != nil {
 				return err
 			}
 		}
@@ -74,19 +81,20 @@ func runPuts(ctx context.Context, args []string) error {
 	return ctx.Err()
 }
 
-// playSequence makes the file anew.
-func playSequence(s sequence) (putsResult, error) {
-	if err := os.Remove(s.File); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return putsResult{}, err
+// replaySequence recreates the file of a sequence, and returns its digest.
+func replaySequence(sequence txSequence) (fileDigest, error) {
+	if err := os.Remove(sequence.File); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return fileDigest{}, err
 	}
-	if err := playTxs(s); err != nil {
-		return putsResult{}, err
+	if err := replayTransactions(sequence); err != nil {
+		return fileDigest{}, err
 	}
-	return hashFile(s.File)
+	return hashFile(sequence.File)
 }
 
-func playTxs(s sequence) (err error) {
-	db, err := openInitialised(s)
+// replayTransactions opens the file, commits each transaction, and closes the file.
+func replayTransactions(sequence txSequence) (err error) {
+	db, err := openAndInitialize(sequence)
 	if err != nil {
 		return err
 	}
@@ -95,25 +103,26 @@ func playTxs(s sequence) (err error) {
 			err = errors.Join(err, db.Close())
 		}
 	}()
-	for _, tx := range s.Txs {
+	for _, tx := range sequence.Txs {
 		if tx.Reopen {
 			if err := db.Close(); err != nil {
 				return err
 			}
-			if db, err = openInitialised(s); err != nil {
+			if db, err = openAndInitialize(sequence); err != nil {
 				return err
 			}
 		}
-		if err := db.Update(tx.play); err != nil {
+		if err := db.Update(tx.apply); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// openInitialised opens with the empty transaction that raft-boltdb's initialize commits at every start.
-func openInitialised(s sequence) (*boltDB, error) {
-	db, err := openDB(s.File, storeOptions{pageSize: s.PageSize, noSync: true})
+// openAndInitialize opens the file, and commits the transaction with which raft-boltdb's initialize
+// creates its buckets at every start.
+func openAndInitialize(sequence txSequence) (*boltDB, error) {
+	db, err := openDB(sequence.File, storeOptions{pageSize: sequence.PageSize, noSync: true})
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +140,8 @@ func openInitialised(s sequence) (*boltDB, error) {
 	return db, nil
 }
 
-func (t putsTx) play(tx *boltTx) error {
+// apply performs the deletions and then the puts in tx.
+func (t plannedTx) apply(tx *boltTx) error {
 	bucket := tx.Bucket([]byte(t.Bucket))
 	if bucket == nil {
 		return fmt.Errorf("expected bucket %s or %s, found %q", logBucket, stableBucket, t.Bucket)
@@ -144,25 +154,26 @@ func (t putsTx) play(tx *boltTx) error {
 			}
 		}
 	}
-	for _, p := range t.Puts {
-		value := []byte(p.Value)
+	for _, put := range t.Puts {
+		value := []byte(put.Value)
 		if len(value) == 0 {
-			value = streamBytes(p.Seed, p.Len)
+			value = streamBytes(put.Seed, put.Len)
 		}
-		if err := bucket.Put(p.Key, value); err != nil {
+		if err := bucket.Put(put.Key, value); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func hashFile(path string) (putsResult, error) {
+// hashFile returns the size and the SHA-256 of a file.
+func hashFile(path string) (fileDigest, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return putsResult{}, err
+		return fileDigest{}, err
 	}
 	defer file.Close()
-	sum := sha256.New()
-	size, err := io.Copy(sum, file)
-	return putsResult{path, size, hex.EncodeToString(sum.Sum(nil))}, err
+	hasher := sha256.New()
+	size, err := io.Copy(hasher, file)
+	return fileDigest{path, size, hex.EncodeToString(hasher.Sum(nil))}, err
 }

@@ -1,3 +1,5 @@
+// This file implements the read subcommand, which prints a server's state as Raft reads it.
+
 package main
 
 import (
@@ -16,28 +18,31 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// state is what real raft would read from a server's directory.
-type state struct {
+// serverState is the content of a server's directory, as Raft reads it.
+type serverState struct {
 	Log       logState        `json:"log"`
 	Stable    []stableValue   `json:"stable"`
 	Snapshots []snapshotState `json:"snapshots,omitempty"`
 }
 
-// logState stops at the first entry that GetLog doesn't give, because NewRaft would panic there.
+// logState describes a log up to the first entry that GetLog cannot return. NewRaft would panic at
+// that entry.
 type logState struct {
-	First   uint64  `json:"first"`
-	Last    uint64  `json:"last"`
-	Count   uint64  `json:"count"`
-	SHA256  string  `json:"sha256"`
-	Error   string  `json:"error,omitempty"`
-	Entries []entry `json:"entries,omitempty"`
+	First   uint64     `json:"first"`
+	Last    uint64     `json:"last"`
+	Count   uint64     `json:"count"`
+	SHA256  string     `json:"sha256"`
+	Error   string     `json:"error,omitempty"`
+	Entries []logEntry `json:"entries,omitempty"`
 }
 
+// stableValue is one key and value of the stable store.
 type stableValue struct {
 	Key   string   `json:"key"`
 	Value hexBytes `json:"value"`
 }
 
+// snapshotState is the metadata and the content of one snapshot.
 type snapshotState struct {
 	ID                 string         `json:"id"`
 	Index              uint64         `json:"index"`
@@ -49,12 +54,14 @@ type snapshotState struct {
 	Data               hexBytes       `json:"data"`
 }
 
+// runRead prints the state of one server. An unreadable log entry results in errProblemFound.
 func runRead(_ context.Context, args []string) error {
 	flags := flag.NewFlagSet("read", flag.ExitOnError)
 	dir := flags.String("dir", "", "the server's `directory`, with both stores (required)")
 	limit := flags.Uint64("limit", ^uint64(0), "print at most `n` entries; all are counted and hashed")
 	quiet := flags.Bool("quiet", false, "print no entries")
-	snapshots := flags.Bool("snapshots", false, "read snapshots too; raft's store writes a test file into the directory and removes it")
+	snapshots := flags.Bool("snapshots", false,
+		"read snapshots too; raft's store writes a test file into the directory and removes it")
 	_ = flags.Parse(args)
 	if *dir == "" {
 		return errors.New("--dir is required")
@@ -62,91 +69,91 @@ func runRead(_ context.Context, args []string) error {
 	if *quiet {
 		*limit = 0
 	}
-	var s state
-	err := guard(func() (err error) {
-		s, err = readState(*dir, *limit)
+	var state serverState
+	err := catchPanic(func() (err error) {
+		state, err = readState(*dir, *limit)
 		return err
 	})
 	if err == nil && *snapshots {
-		s.Snapshots, err = readSnapshots(*dir)
+		state.Snapshots, err = readSnapshots(*dir)
 	}
 	if err != nil {
 		return err
 	}
-	if err := printJSON(os.Stdout, s); err != nil {
+	if err := printJSON(os.Stdout, state); err != nil {
 		return err
 	}
-	if s.Log.Error != "" {
-		return errFound
+	if state.Log.Error != "" {
+		return errProblemFound
 	}
 	return nil
 }
 
-func readState(dir string, limit uint64) (state, error) {
+// readState reads both stores. The result includes at most limit log entries.
+func readState(dir string, limit uint64) (serverState, error) {
 	for _, name := range []string{logFile, stableFile} {
 		if err := requireFile(filepath.Join(dir, name)); err != nil {
-			return state{}, err
+			return serverState{}, err
 		}
 	}
-	s, err := openStores(dir, readOnlyOptions())
+	stores, err := openStores(dir, readOnlyOptions())
 	if err != nil {
-		return state{}, err
+		return serverState{}, err
 	}
-	defer s.Close()
-	log, err := readLog(s.log, limit)
+	defer stores.Close()
+	log, err := readLog(stores.log, limit)
 	if err != nil {
-		return state{}, err
+		return serverState{}, err
 	}
-	stable, err := readStable(s.stable, filepath.Join(dir, stableFile))
-	return state{Log: log, Stable: stable}, err
+	stable, err := readStable(stores.stable, filepath.Join(dir, stableFile))
+	return serverState{Log: log, Stable: stable}, err
 }
 
+// readLog counts and hashes the log entries, and includes the first limit of them in the result.
 func readLog(store *boltStore, limit uint64) (logState, error) {
-	first, err := store.FirstIndex()
+	first, last, err := indexRange(store)
 	if err != nil {
 		return logState{}, err
 	}
-	last, err := store.LastIndex()
-	if err != nil {
-		return logState{}, err
-	}
-	answer := logState{First: first, Last: last}
-	sum := sha256.New()
+	result := logState{First: first, Last: last}
+	hasher := sha256.New()
 	for index := first; index != 0 && index <= last; index++ {
 		var log raft.Log
 		if err := store.GetLog(index, &log); err != nil {
-			answer.Error = fmt.Sprintf("index %d: %v", index, err)
+			result.Error = fmt.Sprintf("index %d: %v", index, err)
 			break
 		}
-		e, err := fromRaftLog(&log)
+		entry, err := fromRaftLog(&log)
 		if err != nil {
-			answer.Error = fmt.Sprintf("index %d: %v", index, err)
+			result.Error = fmt.Sprintf("index %d: %v", index, err)
 			break
 		}
-		hashEntry(sum, &log)
-		if answer.Count < limit {
-			answer.Entries = append(answer.Entries, e)
+		hashEntry(hasher, &log)
+		if result.Count < limit {
+			result.Entries = append(result.Entries, entry)
 		}
-		answer.Count++
+		result.Count++
 	}
-	answer.SHA256 = hex.EncodeToString(sum.Sum(nil))
-	return answer, nil
+	result.SHA256 = hex.EncodeToString(hasher.Sum(nil))
+	return result, nil
 }
 
-// hashEntry adds index, term, type, length and bytes of data, length and bytes of extensions; numbers are big-endian
-// u64, the type is one byte. The time is left out: two nodes store one entry at different times.
-func hashEntry(sum hash.Hash, log *raft.Log) {
-	head := binary.BigEndian.AppendUint64(nil, log.Index)
-	head = binary.BigEndian.AppendUint64(head, log.Term)
-	head = append(head, byte(log.Type))
-	head = binary.BigEndian.AppendUint64(head, uint64(len(log.Data)))
-	sum.Write(head)
-	sum.Write(log.Data)
-	sum.Write(binary.BigEndian.AppendUint64(nil, uint64(len(log.Extensions))))
-	sum.Write(log.Extensions)
+// hashEntry hashes the index, the term, the type, and then the data and the extensions, each
+// preceded by its length. The type is one byte, and the other numbers are big-endian uint64. The
+// timestamp is left out, because two servers may store an entry at different times.
+func hashEntry(hasher hash.Hash, log *raft.Log) {
+	header := binary.BigEndian.AppendUint64(nil, log.Index)
+	header = binary.BigEndian.AppendUint64(header, log.Term)
+	header = append(header, byte(log.Type))
+	header = binary.BigEndian.AppendUint64(header, uint64(len(log.Data)))
+	hasher.Write(header)
+	hasher.Write(log.Data)
+	hasher.Write(binary.BigEndian.AppendUint64(nil, uint64(len(log.Extensions))))
+	hasher.Write(log.Extensions)
 }
 
-// readStable lists the keys by bbolt, because raft-boltdb can't, and takes the values from raft-boltdb.
+// readStable returns all values of the stable store. The keys come from bbolt, because raft-boltdb
+// cannot list them.
 func readStable(store *boltStore, path string) ([]stableValue, error) {
 	db, err := openDB(path, readOnlyOptions())
 	if err != nil {
@@ -164,6 +171,8 @@ func readStable(store *boltStore, path string) ([]stableValue, error) {
 	return values, err
 }
 
+// readSnapshots returns all snapshots in dir, newest first. An unreadable snapshot has its Error
+// set.
 func readSnapshots(dir string) ([]snapshotState, error) {
 	store, err := raft.NewFileSnapshotStore(dir, 1<<20, os.Stderr)
 	if err != nil {
@@ -173,21 +182,22 @@ func readSnapshots(dir string) ([]snapshotState, error) {
 	if err != nil {
 		return nil, err
 	}
-	var answer []snapshotState
+	var result []snapshotState
 	for _, meta := range metas {
-		s := snapshotState{
+		snapshot := snapshotState{
 			ID: meta.ID, Index: meta.Index, Term: meta.Term, Size: meta.Size,
-			Configuration: fromRaftConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
+			Configuration:      fromRaftConfiguration(meta.Configuration),
+			ConfigurationIndex: meta.ConfigurationIndex,
 		}
-		if s.Data, err = readSnapshot(store, meta.ID); err != nil {
-			s.Error = err.Error()
+		if snapshot.Data, err = readSnapshot(store, meta.ID); err != nil {
+			snapshot.Error = err.Error()
 		}
-		answer = append(answer, s)
+		result = append(result, snapshot)
 	}
-	return answer, nil
+	return result, nil
 }
 
-// readSnapshot gives state.bin after raft has checked its CRC.
+// readSnapshot returns the content of state.bin after Raft has verified its CRC.
 func readSnapshot(store *raft.FileSnapshotStore, id string) ([]byte, error) {
 	_, content, err := store.Open(id)
 	if err != nil {

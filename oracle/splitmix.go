@@ -2,9 +2,11 @@ package main
 
 import "encoding/binary"
 
-// splitmix is the splitmix64 generator: small, known, the same in Rust.
+// splitmix is the state of a splitmix64 generator. The algorithm is small and well known, so the
+// Rust tests can produce the same numbers.
 type splitmix uint64
 
+// next advances the generator and returns its next number.
 func (s *splitmix) next() uint64 {
 	*s += 0x9E3779B97F4A7C15
 	z := uint64(*s)
@@ -13,7 +15,8 @@ func (s *splitmix) next() uint64 {
 	return z ^ (z >> 31)
 }
 
-// streamBytes gives n bytes: each number as 8 little-endian bytes, the last one cut.
+// streamBytes returns n pseudorandom bytes. Each number contributes 8 little-endian bytes, and the
+// last number is truncated to fit.
 func streamBytes(seed uint64, n int) []byte {
 	s := splitmix(seed)
 	stream := make([]byte, 0, n+8)

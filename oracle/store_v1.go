@@ -12,6 +12,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb"
 )
 
+// These aliases let the other files compile against either version of raft-boltdb.
 type (
 	boltStore     = raftboltdb.BoltStore
 	storeSettings = raftboltdb.Options
@@ -28,7 +29,8 @@ var (
 	newMsgpackDecoder  = codec.NewDecoderBytes
 )
 
-// setPageSize refuses other sizes: boltdb/bolt 1.3.1 takes the system's and has no option for it.
+// setPageSize accepts only the system's page size, because boltdb/bolt 1.3.1 has no option for
+// another size.
 func setPageSize(_ *boltOptions, pageSize int) error {
 	if pageSize != 0 && pageSize != os.Getpagesize() {
 		return fmt.Errorf("boltdb/bolt 1.3.1 writes pages of the system's %d bytes only, asked for %d", os.Getpagesize(), pageSize)
@@ -36,9 +38,11 @@ func setPageSize(_ *boltOptions, pageSize int) error {
 	return nil
 }
 
-// logHandle is what the store encodes a raft.Log with: raft-boltdb util.go encodeMsgPack.
-func logHandle() *codec.MsgpackHandle { return &codec.MsgpackHandle{} }
+// logCodecHandle returns the settings with which the store encodes a raft.Log (raft-boltdb util.go
+// encodeMsgPack).
+func logCodecHandle() *codec.MsgpackHandle { return &codec.MsgpackHandle{} }
 
-func useNewTime(*storeSettings) error {
+// useNewTimeFormat always fails, because raft-boltdb v1 has only one encoding for timestamps.
+func useNewTimeFormat(*storeSettings) error {
 	return errors.New("raft-boltdb v1 has one form of times")
 }

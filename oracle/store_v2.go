@@ -8,6 +8,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
+// These aliases let the other files compile against either version of raft-boltdb.
 type (
 	boltStore     = raftboltdb.BoltStore
 	storeSettings = raftboltdb.Options
@@ -24,17 +25,20 @@ var (
 	newMsgpackDecoder  = codec.NewDecoderBytes
 )
 
+// setPageSize sets the page size of new files. Zero selects the system's page size.
 func setPageSize(options *boltOptions, pageSize int) error {
 	options.PageSize = pageSize
 	return nil
 }
 
-// logHandle is what the store encodes a raft.Log with: raft-boltdb v2/util.go encodeMsgPack.
-func logHandle() *codec.MsgpackHandle {
+// logCodecHandle returns the settings with which the store encodes a raft.Log (raft-boltdb
+// v2/util.go encodeMsgPack).
+func logCodecHandle() *codec.MsgpackHandle {
 	return &codec.MsgpackHandle{BasicHandle: codec.BasicHandle{TimeNotBuiltin: true}}
 }
 
-func useNewTime(settings *storeSettings) error {
+// useNewTimeFormat makes the store encode timestamps with msgpack's timestamp extension.
+func useNewTimeFormat(settings *storeSettings) error {
 	settings.MsgpackUseNewTimeFormat = true
 	return nil
 }

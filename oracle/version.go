@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 )
 
+// runVersion prints the versions of Go and of all linked modules.
 func runVersion(_ context.Context, args []string) error {
 	flags := flag.NewFlagSet("version", flag.ExitOnError)
 	_ = flags.Parse(args)

@@ -1,3 +1,6 @@
+// This file implements the write subcommand, which writes stores and snapshots through Raft's own
+// calls.
+
 package main
 
 import (
@@ -12,28 +15,32 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// plan says which files to write; calls are made in its order.
-type plan struct {
+// statePlan describes the files to write. The store calls are made in the order of the plan.
+type statePlan struct {
 	PageSize int  `json:"page_size"`
 	NoSync   bool `json:"no_sync"`
-	// NewTime sets MsgpackUseNewTimeFormat, which op-conductor doesn't.
+	// NewTime sets MsgpackUseNewTimeFormat, which op-conductor leaves unset.
 	NewTime bool       `json:"new_time"`
 	Nodes   []nodePlan `json:"nodes"`
 }
 
+// nodePlan describes the state of one server.
 type nodePlan struct {
 	Dir       string         `json:"dir"`
-	Log       []entry        `json:"log"`
+	Log       []logEntry     `json:"log"`
 	Stable    []stablePlan   `json:"stable"`
 	Snapshots []snapshotPlan `json:"snapshots"`
 }
 
+// stablePlan is one write to the stable store. It stores Uint64 if that is set, and Bytes
+// otherwise.
 type stablePlan struct {
 	Key    string   `json:"key"`
 	Uint64 *uint64  `json:"uint64"`
 	Bytes  hexBytes `json:"bytes"`
 }
 
+// snapshotPlan describes one snapshot.
 type snapshotPlan struct {
 	Index              uint64        `json:"index"`
 	Term               uint64        `json:"term"`
@@ -42,66 +49,72 @@ type snapshotPlan struct {
 	Data               hexBytes      `json:"data"`
 }
 
+// runWrite executes the plan on standard input.
 func runWrite(_ context.Context, args []string) error {
 	flags := flag.NewFlagSet("write", flag.ExitOnError)
 	_ = flags.Parse(args)
-	p, err := readPlan(os.Stdin)
+	plan, err := readPlan(os.Stdin)
 	if err != nil {
 		return err
 	}
-	return writePlan(p)
+	return writePlan(plan)
 }
 
-func readPlan(r io.Reader) (plan, error) {
+// readPlan decodes a plan, and rejects unknown fields.
+func readPlan(r io.Reader) (statePlan, error) {
 	decoder := json.NewDecoder(r)
 	decoder.DisallowUnknownFields()
-	var p plan
-	if err := decoder.Decode(&p); err != nil {
-		return plan{}, fmt.Errorf("plan: %w", err)
+	var plan statePlan
+	if err := decoder.Decode(&plan); err != nil {
+		return statePlan{}, fmt.Errorf("plan: %w", err)
 	}
-	return p, nil
+	return plan, nil
 }
 
-// writePlan makes what is missing and goes on with the files that exist, as a starting node would.
-func writePlan(p plan) error {
-	for _, node := range p.Nodes {
-		if err := writeNode(node, storeOptions{pageSize: p.PageSize, noSync: p.NoSync, newTime: p.NewTime}); err != nil {
+// writePlan writes the state of each server. Like a starting server, it creates missing files and
+// adds to existing ones.
+func writePlan(plan statePlan) error {
+	options := storeOptions{pageSize: plan.PageSize, noSync: plan.NoSync, newTimeFormat: plan.NewTime}
+	for _, node := range plan.Nodes {
+		if err := writeNode(node, options); err != nil {
 			return fmt.Errorf("%s: %w", node.Dir, err)
 		}
 	}
 	return nil
 }
 
-func writeNode(node nodePlan, o storeOptions) (err error) {
+// writeNode writes the log, the stable values and the snapshots of one server, in that order.
+func writeNode(node nodePlan, options storeOptions) (err error) {
 	if err := os.MkdirAll(node.Dir, 0o755); err != nil {
 		return err
 	}
-	s, err := openStores(node.Dir, o)
+	stores, err := openStores(node.Dir, options)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, s.Close()) }()
-	if err := writeLog(s.log, node.Log); err != nil {
+	defer func() { err = errors.Join(err, stores.Close()) }()
+	if err := writeLog(stores.log, node.Log); err != nil {
 		return err
 	}
-	if err := writeStable(s.stable, node.Stable); err != nil {
+	if err := writeStable(stores.stable, node.Stable); err != nil {
 		return err
 	}
 	return writeSnapshots(node.Dir, node.Snapshots)
 }
 
-// writeLog stores all entries in one transaction; without entries there is none.
-func writeLog(store *boltStore, entries []entry) error {
+// writeLog stores all entries in one transaction. It commits nothing if there are no entries.
+func writeLog(store *boltStore, entries []logEntry) error {
 	if len(entries) == 0 {
 		return nil
 	}
 	logs := make([]*raft.Log, 0, len(entries))
-	for _, e := range entries {
-		logs = append(logs, e.toRaft())
+	for _, entry := range entries {
+		logs = append(logs, entry.toRaft())
 	}
 	return store.StoreLogs(logs)
 }
 
+// writeStable stores each value in its own transaction.
 func writeStable(store *boltStore, calls []stablePlan) error {
 	for _, call := range calls {
 		var err error
@@ -117,6 +130,7 @@ func writeStable(store *boltStore, calls []stablePlan) error {
 	return nil
 }
 
+// writeSnapshots writes the snapshots to dir, and retains all of them.
 func writeSnapshots(dir string, snapshots []snapshotPlan) error {
 	if len(snapshots) == 0 {
 		return nil
@@ -125,14 +139,15 @@ func writeSnapshots(dir string, snapshots []snapshotPlan) error {
 	if err != nil {
 		return err
 	}
-	// The transport gives the text of addresses only; nothing is sent.
+	// The transport only encodes addresses. Nothing is sent.
 	_, transport := raft.NewInmemTransport("")
-	for _, s := range snapshots {
-		sink, err := store.Create(raft.SnapshotVersionMax, s.Index, s.Term, s.Configuration.toRaft(), s.ConfigurationIndex, transport)
+	for _, snapshot := range snapshots {
+		sink, err := store.Create(raft.SnapshotVersionMax, snapshot.Index, snapshot.Term,
+			snapshot.Configuration.toRaft(), snapshot.ConfigurationIndex, transport)
 		if err != nil {
 			return err
 		}
-		if _, err := sink.Write(s.Data); err != nil {
+		if _, err := sink.Write(snapshot.Data); err != nil {
 			return errors.Join(err, sink.Cancel())
 		}
 		if err := sink.Close(); err != nil {

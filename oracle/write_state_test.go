@@ -8,18 +8,19 @@ import (
 	"testing"
 )
 
-// firstTerm can be pointed at; a literal can't.
+// firstTerm is a variable because plans need its address.
 var firstTerm = uint64(1)
 
 func TestMain(m *testing.M) {
-	// check runs its own executable once a file, which is this test binary here.
+	// checkInChild runs the current executable, which in a test is the test binary.
 	if len(os.Args) > 2 && os.Args[1] == "check" && os.Args[2] == "--child" {
 		main()
 	}
 	os.Exit(m.Run())
 }
 
-// writeExample writes the plan of testdata/named-n3.json into a new directory and gives that directory.
+// writeExample executes the plan testdata/named-n3.json in a new directory, and returns that
+// directory.
 func writeExample(t *testing.T) string {
 	t.Helper()
 	file, err := os.Open("testdata/named-n3.json")
@@ -27,15 +28,15 @@ func writeExample(t *testing.T) string {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	p, err := readPlan(file)
+	plan, err := readPlan(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	for i := range p.Nodes {
-		p.Nodes[i].Dir = filepath.Join(dir, p.Nodes[i].Dir)
+	for i := range plan.Nodes {
+		plan.Nodes[i].Dir = filepath.Join(dir, plan.Nodes[i].Dir)
 	}
-	if err := writePlan(p); err != nil {
+	if err := writePlan(plan); err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -66,9 +67,10 @@ func TestNewStoreAndFirstTermHaveTheirKnownHashes(t *testing.T) {
 		expected string
 	}{
 		{nil, "b24dbb4a8f6aab1889ef86979842d9a3c4f90ab7fadab0e9a93909a514e20569"},
-		{[]stablePlan{{Key: "CurrentTerm", Uint64: &firstTerm}}, "8f5d78b68fa4b10bbb09a9af329dbcdb4f0975d70a89d2a775d5123a5c295b94"},
+		{[]stablePlan{{Key: "CurrentTerm", Uint64: &firstTerm}},
+			"8f5d78b68fa4b10bbb09a9af329dbcdb4f0975d70a89d2a775d5123a5c295b94"},
 	} {
-		// A new file each time: opening an existing one commits a transaction.
+		// Each case needs a new file, because opening an existing one commits a transaction.
 		if err := os.RemoveAll(path); err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +94,7 @@ func TestNewStoreAndFirstTermHaveTheirKnownHashes(t *testing.T) {
 	}
 }
 
-func TestReadGivesBackWhatWriteWasTold(t *testing.T) {
+func TestReadReturnsWrittenState(t *testing.T) {
 	s, err := readState(filepath.Join(writeExample(t), "sequencer-2"), 10)
 	if err != nil {
 		t.Fatal(err)
@@ -111,9 +113,15 @@ func TestReadGivesBackWhatWriteWasTold(t *testing.T) {
 
 func TestSnapshotsKeepTheirContent(t *testing.T) {
 	dir := t.TempDir()
-	three := configuration{[]server{{ID: "a", Address: "a:1"}}}
-	wanted := snapshotPlan{Index: 77, Term: 3, Configuration: three, ConfigurationIndex: 2, Data: hexBytes("123456789")}
-	if err := writeSnapshots(dir, []snapshotPlan{wanted}); err != nil {
+	members := configuration{[]server{{ID: "a", Address: "a:1"}}}
+	snapshot := snapshotPlan{
+		Index:              77,
+		Term:               3,
+		Configuration:      members,
+		ConfigurationIndex: 2,
+		Data:               hexBytes("123456789"),
+	}
+	if err := writeSnapshots(dir, []snapshotPlan{snapshot}); err != nil {
 		t.Fatal(err)
 	}
 	found, err := readSnapshots(dir)

@@ -36,7 +36,7 @@ func main() {
 
 	switch defect {
 	case "wipes-always":
-		check(os.RemoveAll(directory))
+		exitOnError(os.RemoveAll(directory))
 		execConductor(args)
 	case "wipes-once":
 		removeOnce(directory, directory)
@@ -69,7 +69,7 @@ func main() {
 
 // execConductor replaces this process with op-conductor.
 func execConductor(args []string) {
-	check(syscall.Exec(conductorPath, append([]string{conductorPath}, args...), os.Environ()))
+	exitOnError(syscall.Exec(conductorPath, append([]string{conductorPath}, args...), os.Environ()))
 }
 
 // runConductor runs op-conductor as a child, forwards SIGTERM to it, and returns after it has exited cleanly.
@@ -79,11 +79,11 @@ func runConductor(args []string, stdout, stderr io.Writer) {
 	command := exec.Command(conductorPath, args...)
 	command.Stdout = stdout
 	command.Stderr = stderr
-	check(command.Start())
+	exitOnError(command.Start())
 	go func() {
-		check(command.Process.Signal(<-signals))
+		exitOnError(command.Process.Signal(<-signals))
 	}()
-	check(command.Wait())
+	exitOnError(command.Wait())
 }
 
 // removeOnce removes path unless a marker in the server's directory shows that an earlier start has done so.
@@ -92,9 +92,9 @@ func removeOnce(directory, path string) {
 	if _, err := os.Stat(marker); err == nil {
 		return
 	}
-	check(os.RemoveAll(path))
-	check(os.MkdirAll(directory, 0o755))
-	check(os.WriteFile(marker, nil, 0o644))
+	exitOnError(os.RemoveAll(path))
+	exitOnError(os.MkdirAll(directory, 0o755))
+	exitOnError(os.WriteFile(marker, nil, 0o644))
 }
 
 // crashAfterBlocks copies op-conductor's log to standard output, and panics once it shows crashBlockCount blocks.
@@ -123,7 +123,7 @@ func flagValue(args []string, name string) string {
 	return ""
 }
 
-func check(err error) {
+func exitOnError(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}

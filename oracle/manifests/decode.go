@@ -1,3 +1,5 @@
+// This file decodes YAML strictly into Kubernetes' API types.
+
 package main
 
 import (
@@ -17,14 +19,15 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// object is one of Kubernetes' own types, by kind and name.
+// object is a decoded Kubernetes object, with its kind and name.
 type object struct {
 	kind, name string
 	value      any
 }
 
-// types has what deploy/ uses; another kind is an error until it is added here.
-var types = map[string]func() metav1.Object{
+// constructors maps "apiVersion kind" to a constructor, for each kind that deploy/ uses. Any other
+// kind is an error.
+var constructors = map[string]func() metav1.Object{
 	"apps/v1 StatefulSet":                      func() metav1.Object { return &appsv1.StatefulSet{} },
 	"batch/v1 CronJob":                         func() metav1.Object { return &batchv1.CronJob{} },
 	"batch/v1 Job":                             func() metav1.Object { return &batchv1.Job{} },
@@ -37,14 +40,15 @@ var types = map[string]func() metav1.Object{
 	"v1 ServiceAccount":                        func() metav1.Object { return &corev1.ServiceAccount{} },
 }
 
-// decode does what the API server does with fieldValidation=Strict: names count with their case, and no key is there twice.
-func decode(text []byte) (object, error) {
-	var head metav1.TypeMeta
-	if err := yaml.Unmarshal(text, &head); err != nil {
+// decodeObject decodes one document as the API server does with fieldValidation=Strict. Field names
+// are case-sensitive, and unknown or duplicate fields are errors.
+func decodeObject(text []byte) (object, error) {
+	var typeMeta metav1.TypeMeta
+	if err := yaml.Unmarshal(text, &typeMeta); err != nil {
 		return object{}, err
 	}
-	id := head.APIVersion + " " + head.Kind
-	make, known := types[id]
+	id := typeMeta.APIVersion + " " + typeMeta.Kind
+	newObject, known := constructors[id]
 	if !known {
 		return object{}, fmt.Errorf("%s: not a kind that is known here", id)
 	}
@@ -52,34 +56,35 @@ func decode(text []byte) (object, error) {
 	if err != nil {
 		return object{}, fmt.Errorf("%s: %w", id, err)
 	}
-	value := make()
-	strict, err := kjson.UnmarshalStrict(content, value)
-	if err = errors.Join(append(strict, err)...); err != nil {
+	value := newObject()
+	strictErrs, err := kjson.UnmarshalStrict(content, value)
+	if err = errors.Join(append(strictErrs, err)...); err != nil {
 		return object{}, fmt.Errorf("%s %s: %w", id, value.GetName(), err)
 	}
 	if value.GetName() == "" {
 		return object{}, fmt.Errorf("%s: it has no name", id)
 	}
-	return object{head.Kind, value.GetName(), value}, nil
+	return object{typeMeta.Kind, value.GetName(), value}, nil
 }
 
-var separator = regexp.MustCompile(`(?m)^---\s*$`)
+var documentSeparator = regexp.MustCompile(`(?m)^---\s*$`)
 
-// checkFiles decodes each file but the kustomization, which kustomize reads strictly itself.
-func checkFiles(dir string) error {
+// decodeSourceFiles decodes each YAML file in dir, and returns all errors. It skips the
+// kustomization, which kustomize itself reads strictly.
+func decodeSourceFiles(dir string) error {
 	files, err := filepath.Glob(filepath.Join(dir, "*.yaml"))
-	failed := []error{err}
+	errs := []error{err}
 	for _, file := range files {
 		if filepath.Base(file) == "kustomization.yaml" {
 			continue
 		}
 		content, err := os.ReadFile(file)
-		failed = append(failed, err)
-		for _, text := range separator.Split(string(content), -1) {
-			if _, err := decode([]byte(text)); err != nil {
-				failed = append(failed, fmt.Errorf("%s: %w", filepath.Base(file), err))
+		errs = append(errs, err)
+		for _, text := range documentSeparator.Split(string(content), -1) {
+			if _, err := decodeObject([]byte(text)); err != nil {
+				errs = append(errs, fmt.Errorf("%s: %w", filepath.Base(file), err))
 			}
 		}
 	}
-	return errors.Join(failed...)
+	return errors.Join(errs...)
 }

@@ -1,11 +1,13 @@
-// Command manifests builds a kustomization and holds every object against the types of Kubernetes itself: no unknown field,
-// no value of another type, nothing that names what isn't there. It prints the objects as a JSON list.
+// Command manifests builds a kustomization and validates every object against Kubernetes' API
+// types. Unknown fields, values of the wrong type and references to missing objects are errors.
+// It prints the objects as a JSON list.
 //
 //	manifests [-given ConfigMap/name,...] DIR
 //
-// With arguments behind DIR it runs kubectl's command of that name instead, on the stateful set of DIR with -ready pods.
+// If arguments follow DIR, it instead runs them as a kubectl command, against the stateful set of
+// DIR with -ready pods.
 //
-// Exit status: 0 all is sound, 1 something is wrong, 2 wrong usage.
+// The exit status is 0 for success, 1 if the manifests or the command fail, and 2 for wrong usage.
 package main
 
 import (
@@ -22,64 +24,78 @@ import (
 )
 
 func main() {
-	given := flag.String("given", "", "objects that the operator makes, as `Kind/name`, separated by commas")
+	given := flag.String("given", "",
+		"objects that the operator creates, as `Kind/name`, separated by commas")
 	ready := flag.Int("ready", 0, "`count` of pods that are ready for kubectl")
 	flag.Parse()
 	if flag.NArg() < 1 {
 		flag.Usage()
 		os.Exit(2)
 	}
-	objects, err := build(flag.Arg(0))
+	objects, err := buildKustomization(flag.Arg(0))
 	if err == nil {
-		err = check(objects, strings.Split(*given, ","))
+		err = validate(objects, strings.Split(*given, ","))
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	if flag.NArg() > 1 {
-		for _, object := range objects {
-			if set, isSet := object.value.(*appsv1.StatefulSet); isSet {
-				err = kubectl(set, *ready, flag.Args()[1:])
-			}
-		}
-		if err != nil {
+		if err := runKubectlOnEachSet(objects, *ready, flag.Args()[1:]); err != nil {
 			os.Exit(1)
 		}
 		return
 	}
+	if err := printObjects(objects); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(2)
+	}
+}
+
+// runKubectlOnEachSet runs a kubectl command against each stateful set, and returns the result of
+// the last run.
+func runKubectlOnEachSet(objects []object, readyPods int, args []string) error {
+	var err error
+	for _, object := range objects {
+		if set, isSet := object.value.(*appsv1.StatefulSet); isSet {
+			err = runKubectl(set, readyPods, args)
+		}
+	}
+	return err
+}
+
+// printObjects prints the objects as an indented JSON list.
+func printObjects(objects []object) error {
 	values := make([]any, len(objects))
 	for i, object := range objects {
 		values[i] = object.value
 	}
 	encoder := json.NewEncoder(os.Stdout)
 	encoder.SetIndent("", "  ")
-	if err := encoder.Encode(values); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(2)
-	}
+	return encoder.Encode(values)
 }
 
-// build decodes what `kubectl apply -k` would send, and before that each file as it is written: kustomize mends some faults.
-func build(dir string) ([]object, error) {
+// buildKustomization decodes the objects that `kubectl apply -k` would send. It also decodes the
+// source files, because kustomize hides some mistakes.
+func buildKustomization(dir string) ([]object, error) {
 	options := krusty.MakeDefaultOptions()
 	resources, err := krusty.MakeKustomizer(options).Run(filesys.MakeFsOnDisk(), dir)
 	if err != nil {
 		return nil, err
 	}
-	failed := []error{checkFiles(dir)}
+	errs := []error{decodeSourceFiles(dir)}
 	var objects []object
 	for _, resource := range resources.Resources() {
 		text, err := resource.AsYAML()
 		if err != nil {
 			return nil, err
 		}
-		object, err := decode(text)
+		object, err := decodeObject(text)
 		if err != nil {
-			failed = append(failed, err)
+			errs = append(errs, err)
 			continue
 		}
 		objects = append(objects, object)
 	}
-	return objects, errors.Join(failed...)
+	return objects, errors.Join(errs...)
 }

@@ -1,3 +1,6 @@
+// This file validates the references between objects, and the values that Kubernetes' types do not
+// restrict.
+
 package main
 
 import (
@@ -16,211 +19,252 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 )
 
-// checker collects what the API server, the scheduler or the kubelet would refuse or wait for without end.
-type checker struct {
-	names  map[string]bool
-	pods   []labels.Set
-	failed []error
+// validator collects the mistakes that the API server, the scheduler or the kubelet would reject,
+// or that would make them wait forever.
+type validator struct {
+	// names holds "Kind/name" for each object that will exist in the cluster.
+	names map[string]bool
+	// pods holds the label sets that a selector can match.
+	pods []labels.Set
+	errs []error
 }
 
-func check(objects []object, given []string) error {
-	c := checker{names: map[string]bool{}}
+// validate returns all mistakes in objects. The given names, in the form "Kind/name", are objects
+// that the operator creates separately.
+func validate(objects []object, given []string) error {
+	v := validator{names: map[string]bool{}}
 	for _, name := range given {
-		c.names[name] = true
+		v.names[name] = true
 	}
-	for _, o := range objects {
-		c.names[o.kind+"/"+o.name] = true
-		set, isSet := o.value.(*appsv1.StatefulSet)
-		if !isSet {
-			continue
-		}
-		c.pods = append(c.pods, set.Spec.Template.Labels)
-		for i := range ordinals(set) {
-			c.pods = append(c.pods, labels.Set{"statefulset.kubernetes.io/pod-name": fmt.Sprintf("%s-%d", o.name, i)})
-			for _, claim := range set.Spec.VolumeClaimTemplates {
-				c.names[fmt.Sprintf("PersistentVolumeClaim/%s-%s-%d", claim.Name, o.name, i)] = true
-			}
+	for _, obj := range objects {
+		v.names[obj.kind+"/"+obj.name] = true
+		if set, isSet := obj.value.(*appsv1.StatefulSet); isSet {
+			v.registerReplicas(set)
 		}
 	}
-	for _, o := range objects {
-		c.object(o)
+	for _, obj := range objects {
+		v.checkObject(obj)
 	}
-	return errors.Join(c.failed...)
+	return errors.Join(v.errs...)
 }
 
-func ordinals(set *appsv1.StatefulSet) int32 {
+// registerReplicas records the pods and the volume claims that a stateful set will create.
+func (v *validator) registerReplicas(set *appsv1.StatefulSet) {
+	v.pods = append(v.pods, set.Spec.Template.Labels)
+	for i := range replicaCount(set) {
+		podName := fmt.Sprintf("%s-%d", set.Name, i)
+		v.pods = append(v.pods, labels.Set{"statefulset.kubernetes.io/pod-name": podName})
+		for _, claim := range set.Spec.VolumeClaimTemplates {
+			v.names["PersistentVolumeClaim/"+claim.Name+"-"+podName] = true
+		}
+	}
+}
+
+// replicaCount returns the number of pods of a stateful set, which defaults to 1.
+func replicaCount(set *appsv1.StatefulSet) int32 {
 	if set.Spec.Replicas == nil {
 		return 1
 	}
 	return *set.Spec.Replicas
 }
 
-func (c *checker) fail(where, format string, arguments ...any) {
-	c.failed = append(c.failed, fmt.Errorf("%s: %s", where, fmt.Sprintf(format, arguments...)))
+// report records a mistake at a location.
+func (v *validator) report(location, format string, arguments ...any) {
+	v.errs = append(v.errs, fmt.Errorf("%s: %s", location, fmt.Sprintf(format, arguments...)))
 }
 
-func (c *checker) exists(where, kind, name string) {
-	if !c.names[kind+"/"+name] {
-		c.fail(where, "there is no %s %q", kind, name)
+// requireObject reports a reference to an object that does not exist.
+func (v *validator) requireObject(location, kind, name string) {
+	if !v.names[kind+"/"+name] {
+		v.report(location, "there is no %s %q", kind, name)
 	}
 }
 
-// oneOf checks a word that the types take as any string.
-func oneOf[T ~string](c *checker, where, field string, found T, allowed ...T) {
+// requireOneOf reports an enumerated field with an unknown value. The Go types accept any string.
+func requireOneOf[T ~string](v *validator, location, field string, found T, allowed ...T) {
 	if !slices.Contains(allowed, found) {
-		c.fail(where, "%s: expected one of %q, found %q", field, allowed, found)
+		v.report(location, "%s: expected one of %q, found %q", field, allowed, found)
 	}
 }
 
-func (c *checker) selects(where string, selector labels.Selector) {
-	if selector.Empty() || !slices.ContainsFunc(c.pods, func(pod labels.Set) bool { return selector.Matches(pod) }) {
-		c.fail(where, "the selector %q matches no pod", selector)
+// requireMatchingPod reports a selector that is empty or matches no pod.
+func (v *validator) requireMatchingPod(location string, selector labels.Selector) {
+	if selector.Empty() || !slices.ContainsFunc(v.pods, func(pod labels.Set) bool { return selector.Matches(pod) }) {
+		v.report(location, "the selector %q matches no pod", selector)
 	}
 }
 
-func (c *checker) selector(where string, selector *metav1.LabelSelector) {
+// checkLabelSelector reports a selector that is invalid or matches no pod.
+func (v *validator) checkLabelSelector(location string, selector *metav1.LabelSelector) {
 	parsed, err := metav1.LabelSelectorAsSelector(selector)
 	if err != nil {
-		c.fail(where, "%v", err)
+		v.report(location, "%v", err)
 		return
 	}
-	c.selects(where, parsed)
+	v.requireMatchingPod(location, parsed)
 }
 
-func (c *checker) object(o object) {
-	where := o.kind + " " + o.name
-	switch value := o.value.(type) {
+// checkObject applies the rules for the kind of obj.
+func (v *validator) checkObject(obj object) {
+	location := obj.kind + " " + obj.name
+	switch value := obj.value.(type) {
 	case *appsv1.StatefulSet:
-		c.statefulSet(where, value)
+		v.checkStatefulSet(location, value)
 	case *batchv1.Job:
-		c.job(where, value.Spec)
+		v.checkJob(location, value.Spec)
 	case *batchv1.CronJob:
 		if len(strings.Fields(value.Spec.Schedule)) != 5 {
-			c.fail(where, "schedule: expected five fields, found %q", value.Spec.Schedule)
+			v.report(location, "schedule: expected five fields, found %q", value.Spec.Schedule)
 		}
-		oneOf(c, where, "concurrencyPolicy", value.Spec.ConcurrencyPolicy, "", batchv1.AllowConcurrent, batchv1.ForbidConcurrent, batchv1.ReplaceConcurrent)
-		c.job(where, value.Spec.JobTemplate.Spec)
+		requireOneOf(v, location, "concurrencyPolicy", value.Spec.ConcurrencyPolicy, "",
+			batchv1.AllowConcurrent, batchv1.ForbidConcurrent, batchv1.ReplaceConcurrent)
+		v.checkJob(location, value.Spec.JobTemplate.Spec)
 	case *corev1.Service:
-		c.selects(where, labels.SelectorFromSet(value.Spec.Selector))
+		v.requireMatchingPod(location, labels.SelectorFromSet(value.Spec.Selector))
 	case *corev1.PersistentVolumeClaim:
-		c.claim(where, value.Spec)
+		v.checkClaim(location, value.Spec)
 	case *policyv1.PodDisruptionBudget:
-		c.selector(where, value.Spec.Selector)
+		v.checkLabelSelector(location, value.Spec.Selector)
 	case *rbacv1.RoleBinding:
-		c.exists(where, value.RoleRef.Kind, value.RoleRef.Name)
+		v.requireObject(location, value.RoleRef.Kind, value.RoleRef.Name)
 		for _, subject := range value.Subjects {
-			c.exists(where, subject.Kind, subject.Name)
+			v.requireObject(location, subject.Kind, subject.Name)
 		}
 	}
 }
 
-func (c *checker) statefulSet(where string, set *appsv1.StatefulSet) {
-	c.exists(where, "Service", set.Spec.ServiceName)
-	oneOf(c, where, "podManagementPolicy", set.Spec.PodManagementPolicy, "", appsv1.OrderedReadyPodManagement, appsv1.ParallelPodManagement)
+// checkStatefulSet checks the service, policies, selector, claims and pod template of a stateful
+// set.
+func (v *validator) checkStatefulSet(location string, set *appsv1.StatefulSet) {
+	v.requireObject(location, "Service", set.Spec.ServiceName)
+	requireOneOf(v, location, "podManagementPolicy", set.Spec.PodManagementPolicy, "",
+		appsv1.OrderedReadyPodManagement, appsv1.ParallelPodManagement)
 	selector, err := metav1.LabelSelectorAsSelector(set.Spec.Selector)
 	if err != nil || selector.Empty() || !selector.Matches(labels.Set(set.Spec.Template.Labels)) {
-		c.fail(where, "the selector does not match the labels of its own pods")
+		v.report(location, "the selector does not match the labels of its own pods")
 	}
-	oneOf(c, where, "restartPolicy", set.Spec.Template.Spec.RestartPolicy, "", corev1.RestartPolicyAlways)
+	requireOneOf(v, location, "restartPolicy", set.Spec.Template.Spec.RestartPolicy, "",
+		corev1.RestartPolicyAlways)
 	var claims []string
 	for _, claim := range set.Spec.VolumeClaimTemplates {
-		c.claim(where, claim.Spec)
+		v.checkClaim(location, claim.Spec)
 		claims = append(claims, claim.Name)
 	}
-	c.pod(where, set.Spec.Template.Spec, claims)
+	v.checkPod(location, set.Spec.Template.Spec, claims)
 }
 
-func (c *checker) job(where string, job batchv1.JobSpec) {
+// checkJob checks the restart policy and the pod template of a job.
+func (v *validator) checkJob(location string, job batchv1.JobSpec) {
 	pod := job.Template.Spec
-	oneOf(c, where, "restartPolicy", pod.RestartPolicy, corev1.RestartPolicyNever, corev1.RestartPolicyOnFailure)
-	c.pod(where, pod, nil)
+	requireOneOf(v, location, "restartPolicy", pod.RestartPolicy, corev1.RestartPolicyNever,
+		corev1.RestartPolicyOnFailure)
+	v.checkPod(location, pod, nil)
 }
 
-func (c *checker) claim(where string, claim corev1.PersistentVolumeClaimSpec) {
+// checkClaim requires a size and valid access modes.
+func (v *validator) checkClaim(location string, claim corev1.PersistentVolumeClaimSpec) {
 	if len(claim.AccessModes) == 0 || claim.Resources.Requests.Storage().IsZero() {
-		c.fail(where, "a claim needs accessModes and a size")
+		v.report(location, "a claim needs accessModes and a size")
 	}
 	for _, mode := range claim.AccessModes {
-		oneOf(c, where, "accessModes", mode, corev1.ReadWriteOnce, corev1.ReadWriteOncePod, corev1.ReadOnlyMany, corev1.ReadWriteMany)
+		requireOneOf(v, location, "accessModes", mode, corev1.ReadWriteOnce,
+			corev1.ReadWriteOncePod, corev1.ReadOnlyMany, corev1.ReadWriteMany)
 	}
 }
 
-func (c *checker) pod(where string, pod corev1.PodSpec, volumes []string) {
+// checkPod checks the references and the containers of a pod. The volumes are the names that it may
+// mount in addition to its own.
+func (v *validator) checkPod(location string, pod corev1.PodSpec, volumes []string) {
 	if pod.ServiceAccountName != "" {
-		c.exists(where, "ServiceAccount", pod.ServiceAccountName)
+		v.requireObject(location, "ServiceAccount", pod.ServiceAccountName)
 	}
 	for _, volume := range pod.Volumes {
 		volumes = append(volumes, volume.Name)
 		if source := volume.ConfigMap; source != nil && (source.Optional == nil || !*source.Optional) {
-			c.exists(where, "ConfigMap", source.Name)
+			v.requireObject(location, "ConfigMap", source.Name)
 		}
 		if source := volume.PersistentVolumeClaim; source != nil {
-			c.exists(where, "PersistentVolumeClaim", source.ClaimName)
+			v.requireObject(location, "PersistentVolumeClaim", source.ClaimName)
 		}
 	}
 	if affinity := pod.Affinity; affinity != nil && affinity.PodAffinity != nil {
 		for _, term := range affinity.PodAffinity.RequiredDuringSchedulingIgnoredDuringExecution {
-			c.selector(where, term.LabelSelector)
+			v.checkLabelSelector(location, term.LabelSelector)
 		}
 	}
 	if len(pod.Containers) == 0 {
-		c.fail(where, "no containers")
+		v.report(location, "no containers")
 	}
 	for _, container := range slices.Concat(pod.InitContainers, pod.Containers) {
-		c.container(where+" "+container.Name, container, volumes)
+		v.checkContainer(location+" "+container.Name, container, volumes)
 	}
 }
 
-var reference = regexp.MustCompile(`\$\(([^)]*)\)`)
+// envReference matches $(NAME), which Kubernetes replaces with an environment variable.
+var envReference = regexp.MustCompile(`\$\(([^)]*)\)`)
 
-func (c *checker) container(where string, container corev1.Container, volumes []string) {
+// checkContainer checks the image, mounts, environment and readiness probe of a container.
+func (v *validator) checkContainer(location string, container corev1.Container, volumes []string) {
 	if container.Name == "" || container.Image == "" {
-		c.fail(where, "a container needs a name and an image")
+		v.report(location, "a container needs a name and an image")
 	}
 	for _, mount := range container.VolumeMounts {
 		if !slices.Contains(volumes, mount.Name) {
-			c.fail(where, "there is no volume %q", mount.Name)
+			v.report(location, "there is no volume %q", mount.Name)
 		}
 		if !strings.HasPrefix(mount.MountPath, "/") {
-			c.fail(where, "mountPath: expected an absolute path, found %q", mount.MountPath)
+			v.report(location, "mountPath: expected an absolute path, found %q", mount.MountPath)
 		}
 	}
+	v.checkEnvironment(location, container)
+	v.checkReadinessPort(location, container)
+}
+
+// checkEnvironment checks the sources of a container's environment variables, and the references
+// to them. Kubernetes expands a reference only if the variable is defined before it.
+func (v *validator) checkEnvironment(location string, container corev1.Container) {
 	for _, source := range container.EnvFrom {
 		if source.ConfigMapRef != nil {
-			c.exists(where, "ConfigMap", source.ConfigMapRef.Name)
+			v.requireObject(location, "ConfigMap", source.ConfigMapRef.Name)
 		}
 	}
-	// A reference is replaced only if its variable comes before it.
+
 	known := map[string]bool{}
-	expand := func(text string) {
-		for _, found := range reference.FindAllStringSubmatch(text, -1) {
-			if !known[found[1]] {
-				c.fail(where, "%s: there is no such variable before it", found[0])
-			}
-		}
-	}
 	for _, variable := range container.Env {
-		expand(variable.Value)
+		v.checkEnvReferences(location, variable.Value, known)
 		if known[variable.Name] {
-			c.fail(where, "the variable %s is there twice", variable.Name)
+			v.report(location, "the variable %s is there twice", variable.Name)
 		}
 		known[variable.Name] = true
 		if source := variable.ValueFrom; source != nil && source.ConfigMapKeyRef != nil {
 			if key := source.ConfigMapKeyRef; key.Optional == nil || !*key.Optional {
-				c.exists(where, "ConfigMap", key.Name)
+				v.requireObject(location, "ConfigMap", key.Name)
 			}
 		}
 	}
 	for _, argument := range slices.Concat(container.Command, container.Args) {
-		expand(argument)
+		v.checkEnvReferences(location, argument, known)
 	}
+}
+
+// checkEnvReferences reports each $(NAME) in text whose variable is not known.
+func (v *validator) checkEnvReferences(location, text string, known map[string]bool) {
+	for _, match := range envReference.FindAllStringSubmatch(text, -1) {
+		if !known[match[1]] {
+			v.report(location, "%s: there is no such variable before it", match[0])
+		}
+	}
+}
+
+// checkReadinessPort reports a TCP readiness probe that names an undeclared port.
+func (v *validator) checkReadinessPort(location string, container corev1.Container) {
 	ports := map[string]bool{}
 	for _, port := range container.Ports {
 		ports[port.Name] = true
 	}
 	if probe := container.ReadinessProbe; probe != nil && probe.TCPSocket != nil {
 		if name := probe.TCPSocket.Port.StrVal; name != "" && !ports[name] {
-			c.fail(where, "readinessProbe: there is no port %q", name)
+			v.report(location, "readinessProbe: there is no port %q", name)
 		}
 	}
 }

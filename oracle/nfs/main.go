@@ -1,8 +1,9 @@
-// Command nfs mounts a directory as an NFS client sees it: nfs DIRECTORY MOUNT_POINT, until it gets SIGTERM.
-//
-// An exclusive flock needs a descriptor that is open for writing, a shared one a descriptor that is open for reading
-// (flock(2), NFS details), rename takes no flags, and a flock on a directory is known to one mount alone: FUSE has none, as NFS.
-// So two mounts of one directory are two machines that share it. Locks on files reach the directory itself, and so both.
+// Command nfs mounts a directory with the restrictions of an NFS client, until it gets SIGTERM. Its
+// arguments are DIRECTORY and MOUNT_POINT. An exclusive flock needs a descriptor that is open for
+// writing, and a shared flock one that is open for reading (flock(2), "NFS details"). Rename
+// accepts no flags. Locks on files reach the underlying directory, but a lock on a directory is
+// local to one mount, on FUSE as on NFS. Two mounts of one directory therefore behave like two
+// hosts that share it.
 package main
 
 import (
@@ -16,27 +17,31 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-type node struct{ fs.LoopbackNode }
+// nfsNode is a loopback inode with the restrictions of NFS.
+type nfsNode struct{ fs.LoopbackNode }
 
-func (n *node) Rename(ctx context.Context, name string, to fs.InodeEmbedder, newName string, flags uint32) syscall.Errno {
+// Rename rejects flags such as RENAME_EXCHANGE, which NFS does not support.
+func (n *nfsNode) Rename(ctx context.Context, name string, to fs.InodeEmbedder, newName string, flags uint32) syscall.Errno {
 	if flags != 0 {
 		return syscall.EINVAL
 	}
 	return n.LoopbackNode.Rename(ctx, name, to, newName, 0)
 }
 
-func (n *node) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
+// Open opens a file and remembers its access mode.
+func (n *nfsNode) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
 	handle, fuseFlags, errno := n.LoopbackNode.Open(ctx, flags)
-	return opened(handle, flags, errno), fuseFlags, errno
+	return wrapHandle(handle, flags, errno), fuseFlags, errno
 }
 
-func (n *node) Create(ctx context.Context, name string, flags, mode uint32, out *fuse.EntryOut) (*fs.Inode, fs.FileHandle, uint32, syscall.Errno) {
+// Create creates a file and remembers its access mode.
+func (n *nfsNode) Create(ctx context.Context, name string, flags, mode uint32, out *fuse.EntryOut) (*fs.Inode, fs.FileHandle, uint32, syscall.Errno) {
 	inode, handle, fuseFlags, errno := n.LoopbackNode.Create(ctx, name, flags, mode, out)
-	return inode, opened(handle, flags, errno), fuseFlags, errno
+	return inode, wrapHandle(handle, flags, errno), fuseFlags, errno
 }
 
-// all is what fs.NewLoopbackFile's handles can do, as far as the kernel asks for it here.
-type all interface {
+// loopbackHandle lists the operations of fs.NewLoopbackFile's handles that the kernel uses here.
+type loopbackHandle interface {
 	fs.FileReader
 	fs.FileWriter
 	fs.FileReleaser
@@ -48,50 +53,56 @@ type all interface {
 	fs.FileSetlkwer
 }
 
-type file struct {
-	all
-	access int
+// nfsFile is an open file that accepts only the locks that its access mode permits.
+type nfsFile struct {
+	loopbackHandle
+	accessMode int
 }
 
-func opened(handle fs.FileHandle, flags uint32, errno syscall.Errno) fs.FileHandle {
+// wrapHandle wraps the result of an open call in an nfsFile. It returns nil if the call failed.
+func wrapHandle(handle fs.FileHandle, flags uint32, errno syscall.Errno) fs.FileHandle {
 	if errno != 0 {
 		return nil
 	}
-	return &file{all: handle.(all), access: int(flags) & syscall.O_ACCMODE}
+	return &nfsFile{loopbackHandle: handle.(loopbackHandle), accessMode: int(flags) & syscall.O_ACCMODE}
 }
 
-func (f *file) Setlk(ctx context.Context, owner uint64, lock *fuse.FileLock, flags uint32) syscall.Errno {
-	if !f.may(lock) {
+// Setlk takes a lock without waiting, if the access mode permits it.
+func (f *nfsFile) Setlk(ctx context.Context, owner uint64, lock *fuse.FileLock, flags uint32) syscall.Errno {
+	if !f.permitsLock(lock) {
 		return syscall.EBADF
 	}
-	return f.all.Setlk(ctx, owner, lock, flags)
+	return f.loopbackHandle.Setlk(ctx, owner, lock, flags)
 }
 
-func (f *file) Setlkw(ctx context.Context, owner uint64, lock *fuse.FileLock, flags uint32) syscall.Errno {
-	if !f.may(lock) {
+// Setlkw waits for a lock, if the access mode permits it.
+func (f *nfsFile) Setlkw(ctx context.Context, owner uint64, lock *fuse.FileLock, flags uint32) syscall.Errno {
+	if !f.permitsLock(lock) {
 		return syscall.EBADF
 	}
-	return f.all.Setlkw(ctx, owner, lock, flags)
+	return f.loopbackHandle.Setlkw(ctx, owner, lock, flags)
 }
 
-func (f *file) may(lock *fuse.FileLock) bool {
+// permitsLock reports whether NFS would allow the lock on a file with this access mode.
+func (f *nfsFile) permitsLock(lock *fuse.FileLock) bool {
 	switch lock.Typ {
 	case syscall.F_WRLCK:
-		return f.access != syscall.O_RDONLY
+		return f.accessMode != syscall.O_RDONLY
 	case syscall.F_RDLCK:
-		return f.access != syscall.O_WRONLY
+		return f.accessMode != syscall.O_WRONLY
 	}
 	return true
 }
 
-func run(directory, mountPoint string) error {
+// serveMount mounts directory, prints "mounted", and unmounts it on SIGTERM or SIGINT.
+func serveMount(directory, mountPoint string) error {
 	var stat syscall.Stat_t
 	if err := syscall.Stat(directory, &stat); err != nil {
 		return err
 	}
 	root := &fs.LoopbackRoot{Path: directory, Dev: uint64(stat.Dev)}
 	root.NewNode = func(data *fs.LoopbackRoot, _ *fs.Inode, _ string, _ *syscall.Stat_t) fs.InodeEmbedder {
-		return &node{fs.LoopbackNode{RootData: data}}
+		return &nfsNode{fs.LoopbackNode{RootData: data}}
 	}
 	root.RootNode = root.NewNode(root, nil, "", &stat)
 	options := fuse.MountOptions{EnableLocks: true, DirectMount: true, FsName: "nfs"}
@@ -111,7 +122,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: nfs DIRECTORY MOUNT_POINT")
 		os.Exit(2)
 	}
-	if err := run(os.Args[1], os.Args[2]); err != nil {
+	if err := serveMount(os.Args[1], os.Args[2]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}

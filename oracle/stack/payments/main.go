@@ -1,5 +1,6 @@
-// Payments prints signed transactions of the account that the genesis of the real stack has, one a line, each of which can be sent
-// once: with them, two sequencers make different blocks.
+// Command payments prints COUNT signed transactions, one per line, from the account that the real
+// stack's genesis funds. Each can be sent once. Tests use them to make two sequencers produce
+// different blocks.
 package main
 
 import (
@@ -13,6 +14,7 @@ import (
 	"github.com/ethereum/go-ethereum/crypto"
 )
 
+// must returns value, or exits with status 2 if err is not nil.
 func must[T any](value T, err error) T {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -22,15 +24,16 @@ func must[T any](value T, err error) T {
 }
 
 func main() {
-	// Known to everybody: the first account of most test chains.
+	// This key is public. It belongs to the first account of most test chains.
 	key := must(crypto.HexToECDSA("ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80"))
 	to := crypto.PubkeyToAddress(key.PublicKey)
-	chain := big.NewInt(901)
+	chainID := big.NewInt(901)
 	for nonce := range must(strconv.ParseUint(os.Args[1], 10, 64)) {
 		fields := types.DynamicFeeTx{
-			ChainID: chain, Nonce: nonce, To: &to, Gas: 21_000, GasTipCap: big.NewInt(1_000_000), GasFeeCap: big.NewInt(2_000_000_000),
+			ChainID: chainID, Nonce: nonce, To: &to, Gas: 21_000, GasTipCap: big.NewInt(1_000_000),
+			GasFeeCap: big.NewInt(2_000_000_000),
 		}
-		transaction := must(types.SignNewTx(key, types.LatestSignerForChainID(chain), &fields))
+		transaction := must(types.SignNewTx(key, types.LatestSignerForChainID(chainID), &fields))
 		fmt.Println(hexutil.Encode(must(transaction.MarshalBinary())))
 	}
 }

@@ -1,3 +1,5 @@
+// This file builds a deterministic block, and converts it to an envelope and to JSON-RPC form.
+
 package main
 
 import (
@@ -19,52 +21,54 @@ import (
 
 var chainID = big.NewInt(901)
 
-// made is a hash where a real chain's would stand.
-func made(name string) common.Hash { return crypto.Keccak256Hash([]byte(name)) }
+// fakeHash derives a placeholder hash from a name.
+func fakeHash(name string) common.Hash { return crypto.Keccak256Hash([]byte(name)) }
 
-// makeBlock fills every field with something else than zero, so that a mixed-up order shows.
-func makeBlock(s spec) (*types.Block, error) {
-	txs, err := makeTxs(s)
+// buildBlock builds the block that spec describes. Its fields have distinct nonzero values, so that
+// a decoder that confuses two of them fails.
+func buildBlock(spec blockSpec) (*types.Block, error) {
+	txs, err := buildTxs(spec)
 	if err != nil {
 		return nil, err
 	}
 	header := &types.Header{
-		ParentHash:  s.parent,
+		ParentHash:  spec.parent,
 		UncleHash:   types.EmptyUncleHash,
 		Coinbase:    common.HexToAddress("0x4200000000000000000000000000000000000011"),
-		Root:        made("state"),
+		Root:        fakeHash("state"),
 		TxHash:      types.DeriveSha(txs, trie.NewStackTrie(nil)),
-		ReceiptHash: made("receipts"),
+		ReceiptHash: fakeHash("receipts"),
 		Bloom:       types.BytesToBloom([]byte{0x80, 1, 2, 3}),
 		Difficulty:  common.Big0,
-		Number:      new(big.Int).SetUint64(s.number),
+		Number:      new(big.Int).SetUint64(spec.number),
 		GasLimit:    30_000_000,
 		GasUsed:     46_913,
-		Time:        s.time,
-		MixDigest:   made("randao"),
-		BaseFee:     s.baseFee.ToBig(),
+		Time:        spec.time,
+		MixDigest:   fakeHash("randao"),
+		BaseFee:     spec.baseFee.ToBig(),
 		Extra:       []byte{},
 	}
-	if err := addForks(header, s); err != nil {
+	if err := addForkFields(header, spec); err != nil {
 		return nil, err
 	}
 	body := types.Body{Transactions: txs, Withdrawals: types.Withdrawals{}}
 	return types.NewBlockWithHeader(header).WithBody(body), nil
 }
 
-// addForks adds what Canyon, Ecotone and Isthmus added to the header.
-func addForks(header *types.Header, s spec) error {
-	beacon := made("beacon")
-	switch s.version {
+// addForkFields sets the header fields that Canyon (v2), Ecotone (v3) and Isthmus (v4) introduced.
+func addForkFields(header *types.Header, spec blockSpec) error {
+	beacon := fakeHash("beacon")
+	switch spec.version {
 	case "v2":
 		header.WithdrawalsHash = &types.EmptyWithdrawalsHash
 	case "v3":
 		header.WithdrawalsHash = &types.EmptyWithdrawalsHash
 		header.BlobGasUsed, header.ExcessBlobGas, header.ParentBeaconRoot = new(uint64), new(uint64), &beacon
 	case "v4":
-		// Isthmus puts the storage root of the message passer here, and Holocene its fee parameters into Extra.
-		storage := made("message passer")
-		if s.noWithdrawals {
+		// Isthmus stores the message passer's storage root as the withdrawals hash, and Holocene
+		// stores its fee parameters in Extra.
+		storage := fakeHash("message passer")
+		if spec.noWithdrawals {
 			storage = types.EmptyWithdrawalsHash
 		}
 		header.WithdrawalsHash = &storage
@@ -72,26 +76,29 @@ func addForks(header *types.Header, s spec) error {
 		header.RequestsHash = &types.EmptyRequestsHash
 		header.Extra = []byte{0, 0, 0, 0, 250, 0, 0, 0, 6}
 	default:
-		return fmt.Errorf("expected version v2, v3 or v4, found %q", s.version)
+		return fmt.Errorf("expected version v2, v3 or v4, found %q", spec.version)
 	}
 	return nil
 }
 
-func makeTxs(s spec) (types.Transactions, error) {
-	if s.txTypes {
-		return oneOfEachType(s)
+// buildTxs returns the transactions of the block. By default, these are a deposit followed by
+// dynamic-fee transactions.
+func buildTxs(spec blockSpec) (types.Transactions, error) {
+	if spec.txTypes {
+		return buildTxOfEachType(spec)
 	}
-	key := crypto.ToECDSAUnsafe(made("key").Bytes())
+	key := crypto.ToECDSAUnsafe(fakeHash("key").Bytes())
 	signer := types.LatestSignerForChainID(chainID)
 	var txs types.Transactions
-	for i := range s.txs {
+	for i := range spec.txs {
 		if i == 0 {
-			txs = append(txs, depositTx(s))
+			txs = append(txs, depositTx(spec))
 			continue
 		}
 		tx, err := types.SignNewTx(key, signer, &types.DynamicFeeTx{
-			ChainID: chainID, Nonce: uint64(i), GasTipCap: big.NewInt(1), GasFeeCap: big.NewInt(1 << 42), Gas: 21_000,
-			To: &common.Address{0x42, 1}, Value: big.NewInt(int64(i)), Data: input(i, s.txSize),
+			ChainID: chainID, Nonce: uint64(i), GasTipCap: big.NewInt(1),
+			GasFeeCap: big.NewInt(1 << 42), Gas: 21_000,
+			To: &common.Address{0x42, 1}, Value: big.NewInt(int64(i)), Data: callData(i, spec.txSize),
 		})
 		if err != nil {
 			return nil, err
@@ -101,34 +108,43 @@ func makeTxs(s spec) (types.Transactions, error) {
 	return txs, nil
 }
 
-// depositTx looks like the first one of each block, which carries L1's attributes.
-func depositTx(s spec) *types.Transaction {
+// depositTx returns a deposit like the first transaction of a block, which carries the L1
+// attributes.
+func depositTx(spec blockSpec) *types.Transaction {
 	return types.NewTx(&types.DepositTx{
-		SourceHash: made("source"), From: common.HexToAddress("0xdeaddeaddeaddeaddeaddeaddeaddeaddead0001"),
-		To: &common.Address{0: 0x42, 19: 0x15}, Value: common.Big0, Gas: 1_000_000, Data: input(0, s.txSize),
+		SourceHash: fakeHash("source"),
+		From:       common.HexToAddress("0xdeaddeaddeaddeaddeaddeaddeaddeaddead0001"),
+		To:         &common.Address{0: 0x42, 19: 0x15}, Value: common.Big0, Gas: 1_000_000,
+		Data: callData(0, spec.txSize),
 	})
 }
 
-// oneOfEachType has every transaction that an OP Stack block can hold, the rarer forms of deposits included.
-func oneOfEachType(s spec) (types.Transactions, error) {
-	key := crypto.ToECDSAUnsafe(made("key").Bytes())
+// buildTxOfEachType returns one transaction of each type that an OP Stack block can hold, including
+// the rarer forms of deposits.
+func buildTxOfEachType(spec blockSpec) (types.Transactions, error) {
+	key := crypto.ToECDSAUnsafe(fakeHash("key").Bytes())
 	to := &common.Address{0x42, 1}
 	chain := uint256.MustFromBig(chainID)
-	list := types.AccessList{{Address: *to, StorageKeys: []common.Hash{made("slot"), {}}}, {Address: common.Address{2}, StorageKeys: []common.Hash{}}}
-	authorization, err := types.SignSetCode(key, types.SetCodeAuthorization{ChainID: *chain, Address: *to, Nonce: 7})
+	list := types.AccessList{{Address: *to, StorageKeys: []common.Hash{fakeHash("slot"), {}}},
+		{Address: common.Address{2}, StorageKeys: []common.Hash{}}}
+	authorization, err := types.SignSetCode(key,
+		types.SetCodeAuthorization{ChainID: *chain, Address: *to, Nonce: 7})
 	if err != nil {
 		return nil, err
 	}
 	txs := types.Transactions{
-		depositTx(s),
+		depositTx(spec),
 		types.NewTx(&types.DepositTx{
-			SourceHash: made("minted"), From: common.Address{9}, To: to, Mint: big.NewInt(1e18), Value: big.NewInt(1e17), Gas: 21_000,
+			SourceHash: fakeHash("minted"), From: common.Address{9}, To: to, Mint: big.NewInt(1e18),
+			Value: big.NewInt(1e17), Gas: 21_000,
 		}),
 		types.NewTx(&types.DepositTx{
-			SourceHash: made("created"), From: common.Address{9}, Mint: new(big.Int), Value: new(big.Int), Gas: 1, Data: input(1, 40),
+			SourceHash: fakeHash("created"), From: common.Address{9}, Mint: new(big.Int),
+			Value: new(big.Int), Gas: 1, Data: callData(1, 40),
 		}),
 		types.NewTx(&types.DepositTx{
-			SourceHash: made("system"), From: common.Address{9}, To: to, Value: new(big.Int), Gas: 1, IsSystemTransaction: true,
+			SourceHash: fakeHash("system"), From: common.Address{9}, To: to, Value: new(big.Int),
+			Gas: 1, IsSystemTransaction: true,
 		}),
 	}
 	price, latest := big.NewInt(1<<42), types.LatestSignerForChainID(chainID)
@@ -136,15 +152,21 @@ func oneOfEachType(s spec) (types.Transactions, error) {
 		signer types.Signer
 		tx     types.TxData
 	}{
-		{types.HomesteadSigner{}, &types.LegacyTx{Nonce: 0, GasPrice: price, Gas: 21_000, To: to, Value: common.Big1}},
-		{latest, &types.LegacyTx{Nonce: 1, GasPrice: price, Gas: 90_000, Value: common.Big0, Data: input(2, 50)}},
-		{latest, &types.AccessListTx{ChainID: chainID, Nonce: 2, GasPrice: price, Gas: 30_000, To: to, Value: common.Big2, AccessList: list}},
+		{types.HomesteadSigner{},
+			&types.LegacyTx{Nonce: 0, GasPrice: price, Gas: 21_000, To: to, Value: common.Big1}},
+		{latest, &types.LegacyTx{Nonce: 1, GasPrice: price, Gas: 90_000, Value: common.Big0,
+			Data: callData(2, 50)}},
+		{latest, &types.AccessListTx{ChainID: chainID, Nonce: 2, GasPrice: price, Gas: 30_000,
+			To: to, Value: common.Big2, AccessList: list}},
 		{latest, &types.DynamicFeeTx{
-			ChainID: chainID, Nonce: 3, GasTipCap: common.Big1, GasFeeCap: price, Gas: 90_000, Value: common.Big0, Data: input(3, 50), AccessList: list,
+			ChainID: chainID, Nonce: 3, GasTipCap: common.Big1, GasFeeCap: price, Gas: 90_000,
+			Value: common.Big0, Data: callData(3, 50), AccessList: list,
 		}},
 		{latest, &types.SetCodeTx{
-			ChainID: chain, Nonce: 4, GasTipCap: uint256.NewInt(1), GasFeeCap: uint256.MustFromBig(price), Gas: 90_000, To: *to,
-			Value: uint256.NewInt(3), AccessList: list, AuthList: []types.SetCodeAuthorization{authorization},
+			ChainID: chain, Nonce: 4, GasTipCap: uint256.NewInt(1),
+			GasFeeCap: uint256.MustFromBig(price), Gas: 90_000, To: *to,
+			Value: uint256.NewInt(3), AccessList: list,
+			AuthList: []types.SetCodeAuthorization{authorization},
 		}},
 	} {
 		tx, err := types.SignNewTx(key, signed.signer, signed.tx)
@@ -156,15 +178,18 @@ func oneOfEachType(s spec) (types.Transactions, error) {
 	return txs, nil
 }
 
-func input(seed, size int) []byte {
+// callData returns size pseudorandom bytes that depend only on seed.
+func callData(seed, size int) []byte {
 	stream := make([]byte, 0, size+common.HashLength)
 	for counter := uint64(0); len(stream) < size; counter++ {
-		stream = append(stream, made(string(binary.BigEndian.AppendUint64([]byte{byte(seed)}, counter))).Bytes()...)
+		stream = append(stream,
+			fakeHash(string(binary.BigEndian.AppendUint64([]byte{byte(seed)}, counter))).Bytes()...)
 	}
 	return stream[:size]
 }
 
-func asEnvelope(block *types.Block, version string) *eth.ExecutionPayloadEnvelope {
+// toEnvelope converts a block to the execution payload envelope of the given version.
+func toEnvelope(block *types.Block, version string) *eth.ExecutionPayloadEnvelope {
 	payload := &eth.ExecutionPayload{
 		ParentHash:    block.ParentHash(),
 		FeeRecipient:  block.Coinbase(),
@@ -191,19 +216,23 @@ func asEnvelope(block *types.Block, version string) *eth.ExecutionPayloadEnvelop
 	if version == "v4" {
 		payload.WithdrawalsRoot = block.WithdrawalsRoot()
 	}
-	return &eth.ExecutionPayloadEnvelope{ExecutionPayload: payload, ParentBeaconBlockRoot: block.BeaconRoot()}
+	return &eth.ExecutionPayloadEnvelope{
+		ExecutionPayload:      payload,
+		ParentBeaconBlockRoot: block.BeaconRoot(),
+	}
 }
 
-// object is JSON under construction.
-type object map[string]any
+// jsonObject is a JSON object that can be edited before it is written.
+type jsonObject map[string]any
 
-// toObject leaves null fields out, as a node's answer does.
-func toObject(value json.Marshaler) (object, error) {
+// toJSONObject converts value to an object without null fields, as in an execution client's
+// response.
+func toJSONObject(value json.Marshaler) (jsonObject, error) {
 	encoded, err := value.MarshalJSON()
 	if err != nil {
 		return nil, err
 	}
-	var decoded object
+	var decoded jsonObject
 	if err := json.Unmarshal(encoded, &decoded); err != nil {
 		return nil, err
 	}
@@ -211,48 +240,53 @@ func toObject(value json.Marshaler) (object, error) {
 	return decoded, nil
 }
 
-// rpcBlock puts together what op-geth's internal/ethapi RPCMarshalBlock does, which can't be imported: header and
-// transactions by their own encoders, then the fields that a node adds.
-func rpcBlock(block *types.Block) (object, error) {
-	answer, err := toObject(block.Header())
+// rpcBlock returns the result of eth_getBlockByNumber. It follows op-geth's internal/ethapi
+// RPCMarshalBlock, which cannot be imported: the header and the transactions use their own
+// encoders, and the remaining fields are added here.
+func rpcBlock(block *types.Block) (jsonObject, error) {
+	response, err := toJSONObject(block.Header())
 	if err != nil {
 		return nil, err
 	}
-	txs := []object{}
+	txs := []jsonObject{}
 	for i, tx := range block.Transactions() {
-		added, err := rpcTx(block, i, tx)
+		encodedTx, err := rpcTx(block, i, tx)
 		if err != nil {
 			return nil, err
 		}
-		txs = append(txs, added)
+		txs = append(txs, encodedTx)
 	}
-	answer["size"] = hexutil.Uint64(block.Size())
-	answer["transactions"] = txs
-	answer["uncles"] = []common.Hash{}
-	answer["withdrawals"] = block.Withdrawals()
-	return answer, nil
+	response["size"] = hexutil.Uint64(block.Size())
+	response["transactions"] = txs
+	response["uncles"] = []common.Hash{}
+	response["withdrawals"] = block.Withdrawals()
+	return response, nil
 }
 
-func rpcTx(block *types.Block, index int, tx *types.Transaction) (object, error) {
-	answer, err := toObject(tx)
+// rpcTx returns a transaction as it appears in the result of eth_getBlockByNumber.
+func rpcTx(block *types.Block, index int, tx *types.Transaction) (jsonObject, error) {
+	response, err := toJSONObject(tx)
 	if err != nil {
 		return nil, err
 	}
-	answer["blockHash"] = block.Hash()
-	answer["blockNumber"] = (*hexutil.Big)(block.Number())
-	answer["transactionIndex"] = hexutil.Uint64(index)
+	response["blockHash"] = block.Hash()
+	response["blockNumber"] = (*hexutil.Big)(block.Number())
+	response["transactionIndex"] = hexutil.Uint64(index)
 	if tx.IsDepositTx() {
 		if !tx.IsSystemTx() {
-			delete(answer, "isSystemTx")
+			delete(response, "isSystemTx")
 		}
-		maps.Copy(answer, object{"gasPrice": "0x0", "nonce": "0x1", "v": "0x0", "r": "0x0", "s": "0x0", "depositReceiptVersion": "0x1"})
-		return answer, nil
+		maps.Copy(response,
+			jsonObject{"gasPrice": "0x0", "nonce": "0x1", "v": "0x0", "r": "0x0", "s": "0x0",
+				"depositReceiptVersion": "0x1"})
+		return response, nil
 	}
 	from, err := types.Sender(types.LatestSignerForChainID(chainID), tx)
 	if err != nil {
 		return nil, err
 	}
-	answer["from"] = from
-	answer["gasPrice"] = (*hexutil.Big)(new(big.Int).Add(block.BaseFee(), tx.EffectiveGasTipValue(block.BaseFee())))
-	return answer, nil
+	response["from"] = from
+	response["gasPrice"] = (*hexutil.Big)(new(big.Int).Add(block.BaseFee(),
+		tx.EffectiveGasTipValue(block.BaseFee())))
+	return response, nil
 }

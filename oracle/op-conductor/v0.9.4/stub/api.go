@@ -6,7 +6,8 @@ import (
 	"github.com/ethereum-optimism/optimism/op-service/eth"
 )
 
-// The methods that op-conductor calls, one type a namespace; go-ethereum's server makes their names of these.
+// Each of these types implements one JSON-RPC namespace that op-conductor calls. go-ethereum's
+// server derives the names of the RPC methods from the names of the Go methods.
 type (
 	adminAPI    struct{ s *sequencer }
 	optimismAPI struct{ s *sequencer }
@@ -14,13 +15,13 @@ type (
 	p2pAPI      struct{}
 )
 
-func (a adminAPI) ConductorEnabled() bool                      { return true }
-func (a adminAPI) SequencerActive() bool                       { return a.s.isActive() }
-func (a adminAPI) StartSequencer(hash common.Hash) error       { return a.s.startSequencer(hash) }
-func (a adminAPI) StopSequencer() (common.Hash, error)         { return a.s.stopSequencer() }
-func (o optimismAPI) SyncStatus() eth.SyncStatus               { return o.s.syncStatus() }
-func (p p2pAPI) PeerStats() fields                             { return fields{"connected": 5} }
-func (e ethAPI) GetBlockByNumber(string, bool) (fields, error) { return e.s.latestBlock() }
+func (a adminAPI) ConductorEnabled() bool                          { return true }
+func (a adminAPI) SequencerActive() bool                           { return a.s.isActive() }
+func (a adminAPI) StartSequencer(hash common.Hash) error           { return a.s.startSequencer(hash) }
+func (a adminAPI) StopSequencer() (common.Hash, error)             { return a.s.stopSequencer() }
+func (o optimismAPI) SyncStatus() eth.SyncStatus                   { return o.s.syncStatus() }
+func (p p2pAPI) PeerStats() jsonObject                             { return jsonObject{"connected": 5} }
+func (e ethAPI) GetBlockByNumber(string, bool) (jsonObject, error) { return e.s.latestBlock() }
 
 func (a adminAPI) PostUnsafePayload(envelope *eth.ExecutionPayloadEnvelope) error {
 	return a.s.postUnsafePayload(envelope)

@@ -13,61 +13,67 @@ import (
 	"github.com/ethereum-optimism/optimism/op-service/eth"
 )
 
-// block is a header and what the record shows of it.
+// block is a header, together with the reference that appears in events.
 type block struct {
 	ref    eth.BlockRef
 	header *types.Header
 }
 
-// fromEnvelope rebuilds the header, which must have the payload's hash.
-func fromEnvelope(envelope *eth.ExecutionPayloadEnvelope) (block, error) {
-	p := envelope.ExecutionPayload
+// blockFromEnvelope rebuilds the header of a payload, and fails if its hash differs from the
+// payload's.
+func blockFromEnvelope(envelope *eth.ExecutionPayloadEnvelope) (block, error) {
+	payload := envelope.ExecutionPayload
 	header := &types.Header{
-		ParentHash:       p.ParentHash,
+		ParentHash:       payload.ParentHash,
 		UncleHash:        types.EmptyUncleHash,
-		Coinbase:         p.FeeRecipient,
-		Root:             common.Hash(p.StateRoot),
-		TxHash:           types.DeriveSha(encodedTxs(p.Transactions), trie.NewStackTrie(nil)),
-		ReceiptHash:      common.Hash(p.ReceiptsRoot),
-		Bloom:            types.Bloom(p.LogsBloom),
+		Coinbase:         payload.FeeRecipient,
+		Root:             common.Hash(payload.StateRoot),
+		TxHash:           types.DeriveSha(encodedTxs(payload.Transactions), trie.NewStackTrie(nil)),
+		ReceiptHash:      common.Hash(payload.ReceiptsRoot),
+		Bloom:            types.Bloom(payload.LogsBloom),
 		Difficulty:       common.Big0,
-		Number:           new(big.Int).SetUint64(uint64(p.BlockNumber)),
-		GasLimit:         uint64(p.GasLimit),
-		GasUsed:          uint64(p.GasUsed),
-		Time:             uint64(p.Timestamp),
-		Extra:            p.ExtraData,
-		MixDigest:        common.Hash(p.PrevRandao),
-		BaseFee:          (*uint256.Int)(&p.BaseFeePerGas).ToBig(),
+		Number:           new(big.Int).SetUint64(uint64(payload.BlockNumber)),
+		GasLimit:         uint64(payload.GasLimit),
+		GasUsed:          uint64(payload.GasUsed),
+		Time:             uint64(payload.Timestamp),
+		Extra:            payload.ExtraData,
+		MixDigest:        common.Hash(payload.PrevRandao),
+		BaseFee:          (*uint256.Int)(&payload.BaseFeePerGas).ToBig(),
 		WithdrawalsHash:  &types.EmptyWithdrawalsHash,
-		BlobGasUsed:      (*uint64)(p.BlobGasUsed),
-		ExcessBlobGas:    (*uint64)(p.ExcessBlobGas),
+		BlobGasUsed:      (*uint64)(payload.BlobGasUsed),
+		ExcessBlobGas:    (*uint64)(payload.ExcessBlobGas),
 		ParentBeaconRoot: envelope.ParentBeaconBlockRoot,
 	}
-	if p.WithdrawalsRoot != nil {
-		header.WithdrawalsHash, header.RequestsHash = p.WithdrawalsRoot, &types.EmptyRequestsHash
+	if payload.WithdrawalsRoot != nil {
+		header.WithdrawalsHash, header.RequestsHash = payload.WithdrawalsRoot, &types.EmptyRequestsHash
 	}
-	if header.Hash() != p.BlockHash {
-		return block{}, fmt.Errorf("expected the block to have hash %s, found %s", p.BlockHash, header.Hash())
+	if header.Hash() != payload.BlockHash {
+		return block{}, fmt.Errorf("expected the block to have hash %s, found %s",
+			payload.BlockHash, header.Hash())
 	}
-	return fromHeader(header), nil
+	return blockFromHeader(header), nil
 }
 
-func fromHeader(header *types.Header) block {
-	return block{eth.BlockRef{Hash: header.Hash(), Number: header.Number.Uint64(), ParentHash: header.ParentHash, Time: header.Time}, header}
+func blockFromHeader(header *types.Header) block {
+	return block{eth.BlockRef{Hash: header.Hash(), Number: header.Number.Uint64(),
+		ParentHash: header.ParentHash, Time: header.Time}, header}
 }
 
-// parent has the right hash and number; its header is another one, because nobody knows it.
+// parent returns a block with the hash and the number of b's parent. Its header is made up, because
+// the real one is unknown.
 func (b block) parent() block {
-	made := fromHeader(b.neighbour(b.ref.Number-1, common.Hash{2}, b.ref.Time-2))
-	made.ref.Hash = b.ref.ParentHash
-	return made
+	parent := blockFromHeader(b.headerWith(b.ref.Number-1, common.Hash{2}, b.ref.Time-2))
+	parent.ref.Hash = b.ref.ParentHash
+	return parent
 }
 
+// child returns a made-up block that follows b.
 func (b block) child() block {
-	return fromHeader(b.neighbour(b.ref.Number+1, b.ref.Hash, b.ref.Time+2))
+	return blockFromHeader(b.headerWith(b.ref.Number+1, b.ref.Hash, b.ref.Time+2))
 }
 
-func (b block) neighbour(number uint64, parent common.Hash, time uint64) *types.Header {
+// headerWith returns a copy of b's header with another number, parent and time.
+func (b block) headerWith(number uint64, parent common.Hash, time uint64) *types.Header {
 	header := types.CopyHeader(b.header)
 	header.Number, header.ParentHash, header.Time = new(big.Int).SetUint64(number), parent, time
 	return header

@@ -10,43 +10,48 @@ import (
 	"time"
 )
 
-type fields map[string]any
+// jsonObject is a JSON object that is built for output.
+type jsonObject map[string]any
 
-// history prints the calls as JSON lines as they come, and keeps them for GET /events.
-type history struct {
+// eventLog prints each event as a JSON line, and keeps the lines for GET /events.
+type eventLog struct {
 	mu    sync.Mutex
 	out   *os.File
 	start time.Time
 	lines bytes.Buffer
 }
 
-func newHistory(out *os.File) *history {
-	return &history{out: out, start: time.Now()}
+func newEventLog(out *os.File) *eventLog {
+	return &eventLog{out: out, start: time.Now()}
 }
 
-func (h *history) record(event string, more fields) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+// record prints and stores an event with its time and the given details.
+func (l *eventLog) record(event string, details jsonObject) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	now := time.Now()
-	line := fields{"time": now.Format(time.RFC3339Nano), "ms": now.Sub(h.start).Milliseconds(), "event": event}
-	for key, value := range more {
+	line := jsonObject{
+		"time": now.Format(time.RFC3339Nano), "ms": now.Sub(l.start).Milliseconds(), "event": event,
+	}
+	for key, value := range details {
 		line[key] = value
 	}
 	encoded, err := json.Marshal(line)
 	if err == nil {
 		encoded = append(encoded, '\n')
-		h.lines.Write(encoded)
-		_, err = h.out.Write(encoded)
+		l.lines.Write(encoded)
+		_, err = l.out.Write(encoded)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "stub: event lost:", err)
 	}
 }
 
-func (h *history) serve(w http.ResponseWriter, _ *http.Request) {
-	h.mu.Lock()
-	lines := bytes.Clone(h.lines.Bytes())
-	h.mu.Unlock()
+// serve responds with all events so far.
+func (l *eventLog) serve(w http.ResponseWriter, _ *http.Request) {
+	l.mu.Lock()
+	lines := bytes.Clone(l.lines.Bytes())
+	l.mu.Unlock()
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	_, _ = w.Write(lines)
 }

@@ -1,5 +1,6 @@
-// Command stub plays op-node and the execution client of one sequencer on one port, as far as op-conductor asks, and
-// records what op-conductor tells them. JSON-RPC is POST /, alone or in batches; GET /events gives the record.
+// Command stub simulates the op-node and the execution client of one sequencer on a single port,
+// and records the calls that op-conductor makes. POST / accepts single and batched JSON-RPC
+// requests, and GET /events returns the recorded calls.
 package main
 
 import (
@@ -22,9 +23,12 @@ import (
 
 func main() {
 	addr := flag.String("addr", "127.0.0.1:8545", "`address` to listen on")
-	file := flag.String("head-file", "", "`file` with the seeded block: an SSZ envelope as op-conductor's log holds it (required)")
-	mode := flag.String("head", "seeded", "the `head`: seeded, its parent, its child, or still (the seeded block of a halted chain)")
-	blockTime := flag.Duration("block-time", 2*time.Second, "`time` after which syncStatus counts a block more")
+	file := flag.String("head-file", "",
+		"`file` with the seeded block: an SSZ envelope as op-conductor's log holds it (required)")
+	mode := flag.String("head", "seeded",
+		"the `head`: seeded, its parent, its child, or still (the seeded block of a halted chain)")
+	blockTime := flag.Duration("block-time", 2*time.Second,
+		"`time` after which syncStatus counts a block more")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, *addr, *file, *mode, *blockTime)
@@ -35,6 +39,7 @@ func main() {
 	}
 }
 
+// run serves the simulated sequencer on addr until ctx is done.
 func run(ctx context.Context, addr, file, mode string, blockTime time.Duration) error {
 	seeded, err := readEnvelope(file)
 	if err != nil {
@@ -52,7 +57,7 @@ func run(ctx context.Context, addr, file, mode string, blockTime time.Duration) 
 	if err != nil {
 		return err
 	}
-	s.events.record("started", fields{"address": listener.Addr().String(), "head": s.head.ref})
+	s.events.record("started", jsonObject{"address": listener.Addr().String(), "head": s.head.ref})
 	server := &http.Server{Handler: handler}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -62,24 +67,26 @@ func run(ctx context.Context, addr, file, mode string, blockTime time.Duration) 
 	return nil
 }
 
-// readEnvelope tries Isthmus' form and then Ecotone's, as op-conductor's FSM does.
+// readEnvelope decodes an SSZ envelope. Like op-conductor's state machine, it tries the Isthmus
+// format and then the Ecotone format.
 func readEnvelope(file string) (*eth.ExecutionPayloadEnvelope, error) {
 	content, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
-	var failed error
+	var errs error
 	for _, version := range []eth.BlockVersion{eth.BlockV4, eth.BlockV3} {
 		var envelope eth.ExecutionPayloadEnvelope
 		if err := envelope.UnmarshalSSZ(version, uint32(len(content)), bytes.NewReader(content)); err != nil {
-			failed = errors.Join(failed, err)
+			errs = errors.Join(errs, err)
 			continue
 		}
 		return &envelope, nil
 	}
-	return nil, failed
+	return nil, errs
 }
 
+// handler returns the routes for JSON-RPC and for the event log.
 func (s *sequencer) handler() (http.Handler, error) {
 	server := rpc.NewServer()
 	for namespace, api := range map[string]any{"admin": adminAPI{s}, "optimism": optimismAPI{s}, "opp2p": p2pAPI{}, "eth": ethAPI{s}} {

@@ -13,33 +13,37 @@ import (
 	"github.com/ethereum-optimism/optimism/op-service/eth"
 )
 
-// Texts of op-node's errors: op-conductor looks for the first two (op-node/rollup/driver).
+// These errors have the same text as op-node's, because op-conductor matches the first two by text
+// (op-node/rollup/driver).
 var (
 	errAlreadyRunning = errors.New("sequencer already running")
 	errNotRunning     = errors.New("sequencer not running")
 	errHashMismatch   = errors.New("block hash does not match")
 )
 
+// sequencer is the shared state of the simulated op-node and execution client.
 type sequencer struct {
 	mu        sync.Mutex
 	head      block
 	active    bool
-	still     bool
+	isHalted  bool
 	blockTime time.Duration
 	start     time.Time
-	events    *history
+	events    *eventLog
 }
 
+// newSequencer returns a stopped sequencer. The mode, which is the value of --head, selects its
+// head relative to the seeded block.
 func newSequencer(seeded *eth.ExecutionPayloadEnvelope, mode string, blockTime time.Duration) (*sequencer, error) {
-	head, err := fromEnvelope(seeded)
+	head, err := blockFromEnvelope(seeded)
 	if err != nil {
 		return nil, err
 	}
-	s := &sequencer{head: head, blockTime: blockTime, start: time.Now(), events: newHistory(os.Stdout)}
+	s := &sequencer{head: head, blockTime: blockTime, start: time.Now(), events: newEventLog(os.Stdout)}
 	switch mode {
 	case "seeded":
 	case "still":
-		s.still = true
+		s.isHalted = true
 	case "parent":
 		s.head = head.parent()
 	case "child":
@@ -56,6 +60,7 @@ func (s *sequencer) isActive() bool {
 	return s.active
 }
 
+// startSequencer implements admin_startSequencer, which succeeds only for the hash of the head.
 func (s *sequencer) startSequencer(hash common.Hash) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,10 +73,12 @@ func (s *sequencer) startSequencer(hash common.Hash) error {
 	default:
 		s.active = true
 	}
-	s.events.record("admin_startSequencer", fields{"hash": hash, "head": s.head.ref, "result": result(err)})
+	s.events.record("admin_startSequencer",
+		jsonObject{"hash": hash, "head": s.head.ref, "result": describeResult(err)})
 	return err
 }
 
+// stopSequencer implements admin_stopSequencer, and returns the hash of the head.
 func (s *sequencer) stopSequencer() (common.Hash, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,29 +87,37 @@ func (s *sequencer) stopSequencer() (common.Hash, error) {
 		err = errNotRunning
 	}
 	s.active = false
-	s.events.record("admin_stopSequencer", fields{"head": s.head.ref, "result": result(err)})
+	s.events.record("admin_stopSequencer", jsonObject{"head": s.head.ref, "result": describeResult(err)})
 	return s.head.ref.Hash, err
 }
 
-// postUnsafePayload takes the block as head if it is the head's child, as op-node does once it has inserted it.
+// postUnsafePayload implements admin_postUnsafePayload. As in op-node, a child of the head becomes
+// the new head.
 func (s *sequencer) postUnsafePayload(envelope *eth.ExecutionPayloadEnvelope) error {
-	posted, err := fromEnvelope(envelope)
+	posted, err := blockFromEnvelope(envelope)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil && posted.ref.ParentHash == s.head.ref.Hash {
 		s.head = posted
 	}
-	s.events.record("admin_postUnsafePayload", fields{"block": posted.ref, "head": s.head.ref, "result": result(err)})
+	s.events.record("admin_postUnsafePayload",
+		jsonObject{"block": posted.ref, "head": s.head.ref, "result": describeResult(err)})
 	return err
 }
 
-// syncStatus shows a chain that goes on though the head stays: op-conductor takes an old time for a sick sequencer, and
-// up to v1.9 also a number that doesn't grow.
+// syncStatus implements optimism_syncStatus. Unless the chain is halted, the reported number and
+// time advance although the head does not. op-conductor considers a sequencer unhealthy if the time
+// is old, and up to v1.9 also if the number does not grow.
 func (s *sequencer) syncStatus() eth.SyncStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l2 := eth.L2BlockRef{Hash: s.head.ref.Hash, Number: s.head.ref.Number, ParentHash: s.head.ref.ParentHash, Time: s.head.ref.Time}
-	if !s.still {
+	l2 := eth.L2BlockRef{
+		Hash:       s.head.ref.Hash,
+		Number:     s.head.ref.Number,
+		ParentHash: s.head.ref.ParentHash,
+		Time:       s.head.ref.Time,
+	}
+	if !s.isHalted {
 		l2.Number += uint64(time.Since(s.start) / s.blockTime)
 		l2.Time = uint64(time.Now().Unix())
 	}
@@ -114,24 +129,26 @@ func (s *sequencer) syncStatus() eth.SyncStatus {
 	}
 }
 
-// latestBlock gives the head's header whatever block is asked. op-conductor v1.9 believes its hash, v1.19 computes it.
-func (s *sequencer) latestBlock() (fields, error) {
+// latestBlock returns the header of the head, for any requested block. op-conductor v1.9 trusts the
+// hash field, and v1.19 computes the hash from the header.
+func (s *sequencer) latestBlock() (jsonObject, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.events.record("eth_getBlockByNumber", fields{"head": s.head.ref})
+	s.events.record("eth_getBlockByNumber", jsonObject{"head": s.head.ref})
 	encoded, err := s.head.header.MarshalJSON()
 	if err != nil {
 		return nil, err
 	}
-	var answer fields
-	if err := json.Unmarshal(encoded, &answer); err != nil {
+	var response jsonObject
+	if err := json.Unmarshal(encoded, &response); err != nil {
 		return nil, err
 	}
-	answer["hash"] = s.head.ref.Hash
-	return answer, nil
+	response["hash"] = s.head.ref.Hash
+	return response, nil
 }
 
-func result(err error) string {
+// describeResult returns the text of err, or "ok" if err is nil.
+func describeResult(err error) string {
 	if err != nil {
 		return err.Error()
 	}

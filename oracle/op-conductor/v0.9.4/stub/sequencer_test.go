@@ -30,7 +30,7 @@ func startStub(t *testing.T, mode string) *sequencer {
 
 func TestHeaderOfEachVectorHasThePayloadsHash(t *testing.T) {
 	for _, name := range []string{"v3", "v3-no-txs", "v4", "v4-3-txs"} {
-		if _, err := fromEnvelope(readVector(t, name)); err != nil {
+		if _, err := blockFromEnvelope(readVector(t, name)); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -70,12 +70,13 @@ func TestPostedChildBecomesTheHead(t *testing.T) {
 	}
 }
 
-func TestOnlyAStillChainKeepsItsNumber(t *testing.T) {
+func TestBlockNumberGrowsUnlessChainIsHalted(t *testing.T) {
 	for mode, grows := range map[string]bool{"seeded": true, "still": false} {
 		s := startStub(t, mode)
 		s.start = s.start.Add(-time.Minute)
 		if found := s.syncStatus().UnsafeL2.Number; (found > s.head.ref.Number) != grows {
-			t.Errorf("%s: expected growing %v, found number %d over head %d", mode, grows, found, s.head.ref.Number)
+			t.Errorf("%s: expected growing %v, found number %d over head %d", mode, grows, found,
+				s.head.ref.Number)
 		}
 	}
 }
