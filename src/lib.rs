@@ -1,18 +1,27 @@
-//! Makes, reads, checks and mends the HashiCorp Raft state of op-conductor clusters, offline.
+//! Generates, inspects, verifies, backs up and recovers the HashiCorp Raft state of op-conductor
+//! clusters.
 //!
-//! | To | Call |
+//! This is the library behind the `op-conductor-init` command. These are its main entry points:
+//!
+//! | Task | Functions and types |
 //! | --- | --- |
-//! | make the state of a new cluster | [`cluster::ClusterSpec::parse`], [`head::load`], [`plan::Plan::new`], [`generate::write`] |
-//! | read one server's state, or its log entry by entry | [`state::Node::read`], [`state::entries::Entries`] |
-//! | check one server, or a whole cluster | [`verify::verify`], [`verify::verify_all`] |
-//! | know what a finding means | [`report::explain::find`] |
-//! | back up, look after backups, and restore | [`backup::backup`], [`backup::list`], [`backup::verify`], [`backup::prune`], [`restore::prepare`] |
-//! | save what a broken database still has | [`salvage::salvage`] |
-//! | start a cluster again that lost its quorum | [`recover::collect`], [`recover::read_inputs`], [`recover::plan()`], [`recover::apply()`] |
-//! | move sequencing from one op-node to another | [`handover::hand_over`] |
-//! | read or write any bolt file | [`bolt::Reader`], [`bolt::Db`], [`bolt::BulkWriter`] |
-//! | decode what raft stores | [`raft::codec`], [`payload`] |
-//! | boot real nodes on a state, in tests too | `gate::run`, `gate::testing` |
+//! | Generate the state of a new cluster | [`cluster::ClusterSpec::parse`], [`head::load`], [`plan::Plan::new`], [`generate::write`] |
+//! | Read one server's state or its log entries | [`state::Node::read`], [`state::entries::Entries`] |
+//! | Verify a server or a cluster | [`verify::verify`], [`verify::verify_all`] |
+//! | Look up the meaning of a finding | [`report::explain::find`] |
+//! | Create, list, verify and prune backups | [`backup::backup`], [`backup::list`], [`backup::verify`], [`backup::prune`] |
+//! | Restore a backup | [`restore::prepare`] |
+//! | Rebuild corrupt databases from their readable pages | [`salvage::salvage`] |
+//! | Recover a cluster that has lost its quorum | [`recover::collect`], [`recover::read_inputs`], [`recover::plan()`], [`recover::apply()`] |
+//! | Move block production to another op-node | [`handover::hand_over`] |
+//! | Read or write any bolt file | [`bolt::Reader`], [`bolt::Db`], [`bolt::BulkWriter`] |
+//! | Decode log entries and blocks | [`raft::codec`], [`payload`] |
+//! | Start real servers on a copy of the state (feature `gate`, needs Docker) | `gate::run`, `gate::testing` |
+//!
+//! # Example
+//!
+//! This generates the state of three servers, of which `n2` wins the first election, and verifies
+//! it.
 //!
 //! ```
 //! use op_conductor_init::cluster::{ClusterSpec, SpecText};
@@ -32,27 +41,30 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Feature `gate` has the module of that name, which needs Docker.
+//! # Stability
 //!
-//! These calls, and the types in their signatures, keep working from release to release. Names that
-//! these pages don't show are for this project's own tests, or for programs that older releases
-//! were written for.
+//! Documented items keep working from release to release. A renamed item keeps its old name as a
+//! deprecated alias. Items that are hidden from this documentation exist for the project's own
+//! tests, or for programs that were written for earlier releases.
 //!
 //! # How the modules fit together
 //!
-//! Data takes one of six routes. To follow one, open the modules in this order:
+//! [`bolt`] handles pages and buckets, and knows nothing about Raft. [`raft`] handles terms,
+//! indexes and their encodings, and knows nothing about pages. [`state`] combines both to access a
+//! server's directory, and [`durable`] makes every change to that directory atomic. The operations
+//! are built on those modules:
 //!
 //! ```text
-//! down   cluster::ClusterSpec -> plan::Plan -> raft::codec -> bolt::tx -> durable -> <output>/<id>/*.db
-//! back   <dir>/<id>/*.db -> bolt::read -> raft stores -> state::Node, state::entries::Entries | verify::Report -> text or JSON
-//! save   pages of a damaged store, whatever leads there -> salvage -> bolt::bulk -> durable
-//! bulk   pairs of a store (compact), or lines in any order (transfer) -> bolt::bulk -> durable
-//! safe   <dir>/<id>/* -> backup -> <backups>/raft-backup-<time> -> restore -> durable
-//! truth  the same files -> gate: containers with real raft and op-conductor
+//! generate   cluster::ClusterSpec -> plan::Plan -> raft::codec -> bolt::Db -> durable
+//! verify     bolt::Reader -> raft::codec -> state::Node -> checks -> verify::Report
+//! compact    bolt::Reader -> bolt::BulkWriter -> durable
+//! salvage    readable leaf pages -> salvage -> bolt::BulkWriter -> durable
+//! backup     server directories -> backup directory or archive -> restore -> durable
+//! recover    surviving state -> recover::PlanFile -> plan::Plan -> durable
+//! gate       a copy of the state -> real Raft or op-conductor in containers
 //! ```
 //!
-//! [`bolt`] knows pages and buckets and has never heard of a term; [`raft`] knows terms and indexes
-//! and never sees a page; [`state`] is the seam between both and the file system.
+//! `docs/architecture.md` in the repository describes all modules, including the private ones.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
@@ -83,9 +95,12 @@ pub mod verify;
 
 #[doc(hidden)]
 pub use durable::open_file;
-// Where earlier releases had them.
+// These re-exports keep the paths of earlier releases working.
 #[doc(hidden)]
-#[allow(deprecated, reason = "they are warned who use them")]
+#[allow(
+    deprecated,
+    reason = "only the users of these paths should get the warning"
+)]
 pub use state::compat::{entries, inspect, state_dir};
 #[doc(hidden)]
 pub use {
