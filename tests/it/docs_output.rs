@@ -1,11 +1,12 @@
 //! The output that README.md and the runbooks show is the output of the program.
 //!
-//! Each test prepares the situation that a document describes, and runs the document's commands in order. A `text` block that
-//! follows an `sh` block is the expected output of that block. A last line of `...` omits the rest of the output, and
-//! every timestamp is shown as the last second of January 31, 2026.
+//! Each test prepares the situation that a document describes, and runs the document's commands in
+//! order. A `text` block that follows an `sh` block is the expected output of that block. A last
+//! line of `...` omits the rest of the output, and every timestamp is shown as the last second of
+//! January 31, 2026.
 //!
-//! To rewrite the blocks after a change of the output, run `UPDATE_DOCS_OUTPUT=1 cargo test --test it docs_output`. A block that
-//! ends with `...` keeps its number of paragraphs.
+//! To rewrite the blocks after a change of the output, run `UPDATE_DOCS_OUTPUT=1 cargo test --test
+//! it docs_output`. A block that ends with `...` keeps its number of paragraphs.
 
 use std::fs::{self, File, OpenOptions};
 use std::ops::Range;
@@ -17,9 +18,9 @@ use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, LogType};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use tempfile::TempDir;
 
-use crate::client::client_with;
 use crate::common::state::{V3_FILE, append, put, run_in};
 use crate::common::temp_dir;
+use crate::fixtures::execution_client::start_execution_client;
 
 const UPDATE_VARIABLE: &str = "UPDATE_DOCS_OUTPUT";
 const ELLIPSIS: &str = "...";
@@ -103,7 +104,8 @@ fn mask_times(text: &str) -> String {
     masked
 }
 
-/// Returns the block that a document must show for `output`, abridged in the same way as the `documented` block.
+/// Returns the block that a document must show for `output`, abridged in the same way as the
+/// `documented` block.
 fn expected_block(documented: &str, output: &str) -> String {
     let Some(shown) = documented.strip_suffix(ELLIPSIS) else {
         return output.to_owned();
@@ -137,7 +139,8 @@ impl Document {
         }
     }
 
-    /// Returns the next example whose commands contain `fragment`. Only examples without output may be skipped.
+    /// Returns the next example whose commands contain `fragment`. Only examples without output may
+    /// be skipped.
     fn next_example(&mut self, fragment: &str) -> Example {
         for example in self.remaining.by_ref() {
             if example.commands.contains(fragment) {
@@ -153,7 +156,8 @@ impl Document {
         panic!("{}: no further command contains {fragment:?}", self.path);
     }
 
-    /// Runs the next commands that contain `fragment`, and checks their exit status and their documented output.
+    /// Runs the next commands that contain `fragment`, and checks their exit status and their
+    /// documented output.
     #[track_caller]
     fn run(&mut self, host: &Host, fragment: &str, expected_status: i32) {
         let example = self.next_example(fragment);
@@ -173,7 +177,8 @@ impl Document {
         }
     }
 
-    /// Fails if an output block is outdated or was not checked. In update mode, rewrites the outdated blocks instead.
+    /// Fails if an output block is outdated or was not checked. In update mode, rewrites the
+    /// outdated blocks instead.
     #[track_caller]
     fn finish(self) {
         for example in self.remaining {
@@ -213,11 +218,12 @@ impl Host {
     fn new() -> Host {
         Host {
             dir: temp_dir(),
-            client_url: client_with(vec![serde_json::from_str(BLOCK_101).unwrap()]),
+            client_url: start_execution_client(vec![serde_json::from_str(BLOCK_101).unwrap()]),
         }
     }
 
-    /// Creates a host whose `raft-state` holds three stopped servers that have elected a leader at block 100.
+    /// Creates a host whose `raft-state` holds three stopped servers that have elected a leader at
+    /// block 100.
     fn with_used_cluster() -> Host {
         const LEADER_TERM: u64 = 1005;
 
@@ -258,7 +264,8 @@ impl Host {
         assert_eq!(status, 0, "{args:?}: {stdout}{stderr}");
     }
 
-    /// Runs documented commands in a shell. Returns the exit status, and both output streams as a terminal shows them.
+    /// Runs documented commands in a shell. Returns the exit status, and both output streams as a
+    /// terminal shows them.
     fn run_shell(&self, commands: &str) -> (i32, String) {
         let script = commands.replace("cargo run --", "op-conductor-init");
         let script = script.replace(DOCUMENTED_CLIENT_URL, &self.client_url);
@@ -299,7 +306,8 @@ impl Host {
             .unwrap()
     }
 
-    /// Overwrites the header of the freelist page that the current transaction of a server's log refers to.
+    /// Overwrites the header of the freelist page that the current transaction of a server's log
+    /// refers to.
     fn corrupt_freelist(&self, id: &str) {
         const FREELIST_OFFSET: usize = 48;
         const TRANSACTION_ID_OFFSET: usize = 64;
@@ -394,7 +402,8 @@ fn disaster_recovery_runbook_shows_the_output_of_its_commands() {
     runbook.finish();
 }
 
-/// `status` needs a running cluster, so this runbook describes its exit status and quotes none of its output.
+/// `status` needs a running cluster, so this runbook describes its exit status and quotes none of
+/// its output.
 #[test]
 fn chain_halted_runbook_shows_no_unchecked_output() {
     Document::open("docs/runbooks/chain-halted.md").finish();

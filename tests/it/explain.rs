@@ -30,8 +30,8 @@ fn find_symptoms(query: &str) -> Vec<Value> {
 /// Asserts that each query finds exactly one entry, which has the given title.
 fn assert_titles(cases: &[(&str, &str)]) {
     for (query, title) in cases {
-        let found = find_symptoms(query);
-        let titles: Vec<_> = found
+        let matches = find_symptoms(query);
+        let titles: Vec<_> = matches
             .iter()
             .map(|symptom| symptom["phrases"][0].as_str().unwrap())
             .collect();

@@ -1,424 +1,376 @@
-//! The answer of each verb for programs has the form of its schema in docs/schema, whatever bytes the paths have.
+//! The JSON output of every command matches its schema in docs/schema, even if paths are not UTF-8.
 
-use std::collections::BTreeSet;
-use std::ffi::{OsStr, OsString};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::sync::Mutex;
+use std::process::{Output, Stdio};
 
-use serde_json::Value;
+use insta::assert_snapshot;
+use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+use serde_json::{Deserializer, Value};
+use tempfile::TempDir;
 
+use crate::common::command::command;
 use crate::common::state::{cluster, snapshot};
 use crate::common::{strict_schema, temp_dir};
+use crate::fixtures::command_line::split_args;
 
-/// A directory with state of the servers a, b and c in `<name>/state` and of a with a snapshot in `<name>/old`.
-struct Place {
-    _dir: tempfile::TempDir,
-    root: PathBuf,
-    /// Schemas that an answer was compared with.
-    seen: Mutex<BTreeSet<String>>,
+/// Asserts that `output` matches the schema of this name, and has no key that the schema lacks.
+pub(crate) fn assert_matches_schema(schema: &str, output: &Value) {
+    let validator = jsonschema::validator_for(&strict_schema(schema)).unwrap();
+    let errors: Vec<String> = validator
+        .iter_errors(output)
+        .map(|error| error.to_string())
+        .collect();
+    assert_eq!(errors, [""; 0], "{schema}: {output:#}");
 }
 
-impl Place {
-    fn new(name: &OsStr) -> Place {
+#[deprecated(since = "TEMP", note = "renamed to `assert_matches_schema`")]
+pub(crate) fn assert_form(schema: &str, output: &Value) {
+    assert_matches_schema(schema, output);
+}
+
+/// Runs commands on sample state, and validates their JSON output.
+///
+/// In a command line, an argument that starts with `@` is a path below `root`. `@state` holds the
+/// servers a, b and c, and `@old/a` is a copy of a that also has a snapshot.
+struct SchemaChecker {
+    _temp_dir: TempDir,
+    root: PathBuf,
+    /// The names of the schemas against which some output was validated.
+    used_schemas: BTreeSet<String>,
+}
+
+impl SchemaChecker {
+    /// Creates the sample state in a directory called `dir_name`.
+    fn new(dir_name: &OsStr) -> SchemaChecker {
         let dir = temp_dir();
         let plain = dir.path().join("plain");
         fs::create_dir(&plain).unwrap();
         let state = cluster(&plain);
-        // Which a whole cluster of this age can't have.
-        fs::create_dir_all(plain.join("old/a")).unwrap();
-        for file in ["raft-log.db", "raft-stable.db"] {
-            fs::copy(state.join("a").join(file), plain.join("old/a").join(file)).unwrap();
+
+        // The snapshot is in a copy, because a valid cluster this young cannot have one.
+        let copy = plain.join("old/a");
+        fs::create_dir_all(&copy).unwrap();
+        for file in [LOG_FILE, STABLE_FILE] {
+            fs::copy(state.join("a").join(file), copy.join(file)).unwrap();
         }
-        snapshot(&plain.join("old/a"), 2, 1);
-        let root = dir.path().join(name);
+        snapshot(&copy, 2, 1);
+
+        let root = dir.path().join(dir_name);
         fs::rename(plain, &root).unwrap();
-        Place {
-            _dir: dir,
+        SchemaChecker {
+            _temp_dir: dir,
             root,
-            seen: Mutex::default(),
+            used_schemas: BTreeSet::new(),
         }
     }
 
-    /// Words in which a leading `@` stands for the place's directory.
-    fn run(&self, words: &[&str], stdin: &[u8]) -> (i32, Vec<u8>) {
-        let word = |word: &&str| match word.strip_prefix('@') {
-            Some(path) => self.root.join(path).into_os_string(),
-            None => OsString::from(word),
-        };
-        let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-        command
-            .current_dir("/")
-            .env_clear()
-            .args(words.iter().map(word));
-        let mut child = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        // A call that reads nothing closes it.
-        let _ = std::io::Write::write_all(&mut child.stdin.take().unwrap(), stdin);
-        let output = child.wait_with_output().unwrap();
-        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(!stderr.contains("panicked"), "{words:?}: {stderr}");
-        (output.status.code().unwrap(), output.stdout)
+    /// Runs a command line with empty standard input, and asserts that the program does not panic.
+    fn execute(&self, line: &str) -> Output {
+        let mut program = command(Path::new("/"), &[]);
+        for arg in split_args(line) {
+            match arg.strip_prefix('@') {
+                Some(path) => program.arg(self.root.join(path)),
+                None => program.arg(arg),
+            };
+        }
+        let output = program.stdin(Stdio::piped()).output().unwrap();
+
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(!stderr.contains("panicked"), "{line}: {stderr}");
+        output
     }
 
-    /// The answers, one for each line or one in all, after they are compared with the schema.
-    fn ask(&self, schema: &str, code: i32, words: &[&str]) -> Vec<Value> {
-        let (found, stdout) = self.run(&[words, &["--format", "json"]].concat(), b"");
-        assert_eq!(found, code, "{words:?}");
-        let answers: Result<Vec<Value>, _> = serde_json::Deserializer::from_slice(&stdout)
-            .into_iter()
-            .collect();
-        let answers = answers.unwrap_or_else(|error| panic!("{words:?}: {error}"));
-        assert!(!answers.is_empty(), "{words:?}");
-        answers
-            .iter()
-            .for_each(|answer| assert_form(schema, answer));
-        self.seen.lock().unwrap().insert(schema.to_owned());
-        answers
+    /// Asserts that `json` holds at least one value and that all values match `schema`. Returns the
+    /// first value.
+    fn validate(&mut self, schema: &str, json: &[u8]) -> Value {
+        let values: Result<Vec<Value>, _> = Deserializer::from_slice(json).into_iter().collect();
+        let mut values = values.unwrap_or_else(|error| panic!("{schema}: {error}"));
+        assert!(!values.is_empty(), "{schema}: no output");
+        for value in &values {
+            assert_matches_schema(schema, value);
+        }
+        self.used_schemas.insert(schema.to_owned());
+        values.swap_remove(0)
     }
-}
 
-/// Compares an answer with its schema.
-pub(crate) fn assert_form(schema: &str, answer: &Value) {
-    let validator = jsonschema::validator_for(&strict_schema(schema)).unwrap();
-    let errors: Vec<String> = validator
-        .iter_errors(answer)
-        .map(|error| error.to_string())
-        .collect();
-    assert_eq!(errors, [""; 0], "{schema}: {answer:#}");
-}
-
-fn all_verbs(place: &Place) {
-    let generate = [
-        "generate",
-        "--nodes",
-        "a.x:1,b.x:1",
-        "--server-ids",
-        "a,b",
-        "--initial-leader",
-        "a",
-    ];
-    place.ask(
-        "generate",
-        0,
-        &[&generate[..], &["--output-dir", "@new"]].concat(),
-    );
-    place.ask(
-        "generate",
-        0,
-        &[&generate[..], &["--output-dir", "@new", "--dry-run"]].concat(),
-    );
-    let again = ["--output-dir", "@new", "--if-absent", "--only", "a"];
-    place.ask("generate-if-absent", 0, &[&generate[..], &again].concat());
-    for state in ["@state", "@state/a"] {
-        place.ask("info", 0, &["info", "--state-dir", state]);
-        place.ask("verify", 0, &["verify", "--state-dir", state]);
+    /// Runs a command line with `--format json`, and checks its exit status and its output. Returns
+    /// the first JSON value.
+    fn check(&mut self, schema: &str, expected_status: i32, line: &str) -> Value {
+        let output = self.execute(&format!("{line} --format json"));
+        assert_eq!(output.status.code(), Some(expected_status), "{line}");
+        self.validate(schema, &output.stdout)
     }
-    place.ask("explain", 0, &["explain"]);
-    place.ask("explain", 0, &["explain", "BOLT-001"]);
-    place.ask("explain", 0, &["explain", "unsafe", "head", "mismatch"]);
 
-    place.ask("log", 0, &["log", "--state-dir", "@state/a"]);
-    place.ask("log", 0, &["log", "--state-dir", "@state/a", "--payload"]);
-    place.ask(
-        "log-search",
-        0,
-        &[
-            "log",
-            "search",
-            "--state-dir",
-            "@state/a",
-            "--type",
-            "command",
-        ],
-    );
-    place.ask("log-diff", 0, &["log", "diff", "@state/a", "@state/a"]);
-    place.ask("log-diff", 1, &["log", "diff", "@state/a", "@state/b"]);
-    place.ask("log-stats", 0, &["log", "stats", "--state-dir", "@state/a"]);
-    let (_, lines) = place.run(&["log", "export", "--state-dir", "@state/a"], b"");
-    let exported = serde_json::Deserializer::from_slice(&lines).into_iter::<Value>();
-    exported.for_each(|line| assert_form("log-export", &line.unwrap()));
-    place.seen.lock().unwrap().insert("log-export".to_owned());
-    fs::write(place.root.join("lines"), &lines).unwrap();
-    place.ask(
-        "log-import",
-        0,
-        &["log", "import", "--state-dir", "@imported/a", "@lines"],
-    );
-    // The log has no block any more, and the snapshot has it.
-    fs::copy(
-        place.root.join("new/b/raft-log.db"),
-        place.root.join("old/a/raft-log.db"),
-    )
-    .unwrap();
-    place.ask(
-        "log-search",
-        0,
-        &["log", "search", "--state-dir", "@old/a", "--block", "100"],
-    );
-
-    let file = "@state/a/raft-log.db";
-    for verb in ["list", "tree", "meta", "map"] {
-        place.ask(&format!("pages-{verb}"), 0, &["pages", file, verb]);
+    /// Checks all commands. The order matters, because later steps use and change the files of
+    /// earlier ones.
+    fn check_all_commands(&mut self) {
+        self.check_generate();
+        self.check_info_verify_and_explain();
+        self.check_log();
+        self.check_pages();
+        self.check_snapshot();
+        let backup = self.check_backup();
+        self.check_restore(&backup);
+        self.check_compact_and_cut();
+        self.check_salvage();
+        self.check_errors();
     }
-    let pages = place.ask("pages-list", 0, &["pages", file]);
-    for page in 0..pages[0]["page_count"].as_u64().unwrap() {
-        let page = page.to_string();
-        place.ask("pages-show", 0, &["pages", file, "show", &page, "--hex"]);
-        let hidden = place.ask(
-            "pages-show",
+
+    fn check_generate(&mut self) {
+        let generate =
+            "generate --nodes a.x:1,b.x:1 --server-ids a,b --initial-leader a --output-dir @new";
+        self.check("generate", 0, generate);
+        self.check("generate", 0, &format!("{generate} --dry-run"));
+        self.check(
+            "generate-if-absent",
             0,
-            &["pages", file, "--redact", "show", &page, "--hex"],
-        );
-        let elements = hidden[0]["elements"].as_array().unwrap();
-        assert!(
-            elements.iter().all(|element| element["value"].is_null())
-                && hidden[0]["bytes"].is_null()
+            &format!("{generate} --if-absent --only a"),
         );
     }
 
-    for verb in ["list", "show", "check"] {
-        place.ask(
-            &format!("snapshot-{verb}"),
+    fn check_info_verify_and_explain(&mut self) {
+        for state in ["@state", "@state/a"] {
+            self.check("info", 0, &format!("info --state-dir {state}"));
+            self.check("verify", 0, &format!("verify --state-dir {state}"));
+        }
+        self.check("explain", 0, "explain");
+        self.check("explain", 0, "explain BOLT-001");
+        self.check("explain", 0, "explain unsafe head mismatch");
+    }
+
+    fn check_log(&mut self) {
+        self.check("log", 0, "log --state-dir @state/a");
+        self.check("log", 0, "log --state-dir @state/a --payload");
+        self.check(
+            "log-search",
             0,
-            &["snapshot", verb, "--state-dir", "@old/a"],
+            "log search --state-dir @state/a --type command",
         );
-    }
-    place.ask(
-        "snapshot-check",
-        0,
-        &["snapshot", "check", "--state-dir", "@state/b"],
-    );
+        self.check("log-diff", 0, "log diff @state/a @state/a");
+        self.check("log-diff", 1, "log diff @state/a @state/b");
+        self.check("log-stats", 0, "log stats --state-dir @state/a");
 
-    let made = place.ask(
-        "backup",
-        0,
-        &[
+        let exported = self.execute("log export --state-dir @state/a").stdout;
+        self.validate("log-export", &exported);
+        fs::write(self.root.join("lines"), &exported).unwrap();
+        self.check("log-import", 0, "log import --state-dir @imported/a @lines");
+
+        // With a log that has no block, the search finds the block in the snapshot.
+        fs::copy(
+            self.root.join("new/b/raft-log.db"),
+            self.root.join("old/a/raft-log.db"),
+        )
+        .unwrap();
+        self.check("log-search", 0, "log search --state-dir @old/a --block 100");
+    }
+
+    fn check_pages(&mut self) {
+        let pages = "pages @state/a/raft-log.db";
+        for subcommand in ["list", "tree", "meta", "map"] {
+            self.check(
+                &format!("pages-{subcommand}"),
+                0,
+                &format!("{pages} {subcommand}"),
+            );
+        }
+
+        let list = self.check("pages-list", 0, pages);
+        for page in 0..list["page_count"].as_u64().unwrap() {
+            self.check("pages-show", 0, &format!("{pages} show {page} --hex"));
+
+            let redacted = self.check(
+                "pages-show",
+                0,
+                &format!("{pages} --redact show {page} --hex"),
+            );
+            let elements = redacted["elements"].as_array().unwrap();
+            assert!(elements.iter().all(|element| element["value"].is_null()));
+            assert!(redacted["bytes"].is_null());
+        }
+    }
+
+    fn check_snapshot(&mut self) {
+        for subcommand in ["list", "show", "check"] {
+            self.check(
+                &format!("snapshot-{subcommand}"),
+                0,
+                &format!("snapshot {subcommand} --state-dir @old/a"),
+            );
+        }
+        self.check("snapshot-check", 0, "snapshot check --state-dir @state/b");
+    }
+
+    /// Checks `backup` and `backups`, and returns the `@` path of the new backup.
+    fn check_backup(&mut self) -> String {
+        let created = self.check(
             "backup",
-            "--state-dir",
-            "@state",
-            "--backup-dir",
-            "@backups",
-        ],
-    );
-    let name = made[0]["backup"]
-        .as_str()
-        .unwrap()
-        .rsplit('/')
-        .next()
-        .unwrap()
-        .to_owned();
-    let backup = format!("@backups/{name}");
-    fs::create_dir(place.root.join("backups/raft-backup-20200101-000000")).unwrap();
-    place.ask("backups-list", 0, &["backups", "list", "@backups"]);
-    place.ask("backups-verify", 0, &["backups", "verify", &backup]);
-    place.ask(
-        "backups-prune",
-        0,
-        &["backups", "prune", "@backups", "--keep", "1"],
-    );
-    let restore = ["restore", "--backup-dir", &backup, "--state-dir"];
-    place.ask(
-        "restore",
-        0,
-        &[&restore[..], &["@restored", "--dry-run"]].concat(),
-    );
-    place.ask(
-        "restore",
-        0,
-        &[&restore[..], &["@restored", "--force"]].concat(),
-    );
-    let nodes = "a.example:50050,b.example:50050,c.example:50050";
-    let ahead = [
-        "--nodes",
-        nodes,
-        "--server-ids",
-        "a,b,c",
-        "--initial-leader",
-        "a",
-        "--initial-term",
-        "50",
-    ];
-    place.ask(
-        "generate",
-        0,
-        &[&["generate", "--output-dir", "@ahead"], &ahead[..]].concat(),
-    );
-    // It has run: terms that were only planned hinder nothing.
-    snapshot(&place.root.join("ahead/a"), 1, 50);
-    let refused = place.ask(
-        "restore",
-        1,
-        &[&restore[..], &["@ahead", "--force"]].concat(),
-    );
-    assert_eq!(refused[0]["status"], "refused");
-    place.ask(
-        "compact",
-        0,
-        &["compact", "--state-dir", "@state", "--output-dir", "@small"],
-    );
-    place.ask(
-        "compact",
-        0,
-        &["compact", "--state-dir", "@state", "--in-place"],
-    );
+            0,
+            "backup --state-dir @state --backup-dir @backups",
+        );
+        let name = created["backup"]
+            .as_str()
+            .unwrap()
+            .rsplit('/')
+            .next()
+            .unwrap();
+        let backup = format!("@backups/{name}");
 
-    let cut = ["log", "cut", "--state-dir", "@state/c", "--after"];
-    place.ask("log-cut", 0, &[&cut[..], &["3"]].concat());
-    place.ask("log-cut", 1, &[&cut[..], &["2"]].concat());
-    let made = place.ask(
-        "log-cut",
-        0,
-        &[&cut[..], &["2", "--allow", "CUT-001"]].concat(),
-    );
-    assert_eq!(made[0]["removed"]["first_index"], 3);
-    place.ask(
-        "salvage",
-        0,
-        &[
+        fs::create_dir(self.root.join("backups/raft-backup-20200101-000000")).unwrap();
+        self.check("backups-list", 0, "backups list @backups");
+        self.check("backups-verify", 0, &format!("backups verify {backup}"));
+        self.check("backups-prune", 0, "backups prune @backups --keep 1");
+        backup
+    }
+
+    fn check_restore(&mut self, backup: &str) {
+        let restore = format!("restore --backup-dir {backup} --state-dir");
+        self.check("restore", 0, &format!("{restore} @restored --dry-run"));
+        self.check("restore", 0, &format!("{restore} @restored --force"));
+
+        // A higher term causes a refusal only in state that has been used, so add a snapshot.
+        let members = "--nodes a.example:50050,b.example:50050,c.example:50050 --server-ids a,b,c";
+        self.check(
+            "generate",
+            0,
+            &format!("generate --output-dir @ahead {members} --initial-leader a --initial-term 50"),
+        );
+        snapshot(&self.root.join("ahead/a"), 1, 50);
+        let refused = self.check("restore", 1, &format!("{restore} @ahead --force"));
+        assert_eq!(refused["status"], "refused");
+    }
+
+    fn check_compact_and_cut(&mut self) {
+        self.check(
+            "compact",
+            0,
+            "compact --state-dir @state --output-dir @small",
+        );
+        self.check("compact", 0, "compact --state-dir @state --in-place");
+
+        self.check("log-cut", 0, "log cut --state-dir @state/c --after 3");
+        self.check("log-cut", 1, "log cut --state-dir @state/c --after 2");
+        let cut = self.check(
+            "log-cut",
+            0,
+            "log cut --state-dir @state/c --after 2 --allow CUT-001",
+        );
+        assert_eq!(cut["removed"]["first_index"], 3);
+    }
+
+    fn check_salvage(&mut self) {
+        self.check(
             "salvage",
-            "--state-dir",
-            "@state/a",
-            "--output-dir",
-            "@salvaged",
-        ],
-    );
-    place.ask(
-        "salvage",
-        0,
-        &["salvage", "--state-dir", "@state/a", "--in-place"],
-    );
-    let log = place.root.join("state/a/raft-log.db");
-    let cut = fs::read(&log).unwrap();
-    fs::write(&log, &cut[..2 * 4096]).unwrap();
-    let salvaged = place.ask(
-        "salvage",
-        1,
-        &["salvage", "--state-dir", "@state/a", "--in-place"],
-    );
-    assert!(
-        salvaged[0]["doubts"]
-            .as_array()
-            .is_some_and(|doubts| !doubts.is_empty())
-    );
-    fs::write(&log, &cut).unwrap();
+            0,
+            "salvage --state-dir @state/a --output-dir @salvaged",
+        );
+        self.check("salvage", 0, "salvage --state-dir @state/a --in-place");
 
-    let failed = place.ask("error", 2, &["info", "--state-dir", "@nowhere"]);
-    assert_eq!(failed[0]["error"]["exit_status"], 2);
-    let usage = place.ask("error", 2, &["info", "--state-dirs", "x"]);
-    assert!(
-        usage[0]["error"]["message"]
-            .as_str()
-            .unwrap()
-            .contains("'--state-dirs'")
-    );
-    assert!(
-        usage[0]["error"]["hint"]
-            .as_str()
-            .unwrap()
-            .contains("'--state-dir'")
-    );
-    place.ask(
-        "error",
-        1,
-        &["compact", "--state-dir", "@state", "--output-dir", "@small"],
-    );
+        // Temporarily truncate the log to its meta pages.
+        let log = self.root.join("state/a/raft-log.db");
+        let intact_bytes = fs::read(&log).unwrap();
+        fs::write(&log, &intact_bytes[..2 * 4096]).unwrap();
+        let salvaged = self.check("salvage", 1, "salvage --state-dir @state/a --in-place");
+        assert!(!salvaged["doubts"].as_array().unwrap().is_empty());
+        fs::write(&log, &intact_bytes).unwrap();
+    }
+
+    fn check_errors(&mut self) {
+        let failure = self.check("error", 2, "info --state-dir @nowhere");
+        assert_eq!(failure["error"]["exit_status"], 2);
+
+        let usage = self.check("error", 2, "info --state-dirs x");
+        assert!(
+            usage["error"]["message"]
+                .as_str()
+                .unwrap()
+                .contains("'--state-dirs'")
+        );
+        assert!(
+            usage["error"]["hint"]
+                .as_str()
+                .unwrap()
+                .contains("'--state-dir'")
+        );
+
+        // The output directory already exists.
+        self.check("error", 1, "compact --state-dir @state --output-dir @small");
+    }
 }
 
-#[test]
-fn every_answer_has_the_form_of_its_schema() {
-    let place = Place::new(OsStr::new("place"));
-    all_verbs(&place);
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/schema");
-    let name = |entry: std::io::Result<fs::DirEntry>| {
-        entry
-            .unwrap()
-            .path()
-            .file_stem()
-            .unwrap()
-            .to_str()
-            .unwrap()
-            .to_owned()
-    };
-    let mut schemas: BTreeSet<String> = fs::read_dir(directory).unwrap().map(name).collect();
-    // tests/oracle/gate.rs, which needs Docker, tests/it/handover, and tests/it/recover.rs.
-    schemas.retain(|schema| {
-        !["gate", "handover"].contains(&schema.as_str()) && !schema.starts_with("recover-")
-    });
-    assert_eq!(
-        *place.seen.lock().unwrap(),
-        schemas,
-        "a schema for each answer, and an answer for each schema"
-    );
-}
-
-#[test]
-fn paths_that_are_not_text_are_shown_lossily() {
-    let place = Place::new(OsStr::from_bytes(b"x\xff"));
-    all_verbs(&place);
-    let answer = place.ask("info", 0, &["info", "--state-dir", "@state/a"]);
-    assert!(
-        answer[0]["nodes"][0]["path"]
-            .as_str()
-            .unwrap()
-            .ends_with("/x\u{fffd}/state/a")
-    );
-}
-
-/// A validator that somebody made of today's schema takes the answers of later releases.
-#[test]
-fn schemas_let_new_keys_through() {
+/// Returns the text of each file in docs/schema, by the name of the schema.
+fn read_schemas() -> BTreeMap<String, String> {
+    let mut schemas = BTreeMap::new();
     for entry in fs::read_dir("docs/schema").unwrap() {
         let path = entry.unwrap().path();
-        assert!(
-            !fs::read_to_string(&path)
-                .unwrap()
-                .contains("\"additionalProperties\": false"),
-            "{}",
-            path.display()
-        );
+        let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
+        schemas.insert(name, fs::read_to_string(&path).unwrap());
+    }
+    schemas
+}
+
+#[test]
+fn json_output_of_every_command_matches_its_schema() {
+    let mut checker = SchemaChecker::new(OsStr::new("place"));
+    checker.check_all_commands();
+
+    // The tests of `gate`, `handover` and `recover` cover the schemas of those commands.
+    let mut schemas: BTreeSet<String> = read_schemas().into_keys().collect();
+    schemas.retain(|name| name != "gate" && name != "handover" && !name.starts_with("recover-"));
+    assert_eq!(checker.used_schemas, schemas, "every schema must be used");
+}
+
+#[test]
+fn non_utf8_paths_are_converted_lossily() {
+    let mut checker = SchemaChecker::new(OsStr::from_bytes(b"x\xff"));
+    checker.check_all_commands();
+
+    let info = checker.check("info", 0, "info --state-dir @state/a");
+    let path = info["nodes"][0]["path"].as_str().unwrap();
+    assert!(path.ends_with("/x\u{fffd}/state/a"));
+}
+
+/// A validator that uses the current schemas must accept the output of later releases.
+#[test]
+fn schemas_allow_additional_keys() {
+    for (name, text) in read_schemas() {
+        assert!(!text.contains("\"additionalProperties\": false"), "{name}");
     }
 }
 
-/// Adds the path of each key that a schema describes.
-fn keys(schema: &Value, path: &str, found: &mut BTreeSet<String>) {
-    for (name, below) in schema.as_object().into_iter().flatten() {
-        match name.as_str() {
-            "properties" | "$defs" => {
-                for (key, below) in below.as_object().into_iter().flatten() {
-                    let path = format!("{path}.{key}");
-                    keys(below, &path, found);
-                    found.insert(path);
-                }
+/// Adds the dotted path of each key that `schema` describes to `key_paths`.
+fn collect_key_paths(schema: &Value, prefix: &str, key_paths: &mut BTreeSet<String>) {
+    let Some(keywords) = schema.as_object() else {
+        return;
+    };
+    for (keyword, value) in keywords {
+        if keyword == "properties" || keyword == "$defs" {
+            for (key, subschema) in value.as_object().into_iter().flatten() {
+                let path = format!("{prefix}.{key}");
+                collect_key_paths(subschema, &path, key_paths);
+                key_paths.insert(path);
             }
-            _ => below
-                .as_array()
-                .into_iter()
-                .flatten()
-                .chain([below])
-                .for_each(|below| keys(below, path, found)),
+        } else if let Some(subschemas) = value.as_array() {
+            for subschema in subschemas {
+                collect_key_paths(subschema, prefix, key_paths);
+            }
+        } else {
+            collect_key_paths(value, prefix, key_paths);
         }
     }
 }
 
-/// A line that goes from this snapshot is a key that programs miss: raise `format_version` then.
+/// If a line disappears from this snapshot, programs lose a key, and `format_version` must be
+/// raised.
 #[test]
 fn keys_are_only_ever_added() {
-    let mut found = BTreeSet::new();
-    for entry in fs::read_dir("docs/schema").unwrap() {
-        let path = entry.unwrap().path();
-        let schema: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
-        keys(
-            &schema,
-            path.file_stem().unwrap().to_str().unwrap(),
-            &mut found,
-        );
+    let mut key_paths = BTreeSet::new();
+    for (name, text) in read_schemas() {
+        let schema: Value = serde_json::from_str(&text).unwrap();
+        collect_key_paths(&schema, &name, &mut key_paths);
     }
-    insta::assert_snapshot!(found.into_iter().collect::<Vec<_>>().join("\n"));
+    assert_snapshot!(key_paths.into_iter().collect::<Vec<_>>().join("\n"));
 }

@@ -1,0 +1,46 @@
+//! A command exits successfully and silently if the reader of its output closes the pipe.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+
+use crate::fixtures::sample_state::{generate_three, server_with_log};
+
+#[test]
+fn info_succeeds_if_stdout_is_closed_at_once() {
+    let dir = generate_three(&[]);
+    let mut child = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .current_dir(dir.path())
+        .args(["info", "--state-dir", "raft-state"])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+
+    drop(child.stdout.take());
+    let output = child.wait_with_output().unwrap();
+    assert_eq!((output.status.code(), output.stderr), (Some(0), Vec::new()));
+}
+
+#[test]
+fn log_succeeds_if_stdout_is_closed_after_one_line() {
+    let dir = server_with_log(20_000, 10);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
+    let command = command
+        .current_dir(dir.path())
+        .args(["log", "--state-dir", "node"]);
+    let mut child = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+
+    // Dropping the reader closes the pipe, as `head -1` does.
+    let mut first_line = String::new();
+    BufReader::new(child.stdout.take().unwrap())
+        .read_line(&mut first_line)
+        .unwrap();
+    assert!(first_line.starts_with("INDEX"));
+
+    let output = child.wait_with_output().unwrap();
+    assert_eq!((output.status.code(), output.stderr), (Some(0), Vec::new()));
+}

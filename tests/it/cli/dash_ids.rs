@@ -1,0 +1,101 @@
+//! Printed commands work for servers whose ids look like flags.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::common::command::shown;
+use crate::common::state::{V3_FILE, run_in};
+use crate::common::temp_dir;
+
+const IDS: [&str; 3] = ["-q", "--force", "-h"];
+
+/// Generates a cluster with these ids in `state`.
+fn generate(dir: &Path) {
+    let ids = format!("--server-ids={}", IDS.join(","));
+    let nodes = "--nodes=a.example:50050,b.example:50050,c.example:50050";
+    let args = [
+        "generate",
+        &ids,
+        nodes,
+        "--initial-leader=-q",
+        "--output-dir=state",
+        "--unsafe-head",
+        V3_FILE,
+    ];
+    assert_eq!(run_in(dir, &args).0, 0);
+}
+
+/// Plans a recovery of the cluster in `dir`, and returns the printed plan.
+fn plan_recovery(dir: &Path) -> String {
+    let (status, stdout, stderr) = run_in(
+        dir,
+        &[
+            "recover",
+            "plan",
+            "state",
+            "--output",
+            "plan.json",
+            "--allow",
+            "RECOVER-001",
+        ],
+    );
+    assert_eq!(status, 0, "{stdout}{stderr}");
+    stdout
+}
+
+/// Pastes a printed command into a shell.
+fn run_in_shell(dir: &Path, command: &str) {
+    let script = format!("op-conductor-init() {{ \"$0\" \"$@\"; }}\n{command}");
+    let program = env!("CARGO_BIN_EXE_op-conductor-init");
+    let output = Command::new("bash")
+        .args(["-c", &script, program])
+        .current_dir(dir)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{command}: {}", shown(&output));
+}
+
+#[test]
+fn printed_commands_apply_a_recovery_plan_to_every_server() {
+    let dir = temp_dir();
+    generate(dir.path());
+    fs::create_dir(dir.path().join("DIR")).unwrap();
+
+    for command in plan_recovery(dir.path())
+        .lines()
+        .filter(|line| line.contains("op-conductor-init recover apply"))
+    {
+        run_in_shell(dir.path(), command);
+    }
+
+    assert!(IDS.iter().all(|id| {
+        dir.path()
+            .join("DIR")
+            .join(id)
+            .join("raft-log.db")
+            .is_file()
+    }));
+}
+
+#[test]
+fn verify_prints_a_working_command_for_a_server_that_lacks_the_plan() {
+    let dir = temp_dir();
+    generate(dir.path());
+    plan_recovery(dir.path());
+    run_in_shell(
+        dir.path(),
+        "op-conductor-init recover apply plan.json --state-dir state --only=--force",
+    );
+    let verify = ["verify", "state", "--expect", "plan.json"];
+
+    let (_, stdout, _) = run_in(dir.path(), &[&verify[..], &["--format", "json"]].concat());
+    let report: serde_json::Value = serde_json::from_str(&stdout).unwrap();
+    for step in report["what_to_do"]["steps"].as_array().unwrap() {
+        if let Some(command) = step["command"].as_str() {
+            run_in_shell(dir.path(), command);
+        }
+    }
+
+    assert_eq!(run_in(dir.path(), &verify).0, 0, "{report:#}");
+}

@@ -1,0 +1,128 @@
+//! Tests of the `OP_CONDUCTOR_INIT_*` environment variables, which set flags.
+
+use insta::assert_snapshot;
+
+use crate::common::command::{THREE, command};
+use crate::common::temp_dir;
+use crate::fixtures::command_line::{file_names, stderr_text, stdout_json};
+#[test]
+fn variables_set_flags() {
+    let dir = temp_dir();
+    let variables = [
+        // Variables of the Go tool and of harmless flags do not need the subcommand prefix.
+        ("NODES", "a:1,b:2\n"),
+        ("SERVER_IDS", "a,b"),
+        ("INITIAL_LEADER", "a\n"),
+        ("INITIAL_TERM", "7\n"),
+        ("NETWORK", "mainnet"),
+        ("OUTPUT_DIR", "out\n"),
+        ("FORCE", "1\n"),
+        ("FORMAT", "json\n"),
+        ("LOCK_TIMEOUT", "2s"),
+        ("GENERATE_NONVOTERS", "b"),
+        ("GENERATE_ELECTION", " open"),
+        ("GENERATE_ONLY", "a"),
+        ("GENERATE_PAGE_SIZE", "1024"),
+        ("GENERATE_DRY_RUN", "false"),
+    ];
+
+    let mut command = command(dir.path(), &["generate"]);
+    let command =
+        command.envs(variables.map(|(name, value)| (format!("OP_CONDUCTOR_INIT_{name}"), value)));
+    let output = command.output().unwrap();
+    let report = stdout_json(&output);
+    assert_eq!(report["cluster"]["network"], "mainnet");
+    assert_eq!(report["cluster"]["current_term"], 7);
+    assert_eq!(report["cluster"]["election"], "open");
+    assert_eq!(report["cluster"]["page_size"], 1024);
+    assert_eq!(report["cluster"]["servers"][1]["suffrage"], "nonvoter");
+    assert_eq!(report["nodes"][1]["change"], "skipped");
+    assert_eq!(file_names(dir.path()), ["out"]);
+
+    // An invalid value is reported with both the flag and the variable.
+    let command = command
+        .env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", "1")
+        .env("OP_CONDUCTOR_INIT_OWNER", "x");
+    let stderr = stderr_text(&command.output().unwrap());
+    assert!(stderr.contains("--owner"), "{stderr}");
+    assert!(
+        stderr.contains("\nnote: ") && stderr.contains("OP_CONDUCTOR_INIT_OWNER"),
+        "{stderr}"
+    );
+
+    // With a valid owner, the dry run takes effect.
+    let output = command
+        .env("OP_CONDUCTOR_INIT_OWNER", "1:1")
+        .output()
+        .unwrap();
+    let report = stdout_json(&output);
+    assert_eq!(report["dry_run"], true);
+}
+
+#[test]
+fn unknown_variable_is_reported() {
+    let dir = temp_dir();
+    let mut command = command(dir.path(), &["explain", "BOLT-001"]);
+    let output = command
+        .env("OP_CONDUCTOR_INIT_STATEDIR", "x")
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(0));
+    assert_snapshot!(stderr_text(&output));
+}
+
+#[test]
+fn empty_variable_counts_as_unset() {
+    let dir = temp_dir();
+    let mut command = command(dir.path(), &[&["generate"], &THREE[..]].concat());
+    for name in [
+        "GENERATE_NONVOTERS",
+        "INITIAL_TERM",
+        "OUTPUT_DIR",
+        "FORCE",
+        "GENERATE_DRY_RUN",
+        "FORMAT",
+        "NODES",
+    ] {
+        command.env(format!("OP_CONDUCTOR_INIT_{name}"), "");
+    }
+    let output = command.output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{}", stderr_text(&output));
+    assert_eq!(file_names(dir.path()), ["raft-state"]);
+}
+
+#[test]
+fn flag_takes_precedence_over_its_variable() {
+    let dir = temp_dir();
+    let mut command = command(
+        dir.path(),
+        &[&["generate"], &THREE[..], &["--dry-run=false"]].concat(),
+    );
+    command.env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", "true");
+
+    assert!(command.output().unwrap().status.success());
+    assert_eq!(file_names(dir.path()), ["raft-state"]);
+}
+
+#[test]
+fn boolean_variables_accept_true_false_1_and_0() {
+    for (value, is_written) in [("true", false), ("1", false), ("false", true), ("0", true)] {
+        let dir = temp_dir();
+        let mut command = command(dir.path(), &[&["generate"], &THREE[..]].concat());
+        let output = command
+            .env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", value)
+            .output()
+            .unwrap();
+        assert_eq!(
+            output.status.code(),
+            Some(0),
+            "{value}: {}",
+            stderr_text(&output)
+        );
+        assert_eq!(
+            dir.path().join("raft-state").exists(),
+            is_written,
+            "{value}"
+        );
+    }
+}

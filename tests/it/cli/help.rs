@@ -1,0 +1,153 @@
+//! Tests of `--help`, `-h` and the man pages.
+
+use std::fs;
+
+use insta::assert_snapshot;
+
+use crate::common::command::{run, shown};
+use crate::common::temp_dir;
+use crate::fixtures::command_line::{run_line, stdout_text};
+#[test]
+fn help_lists_the_subcommands_and_the_exit_status() {
+    let help = shown(&run_line(temp_dir().path(), "--help"));
+
+    // The position of `gate` depends on whether its feature is enabled, so the snapshot omits it.
+    let help = help.replace("Test upgrades:\n", "");
+    assert!(help.contains("\n  gate  "));
+    let lines: Vec<&str> = help
+        .lines()
+        .filter(|line| !line.starts_with("  gate  "))
+        .collect();
+    assert_snapshot!(lines.join("\n").replace("\n\n\n", "\n\n"));
+}
+
+#[test]
+fn help_of_generate_explains_each_flag() {
+    assert_snapshot!(shown(&run_line(temp_dir().path(), "generate --help")));
+}
+
+#[test]
+fn short_help_fits_on_one_screen() {
+    let dir = temp_dir();
+    // The empty string stands for the top-level help.
+    let subcommands = [
+        "generate",
+        "handover",
+        "verify",
+        "explain",
+        "recover",
+        "recover plan",
+        "recover apply",
+        "backup",
+        "backups",
+        "backups prune",
+        "restore",
+        "info",
+        "log",
+        "log search",
+        "salvage",
+        "compact",
+        "snapshot",
+        "pages",
+        "gate",
+        "",
+    ];
+    for subcommand in subcommands {
+        let output = run_line(dir.path(), &format!("{subcommand} -h"));
+        let text = stdout_text(&output);
+        assert!(
+            output.status.success() && text.contains("Usage: op-conductor-init"),
+            "{subcommand}: {text}"
+        );
+        assert!(
+            text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80),
+            "{subcommand}: {text}"
+        );
+    }
+}
+
+#[test]
+fn help_of_each_command_has_examples_and_the_exit_status() {
+    let dir = temp_dir();
+    let subcommands = [
+        "generate",
+        "info",
+        "verify",
+        "explain",
+        "log",
+        "pages",
+        "snapshot",
+        "compact",
+        "backup",
+        "backups",
+        "restore",
+        "recover",
+        "completions",
+        "man",
+    ];
+    for subcommand in subcommands {
+        let help = String::from_utf8(run(dir.path(), &[subcommand, "--help"]).stdout).unwrap();
+        for part in ["Examples:", "[env: OP_CONDUCTOR_INIT_", "\nExit status"] {
+            assert!(help.contains(part), "{subcommand} --help has no {part:?}");
+        }
+    }
+}
+
+#[cfg(not(feature = "gate"))]
+#[test]
+fn build_without_gate_explains_how_to_enable_it() {
+    let help = run_line(temp_dir().path(), "gate --help");
+    assert!(stdout_text(&help).contains("cargo install --path . --features gate"));
+
+    let output = run_line(temp_dir().path(), "gate --state-dir x");
+    assert_eq!(output.status.code(), Some(2));
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.contains("--features gate"), "{stderr}");
+}
+
+#[test]
+fn help_of_inspection_and_repair_commands_has_examples() {
+    let dir = temp_dir();
+    let subcommands = [
+        "log",
+        "pages",
+        "snapshot",
+        "compact",
+        "salvage",
+        "log search",
+        "log diff",
+        "log stats",
+        "log export",
+        "log import",
+        "log cut",
+    ];
+
+    let help = subcommands
+        .map(|subcommand| shown(&run_line(dir.path(), &format!("{subcommand} --help"))))
+        .join("\n");
+
+    assert!(help.lines().all(|line| line.len() <= 80), "{help}");
+    assert_snapshot!(help);
+}
+
+#[test]
+fn completions_and_man_pages_are_generated() {
+    let dir = temp_dir();
+    for shell in ["bash", "zsh", "fish"] {
+        let output = run(dir.path(), &["completions", shell]);
+        assert!(
+            output.status.success() && output.stdout.windows(8).any(|window| window == b"generate"),
+            "{shell}"
+        );
+    }
+
+    assert!(run_line(dir.path(), "man --output-dir .").status.success());
+    let page = fs::read_to_string(dir.path().join("op-conductor-init-verify.1")).unwrap();
+    assert!(page.contains("state\\-dir"), "{page}");
+    assert_eq!(
+        run_line(dir.path(), "man --output-dir nowhere")
+            .status
+            .code(),
+        Some(2)
+    );
+}

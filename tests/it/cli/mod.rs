@@ -1,0 +1,17 @@
+//! Tests of behaviour that all subcommands share: help, arguments, environment variables and
+//! output.
+
+mod closed_pipe;
+mod completions;
+mod dash_ids;
+mod environment_variables;
+mod file_permissions;
+mod help;
+mod input_variants;
+mod output_escaping;
+mod path_urls;
+mod quiet;
+mod read_only;
+mod secrets;
+mod unusual_environment;
+mod usage_errors;

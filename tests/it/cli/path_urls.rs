@@ -1,0 +1,62 @@
+//! A URL that is given where a path is expected is either a local `file:` URL, or refused.
+
+use std::fs;
+
+use crate::common::state::{cluster, run_in, tree};
+use crate::common::temp_dir;
+
+#[test]
+fn every_form_of_a_local_file_url_names_its_path() {
+    let dir = temp_dir();
+    cluster(dir.path());
+    for (number, prefix) in ["file:", "file://", "file://localhost", "FILE://"]
+        .into_iter()
+        .enumerate()
+    {
+        let url = format!("{prefix}{}/my%20backups{number}", dir.path().display());
+        let (status, _, stderr) = run_in(dir.path(), &["backup", "state", &url]);
+        assert_eq!(status, 0, "{url}: {stderr}");
+        assert!(
+            dir.path().join(format!("my backups{number}")).is_dir(),
+            "{url}"
+        );
+    }
+    assert!(!dir.path().join("file:").exists());
+}
+
+#[test]
+fn any_other_url_is_refused_and_creates_nothing() {
+    let dir = temp_dir();
+    cluster(dir.path());
+    let before = tree(dir.path());
+    for url in [
+        "file://host/raft",
+        "file:raft",
+        "s3://bucket/raft",
+        "s3:/bucket",
+        "https://127.0.0.1/raft",
+    ] {
+        for line in [
+            "backup state",
+            "generate --nodes a:1 --server-ids a --initial-leader a --output-dir",
+            "compact state/a --output-dir",
+            "verify state --junit",
+        ] {
+            let args: Vec<&str> = line.split(' ').chain([url]).collect();
+            assert_eq!(run_in(dir.path(), &args).0, 2, "{args:?}");
+        }
+    }
+    assert!(tree(dir.path()) == before, "{:?}", tree(dir.path()).keys());
+}
+
+#[test]
+fn directory_named_like_a_url_is_used_only_with_an_explicit_relative_path() {
+    let dir = temp_dir();
+    cluster(dir.path());
+    fs::create_dir_all(dir.path().join("s3:/bucket")).unwrap();
+    assert_eq!(run_in(dir.path(), &["backup", "state", "s3://bucket"]).0, 2);
+    assert_eq!(
+        run_in(dir.path(), &["backup", "state", "./s3:/bucket"]).0,
+        0
+    );
+}

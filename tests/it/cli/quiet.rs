@@ -1,0 +1,86 @@
+//! Tests of `--quiet`, which suppresses everything except errors.
+
+use std::fs;
+
+use crate::common::command::{command, shown};
+use crate::common::temp_dir;
+use crate::fixtures::command_line::{run_line, stderr_text};
+use crate::fixtures::sample_state::run_generate;
+/// The result of [`shown`] for a command that succeeds and prints nothing.
+const SILENT_SUCCESS: &str = "exit 0\n-- stdout\n-- stderr\n";
+
+#[test]
+fn failing_command_prints_only_its_errors_and_result() {
+    let dir = temp_dir();
+    run_generate(dir.path(), &[]);
+    assert!(
+        run_line(dir.path(), "backup -q raft-state backups")
+            .status
+            .success()
+    );
+
+    // Corrupt one server, both in the state and in its backup.
+    let backup = fs::read_dir(dir.path().join("backups"))
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
+    for state in [&dir.path().join("raft-state"), &backup] {
+        fs::write(state.join("sequencer-2/raft-log.db"), "no database").unwrap();
+    }
+
+    let verify_backup = format!("backups verify {}", backup.display());
+    for line in [
+        "verify raft-state",
+        "verify raft-state --format json",
+        &verify_backup,
+    ] {
+        let output = run_line(dir.path(), &format!("{line} -q"));
+        let stderr = stderr_text(&output);
+        assert!(
+            output.status.code() == Some(1) && output.stdout.is_empty(),
+            "{line}: {}",
+            shown(&output)
+        );
+        assert!(
+            stderr.contains("error[") && stderr.contains("FAILED: "),
+            "{line}: {stderr}"
+        );
+        assert!(
+            !stderr.contains("warning[") && !stderr.contains("sequencer-3  "),
+            "{line}: {stderr}"
+        );
+    }
+}
+
+#[test]
+fn quiet_keeps_the_exit_status_and_errors() {
+    let dir = temp_dir();
+    let output = run_generate(dir.path(), &["--quiet", "--nonvoters", "sequencer-3"]);
+    assert_eq!(shown(&output), SILENT_SUCCESS);
+    for subcommand in ["verify", "info", "log stats"] {
+        let line = format!("{subcommand} -q --state-dir raft-state/sequencer-1");
+        assert_eq!(
+            shown(&run_line(dir.path(), &line)),
+            SILENT_SUCCESS,
+            "{subcommand}"
+        );
+    }
+
+    let failed = run_line(dir.path(), "verify -q --state-dir nowhere");
+    assert_eq!(failed.status.code(), Some(2));
+    assert!(
+        stderr_text(&failed).starts_with("error: "),
+        "{}",
+        stderr_text(&failed)
+    );
+}
+
+#[test]
+fn quiet_omits_the_note_about_op_cdtr_variables() {
+    let dir = temp_dir();
+    let mut command = command(dir.path(), &["explain", "BOLT-001", "--quiet"]);
+    let output = command.env("OP_CDTR_NODES", "a:1").output().unwrap();
+    assert_eq!(shown(&output), SILENT_SUCCESS);
+}

@@ -1,0 +1,134 @@
+//! Commands in an unusual process environment: variables that are not UTF-8, and no way to start a
+//! thread.
+
+use std::ffi::OsStr;
+use std::net::TcpListener;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::process::{Command, Output};
+
+use crate::common::command::{command, shown};
+use crate::common::state::cluster;
+use crate::common::temp_dir;
+use crate::fixtures::execution_client::start_execution_client;
+
+fn command_line(dir: &Path, line: &str) -> Command {
+    command(dir, &line.split(' ').collect::<Vec<_>>())
+}
+
+/// Runs a command in which every attempt to start a thread fails, because no stack of that size can
+/// be mapped.
+fn run_without_threads(dir: &Path, line: &str) -> Output {
+    command_line(dir, line)
+        .env("RUST_MIN_STACK", (1_u64 << 60).to_string())
+        .output()
+        .unwrap()
+}
+
+/// Returns the URL of a server that closes every connection without a response.
+fn start_unresponsive_server() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for connection in listener.incoming() {
+            drop(connection);
+        }
+    });
+    url
+}
+
+#[test]
+fn non_utf8_variable_changes_no_exit_status() {
+    let dir = temp_dir();
+    cluster(dir.path());
+    assert!(
+        command_line(dir.path(), "backup state backups")
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+    let latin1 = OsStr::from_bytes(b"caf\xe9");
+    for line in [
+        "verify state",
+        "info state",
+        "recover plan state",
+        "restore backups new --dry-run",
+    ] {
+        let expected = command_line(dir.path(), line)
+            .output()
+            .unwrap()
+            .status
+            .code();
+        let variables = [
+            (OsStr::new("X"), latin1),
+            (latin1, OsStr::new("x")),
+            (OsStr::new("OP_CONDUCTOR_X"), latin1),
+        ];
+        let output = command_line(dir.path(), line)
+            .envs(variables)
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), expected, "{line}: {}", shown(&output));
+    }
+}
+
+#[test]
+fn execution_client_is_queried_without_threads() {
+    let dir = temp_dir();
+    let url = start_execution_client(vec![
+        serde_json::from_str(include_str!("../../vectors/payload/v3.block.json")).unwrap(),
+    ]);
+    for url in [url.clone(), url.replace("127.0.0.1", "localhost")] {
+        let line = format!(
+            "generate --nodes a:1 --server-ids a --initial-leader a --dry-run --execution-rpc {url}"
+        );
+        let output = run_without_threads(dir.path(), &line);
+        assert!(output.status.success(), "{}", shown(&output));
+    }
+}
+
+#[test]
+fn unreachable_servers_give_the_same_exit_status_without_threads() {
+    let dir = temp_dir();
+    let url = start_unresponsive_server();
+    let generate = "generate --nodes a:1,b:1 --server-ids a,b --initial-leader a --only a --if-absent --output-dir new";
+    for line in [
+        format!("verify {url}"),
+        format!("{generate} --peer-rpc {url}"),
+    ] {
+        let expected = command_line(dir.path(), &line)
+            .output()
+            .unwrap()
+            .status
+            .code();
+        let output = run_without_threads(dir.path(), &line);
+        assert_eq!(output.status.code(), expected, "{line}: {}", shown(&output));
+    }
+}
+
+#[test]
+fn local_server_is_checked_without_threads() {
+    let dir = temp_dir();
+    cluster(dir.path());
+    // A stopped server is only inspected further if its state has an error.
+    std::fs::write(dir.path().join("state/a/raft-log.db"), "not a database").unwrap();
+    let mut verify = command_line(dir.path(), "verify state/a --format json");
+    verify
+        .env("OP_CONDUCTOR_RAFT_SERVER_ID", "a")
+        .env("OP_CONDUCTOR_RAFT_STORAGE_DIR", dir.path().join("state"));
+    let output = verify
+        .env("RUST_MIN_STACK", (1_u64 << 60).to_string())
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(1), "{}", shown(&output));
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(!report["live"].as_array().unwrap().is_empty(), "{report}");
+}
+
+#[cfg(feature = "gate")]
+#[test]
+fn gate_is_inconclusive_without_threads() {
+    let output = run_without_threads(temp_dir().path(), "gate --state-dir missing");
+    assert_eq!(output.status.code(), Some(2), "{}", shown(&output));
+}

@@ -1,0 +1,112 @@
+//! Tests of invalid arguments, which are reported with exit status 2.
+
+use insta::assert_snapshot;
+
+use crate::common::command::{run, shown};
+use crate::common::temp_dir;
+use crate::fixtures::command_line::{file_names, run_line, split_args, stderr_text, stdout_json};
+use crate::fixtures::sample_state::{generate_abc, run_generate};
+#[test]
+fn all_errors_in_the_member_list_are_reported_together() {
+    let args = split_args("generate --nodes a:0,a --server-ids x,../y,X --initial-leader z");
+    let dir = temp_dir();
+    assert_snapshot!(shown(&run(dir.path(), &args)));
+    assert_eq!(file_names(dir.path()), Vec::<String>::new());
+}
+
+#[test]
+fn unknown_server_in_only_is_a_usage_error() {
+    let dir = temp_dir();
+    for dry_run in ["--dry-run=false", "--dry-run"] {
+        let output = run_generate(dir.path(), &["--only", "sequencer-4", dry_run]);
+        assert_eq!(output.status.code(), Some(2));
+        assert!(
+            stderr_text(&output).starts_with("error: --only: \"sequencer-4\""),
+            "{}",
+            stderr_text(&output)
+        );
+    }
+    assert_eq!(file_names(dir.path()), Vec::<String>::new());
+}
+
+#[test]
+fn invalid_flag_values_are_usage_errors() {
+    for args in [
+        ["--page-size", "4095"],
+        ["--owner", "root"],
+        ["--lock-timeout", "1"],
+        ["--election", "mine"],
+        ["--format", "xml"],
+        ["--initial-term", "-1"],
+        ["--initial-term", "0"],
+        ["--initial-term", "18446744073709551615"],
+        ["--force=perhaps", "--dry-run"],
+    ] {
+        let output = run_generate(temp_dir().path(), &args);
+        assert_eq!(output.status.code(), Some(2), "{args:?}");
+        assert!(stderr_text(&output).starts_with("error: "), "{args:?}");
+    }
+}
+
+#[test]
+fn missing_required_flags_are_listed() {
+    let output = run_line(temp_dir().path(), "generate");
+    assert_eq!(output.status.code(), Some(2));
+    for flag in ["--nodes", "--server-ids", "--initial-leader"] {
+        assert!(stderr_text(&output).contains(flag), "{flag}");
+    }
+}
+
+#[test]
+fn junit_report_cannot_be_sent_to_dash() {
+    let dir = temp_dir();
+    run_generate(dir.path(), &[]);
+    let output = run_line(dir.path(), "verify --state-dir raft-state --junit -");
+    assert_eq!(output.status.code(), Some(2));
+    assert!(
+        stderr_text(&output).contains("'-' for '--junit"),
+        "{}",
+        stderr_text(&output)
+    );
+}
+
+#[test]
+fn hidden_flags_are_not_suggested_for_an_unknown_flag() {
+    for flag in ["--log.levels", "--log.colour"] {
+        let output = run(temp_dir().path(), &["info", flag]);
+        assert_eq!(output.status.code(), Some(2));
+        assert!(
+            !stderr_text(&output).contains("similar"),
+            "{}",
+            stderr_text(&output)
+        );
+    }
+}
+
+#[test]
+fn unsupported_op_cdtr_command_is_reported_as_json() {
+    let output = run_line(temp_dir().path(), "raft edit unsafehead --format json");
+    assert_eq!(output.status.code(), Some(2));
+    let report = stdout_json(&output);
+    assert_eq!(report["error"]["exit_status"], 2);
+}
+
+#[test]
+fn inspection_commands_name_the_invalid_path_or_argument() {
+    let dir = generate_abc();
+    let cases = [
+        &["pages", "raft-state/cluster.json"][..],
+        &["pages", "raft-state"],
+        &["pages", "raft-state/a/raft-log.db", "show", "99"],
+        &["log", "--state-dir", "raft-state"],
+        &["log", "--state-dir", "raft-state/a", "5..3"],
+        &["log", "diff", "raft-state/a", "nowhere"],
+        &["snapshot", "--state-dir", "nowhere"],
+        &["snapshot", "show", "--state-dir", "raft-state/a"],
+    ];
+    assert_snapshot!(
+        cases
+            .map(|args| format!("{args:?}\n{}", shown(&run(dir.path(), args))))
+            .join("\n")
+    );
+}

@@ -1,0 +1,48 @@
+//! Tests of `compact`.
+
+use std::fs;
+
+use insta::assert_snapshot;
+
+use crate::common::command::shown;
+use crate::fixtures::command_line::{file_names, run_line};
+use crate::fixtures::sample_state::server_with_log;
+#[test]
+fn compact_keeps_the_log_and_reports_the_saved_space() {
+    let dir = server_with_log(500, 1_000);
+    fs::copy(
+        dir.path().join("node/raft-log.db"),
+        dir.path().join("node/raft-stable.db"),
+    )
+    .unwrap();
+
+    // Compact into another directory.
+    assert_snapshot!(shown(&run_line(
+        dir.path(),
+        "compact --state-dir node --output-dir small"
+    )));
+    assert_eq!(
+        run_line(dir.path(), "log diff node small/node")
+            .status
+            .code(),
+        Some(0)
+    );
+
+    // Compact in place, without keeping the original.
+    let in_place = run_line(
+        dir.path(),
+        "compact --state-dir node --in-place --discard-replaced --format json",
+    );
+    assert_snapshot!(shown(&in_place));
+    assert_eq!(
+        run_line(dir.path(), "log diff node small/node")
+            .status
+            .code(),
+        Some(0)
+    );
+    assert_eq!(file_names(dir.path()), ["node", "small"]);
+
+    // An existing output is not overwritten.
+    let again = run_line(dir.path(), "compact --state-dir node --output-dir small");
+    assert_snapshot!(shown(&again));
+}

@@ -1,0 +1,124 @@
+//! Tests of `generate` with an output directory that already contains state.
+
+use std::fs;
+use std::fs::Permissions;
+use std::os::unix::fs::{PermissionsExt, symlink};
+
+use insta::assert_snapshot;
+
+use crate::common::command::shown;
+use crate::common::temp_dir;
+use crate::fixtures::cluster::Cluster;
+use crate::fixtures::command_line::{file_names, stderr_text, stdout_text, transcript};
+use crate::fixtures::sample_state::run_generate;
+use crate::replace::journal_identity;
+
+#[test]
+fn identical_state_is_accepted_and_reported() {
+    let dir = temp_dir();
+    run_generate(dir.path(), &[]);
+    let again = shown(&run_generate(dir.path(), &[]));
+    assert_snapshot!(again);
+}
+
+#[test]
+fn different_state_is_refused_with_the_list_of_files() {
+    let dir = temp_dir();
+    run_generate(dir.path(), &[]);
+    fs::write(dir.path().join("raft-state/sequencer-3/raft-log.db"), "x").unwrap();
+    assert_snapshot!(shown(&run_generate(dir.path(), &["--network", "other"])));
+}
+
+#[test]
+fn unreadable_cluster_json_is_an_error_instead_of_a_refusal() {
+    let dir = temp_dir();
+    fs::create_dir(dir.path().join("raft-state")).unwrap();
+    symlink("cluster.json", dir.path().join("raft-state/cluster.json")).unwrap();
+    let output = run_generate(dir.path(), &[]);
+    assert_eq!(output.status.code(), Some(2));
+    assert!(
+        stderr_text(&output).contains("./raft-state/cluster.json: "),
+        "{}",
+        stderr_text(&output)
+    );
+}
+
+#[test]
+fn force_keeps_the_replaced_state_and_leaves_other_directories() {
+    let dir = temp_dir();
+    run_generate(dir.path(), &[]);
+    let state = dir.path().join("raft-state");
+    fs::create_dir(state.join("sequencer-9")).unwrap();
+
+    let output = run_generate(dir.path(), &["--force", "--initial-term", "5"]);
+    let note = stderr_text(&output);
+    assert!(
+        note.starts_with("note: ") && note.contains("sequencer-9") && note.lines().count() == 1,
+        "{note}"
+    );
+
+    // The last line is the command that restores the replaced state.
+    let stdout = stdout_text(&output);
+    let replaced_dir = stdout
+        .lines()
+        .last()
+        .unwrap()
+        .strip_prefix("  op-conductor-init restore ./raft-state/")
+        .unwrap();
+    assert_eq!(
+        file_names(&state.join(replaced_dir)),
+        [
+            ".replacement.json",
+            "cluster.json",
+            "sequencer-1",
+            "sequencer-2",
+            "sequencer-3"
+        ]
+    );
+}
+
+#[test]
+fn interrupted_replacement_counts_as_complete_but_a_refusal_leaves_it() {
+    let dir = temp_dir();
+    let state = dir.path().join("raft-state");
+
+    // Leave a staging directory and a journal, as an interrupted command does.
+    let staging_dir = state.join(".op-conductor-init-x");
+    fs::create_dir_all(staging_dir.join("new/sequencer-1")).unwrap();
+    fs::set_permissions(&staging_dir, Permissions::from_mode(0o700)).unwrap();
+    fs::write(
+        staging_dir.join("new/sequencer-1/raft-log.db"),
+        "interrupted",
+    )
+    .unwrap();
+    let new_identity = journal_identity(&staging_dir.join("new/sequencer-1"));
+    let entries = serde_json::json!([{"name": "sequencer-1", "new": new_identity, "old": null}]);
+    let journal = serde_json::json!({"version": 1, "replaced": ".replaced-1", "entries": entries});
+    fs::write(staging_dir.join("journal.json"), journal.to_string()).unwrap();
+
+    // A refusal does not complete the replacement.
+    assert_snapshot!(shown(&run_generate(dir.path(), &[])));
+    assert_eq!(file_names(&state), [".op-conductor-init-x"]);
+
+    // `--force` completes the replacement first.
+    let forced = run_generate(dir.path(), &["--force"]);
+    assert_eq!(forced.status.code(), Some(0));
+    let stderr = stderr_text(&forced);
+    assert_snapshot!(stderr.lines().next().unwrap());
+    assert!(staging_dir.symlink_metadata().is_err());
+}
+
+#[test]
+fn existing_state_is_reported_with_the_available_options() {
+    let cluster = Cluster::new();
+    let generate = "generate --server-ids a,b --nodes a:1,b:1 --initial-leader a --output-dir .";
+    let with_other_term = format!("{generate} --initial-term 9");
+    let lines = [
+        generate,
+        generate,
+        &with_other_term,
+        "generate --members cluster.json --server-ids a --nodes a:1 --dry-run",
+    ];
+    let text = transcript(cluster.path(), &lines);
+    assert_snapshot!(text);
+}

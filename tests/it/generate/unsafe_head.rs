@@ -1,0 +1,431 @@
+//! Tests of how `generate` reads the unsafe head from a file or from an execution client.
+
+use std::io::{Read, Write};
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::{Command, Output};
+use std::sync::Arc;
+use std::{fs, thread};
+
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::common::temp_dir;
+use crate::fixtures::command_line::{split_args, stderr_text, stdout_text};
+
+const PAYLOAD_VECTORS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload");
+
+const TLS_VECTORS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/tls");
+const BLOCK_100_HASH: &str = "0xe3ce35f52438d7c1d40f27a23745c2e694d07a2a4f2dc074b9682f41e339f96d";
+
+/// Runs `generate --dry-run` for one server, with additional arguments and environment variables.
+fn dry_run(args: &[&str], variables: &[(&str, &str)]) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
+    command.env_clear().envs(variables.iter().copied());
+    command.args(split_args(
+        "generate --dry-run --nodes a:1 --server-ids a --initial-leader a",
+    ));
+    command.args(args).output().unwrap()
+}
+
+fn utf8(bytes: &[u8]) -> String {
+    String::from_utf8(bytes.to_vec()).unwrap()
+}
+
+fn read_vector(name: &str) -> String {
+    fs::read_to_string(Path::new(PAYLOAD_VECTORS).join(name)).unwrap()
+}
+
+/// Starts a server that responds to each request with the next of `blocks`, and returns its URL.
+fn serve_blocks(blocks: Vec<String>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    thread::spawn(move || {
+        for block in blocks {
+            let (mut stream, _) = listener.accept().unwrap();
+            let mut request = [0; 4096];
+            let mut len = 0;
+            while !utf8(&request[..len]).contains("\"params\"") {
+                len += stream.read(&mut request[len..]).unwrap();
+            }
+            let body = format!(r#"{{"jsonrpc":"2.0","id":1,"result":{block}}}"#);
+            write!(
+                stream,
+                "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
+                body.len()
+            )
+            .unwrap();
+        }
+    });
+    url
+}
+
+/// Starts an HTTPS server that responds with block 100, and returns its URL. Its certificate is
+/// signed by the private authority in `ca.pem`.
+fn serve_block_over_tls() -> String {
+    let tls_dir = Path::new(TLS_VECTORS);
+    let chain = vec![CertificateDer::from_pem_file(tls_dir.join("server.pem")).unwrap()];
+    let key = PrivateKeyDer::from_pem_file(tls_dir.join("server.key")).unwrap();
+    let config = ServerConfig::builder()
+        .with_no_client_auth()
+        .with_single_cert(chain, key)
+        .unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let body = format!(
+        r#"{{"jsonrpc":"2.0","id":1,"result":{}}}"#,
+        read_vector("v3.block.json")
+    );
+
+    thread::spawn(move || {
+        for tcp in listener.incoming().flatten() {
+            let connection = ServerConnection::new(Arc::new(config.clone())).unwrap();
+            let mut stream = StreamOwned::new(connection, tcp);
+            // A client that does not trust the certificate sends no request.
+            if stream.read(&mut [0; 4096]).is_ok() {
+                write!(
+                    stream,
+                    "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
+                    body.len()
+                )
+                .unwrap();
+                // Closing the socket with unread request bytes would reset the connection.
+                _ = stream
+                    .flush()
+                    .and_then(|()| stream.read_to_end(&mut Vec::new()));
+            }
+        }
+    });
+    format!("https://localhost:{port}")
+}
+
+/// Returns the JSON of block `number` of a chain that has one block per second and produced block
+/// 100 at the Unix time `now`. The hash of the block is not valid.
+fn recent_block(number: u64, now: u64) -> String {
+    let mut block: Value = serde_json::from_str(&read_vector("v3.block.json")).unwrap();
+    block["number"] = format!("{number:#x}").into();
+    block["hash"] = format!("{number:#066x}").into();
+    block["parentHash"] = format!("{:#066x}", number - 1).into();
+    block["timestamp"] = format!("{:#x}", now + number - 100).into();
+    block.to_string()
+}
+
+/// Writes a file, and returns the `@PATH` argument that refers to it.
+fn file_argument(dir: &TempDir, name: &str, content: impl AsRef<[u8]>) -> String {
+    let path = dir.path().join(name);
+    fs::write(&path, content).unwrap();
+    format!("@{}", path.display())
+}
+
+/// Returns the name and the content of files in which editors, shells and gzip have saved `line`.
+fn encoded_variants(line: &str) -> [(&'static str, Vec<u8>); 4] {
+    let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    gzip.write_all(line.as_bytes()).unwrap();
+    [
+        ("mark", format!("\u{feff}{line}").into_bytes()),
+        (
+            "utf16",
+            format!("\u{feff}{line}")
+                .encode_utf16()
+                .flat_map(u16::to_le_bytes)
+                .collect(),
+        ),
+        ("quotes", format!("\"{}\"\r\n", line.trim()).into_bytes()),
+        ("gzip", gzip.finish().unwrap()),
+    ]
+}
+
+/// Returns the error of a request to a host that does not exist. The error names the proxy, if one
+/// was used.
+fn connection_error(variables: &[(&str, &str)]) -> String {
+    stderr_text(&dry_run(
+        &["--execution-rpc", "http://client.invalid:8545"],
+        variables,
+    ))
+}
+
+/// No server would ever start sequencing if the stored head were not the latest block.
+#[test]
+fn head_of_a_chain_that_is_producing_blocks_is_refused() {
+    let now = std::time::SystemTime::now()
+        .duration_since(std::time::UNIX_EPOCH)
+        .unwrap()
+        .as_secs();
+
+    for (next_head, status) in [(101, 1), (100, 0)] {
+        let url = serve_blocks(vec![
+            recent_block(100, now),
+            recent_block(99, now),
+            recent_block(next_head, now),
+        ]);
+        let output = dry_run(&["--execution-rpc", &url, "--no-hash-check"], &[]);
+        let error = stderr_text(&output);
+        assert_eq!(output.status.code(), Some(status), "{error}");
+        assert_eq!(
+            error.contains("block 101") && error.contains("block 100"),
+            status == 1,
+            "{error}"
+        );
+        assert_eq!(
+            error.contains("hint: ") && error.contains("handover"),
+            status == 1,
+            "{error}"
+        );
+    }
+
+    // A block that is selected explicitly is accepted.
+    let url = serve_blocks(vec![recent_block(100, now)]);
+    let output = dry_run(
+        &["--execution-rpc", &url, "--no-hash-check", "--block", "100"],
+        &[],
+    );
+    assert!(output.status.success(), " {}", stderr_text(&output));
+}
+
+#[test]
+fn proxy_is_used_for_remote_hosts_but_not_for_loopback() {
+    let output = dry_run(
+        &[
+            "--execution-rpc",
+            &serve_blocks(vec![read_vector("v3.block.json")]),
+        ],
+        &[("HTTP_PROXY", "http://127.0.0.1:1")],
+    );
+    assert!(
+        stdout_text(&output).contains(BLOCK_100_HASH),
+        "{}",
+        stderr_text(&output)
+    );
+
+    let remote = dry_run(
+        &["--execution-rpc", "http://192.0.2.1/key"],
+        &[("HTTP_PROXY", "http://u:p@127.0.0.1:1")],
+    );
+    let error = stderr_text(&remote);
+    assert!(error.contains("http://192.0.2.1/..."), "{error}");
+    assert!(error.contains("http://127.0.0.1:1"), "{error}");
+}
+
+#[test]
+fn hash_check_cannot_be_disabled_by_a_variable() {
+    let block = read_vector("v3.block.json");
+    let dir = temp_dir();
+    let path = dir.path().join("block.json");
+    fs::write(
+        &path,
+        block.replace("\"gasUsed\": \"0xb741\"", "\"gasUsed\": \"0xb742\""),
+    )
+    .unwrap();
+    let path = path.to_str().unwrap();
+
+    let refused = dry_run(
+        &["--unsafe-head", path],
+        &[("OP_CONDUCTOR_INIT_NO_HASH_CHECK", "true")],
+    );
+    assert_eq!(refused.status.code(), Some(2));
+    let error = stderr_text(&refused);
+    assert!(
+        error.contains(&format!("\nerror: --unsafe-head {path}: "))
+            && error.contains(BLOCK_100_HASH),
+        "{error}"
+    );
+    assert!(
+        error.starts_with("warning: ") && error.contains("OP_CONDUCTOR_INIT_NO_HASH_CHECK"),
+        "{error}"
+    );
+    assert!(
+        error.contains("hint: ") && error.contains("--no-hash-check"),
+        "{error}"
+    );
+
+    // Only the flag disables the check.
+    assert!(
+        dry_run(&["--unsafe-head", path, "--no-hash-check"], &[])
+            .status
+            .success()
+    );
+}
+
+#[test]
+fn invalid_header_is_not_shown_in_the_error() {
+    for header in ["secret", "se cret: secret", "A: sec\nret"] {
+        let output = dry_run(
+            &[
+                "--execution-rpc",
+                "http://127.0.0.1:1",
+                "--rpc-header",
+                "A: b",
+                "--rpc-header",
+                header,
+            ],
+            &[],
+        );
+        let error = stderr_text(&output);
+        assert_eq!(output.status.code(), Some(2), "{error}");
+        assert!(
+            error.starts_with("error: --rpc-header: header 2"),
+            "{error}"
+        );
+        assert!(!error.contains("cret"), "{error}");
+    }
+}
+
+#[test]
+fn url_and_headers_can_be_read_from_files() {
+    let dir = temp_dir();
+
+    let url = file_argument(
+        &dir,
+        "url",
+        format!("{}\n", serve_blocks(vec![read_vector("v3.block.json")])),
+    );
+    let headers = file_argument(&dir, "headers", "\nX-Key: secret\nX-Other: secret\n");
+    let output = dry_run(&["--execution-rpc", &url, "--rpc-header", &headers], &[]);
+    assert!(
+        stdout_text(&output).contains(BLOCK_100_HASH),
+        "{}",
+        stderr_text(&output)
+    );
+
+    // The file may be compressed or have another encoding.
+    for (name, bytes) in encoded_variants(&format!(
+        "{}\n",
+        serve_blocks(vec![read_vector("v3.block.json"); 4])
+    )) {
+        let url = file_argument(&dir, name, bytes);
+        let output = dry_run(&["--execution-rpc", &url], &[]);
+        assert!(
+            stdout_text(&output).contains(BLOCK_100_HASH),
+            "{name}: {}",
+            stderr_text(&output)
+        );
+    }
+
+    // An invalid file is reported without its content.
+    let invalid_headers = file_argument(&dir, "wrong", "X-Key: secret\nno header of secret\n");
+    for (flag, value, expected) in [
+        (
+            "--execution-rpc",
+            "@absent".to_owned(),
+            "absent: No such file",
+        ),
+        (
+            "--execution-rpc",
+            file_argument(&dir, "two", "http://127.0.0.1:1\nhttp://127.0.0.1:1"),
+            "/two: ",
+        ),
+        (
+            "--execution-rpc",
+            file_argument(&dir, "empty", "\n"),
+            "/empty",
+        ),
+        ("--rpc-header", invalid_headers, "--rpc-header: header 2"),
+    ] {
+        let other_flags = if flag == "--rpc-header" {
+            &["--execution-rpc", "http://127.0.0.1:1"][..]
+        } else {
+            &[]
+        };
+        let output = dry_run(&[&[flag, &value], other_flags].concat(), &[]);
+        let error = stderr_text(&output);
+        assert!(
+            output.status.code() == Some(2)
+                && error.contains(expected)
+                && !error.contains("secret"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn block_or_header_without_an_execution_client_is_a_usage_error() {
+    let file = format!("{PAYLOAD_VECTORS}/v3.ssz");
+    for extra in [["--block", "5"], ["--rpc-header", "A: b"]] {
+        for source in [&["--unsafe-head", &file][..], &[]] {
+            let output = dry_run(&[source, &extra].concat(), &[]);
+            assert_eq!(output.status.code(), Some(2));
+            let error = stderr_text(&output);
+            let related_flag = if source.is_empty() {
+                "--execution-rpc"
+            } else {
+                "--unsafe-head"
+            };
+            assert!(
+                error.contains(extra[0]) && error.contains(related_flag),
+                "{error}"
+            );
+        }
+    }
+
+    // An empty variable does not count as `--block`.
+    assert!(
+        dry_run(
+            &["--unsafe-head", &file],
+            &[("OP_CONDUCTOR_INIT_GENERATE_BLOCK", "")]
+        )
+        .status
+        .success()
+    );
+}
+
+#[test]
+fn block_that_op_conductor_cannot_store_completely_is_accepted_with_a_warning() {
+    for extension in ["ssz", "engine.json", "block.json"] {
+        let output = dry_run(
+            &[
+                "--unsafe-head",
+                &format!("{PAYLOAD_VECTORS}/v3-isthmus.{extension}"),
+            ],
+            &[],
+        );
+        let stderr = stderr_text(&output);
+        assert!(output.status.success(), "{extension}: {stderr}");
+        assert!(stderr.starts_with("warning: "), "{extension}: {stderr}");
+    }
+}
+
+#[test]
+fn proxy_variables_and_no_proxy_are_honoured() {
+    let proxy_url = "http://127.0.0.1:1";
+
+    for name in ["ALL_PROXY", "all_proxy", "HTTP_PROXY", "http_proxy"] {
+        let proxy = (name, proxy_url);
+        let error = connection_error(&[proxy]);
+        assert!(error.contains(proxy_url), "{name}: {error}");
+        let error = connection_error(&[proxy, ("NO_PROXY", "client.invalid")]);
+        assert!(
+            error.contains("http://client.invalid") && !error.contains(proxy_url),
+            "{name}: {error}"
+        );
+    }
+
+    // `HTTPS_PROXY` does not apply to an `http` URL.
+    let error = connection_error(&[("HTTPS_PROXY", "http://127.0.0.1:1")]);
+    assert!(
+        error.contains("http://client.invalid") && !error.contains(proxy_url),
+        " {error}"
+    );
+}
+
+/// The variable is the one that curl uses for the certificate of a private authority.
+#[test]
+fn https_trusts_the_authority_in_ssl_cert_file() {
+    let url = serve_block_over_tls();
+    let args = ["--execution-rpc", url.as_str()];
+
+    let trusted = dry_run(
+        &args,
+        &[("SSL_CERT_FILE", &format!("{TLS_VECTORS}/ca.pem"))],
+    );
+    assert!(
+        stdout_text(&trusted).contains(BLOCK_100_HASH),
+        "{}",
+        stderr_text(&trusted)
+    );
+
+    let error = stderr_text(&dry_run(&args, &[]));
+    assert!(error.contains("UnknownIssuer"), "{error}");
+}

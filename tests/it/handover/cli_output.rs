@@ -1,0 +1,182 @@
+//! Tests of the messages, the JSON output and the exit status of the `handover` command.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::thread;
+use std::time::Duration;
+
+use insta::assert_snapshot;
+use op_conductor_init::handover::{Cause, Error};
+use serde_json::Value;
+
+use super::mock_network::{FROM_ARG, TO_ARG};
+use super::mock_state::{Fault, Role};
+use super::{MockNetwork, run_program};
+use crate::common::command::command;
+use crate::fixtures::command_line::{stderr_text, stdout_json, stdout_text};
+use crate::schemas::assert_matches_schema;
+
+/// Replaces each run of whitespace with one space.
+fn collapse_whitespace(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// Runs the program, and returns the hint of its error.
+fn error_hint(args: &[String]) -> String {
+    let stderr = stderr_text(&run_program(args));
+    let (_, hint) = stderr.split_once("hint: ").unwrap();
+    hint.to_owned()
+}
+
+/// Runs `handover --format json`, checks the exit status and the schema, and returns the output.
+fn run_with_json(network: &MockNetwork, extra_args: &[&str], expected_status: i32) -> Value {
+    let mut args = network.handover_args();
+    args.extend(
+        ["--format", "json"]
+            .iter()
+            .chain(extra_args)
+            .map(ToString::to_string),
+    );
+    let output = run_program(&args);
+    assert_eq!(
+        output.status.code(),
+        Some(expected_status),
+        "{}",
+        stderr_text(&output)
+    );
+
+    let json = stdout_json(&output);
+    assert_matches_schema("handover", &json);
+    json
+}
+
+#[test]
+fn hint_for_two_active_sequencers_stops_the_one_without_a_leading_conductor() {
+    let network = MockNetwork::with(|state| state.active = [true; 2]);
+    let hint = error_hint(&network.handover_args());
+    assert!(
+        hint.contains(network.url(Role::Single)) && !hint.contains(network.url(Role::Leader)),
+        "{hint}"
+    );
+}
+
+#[test]
+fn error_reports_the_current_sequencing_status() {
+    let network = MockNetwork::with(|state| {
+        state.active = [false; 2];
+        state.healthy[1] = false;
+    });
+    network.state().unresponsive = Some((Role::Leader, Fault::Crash));
+
+    let stderr = stderr_text(&run_program(&network.handover_args()));
+
+    // The first line has the operating system's message, and the width of the table depends on the
+    // ports.
+    let mut status = String::new();
+    for line in stderr.lines().skip(1) {
+        status += &collapse_whitespace(line);
+        status += "\n";
+    }
+    for role in [Role::Single, Role::Leader, Role::Conductor, Role::Follower] {
+        status = status.replace(&format!("{} ", network.url(role)), &format!("{role:?}: "));
+    }
+    assert_snapshot!(status);
+}
+
+#[test]
+fn hint_for_a_rejected_start_depends_on_the_reason() {
+    let unreachable_conductor = MockNetwork::with(|state| state.is_conductor_unreachable = true);
+    let hint = error_hint(&unreachable_conductor.handover_args());
+    assert!(
+        hint.contains("--conductor.rpc") && !hint.contains("--sequencer.enabled"),
+        "{hint}"
+    );
+
+    let disabled = MockNetwork::ready_for(Role::Single);
+    disabled.state().is_single_disabled = true;
+    let mut rollback_args = disabled.handover_args();
+    rollback_args.swap(FROM_ARG, TO_ARG);
+    let hint = error_hint(&rollback_args);
+    assert!(
+        hint.contains("--sequencer.enabled") && !hint.contains("--conductor.rpc"),
+        "{hint}"
+    );
+}
+
+/// The command cannot know whether an earlier run was killed or the flags are swapped, and a script
+/// that repeats the command must succeed.
+#[test]
+fn handover_to_the_active_sequencer_succeeds_and_mentions_the_flags() {
+    let network = MockNetwork::new();
+    let mut args = network.handover_args();
+    args.swap(FROM_ARG, TO_ARG);
+    let dry_run_args = [&args[..], &["--dry-run".to_owned()]].concat();
+
+    for args in [dry_run_args, args] {
+        let output = run_program(&args);
+        let stdout = collapse_whitespace(&stdout_text(&output));
+        assert_eq!(output.status.code(), Some(0), "{stdout}");
+        assert!(
+            stdout.starts_with("OK:") && stdout.contains("--from") && stdout.contains("--to"),
+            "{stdout}"
+        );
+        assert_eq!(network.active_sequencers(), [Role::Single]);
+    }
+}
+
+#[test]
+fn json_has_the_steps_the_first_block_and_the_error() {
+    let network = MockNetwork::new();
+    assert_eq!(
+        run_with_json(&network, &["--dry-run"], 0)["calls"][0]["method"],
+        "admin_stopSequencer"
+    );
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+
+    let result = run_with_json(&network, &[], 0);
+    assert_eq!(
+        (&result["is_done"], &result["steps"][0]["what"]),
+        (&true.into(), &"admin_stopSequencer".into())
+    );
+    assert!(result["first_block"]["number"].as_u64().unwrap() > 7);
+
+    let both_active = MockNetwork::with(|state| state.active = [true; 2]);
+    assert_eq!(
+        run_with_json(&both_active, &[], 2)["error"]["exit_status"],
+        2
+    );
+}
+
+#[test]
+fn ctrl_c_leaves_the_old_sequencer_active() {
+    // The command waits for a block that never comes.
+    let network = MockNetwork::with(|state| state.stuck_node = Some(Role::Single));
+    let args = network.handover_args();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let child = command(Path::new("."), &args)
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+
+    while network.state().calls.len() < 40 {
+        thread::sleep(Duration::from_millis(10));
+    }
+    rustix::process::kill_process(
+        rustix::process::Pid::from_child(&child),
+        rustix::process::Signal::INT,
+    )
+    .unwrap();
+
+    let output = child.wait_with_output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert_eq!(output.status.code(), Some(130), "{stderr}");
+    let expected = Error::Kept {
+        url: network.url(Role::Single).to_owned(),
+        cause: Box::new(Cause::Interrupted),
+    };
+    assert!(
+        stderr.contains(expected.to_string().lines().next().unwrap()),
+        "{stderr}"
+    );
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+}

@@ -1,0 +1,206 @@
+//! Tests of the checks that `handover` makes before it changes anything.
+
+use op_conductor_init::handover::nodes::{Conductor, OpNode};
+use op_conductor_init::handover::{Cause, Error, Nodes, dry_run};
+
+use super::mock_network::{CONDUCTOR_ARG, FOLLOWER_ARG, FROM_ARG, TO_ARG};
+use super::mock_state::{NetworkState, Role, RpcCall};
+use super::{LONG_TIMEOUT, MockNetwork, SHORT_TIMEOUT, run_handover, run_program};
+use crate::fixtures::command_line::stderr_text;
+
+/// Asserts that a handover is refused with `expected_hint` after `change`, without starting or
+/// stopping a sequencer. Returns the error.
+fn assert_refused(expected_hint: &str, change: impl FnOnce(&mut NetworkState)) -> Error {
+    let network = MockNetwork::with(change);
+    let active_before = network.active_sequencers();
+
+    let error = run_handover(&network, Role::Leader, LONG_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
+
+    assert!(
+        error.hint().unwrap().contains(expected_hint),
+        "{error}: {:?}",
+        error.hint()
+    );
+    assert_eq!(network.active_sequencers(), active_before, "{error}");
+    let calls = &network.state().calls;
+    assert!(
+        !calls.iter().any(RpcCall::starts_or_stops_sequencer),
+        "{error}: {calls:?}"
+    );
+    error
+}
+
+#[test]
+fn failed_precondition_is_refused_before_anything_changes() {
+    let error = assert_refused("URL", |state| state.conductor_genesis = 9);
+    assert!(matches!(error, Error::OtherChain { .. }), "{error:?}");
+
+    let error = assert_refused("--execution.rpc", |state| {
+        state.client_error = Some("401 Unauthorized")
+    });
+    assert!(matches!(error, Error::NoClient { .. }), "{error:?}");
+
+    let error = assert_refused("--conductor.rpc", |state| {
+        state.is_conductor_unreachable = true
+    });
+    assert!(matches!(error, Error::NoStart { .. }), "{error:?}");
+
+    let error = assert_refused("conductor_transferLeaderToServer", |state| {
+        state.is_follower_leader = true
+    });
+    assert!(
+        matches!(&error, Error::NotLeader { leader, .. } if leader == "c"),
+        "{error:?}"
+    );
+
+    let error = assert_refused("admin_stopSequencer", |state| state.active = [true; 2]);
+    assert!(matches!(error, Error::BothActive { .. }), "{error:?}");
+
+    let error = assert_refused("conductor_sequencerHealthy", |state| {
+        state.healthy[1] = false
+    });
+    assert!(matches!(error, Error::Unhealthy { .. }), "{error:?}");
+
+    let error = assert_refused("`handover`", |state| state.stuck_node = Some(Role::Single));
+    assert!(
+        matches!(&error, Error::Kept { cause, .. } if matches!(**cause, Cause::NoBlock { .. })),
+        "{error:?}"
+    );
+
+    let error = assert_refused("--from", |state| {
+        state.active = [false; 2];
+        state.has_third_sequencer = true;
+    });
+    assert!(matches!(error, Error::OtherSequencer), "{error:?}");
+
+    let error = assert_refused("p2p", |state| state.is_leader_behind = true);
+    assert!(
+        matches!(&error, Error::Kept { cause, .. } if matches!(**cause, Cause::Behind { .. })),
+        "{error:?}"
+    );
+}
+
+/// Asserts that the command is refused with the hint of `expected` if the argument at
+/// `duplicate_arg` is any spelling of the URL at `original_arg`.
+fn assert_duplicate_is_refused(
+    network: &MockNetwork,
+    original_arg: usize,
+    duplicate_arg: usize,
+    expected: &Error,
+) {
+    let mut args = network.handover_args();
+    let url = args[original_arg].clone();
+    for spelling in [
+        url.clone(),
+        format!("{url}/"),
+        url.replace("127.0.0.1", "LocalHost"),
+        url.replace("127.0.0.1", "[::1]"),
+    ] {
+        args[duplicate_arg] = spelling;
+        let output = run_program(&args);
+        assert_eq!(output.status.code(), Some(1), "{args:?}");
+        let stderr = stderr_text(&output);
+        assert!(stderr.contains(&expected.hint().unwrap()), "{stderr}");
+    }
+}
+
+#[test]
+fn duplicate_server_is_detected_in_any_spelling_of_its_url() {
+    let network = MockNetwork::new();
+    assert_duplicate_is_refused(
+        &network,
+        FROM_ARG,
+        TO_ARG,
+        &Error::OneNode { url: String::new() },
+    );
+    assert_duplicate_is_refused(
+        &network,
+        CONDUCTOR_ARG,
+        FOLLOWER_ARG,
+        &Error::OneConductor { url: String::new() },
+    );
+    assert_eq!(network.state().calls, [], "no server is queried");
+}
+
+#[test]
+fn wrong_kind_of_server_at_a_url_is_reported() {
+    let network = MockNetwork::new();
+    let nodes = network.nodes(Role::Leader, SHORT_TIMEOUT);
+
+    let to = OpNode::new(network.endpoint(Role::Conductor), SHORT_TIMEOUT);
+    let error = dry_run(&Nodes {
+        to,
+        ..nodes.clone()
+    })
+    .unwrap_err();
+    assert!(
+        matches!(
+            error,
+            Error::OtherProgram {
+                expected: "an op-node",
+                found: "an op-conductor",
+                ..
+            }
+        ),
+        "{error}"
+    );
+
+    let conductors = vec![Conductor::new(
+        network.endpoint(Role::Leader),
+        SHORT_TIMEOUT,
+    )];
+    let error = dry_run(&Nodes {
+        conductors,
+        ..nodes
+    })
+    .unwrap_err();
+    assert!(
+        matches!(
+            error,
+            Error::OtherProgram {
+                expected: "an op-conductor",
+                found: "an op-node",
+                ..
+            }
+        ),
+        "{error}"
+    );
+}
+
+#[test]
+fn op_node_without_sequencer_enabled_is_refused() {
+    let network = MockNetwork::ready_for(Role::Single);
+    network.state().is_single_disabled = true;
+    let error = dry_run(&network.nodes(Role::Single, SHORT_TIMEOUT)).unwrap_err();
+    assert!(
+        error.hint().unwrap().contains("--sequencer.enabled"),
+        "{error}"
+    );
+    assert_eq!(network.active_sequencers(), [Role::Leader], "{error}");
+}
+
+#[test]
+fn dry_run_lists_the_calls_without_making_them() {
+    let network = MockNetwork::new();
+    let calls: Vec<&str> = dry_run(&network.nodes(Role::Leader, SHORT_TIMEOUT))
+        .unwrap()
+        .into_iter()
+        .map(|(_, call)| call)
+        .collect();
+    let expected = [
+        "admin_stopSequencer",
+        "admin_startSequencer",
+        "optimism_outputAtBlock",
+        "conductor_resume",
+        "conductor_resume",
+    ];
+    assert_eq!(calls, expected);
+
+    let received = &network.state().calls;
+    assert!(
+        received
+            .iter()
+            .all(|call| !expected.contains(&call.method.as_str())),
+        "{received:?}"
+    );
+}

@@ -1,0 +1,172 @@
+//! Tests of when `handover` restarts the old sequencer after the new one has failed.
+
+use std::thread;
+
+use op_conductor_init::handover::{Cause, Error, hand_over};
+
+use super::mock_state::{Fault, InjectedFault, Role, RpcCall};
+use super::{
+    LONG_TIMEOUT, LONG_TIMEOUTS, MockNetwork, SHORT_TIMEOUT, TARGETS, Termination, Terminator,
+    assert_handover_completes, run_handover,
+};
+
+/// op-node waits for a block before it stops, unless its op-conductor is not the leader.
+#[test]
+fn stuck_new_sequencer_is_stopped_if_possible() {
+    // An op-node without op-conductor cannot be stopped while it is stuck.
+    let network = MockNetwork::ready_for(Role::Single);
+    network.state().stuck_node = Some(Role::Single);
+    let error = run_handover(&network, Role::Single, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
+    assert!(matches!(error, Error::Stuck { .. }), "{error}");
+    assert_eq!(
+        network.active_sequencers(),
+        [Role::Single],
+        "the old one must not be started"
+    );
+    network.clear_faults();
+    assert_handover_completes(&network, Role::Single, "the op-node is no longer stuck");
+
+    // The leader's op-node can be stopped after a leadership transfer.
+    let network = MockNetwork::with(|state| state.stuck_node = Some(Role::Leader));
+    let error = run_handover(&network, Role::Leader, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
+    assert!(matches!(error, Error::Returned { .. }), "{error}");
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+}
+
+/// Runs a handover in which the new sequencer crashes or hangs right after its start, and returns
+/// the error. A hanging sequencer could continue at any time.
+fn fail_after_start(network: &MockNetwork, to: Role, fault: Fault) -> Error {
+    let call = RpcCall {
+        phase: 1,
+        role: to,
+        method: "admin_startSequencer".to_owned(),
+    };
+    network.state().injected_fault = Some(InjectedFault {
+        call,
+        fault,
+        takes_effect: true,
+        is_permanent: true,
+    });
+
+    // Only a hang needs the short timeout.
+    let call_timeout = if fault == Fault::Crash {
+        LONG_TIMEOUT
+    } else {
+        SHORT_TIMEOUT * 3
+    };
+    let error = run_handover(network, to, call_timeout, SHORT_TIMEOUT * 3).unwrap_err();
+    assert!(
+        !network.state().had_two_sequencers,
+        "{to:?}, {fault:?}: {error}"
+    );
+    error
+}
+
+#[test]
+fn failed_new_sequencer_loses_leadership_before_the_old_one_resumes() {
+    for fault in [Fault::Crash, Fault::Hang] {
+        let network = MockNetwork::ready_for(Role::Leader);
+        let error = fail_after_start(&network, Role::Leader, fault);
+        assert!(matches!(error, Error::Returned { .. }), "{error}");
+        assert!(
+            matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::Fenced { .. })),
+            "{error}"
+        );
+        assert!(network.state().is_follower_leader);
+        assert_eq!(network.active_sequencers(), [Role::Single], "{error}");
+
+        network.clear_faults();
+        assert_handover_completes(&network, Role::Leader, "second attempt");
+    }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the address 127.0.0.2")]
+fn failed_rollback_resumes_the_cluster_only_if_a_remote_port_is_closed() {
+    for (host, fault, old_resumes) in [
+        ("127.0.0.2", Fault::Crash, true),
+        ("127.0.0.1", Fault::Crash, false),
+        ("127.0.0.2", Fault::Hang, false),
+    ] {
+        let network = MockNetwork::on_host(host);
+        network.state().make_cluster_active();
+
+        let error = fail_after_start(&network, Role::Single, fault);
+        assert_eq!(
+            matches!(error, Error::Returned { .. }),
+            old_resumes,
+            "{host}, {fault:?}: {error}"
+        );
+        assert_eq!(
+            network.active_sequencers().contains(&Role::Leader),
+            old_resumes,
+            "{error}"
+        );
+        let hint = error.hint().unwrap();
+        assert!(
+            old_resumes
+                || matches!(error, Error::Unclear { .. }) && hint.contains("admin_startSequencer"),
+            "{hint}"
+        );
+        assert_eq!(
+            network.state().paused,
+            [!old_resumes; 2],
+            "the op-conductors are resumed together with their sequencer"
+        );
+
+        network.clear_faults();
+        assert_handover_completes(&network, Role::Single, "second attempt");
+    }
+}
+
+#[test]
+fn handover_is_rolled_back_if_no_peer_accepts_the_new_blocks() {
+    for to in TARGETS {
+        let network = MockNetwork::ready_for(to);
+        network.state().unsigned_node = Some(to);
+        let error = run_handover(&network, to, LONG_TIMEOUT, SHORT_TIMEOUT * 3).unwrap_err();
+        assert!(
+            error.hint().unwrap().contains("--p2p.sequencer.key"),
+            "{error}"
+        );
+        assert_eq!(network.active_sequencers(), [to.other_node()], "{error}");
+    }
+}
+
+#[test]
+fn unpaused_conductors_start_no_second_sequencer_after_a_rollback() {
+    let network = MockNetwork::with(|state| state.paused = [false; 2]);
+
+    // Interrupt after two pauses, the stop and the start. By then, Raft may have stored a block of
+    // the new sequencer.
+    let watcher = Terminator::new(4, Termination::Signal);
+    let outcome = hand_over(
+        &network.nodes(Role::Leader, LONG_TIMEOUT),
+        LONG_TIMEOUTS,
+        &watcher,
+    );
+    thread::sleep(SHORT_TIMEOUT / 4);
+
+    assert!(
+        matches!(outcome, Err(Error::Returned { .. })),
+        "{outcome:?}"
+    );
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+    assert_handover_completes(&network, Role::Leader, "second attempt");
+}
+
+#[test]
+fn sequencer_managed_by_its_conductor_is_not_rolled_back() {
+    let network = MockNetwork::with(|state| {
+        state.make_cluster_active();
+        state.stuck_node = Some(Role::Leader);
+    });
+    let error = run_handover(&network, Role::Leader, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
+    assert!(matches!(error, Error::Silent { .. }), "{error}");
+    assert_eq!(network.active_sequencers(), [Role::Leader]);
+    let calls = &network.state().calls;
+    assert!(
+        !calls.iter().any(RpcCall::starts_or_stops_sequencer),
+        "{calls:?}"
+    );
+}

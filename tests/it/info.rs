@@ -1,0 +1,168 @@
+//! Tests of `info`, which summarises the stored state of a server or a cluster.
+
+use std::fs;
+use std::path::Path;
+
+use insta::assert_snapshot;
+use op_conductor_init::raft::{LogType, Suffrage};
+
+use crate::common::command::{run, shown};
+use crate::common::state::{V3_FILE, append};
+use crate::common::temp_dir;
+use crate::fixtures::cluster::{ABC, Cluster, block, members_with_suffrage, noops, zero_log_metas};
+use crate::fixtures::command_line::{run_line, stdout_json, stdout_text, transcript};
+use crate::fixtures::sample_state::{generate_three, generate_three_with_head, run_generate};
+#[test]
+fn info_shows_a_server() {
+    let dir = generate_three_with_head();
+    assert_snapshot!(shown(&run_line(
+        dir.path(),
+        "info --state-dir raft-state/sequencer-2"
+    )));
+}
+
+#[test]
+fn info_shows_a_cluster_as_a_table() {
+    let dir = generate_three(&[]);
+    assert_snapshot!(shown(&run_line(dir.path(), "info --state-dir raft-state")));
+}
+
+#[test]
+fn info_prints_a_server_as_json() {
+    let dir = generate_three_with_head();
+    let output = run_line(
+        dir.path(),
+        "info --state-dir raft-state/sequencer-1 --format json",
+    );
+    assert_snapshot!(shown(&output));
+}
+
+#[test]
+fn server_id_is_taken_from_the_directory_name() {
+    let dir = generate_three_with_head();
+
+    // The name is also found if the path is `.`.
+    let output = run(
+        &dir.path().join("raft-state/sequencer-3"),
+        &["info", "--state-dir", ".", "--format", "json"],
+    );
+    let info = stdout_json(&output);
+    assert_eq!(info["nodes"][0]["id"], "sequencer-3");
+
+    // A directory that is not named after a member is reported.
+    fs::rename(
+        dir.path().join("raft-state/sequencer-3"),
+        dir.path().join("raft-state/other"),
+    )
+    .unwrap();
+    let output = run_line(dir.path(), "verify --state-dir raft-state/other");
+    assert!(stdout_text(&output).contains("NODE-002"));
+}
+
+#[test]
+fn info_marks_differing_and_unknown_values() {
+    let cluster = Cluster::new();
+
+    // Servers a and b are equal except for a snapshot, and c lags behind.
+    let log = [
+        noops(2, 3),
+        vec![(3, block(99)), (3, block(100))],
+        noops(3, 2),
+    ]
+    .concat();
+    cluster
+        .server("a", 3, ABC, &log)
+        .server("b", 3, ABC, &log)
+        .server("c", 2, ABC, &noops(2, 3));
+    cluster.snapshot("a", 6, 3, 1, ABC);
+    let intact = transcript(
+        cluster.path(),
+        &[
+            "info --state-dir .",
+            "info --state-dir . --verbose",
+            "info --state-dir a --entries 3",
+            "info --state-dir a --entries 3 --verbose",
+            "info --state-dir c --entries 0",
+        ],
+    );
+
+    // Add an unreadable log, an empty server, a nonvoter and a server with only the first entry.
+    zero_log_metas(&cluster, "b");
+    cluster.empty_server("d", 2);
+    let configuration = members_with_suffrage(&[("a", Suffrage::Voter), ("e", Suffrage::Nonvoter)]);
+    cluster
+        .server("e", 3, ABC, &[(3, configuration)])
+        .server("f", 3, ABC, &[]);
+    assert_snapshot!(
+        intact
+            + &transcript(
+                cluster.path(),
+                &[
+                    "info --state-dir .",
+                    "info --state-dir b",
+                    "info --state-dir d",
+                    "info --state-dir f"
+                ]
+            )
+    );
+}
+
+/// Runs `generate`, which must succeed, and returns its exit status and output.
+fn generate(dir: &Path, flags: &[&str]) -> String {
+    let output = run_generate(dir, flags);
+    assert!(output.status.success(), "{}", shown(&output));
+    shown(&output)
+}
+
+/// Returns the role of each server, without the explanation in parentheses.
+fn roles(dir: &Path) -> [String; 3] {
+    ["sequencer-1", "sequencer-2", "sequencer-3"].map(|id| {
+        let text = shown(&run(dir, &["info", &format!("raft-state/{id}")]));
+        let role = text
+            .lines()
+            .find_map(|line| line.strip_prefix("Role:"))
+            .unwrap();
+        role.split('(').next().unwrap().trim().to_owned()
+    })
+}
+
+#[test]
+fn generated_state_shows_the_planned_roles() {
+    for (flags, expected) in [
+        (&[][..], ["initial leader", "follower", "follower"]),
+        (
+            &["--unsafe-head", V3_FILE, "--nonvoters", "sequencer-3"],
+            ["initial leader", "follower", "nonvoter"],
+        ),
+        (&["--election", "open"], ["voter", "voter", "voter"]),
+    ] {
+        let dir = temp_dir();
+        generate(dir.path(), flags);
+        assert_eq!(roles(dir.path()), expected, "{flags:?}");
+    }
+}
+
+#[test]
+fn used_state_has_no_initial_leader() {
+    let dir = temp_dir();
+    generate(dir.path(), &[]);
+    append(
+        &dir.path().join("raft-state/sequencer-1/raft-log.db"),
+        3,
+        1005,
+        LogType::Noop,
+        None,
+    );
+    assert_eq!(roles(dir.path())[0], "voter");
+}
+
+#[test]
+fn generate_with_a_head_and_info_print_no_warning() {
+    let dir = temp_dir();
+    let mut text = generate(dir.path(), &["--unsafe-head", V3_FILE]);
+    for path in ["raft-state", "raft-state/sequencer-2"] {
+        text += &shown(&run(dir.path(), &["info", path]));
+    }
+    assert!(!text.to_lowercase().contains("warning"), "{text}");
+    assert_snapshot!(text);
+}

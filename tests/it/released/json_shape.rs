@@ -1,0 +1,87 @@
+//! Compares the JSON output of the current program with the shape that an earlier release printed.
+
+use std::mem;
+
+use serde_json::{Deserializer, Value};
+/// The keys whose string values are enumerations, which programs compare with constants.
+const ENUM_KEYS: [&str; 9] = [
+    "change", "election", "kind", "outcome", "role", "severity", "suffrage", "type", "verdict",
+];
+
+/// Returns an array of all JSON values in `text`. The array is empty if the text is not JSON.
+pub(super) fn parse_json_values(text: &str) -> Value {
+    if !text.starts_with(['{', '[']) {
+        return Value::Array(Vec::new());
+    }
+    Deserializer::from_str(text)
+        .into_iter::<Value>()
+        .map(Result::unwrap)
+        .collect()
+}
+
+/// Returns what a program that was written for the shape `old` would miss in `new`. Each message
+/// starts with the path of the value.
+pub(super) fn find_incompatibilities(old: &Value, new: &Value) -> Vec<String> {
+    let mut messages = Vec::new();
+    match (old, new) {
+        (Value::Object(old_fields), Value::Object(new_fields)) => {
+            for (key, old_value) in old_fields {
+                let Some(new_value) = new_fields.get(key) else {
+                    messages.push(format!(".{key} is gone"));
+                    continue;
+                };
+                for message in find_incompatibilities(old_value, new_value) {
+                    messages.push(format!(".{key}{message}"));
+                }
+            }
+        }
+        (Value::Array(old_elements), Value::Array(new_elements)) => {
+            // Each old element needs only one compatible element, at any position.
+            for old_element in old_elements {
+                let best_match = new_elements
+                    .iter()
+                    .map(|new_element| find_incompatibilities(old_element, new_element))
+                    .min_by_key(Vec::len)
+                    .unwrap_or_else(|| vec![" is empty".to_owned()]);
+                for message in best_match {
+                    messages.push(format!("[]{message}"));
+                }
+            }
+        }
+        (Value::String(old), Value::String(new)) if !old.is_empty() && old != new => {
+            messages.push(format!(" was {old}, is {new}"));
+        }
+        _ if old.is_null() || mem::discriminant(old) == mem::discriminant(new) => {}
+        _ => messages.push(format!(
+            " was {:.40}, is {:.40}",
+            old.to_string(),
+            shape(new).to_string()
+        )),
+    }
+    messages
+}
+
+/// Reduces a value to its keys and types. Only the strings of [`ENUM_KEYS`] keep their values.
+pub(super) fn shape(value: &Value) -> Value {
+    match value {
+        Value::Null => Value::Null,
+        Value::Bool(_) => false.into(),
+        Value::Number(_) => 0.into(),
+        Value::String(_) => "".into(),
+        Value::Object(fields) => {
+            let mut shapes = serde_json::Map::new();
+            for (key, field) in fields {
+                let is_enum = field.is_string() && ENUM_KEYS.contains(&key.as_str());
+                let field_shape = if is_enum { field.clone() } else { shape(field) };
+                shapes.insert(key.clone(), field_shape);
+            }
+            shapes.into()
+        }
+        Value::Array(values) => {
+            let mut shapes: Vec<Value> = values.iter().map(shape).collect();
+            shapes.sort_by_key(ToString::to_string);
+            shapes.dedup();
+            shapes.into()
+        }
+    }
+}
