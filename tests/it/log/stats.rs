@@ -31,10 +31,5 @@ fn stats_summarises_the_older_terms_of_a_log_with_many_terms() {
         .collect();
     cluster.server("a", 1_030, ABC, &log);
     let text = transcript(cluster.path(), &["log stats --state-dir a"]);
-
-    let lines: Vec<&str> = text
-        .lines()
-        .filter(|line| !line.starts_with("The log grows by"))
-        .collect();
-    assert_snapshot!(lines.join("\n"));
+    assert_snapshot!(mask_hours_until_full(&text));
 }
