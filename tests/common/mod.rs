@@ -1,4 +1,5 @@
-//! What the tests share: the oracle's programs, and numbers that look random but are the same in every run.
+//! What the tests share: the oracle's programs, and numbers that look random but are the same in
+//! every run.
 #![allow(dead_code, reason = "each test binary uses its part")]
 #![allow(
     clippy::unwrap_used,
@@ -6,10 +7,10 @@
     reason = "a test fails by panicking"
 )]
 
+pub(crate) mod bolt_corruption;
 pub(crate) mod command;
-pub(crate) mod corruption;
-pub(crate) mod damage;
-pub(crate) mod puts;
+pub(crate) mod log_corruption;
+pub(crate) mod put_sequence;
 mod random;
 pub(crate) mod salvage;
 pub(crate) mod state;
@@ -20,7 +21,10 @@ use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+pub(crate) use bolt_corruption as damage; // TEMP
+pub(crate) use log_corruption as corruption; // TEMP
 use op_conductor_init::report::Progress;
+pub(crate) use put_sequence as puts; // TEMP
 pub(crate) use random::SplitMix;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -36,7 +40,8 @@ impl<F: Fn(u64) + Sync> Progress for Watching<F> {
     }
 }
 
-/// Processor time that this thread has used, so that a busy machine makes nothing slower; elsewhere than on Linux the time that passed.
+/// Processor time that this thread has used, so that a busy machine makes nothing slower; elsewhere
+/// than on Linux the time that passed.
 pub(crate) fn processor_time() -> Duration {
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
@@ -59,14 +64,16 @@ pub(crate) fn oracle(version: &str) -> PathBuf {
     path
 }
 
-/// Makes the checksum of a bolt file's meta right again, FNV-1a over all before it; `meta` begins after the page's header.
+/// Makes the checksum of a bolt file's meta right again, FNV-1a over all before it; `meta` begins
+/// after the page's header.
 pub(crate) fn mend_meta(meta: &mut [u8]) {
     let step = |sum: u64, byte: &u8| (sum ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
     let sum = meta[..56].iter().fold(0xcbf2_9ce4_8422_2325, step);
     meta[56..64].copy_from_slice(&sum.to_le_bytes());
 }
 
-/// The schema docs/schema/`name`.json, which also refuses keys that it doesn't describe. Those of users live through new keys.
+/// The schema docs/schema/`name`.json, which also refuses keys that it doesn't describe. Those of
+/// users live through new keys.
 pub(crate) fn strict_schema(name: &str) -> Value {
     fn refuse_others(schema: &mut Value) {
         if let Some(object) = schema.as_object_mut() {
@@ -84,7 +91,8 @@ pub(crate) fn strict_schema(name: &str) -> Value {
     schema
 }
 
-/// Puts a file at `path` that this user can't read. Root reads any file, but not what the kernel gives nobody.
+/// Puts a file at `path` that this user can't read. Root reads any file, but not what the kernel
+/// gives nobody.
 pub(crate) fn put_closed_file(path: &Path) {
     if rustix::process::geteuid().is_root() {
         return std::os::unix::fs::symlink("/sys/bus/cpu/drivers_probe", path).unwrap();
@@ -93,7 +101,8 @@ pub(crate) fn put_closed_file(path: &Path) {
     std::fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(0o000)).unwrap();
 }
 
-/// A new directory. It is in memory where there is room: the tests would wait for thousands of fsyncs otherwise.
+/// A new directory. It is in memory where there is room: the tests would wait for thousands of
+/// fsyncs otherwise.
 pub(crate) fn temp_dir() -> TempDir {
     const ROOM: u64 = 1 << 30;
     let shared =
@@ -148,11 +157,13 @@ pub(crate) fn ask(verb: &[&str], version: &str, lines: &[String]) -> Vec<Value> 
         .collect()
 }
 
-/// Clusters of real raft at a time: more only wait for each other on two cores. One of op-conductor takes two of them.
+/// Clusters of real raft at a time: more only wait for each other on two cores. One of op-conductor
+/// takes two of them.
 #[cfg(feature = "gate")]
 pub(crate) static SLOTS: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(4);
 
-/// Sees that no container and no network is left of the site `name`, or of those whose names begin so.
+/// Sees that no container and no network is left of the site `name`, or of those whose names begin
+/// so.
 #[cfg(feature = "gate")]
 pub(crate) fn nothing_left(name: &str) {
     let by_name = format!("name=^/?{name}");

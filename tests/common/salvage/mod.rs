@@ -1,16 +1,16 @@
-//! Databases whose whole history is known, what happens to them, and what must be true of what `salvage` makes of them.
+//! Databases whose whole history is known, what happens to them, and what must be true of what
+//! `salvage` makes of them.
 
-mod damage;
+mod corruption;
 pub(crate) mod history;
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::io::BufRead;
-use std::iter;
 use std::path::Path;
 use std::time::Duration;
+use std::{fs, iter};
 
-pub(crate) use damage::{KINDS, damage};
+pub(crate) use corruption::{KINDS, damage};
 pub(crate) use history::{Entries, LogHistory, StableHistory};
 use op_conductor_init::bolt::{self, Reader};
 use op_conductor_init::raft::codec::decode_log;
@@ -41,7 +41,8 @@ fn names(doubts: &[Finding], id: &str, index: u64) -> bool {
     doubts.iter().any(|doubt| doubt.id == id && within(doubt))
 }
 
-/// Indexes of the entries of `last` whose bytes are in `file`, with the key before them, wherever that is.
+/// Indexes of the entries of `last` whose bytes are in `file`, with the key before them, wherever
+/// that is.
 fn still_there(file: &[u8], last: &Entries) -> BTreeSet<u64> {
     // What every entry begins with: a map of six, and its first key.
     const START: &[u8] = b"\x86\xaaAppendedAt";
@@ -90,8 +91,8 @@ fn is_all_of_other(case: &Case<'_>, found: &Entries) -> bool {
     case.kind == "two generations" && found.iter().all(is_others)
 }
 
-/// When raft replaced the newest entries, and the disk dropped that write whole, then the page still has those that were removed
-/// before: as if they had been appended just now.
+/// When raft replaced the newest entries, and the disk dropped that write whole, then the page
+/// still has those that were removed before: as if they had been appended just now.
 fn is_older_page_that_fits(case: &Case<'_>, found: &Entries) -> bool {
     let LogHistory {
         last, before, ever, ..

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use stateright::{Checker, Expectation, HasDiscoveries, Model, Path};
 
+use crate::model::{Action, State, World};
 use crate::random::SplitMix;
-use crate::world::{Action, State, World};
 
 /// What a run found.
 pub(crate) struct Found {
@@ -128,7 +128,8 @@ pub(crate) fn is_long() -> bool {
     std::env::var("MODEL").is_ok_and(|bounds| bounds == "long")
 }
 
-/// `count` random walks of at most `steps` steps, the same in each run: stateright's own lose their way over actions that change nothing.
+/// `count` random walks of at most `steps` steps, the same in each run: stateright's own lose their
+/// way over actions that change nothing.
 pub(crate) fn walks(world: &World, count: u32, steps: u32) -> Found {
     let start = Instant::now();
     let mut random = SplitMix(1);

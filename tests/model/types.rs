@@ -72,8 +72,8 @@ pub(crate) struct Snapshot {
     pub(crate) head: u8,
 }
 
-/// A request or its answer, which carries the term of its request: an answer that comes after that is dropped with the
-/// connection or the channel that waited for it.
+/// A request or its answer, which carries the term of its request: an answer that comes after that
+/// is dropped with the connection or the channel that waited for it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Message {
     pub(crate) from: Id,

@@ -2,11 +2,11 @@
 
 use op_conductor_init::cluster::Election;
 
-use crate::node::{Node, Out};
-use crate::run::{all, breaks, is_long, walks};
-use crate::start::{generated, recovered};
-use crate::value::{Entry, Id, Kind, ids};
-use crate::world::{Action, Left, Planned, State, World};
+use crate::initial_state::{generated, recovered};
+use crate::model::{Action, Left, Planned, State, World};
+use crate::search::{all, breaks, is_long, walks};
+use crate::server::{Node, Out};
+use crate::types::{Entry, Id, Kind, ids};
 
 /// How the cluster is recovered from some of its directories.
 pub(crate) struct Recovery {
@@ -157,7 +157,8 @@ impl Recovery {
     }
 }
 
-/// A cluster of `count` that runs, with elections up to term `last_term` and so many commands, and is then recovered.
+/// A cluster of `count` that runs, with elections up to term `last_term` and so many commands, and
+/// is then recovered.
 fn world(count: u8, last_term: u8, commands: u8, recovery: Recovery) -> World {
     let nodes = generated(count, Election::Open, 1);
     let left = Left {
@@ -229,8 +230,8 @@ fn more_servers_are_recovered_from_any_majority_at_any_moment() {
     }
 }
 
-/// Three servers of which two are recovered to the head 9; the third one goes on with its old directory. What it has: all, less,
-/// or what it appended as a leader that nobody followed.
+/// Three servers of which two are recovered to the head 9; the third one goes on with its old
+/// directory. What it has: all, less, or what it appended as a leader that nobody followed.
 fn forgotten(recovery: &Recovery) -> Vec<State> {
     let mut old = generated(3, Election::Open, 1);
     let entry = |index, term, kind| Entry { index, term, kind };

@@ -2,11 +2,11 @@
 
 use op_conductor_init::cluster::Election;
 
-use crate::node::Node;
-use crate::run::{all, breaks, is_long, walks};
-use crate::start::generated;
-use crate::value::{Kind, Members};
-use crate::world::{Left, Planned, State, World};
+use crate::initial_state::generated;
+use crate::model::{Left, Planned, State, World};
+use crate::search::{all, breaks, is_long, walks};
+use crate::server::Node;
+use crate::types::{Kind, Members};
 
 /// A cluster of `count` from the plan. After the first election there may be `more` others.
 fn world(
@@ -99,7 +99,7 @@ fn a_follower_that_is_not_demoted_is_found() {
             voters: 0b111,
         };
         nodes[1].log.last_mut().unwrap().kind = Kind::Configuration(all);
-        nodes[1].restart(&mut crate::node::Out::default());
+        nodes[1].restart(&mut crate::server::Out::default());
     };
     assert!(breaks(
         world(3, false, 0, 0, 0, change),

@@ -1,7 +1,8 @@
-//! What a leader sends, and when an entry is committed. (raft.go runLeader, replication.go, commitment.go)
+//! What a leader sends, and when an entry is committed. (raft.go runLeader, replication.go,
+//! commitment.go)
 
-use crate::node::{Leading, Node, Out, Role};
-use crate::value::{Body, Entry, Id, Kind, MOST, Members, ids};
+use crate::server::{Leading, Node, Out, Role};
+use crate::types::{Body, Entry, Id, Kind, MOST, Members, ids};
 
 impl Node {
     pub(crate) fn lead(&mut self, out: &mut Out) {
@@ -35,8 +36,8 @@ impl Node {
         self.latest == self.committed && self.commit >= leading.start
     }
 
-    /// Removes a server, or adds it again as a voter. Who is removed is still sent that. (raft.go appendConfigurationEntry,
-    /// startStopReplication)
+    /// Removes a server, or adds it again as a voter. Who is removed is still sent that. (raft.go
+    /// appendConfigurationEntry, startStopReplication)
     pub(crate) fn change(&mut self, server: Id, out: &mut Out) {
         let Members { all, voters } = self.latest.members;
         let members = match self.latest.members.has(server) {
@@ -106,8 +107,8 @@ impl Node {
         }
     }
 
-    /// Index and term of the entry before `next`; none when it is known neither to the log nor as the snapshot's last.
-    /// (replication.go setPreviousLog)
+    /// Index and term of the entry before `next`; none when it is known neither to the log nor as
+    /// the snapshot's last. (replication.go setPreviousLog)
     fn before(&self, next: u8) -> Option<(u8, u8)> {
         match next - 1 {
             0 => Some((0, 0)),
@@ -136,7 +137,8 @@ impl Node {
         }
     }
 
-    /// `prev_index` and `last_sent` are the request's, so an answer that is late or comes twice is not another one's.
+    /// `prev_index` and `last_sent` are the request's, so an answer that is late or comes twice is
+    /// not another one's.
     pub(crate) fn appended(
         &mut self,
         from: Id,

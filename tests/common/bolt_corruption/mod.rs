@@ -20,7 +20,8 @@ pub(crate) fn initialized(mut db: Db<Vec<u8>>) -> Db<Vec<u8>> {
     db
 }
 
-/// A store with a branch page, leaves, overflow pages, free pages, and an inline bucket of two keys.
+/// A store with a branch page, leaves, overflow pages, free pages, and an inline bucket of two
+/// keys.
 pub(crate) fn store() -> Vec<u8> {
     let mut db = new_store(PAGE);
     for batch in 0..4_u64 {
@@ -189,7 +190,8 @@ impl File {
         }
     }
 
-    /// Branches in a row behind the first child of `logs`, `count` pointers from each to the next, at last to a leaf.
+    /// Branches in a row behind the first child of `logs`, `count` pointers from each to the next,
+    /// at last to a leaf.
     pub(crate) fn ladder(&mut self, levels: u64, count: u8) {
         let (leaf, first) = (self.child(0), self.grow(levels));
         for level in 0..levels {

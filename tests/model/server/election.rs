@@ -1,7 +1,8 @@
-//! Elections: who campaigns, who votes for whom. (raft.go runFollower, runCandidate, requestVote, requestPreVote)
+//! Elections: who campaigns, who votes for whom. (raft.go runFollower, runCandidate, requestVote,
+//! requestPreVote)
 
-use crate::node::{Node, Out, Role};
-use crate::value::{Body, Id, ids};
+use crate::server::{Node, Out, Role};
+use crate::types::{Body, Id, ids};
 
 impl Node {
     /// The heartbeat's timeout campaigns only on a voter by the node's own latest configuration.

@@ -1,15 +1,16 @@
-//! Servers and the network between them, as a model for stateright: what can happen next, and what must hold in every state.
+//! Servers and the network between them, as a model for stateright: what can happen next, and what
+//! must hold in every state.
 //!
-//! Messages stay in the network for good. So each can come late, twice, in any order, or never, without an action for it. A
-//! server that is stopped is one that does nothing for a while.
+//! Messages stay in the network for good. So each can come late, twice, in any order, or never,
+//! without an action for it. A server that is stopped is one that does nothing for a while.
 
 use std::hash::Hash;
 
 use stateright::{Model, Property};
 
-use crate::node::{Node, Out, Role};
-use crate::recovered::Recovery;
-use crate::value::{Entry, Id, Kind, Message};
+use crate::recover_tests::Recovery;
+use crate::server::{Node, Out, Role};
+use crate::types::{Entry, Id, Kind, Message};
 
 pub(crate) struct World {
     pub(crate) start: Vec<State>,
@@ -37,7 +38,8 @@ pub(crate) struct Planned {
     pub(crate) named: Option<Id>,
     /// Who starts from the plan. The others have old state.
     pub(crate) nodes: u8,
-    /// The plan's first term. A server that isn't of the plan may still win an old one by a late vote.
+    /// The plan's first term. A server that isn't of the plan may still win an old one by a late
+    /// vote.
     pub(crate) first_term: u8,
     /// Index of the first entry that the named leader appends.
     pub(crate) goal: u8,
@@ -94,7 +96,8 @@ pub(crate) enum Action {
     Command(Id),
     /// By its place in the network.
     Deliver(usize),
-    /// The directories of these servers are what is left; the others' terms have gone up meanwhile, or not.
+    /// The directories of these servers are what is left; the others' terms have gone up meanwhile,
+    /// or not.
     Recover {
         directories: u8,
         with_climbed: bool,
@@ -186,7 +189,8 @@ impl State {
             let has = |entry: &Entry| {
                 entry.index <= node.snapshot.index || node.entry(entry.index) == Some(*entry)
             };
-            // By a late vote, somebody can win a term that is over; what was committed after it isn't known there.
+            // By a late vote, somebody can win a term that is over; what was committed after it
+            // isn't known there.
             let before = self
                 .seen
                 .committed

@@ -1,8 +1,12 @@
 //! One server: what it has on disk, what it knows while it runs, and how it starts.
 
+mod election;
+mod follower;
+mod leader;
+
 use std::fmt;
 
-use crate::value::{Body, Entry, Id, Kind, MOST, Members, Message, Snapshot};
+use crate::types::{Body, Entry, Id, Kind, MOST, Members, Message, Snapshot};
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Node {
@@ -135,8 +139,8 @@ impl Node {
         }
     }
 
-    /// A snapshot ends at the last command that was applied, and has the committed members: there is none while these are newer.
-    /// (snapshot.go takeSnapshot, compactLogs)
+    /// A snapshot ends at the last command that was applied, and has the committed members: there
+    /// is none while these are newer. (snapshot.go takeSnapshot, compactLogs)
     pub(crate) fn take_snapshot(&mut self, keeps_log: bool) {
         let is_new =
             |entry: &&Entry| entry.index > self.snapshot.index && entry.index <= self.applied;
@@ -181,7 +185,8 @@ impl Node {
         self.log.last().map_or(0, |entry| entry.index)
     }
 
-    /// Index and term of the last entry, or of the snapshot when that is above it. (state.go getLastEntry)
+    /// Index and term of the last entry, or of the snapshot when that is above it. (state.go
+    /// getLastEntry)
     pub(crate) fn last(&self) -> (u8, u8) {
         match self.log.last() {
             Some(entry) if entry.index >= self.snapshot.index => (entry.index, entry.term),

@@ -3,7 +3,7 @@
 use op_conductor_init::bolt::Db;
 use serde_json::{Value, json};
 
-use super::damage::{initialized, new_store};
+use super::bolt_corruption::{initialized, new_store};
 use super::{SplitMix, hex};
 
 const PAGE_SIZES: [usize; 3] = [4096, 16384, 65536];
@@ -75,8 +75,8 @@ impl Sequence {
         }
     }
 
-    /// Sequences at the edges: a leaf that fills its page to the last byte, and its half, and files that grow by a page with each
-    /// transaction.
+    /// Sequences at the edges: a leaf that fills its page to the last byte, and its half, and files
+    /// that grow by a page with each transaction.
     pub(crate) fn edges() -> Vec<Sequence> {
         let sequence = |seed, lens: Vec<Vec<usize>>| {
             let mut keys = 0_u64..;

@@ -4,8 +4,8 @@ use op_conductor_init::cluster::{ClusterSpec, Election, SpecText};
 use op_conductor_init::plan::{NodePlan, Plan};
 use op_conductor_init::raft::{Configuration, Index, Log, LogType, Server, Suffrage, Term, codec};
 
-use crate::node::Node;
-use crate::value::{Entry, Id, Kind, Members, Snapshot, ids};
+use crate::server::Node;
+use crate::types::{Entry, Id, Kind, Members, Snapshot, ids};
 
 fn name(id: Id) -> String {
     format!("n{id}")

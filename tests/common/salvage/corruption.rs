@@ -22,7 +22,8 @@ pub(crate) const KINDS: [&str; 14] = [
     "bits",
 ];
 
-/// Does `kind` to the file that was `images[0]` before its last transaction and is `images[1]`; `other` is another file's.
+/// Does `kind` to the file that was `images[0]` before its last transaction and is `images[1]`;
+/// `other` is another file's.
 pub(crate) fn damage(
     kind: &str,
     images: &[Vec<u8>; 2],

@@ -1,7 +1,8 @@
-//! What a node does with entries and snapshots that a leader sends. (raft.go appendEntries, installSnapshot)
+//! What a node does with entries and snapshots that a leader sends. (raft.go appendEntries,
+//! installSnapshot)
 
-use crate::node::{Configured, Node, Out, Role};
-use crate::value::{Body, Entry, Id, Snapshot};
+use crate::server::{Configured, Node, Out, Role};
+use crate::types::{Body, Entry, Id, Snapshot};
 
 impl Node {
     pub(crate) fn append(
@@ -47,7 +48,8 @@ impl Node {
         (self.term, self.role) = (term.max(self.term), Role::Follower);
     }
 
-    /// The entry before the first new one is looked up in the log, and in the snapshot only when that is the last one.
+    /// The entry before the first new one is looked up in the log, and in the snapshot only when
+    /// that is the last one.
     fn has(&self, index: u8, term: u8) -> bool {
         let (last_index, last_term) = self.last();
         index == 0
@@ -58,7 +60,8 @@ impl Node {
             }
     }
 
-    /// Stores what is new, and drops its own entries from the first that differs on. False when one can't be read.
+    /// Stores what is new, and drops its own entries from the first that differs on. False when one
+    /// can't be read.
     fn take(&mut self, entries: &[Entry]) -> bool {
         let last_log = self.last_log();
         for (at, entry) in entries.iter().enumerate() {
@@ -86,8 +89,9 @@ impl Node {
         entries.iter().for_each(|entry| self.configure(*entry));
     }
 
-    /// The log stays as it is: raft keeps the last 10,240 entries. What is here already isn't installed again: raft would forget
-    /// newer members that it has stored, but a leader waits for the stream to end, so none comes late.
+    /// The log stays as it is: raft keeps the last 10,240 entries. What is here already isn't
+    /// installed again: raft would forget newer members that it has stored, but a leader waits
+    /// for the stream to end, so none comes late.
     pub(crate) fn install(&mut self, from: Id, term: u8, snapshot: Snapshot, out: &mut Out) {
         let success = term >= self.term;
         let Snapshot {
