@@ -1,118 +1,134 @@
-//! Nodes that start with what [`Plan`] writes for them.
+//! Converts the state that a [`Plan`] writes into the servers of the model.
 
 use op_conductor_init::cluster::{ClusterSpec, Election, SpecText};
 use op_conductor_init::plan::{NodePlan, Plan};
-use op_conductor_init::raft::{Configuration, Index, Log, LogType, Server, Suffrage, Term, codec};
+use op_conductor_init::raft::{self, Log, LogType, Suffrage, codec};
 
-use crate::server::Node;
-use crate::types::{Entry, Id, Kind, Members, Snapshot, ids};
+use crate::server::Server;
+use crate::types::{
+    Configuration, Entry, EntryKind, Index, ServerId, ServerSet, Snapshot, Term, UnsafeHead, Vote,
+};
 
-fn name(id: Id) -> String {
-    format!("n{id}")
-}
-
-fn address(id: Id) -> String {
-    format!("n{id}.example:50050")
-}
-
-fn number(name: &str) -> Id {
-    name.strip_prefix('n').unwrap().parse().unwrap()
-}
-
-fn byte(number: u64) -> u8 {
-    u8::try_from(number).unwrap()
-}
-
-/// `generate` leaves out about a thousand terms, which nothing here uses.
-fn term(Term(term): Term) -> u8 {
-    byte(if term > 1000 { term - 990 } else { term })
-}
-
-/// `count` voters, of which the first is the named leader.
-pub(crate) fn generated(count: u8, election: Election, initial_term: u64) -> Vec<Node> {
-    let nodes: Vec<String> = (0..count).map(address).collect();
-    let ids: Vec<String> = (0..count).map(name).collect();
-    let (nodes, server_ids) = (nodes.join(","), ids.join(","));
-    let mut text = SpecText::new(&nodes, &server_ids, "n0");
-    text.initial_term = initial_term;
+/// Returns the servers that `generate` writes for `count` voters, with initial term 1 and unsafe
+/// head 1. Server 0 is the initial leader.
+pub(crate) fn generated_servers(count: u8, election: Election) -> Vec<Server> {
+    let addresses = (0..count).map(server_address).collect::<Vec<_>>().join(",");
+    let names = (0..count).map(server_name).collect::<Vec<_>>().join(",");
+    let mut text = SpecText::new(&addresses, &names, "n0");
+    text.initial_term = 1;
     text.election = election;
+
     let spec = ClusterSpec::parse(&text).unwrap();
     let plan = Plan::new(&spec).with_payload(&[1]);
     plan.nodes()
-        .map(|node| as_node(&node, Snapshot::default()))
+        .map(|server_plan| start_server(&server_plan, Snapshot::default()))
         .collect()
 }
 
-/// The recovered state of `members`, all voters.
-pub(crate) fn recovered(members: u8, leader: Id, index: u8, term: u8, head: u8) -> Vec<Node> {
-    let server = |id| Server {
-        suffrage: Suffrage::Voter,
-        id: name(id),
-        address: address(id),
-    };
-    let configuration = Configuration::from_iter(ids(members).map(server));
-    let spec = ClusterSpec::from_members(&configuration, &name(leader), Term(term.into())).unwrap();
-    let head = [head];
-    let plan = Plan::recovered(&spec, Index(index.into()), &head).unwrap();
-    let snapshot = plan.snapshot().unwrap();
-    let meta = &snapshot.meta;
-    let snapshot = Snapshot {
-        index: byte(meta.index.0),
-        term: byte(meta.term.0),
-        members: masks(&meta.configuration),
-        head: snapshot.state[0],
-    };
-    plan.nodes().map(|node| as_node(&node, snapshot)).collect()
-}
-
-fn as_node(plan: &NodePlan<'_>, snapshot: Snapshot) -> Node {
-    let stable = plan.stable_state();
-    let candidate = |address: Vec<u8>| {
-        number(
-            std::str::from_utf8(&address)
-                .unwrap()
-                .split('.')
-                .next()
-                .unwrap(),
-        )
-    };
-    let vote = stable
-        .last_vote_term
-        .zip(stable.last_vote_cand)
-        .map(|(at, it)| (term(at), candidate(it)));
-    let log = plan.entries.iter().map(as_entry).collect();
-    Node::start(
-        number(&plan.server.id),
-        term(stable.current_term.unwrap()),
-        vote,
-        snapshot,
-        log,
+/// Returns the servers that `recover` writes for `voters`, with a snapshot of `head` at the given
+/// index and term.
+pub(crate) fn recovered_servers(
+    voters: ServerSet,
+    initial_leader: ServerId,
+    index: Index,
+    term: Term,
+    head: UnsafeHead,
+) -> Vec<Server> {
+    let members: raft::Configuration = voters
+        .ids()
+        .map(|id| raft::Server {
+            suffrage: Suffrage::Voter,
+            id: server_name(id),
+            address: server_address(id),
+        })
+        .collect();
+    let spec = ClusterSpec::from_members(
+        &members,
+        &server_name(initial_leader),
+        raft::Term(term.into()),
     )
+    .unwrap();
+    let payload = [head];
+    let plan = Plan::recovered(&spec, raft::Index(index.into()), &payload).unwrap();
+
+    let planned = plan.snapshot().unwrap();
+    let snapshot = Snapshot {
+        index: to_u8(planned.meta.index.0),
+        term: to_u8(planned.meta.term.0),
+        configuration: convert_configuration(&planned.meta.configuration),
+        head: planned.state[0],
+    };
+    plan.nodes()
+        .map(|server_plan| start_server(&server_plan, snapshot))
+        .collect()
 }
 
-fn as_entry(log: &Log<'_>) -> Entry {
+/// Starts a server from its planned stable store and log, and from `snapshot`.
+fn start_server(plan: &NodePlan<'_>, snapshot: Snapshot) -> Server {
+    let stable = plan.stable_state();
+    let term = compress_term(stable.current_term.unwrap());
+    let vote = match (stable.last_vote_term, stable.last_vote_cand) {
+        (Some(term), Some(address)) => Some(Vote {
+            term: compress_term(term),
+            candidate: parse_address(&address),
+        }),
+        _ => None,
+    };
+    let log = plan.entries.iter().map(convert_entry).collect();
+    Server::start(parse_name(&plan.server.id), term, vote, snapshot, log)
+}
+
+/// Converts a planned entry. The first byte of a command represents its unsafe head.
+fn convert_entry(log: &Log<'_>) -> Entry {
     let data = log.data.as_deref().unwrap_or_default();
     let kind = match log.kind {
-        LogType::Noop => Kind::Noop,
-        LogType::Command => Kind::Command(data[0]),
+        LogType::Noop => EntryKind::Noop,
+        LogType::Command => EntryKind::Command(data[0]),
         LogType::Configuration => {
-            Kind::Configuration(masks(&codec::decode_configuration(data).unwrap()))
+            let configuration = codec::decode_configuration(data).unwrap();
+            EntryKind::Configuration(convert_configuration(&configuration))
         }
         other => panic!("a plan has an entry of type {other}"),
     };
-    Entry {
-        index: byte(log.index.0),
-        term: byte(log.term.0),
-        kind,
-    }
+    Entry::new(to_u8(log.index.0), to_u8(log.term.0), kind)
 }
 
-fn masks(configuration: &Configuration) -> Members {
-    let mask = |servers: &mut dyn Iterator<Item = &Server>| {
-        servers.fold(0, |mask, it| mask | 1 << number(&it.id))
-    };
-    Members {
-        all: mask(&mut configuration.servers.iter().map(AsRef::as_ref)),
-        voters: mask(&mut configuration.voters()),
+/// Converts a list of servers into the sets of members and voters.
+fn convert_configuration(configuration: &raft::Configuration) -> Configuration {
+    let mut converted = Configuration::default();
+    for member in &configuration.servers {
+        converted.members = converted.members.with(parse_name(&member.id));
     }
+    for voter in configuration.voters() {
+        converted.voters = converted.voters.with(parse_name(&voter.id));
+    }
+    converted
+}
+
+/// Fits a term into a byte. `generate` skips about a thousand terms, which the model does not use.
+fn compress_term(raft::Term(term): raft::Term) -> Term {
+    to_u8(if term > 1000 { term - 990 } else { term })
+}
+
+fn to_u8(number: u64) -> u8 {
+    u8::try_from(number).unwrap()
+}
+
+fn server_name(id: ServerId) -> String {
+    format!("n{id}")
+}
+
+fn server_address(id: ServerId) -> String {
+    format!("n{id}.example:50050")
+}
+
+/// Returns the id in a name made by [`server_name`].
+fn parse_name(name: &str) -> ServerId {
+    name.strip_prefix('n').unwrap().parse().unwrap()
+}
+
+/// Returns the id in an address made by [`server_address`].
+fn parse_address(address: &[u8]) -> ServerId {
+    let address = std::str::from_utf8(address).unwrap();
+    parse_name(address.split('.').next().unwrap())
 }

@@ -1,337 +1,187 @@
-//! The recovery plan, on clusters that have run and are stopped at any moment.
+//! Checks of clusters that run for a while, and are then recovered at an arbitrary moment.
 
 use op_conductor_init::cluster::Election;
 
-use crate::initial_state::{generated, recovered};
-use crate::model::{Action, Left, Planned, State, World};
-use crate::search::{all, breaks, is_long, walks};
-use crate::server::{Node, Out};
-use crate::types::{Entry, Id, Kind, ids};
+use crate::cluster::{Bounds, Cluster, PlanExpectations};
+use crate::initial_state::generated_servers;
+use crate::model::{COMMITS_ARE_KEPT, HEADS_MATCH, INITIAL_LEADER_IS_ELECTED, RaftModel};
+use crate::recovery::{AbsentServers, AbsentTerm, InjectedBug, Recovery};
+use crate::search::{finds_violation, is_long_run, search_exhaustively, search_randomly};
+use crate::types::{Entry, EntryKind, ServerSet, Term, UnsafeHead, Vote};
 
-/// How the cluster is recovered from some of its directories.
-pub(crate) struct Recovery {
-    absent: Absent,
-    /// Also from directories that don't cover what may be committed.
-    with_uncovered: bool,
-    /// Another head than the base's.
-    head: Option<u8>,
-    planted: Option<Planted>,
-    /// Of the new cluster.
-    left: Left,
-}
+/// An unsafe head that no server has before the recovery.
+const NEW_HEAD: UnsafeHead = 9;
 
-/// Errors that a plan could have.
-#[derive(Clone, Copy, PartialEq)]
-enum Planted {
-    /// The snapshot is of the base's last entry, not above everything.
-    SnapshotAtTheBase,
-    /// The members' configuration is in the snapshot, and not in the log as well.
-    NoConfigurationInTheLog,
-}
-
-/// What the servers do whose directories are not here.
-#[derive(Clone, Copy, PartialEq)]
-enum Absent {
-    /// Their state is destroyed, and they get the planned one.
-    Replaced,
-    /// They go on with their old directories, as members.
-    Forgotten,
-}
-
-fn node(state: &State, id: Id) -> &Node {
-    &state.nodes[usize::from(id)]
-}
-
-/// The base, and S and T0 above everything in these directories.
-fn above_everything(state: &State, directories: u8) -> (Id, u8, u8) {
-    let nodes = || ids(directories).map(|id| node(state, id));
-    let base = nodes()
-        .max_by_key(|node| (node.last().1, node.last().0))
-        .unwrap()
-        .id;
-    let index = nodes()
-        .map(|node| node.last_log().max(node.snapshot.index))
-        .max()
-        .unwrap();
-    let of = |node: &Node| {
-        node.term
-            .max(node.vote.map_or(0, |(term, _)| term))
-            .max(node.last().1)
-    };
-    let term = nodes().map(of).max().unwrap();
-    (base, index + 1, term + 1)
-}
-
-fn head(base: &Node) -> u8 {
-    base.log
-        .iter()
-        .filter(|entry| entry.index > base.snapshot.index)
-        .fold(base.snapshot.head, |head, entry| match entry.kind {
-            Kind::Command(head) => head,
-            _ => head,
-        })
-}
-
-impl Recovery {
-    pub(crate) fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        let all = (1_u8 << state.nodes.len()) - 1;
-        for directories in 1..=all {
-            let (base, ..) = above_everything(state, directories);
-            if self.with_uncovered || node(state, base).latest.members.has_quorum(directories) {
-                actions.push(Action::Recover {
-                    directories,
-                    with_climbed: false,
-                });
-                if self.absent == Absent::Forgotten && directories != all {
-                    actions.push(Action::Recover {
-                        directories,
-                        with_climbed: true,
-                    });
-                }
-            }
-        }
-    }
-
-    pub(crate) fn apply(&self, state: &mut State, directories: u8, with_climbed: bool) {
-        let (base, mut index, term) = above_everything(state, directories);
-        let old = node(state, base).clone();
-        let all = (1_u8 << state.nodes.len()) - 1;
-        if self.planted == Some(Planted::SnapshotAtTheBase) {
-            index = old.last().0;
-        }
-        let mut planned = recovered(
-            all,
-            base,
-            index,
-            term,
-            self.head.unwrap_or_else(|| head(&old)),
-        );
-        planned.iter_mut().for_each(|node| self.plant(node, &old));
-        let highest = planned[0].term;
-        let replaced = if self.absent == Absent::Replaced {
-            all
-        } else {
-            directories
-        };
-        let goal = planned[usize::from(base)].last().0 + 1;
-        for new in planned {
-            let node = &mut state.nodes[usize::from(new.id)];
-            if replaced & 1 << new.id != 0 {
-                *node = new;
-            } else if with_climbed {
-                node.adopt(highest);
-            }
-        }
-        let is_in_base = |entry: &Entry| {
-            entry.index <= old.snapshot.index || old.entry(entry.index) == Some(*entry)
-        };
-        state.seen.broken.lost |= !state
-            .seen
-            .committed
-            .iter()
-            .all(|(entry, _)| is_in_base(entry));
-        state.seen.committed = old.log.iter().map(|entry| (*entry, 0)).collect();
-        state.plan = Planned {
-            named: Some(base),
-            nodes: replaced,
-            first_term: term,
-            goal,
-            closed: (old.last().0, index),
-        };
-        state.left = Left {
-            last_term: highest + 1 + self.left.last_term,
-            ..self.left.clone()
-        };
-    }
-
-    fn plant(&self, node: &mut Node, base: &Node) {
-        match self.planted {
-            Some(Planted::SnapshotAtTheBase) => node.snapshot.term = base.last().1,
-            Some(Planted::NoConfigurationInTheLog) => {
-                node.log.remove(0);
-                node.log[0].index -= 1;
-            }
-            None => {}
-        }
-        node.restart(&mut Out::default());
-    }
-}
-
-/// A cluster of `count` that runs, with elections up to term `last_term` and so many commands, and
-/// is then recovered.
-fn world(count: u8, last_term: u8, commands: u8, recovery: Recovery) -> World {
-    let nodes = generated(count, Election::Open, 1);
-    let left = Left {
-        last_term,
+/// Returns bounds that allow only commands and elections.
+fn election_bounds(max_term: Term, commands: u8) -> Bounds {
+    Bounds {
+        max_term,
         commands,
-        ..Left::default()
-    };
-    World {
-        start: vec![State::new(nodes, Planned::default(), left)],
-        with_pre_vote: false,
+        ..Bounds::default()
+    }
+}
+
+/// Returns a model of `count` servers that run within `bounds` until they are recovered.
+fn running_cluster_model(count: u8, bounds: Bounds, recovery: Recovery) -> RaftModel {
+    let servers = generated_servers(count, Election::Open);
+    RaftModel {
+        initial_states: vec![Cluster::new(servers, PlanExpectations::default(), bounds)],
+        has_pre_vote: false,
         recovery: Some(recovery),
     }
 }
 
-fn covered(absent: Absent) -> Recovery {
-    let left = Left::default();
-    Recovery {
-        absent,
-        with_uncovered: false,
-        head: None,
-        planted: None,
-        left,
+/// Returns a model in which servers 0 and 1 have just been recovered, and server 2 keeps running on
+/// its old state.
+///
+/// There are initial states for a server 2 that has none, some or all of the entries of term 2, and
+/// for one that has entries that it appended as a leader without followers.
+fn forgotten_server_model(recovery: Recovery) -> RaftModel {
+    let replicated = [
+        Entry::new(3, 2, EntryKind::Noop),
+        Entry::new(4, 2, EntryKind::Command(2)),
+    ];
+    let unreplicated = [
+        Entry::new(3, 1, EntryKind::Command(3)),
+        Entry::new(4, 1, EntryKind::Command(4)),
+        Entry::new(5, 1, EntryKind::Command(5)),
+    ];
+    let log_tails: [&[Entry]; 4] = [&[], &replicated[..1], &replicated, &unreplicated];
+
+    let mut old_servers = generated_servers(3, Election::Open);
+    for server in &mut old_servers[..2] {
+        server.term = 2;
+        server.vote = Some(Vote {
+            term: 2,
+            candidate: 0,
+        });
+        server.log.extend(replicated);
+    }
+
+    let mut initial_states = Vec::new();
+    for log_tail in log_tails {
+        for absent_term in [AbsentTerm::Unchanged, AbsentTerm::Raised] {
+            let mut servers = old_servers.clone();
+            servers[2].log.extend_from_slice(log_tail);
+            let mut cluster = Cluster::new(servers, PlanExpectations::default(), recovery.bounds);
+            recovery.apply(&mut cluster, ServerSet::first(2), absent_term);
+            initial_states.push(cluster);
+        }
+    }
+    RaftModel {
+        initial_states,
+        has_pre_vote: false,
+        recovery: Some(recovery),
     }
 }
 
 #[test]
 fn two_servers_are_recovered_at_any_moment() {
-    all(world(2, 3, 1, covered(Absent::Replaced)))
-        .told("recovered, n = 2")
-        .holds();
+    let recovery = Recovery::from_quorum(AbsentServers::Replaced);
+    let model = running_cluster_model(2, election_bounds(3, 1), recovery);
+    search_exhaustively(model).assert_correct("recovered, n = 2");
 }
 
 #[test]
 fn three_servers_are_recovered_from_any_two_at_any_moment() {
-    let commands = if is_long() { 2 } else { 1 };
-    all(world(3, 2, commands, covered(Absent::Replaced)))
-        .told("recovered, n = 3")
-        .holds();
+    let commands = if is_long_run() { 2 } else { 1 };
+    let recovery = Recovery::from_quorum(AbsentServers::Replaced);
+    let model = running_cluster_model(3, election_bounds(2, commands), recovery);
+    search_exhaustively(model).assert_correct("recovered, n = 3");
 }
 
 #[test]
-fn more_servers_are_recovered_from_any_majority_at_any_moment() {
+fn up_to_five_servers_are_recovered_from_any_majority_in_random_walks() {
+    let bounds_before = Bounds {
+        max_term: 4,
+        commands: 2,
+        restarts: 0,
+        snapshots: 2,
+        membership_changes: 2,
+    };
+    let bounds_after = Bounds {
+        max_term: 2,
+        commands: 1,
+        restarts: 2,
+        snapshots: 2,
+        membership_changes: 1,
+    };
+
     for count in [3, 5] {
-        for (absent, what) in [
-            (Absent::Replaced, "recovered"),
-            (Absent::Forgotten, "forgotten"),
-        ] {
-            let left = Left {
-                last_term: 2,
-                commands: 1,
-                restarts: 2,
-                snapshots: 2,
-                changes: 1,
+        for absent_servers in [AbsentServers::Replaced, AbsentServers::Forgotten] {
+            let label = match absent_servers {
+                AbsentServers::Replaced => "recovered",
+                AbsentServers::Forgotten => "forgotten",
             };
-            let mut world = world(
-                count,
-                4,
-                2,
-                Recovery {
-                    left,
-                    ..covered(absent)
-                },
-            );
-            (world.start[0].left.snapshots, world.start[0].left.changes) = (2, 2);
-            walks(&world, 500, 500)
-                .told(&format!("{what}, n = {count}"))
-                .holds();
+            let recovery = Recovery {
+                bounds: bounds_after,
+                ..Recovery::from_quorum(absent_servers)
+            };
+            let model = running_cluster_model(count, bounds_before, recovery);
+            search_randomly(&model, 500, 500).assert_correct(&format!("{label}, n = {count}"));
         }
     }
 }
 
-/// Three servers of which two are recovered to the head 9; the third one goes on with its old
-/// directory. What it has: all, less, or what it appended as a leader that nobody followed.
-fn forgotten(recovery: &Recovery) -> Vec<State> {
-    let mut old = generated(3, Election::Open, 1);
-    let entry = |index, term, kind| Entry { index, term, kind };
-    let more = [entry(3, 2, Kind::Noop), entry(4, 2, Kind::Command(2))];
-    let unheard = [
-        entry(3, 1, Kind::Command(3)),
-        entry(4, 1, Kind::Command(4)),
-        entry(5, 1, Kind::Command(5)),
-    ];
-    let ends: [&[Entry]; 4] = [&[], &more[..1], &more, &unheard];
-    for node in &mut old[..2] {
-        (node.term, node.vote) = (2, Some((2, 0)));
-        node.log.extend(more);
-    }
-    let left = recovery.left.clone();
-    let starts = ends
-        .iter()
-        .flat_map(|end| [false, true].map(|with_climbed| (end, with_climbed)));
-    let state = |(end, with_climbed): (&&[Entry], bool)| {
-        let mut nodes = old.clone();
-        nodes[2].log.extend(end.iter());
-        let mut state = State::new(nodes, Planned::default(), left.clone());
-        recovery.apply(&mut state, 0b011, with_climbed);
-        state
+#[test]
+fn server_with_old_state_catches_up_after_a_recovery() {
+    let bounds = Bounds {
+        restarts: u8::from(is_long_run()),
+        ..Bounds::default()
     };
-    starts.map(state).collect()
-}
-
-fn forgotten_world(recovery: Recovery) -> World {
-    World {
-        start: forgotten(&recovery),
-        with_pre_vote: false,
-        recovery: Some(recovery),
-    }
+    let recovery = Recovery {
+        head_override: Some(NEW_HEAD),
+        bounds,
+        ..Recovery::from_quorum(AbsentServers::Forgotten)
+    };
+    search_exhaustively(forgotten_server_model(recovery)).assert_correct("forgotten, n = 3");
 }
 
 #[test]
-fn a_forgotten_directory_is_healed() {
-    let left = Left {
-        restarts: u8::from(is_long()),
-        ..Left::default()
-    };
+fn recovery_from_a_minority_loses_committed_entries() {
     let recovery = Recovery {
-        head: Some(9),
-        left,
-        ..covered(Absent::Forgotten)
+        allows_minority: true,
+        ..Recovery::from_quorum(AbsentServers::Replaced)
     };
-    all(forgotten_world(recovery))
-        .told("forgotten, n = 3")
-        .holds();
+    let model = running_cluster_model(3, election_bounds(2, 1), recovery);
+    assert!(finds_violation(model, COMMITS_ARE_KEPT));
 }
 
 #[test]
-fn one_directory_of_three_loses_committed_entries() {
+fn recovery_from_a_minority_loses_committed_entries_if_the_majority_keeps_running() {
     let recovery = Recovery {
-        with_uncovered: true,
-        ..covered(Absent::Replaced)
+        allows_minority: true,
+        ..Recovery::from_quorum(AbsentServers::Forgotten)
     };
-    assert!(breaks(world(3, 2, 1, recovery), "committed entries stay"));
+    let model = running_cluster_model(3, election_bounds(2, 1), recovery);
+    assert!(finds_violation(model, COMMITS_ARE_KEPT));
 }
 
+/// The log of the forgotten server matches at that position, so the server receives no snapshot and
+/// keeps its old unsafe head.
 #[test]
-fn old_servers_that_are_not_covered_go_on_and_commit() {
+fn checker_finds_a_snapshot_at_the_last_position_of_the_source_server() {
     let recovery = Recovery {
-        with_uncovered: true,
-        ..covered(Absent::Forgotten)
+        head_override: Some(NEW_HEAD),
+        injected_bug: Some(InjectedBug::SnapshotAtSourcePosition),
+        ..Recovery::from_quorum(AbsentServers::Forgotten)
     };
-    assert!(breaks(world(3, 2, 1, recovery), "committed entries stay"));
-}
-
-/// The old directory matches there, is sent no snapshot, and keeps its old head.
-#[test]
-fn a_snapshot_at_the_base_is_found() {
-    let planted = Some(Planted::SnapshotAtTheBase);
-    let recovery = Recovery {
-        head: Some(9),
-        planted,
-        ..covered(Absent::Forgotten)
-    };
-    assert!(breaks(
-        forgotten_world(recovery),
-        "equal indexes have equal heads"
+    assert!(finds_violation(
+        forgotten_server_model(recovery),
+        HEADS_MATCH
     ));
 }
 
 #[test]
-fn a_configuration_in_the_snapshot_alone_is_found() {
-    let planted = Some(Planted::NoConfigurationInTheLog);
-    let found = all(world(
-        2,
-        2,
-        1,
-        Recovery {
-            planted,
-            ..covered(Absent::Replaced)
-        },
-    ));
+fn checker_finds_a_configuration_that_is_only_in_the_snapshot() {
+    let recovery = Recovery {
+        injected_bug: Some(InjectedBug::NoConfigurationInLog),
+        ..Recovery::from_quorum(AbsentServers::Replaced)
+    };
+    let result = search_exhaustively(running_cluster_model(2, election_bounds(2, 1), recovery));
     assert_eq!(
-        found.reached(),
-        ["the named leader leads"],
-        "and nothing is ever committed"
+        result.reached_goals(),
+        [INITIAL_LEADER_IS_ELECTED],
+        "the initial leader is elected, but never commits an entry"
     );
 }

@@ -1,156 +1,188 @@
-//! Elections: who campaigns, who votes for whom. (raft.go runFollower, runCandidate, requestVote,
-//! requestPreVote)
+//! How a server starts an election, and how it requests, grants and counts votes and pre-votes.
 
-use crate::server::{Node, Out, Role};
-use crate::types::{Body, Id, ids};
+use super::{Effects, Role, Server};
+use crate::message::{Rpc, VoteResponse};
+use crate::types::{LogPosition, ServerId, ServerSet, Term, Vote};
 
-impl Node {
-    /// The heartbeat's timeout campaigns only on a voter by the node's own latest configuration.
-    pub(crate) fn may_campaign(&self) -> bool {
-        let has_timeout = !matches!(self.role, Role::Leader(_));
-        has_timeout && self.latest.index > 0 && self.latest.members.is_voter(self.id)
+impl Server {
+    /// Returns whether a timeout makes this server start an election. It does only if the server is
+    /// a voter in its own latest configuration. (raft.go runFollower)
+    pub(crate) fn can_campaign(&self) -> bool {
+        !self.is_leader() && self.latest.index > 0 && self.latest.configuration.is_voter(self.id)
     }
 
-    pub(crate) fn campaign(&mut self, with_pre_vote: bool, out: &mut Out) {
-        if !with_pre_vote {
-            return self.elect_self(out);
-        }
-        self.role = Role::PreCandidate(1 << self.id);
-        let (last_index, last_term) = self.last();
-        for voter in ids(self.latest.members.voters).filter(|voter| *voter != self.id) {
+    /// Requests pre-votes for the next term, and keeps the current term. (raft.go preElectSelf)
+    pub(crate) fn start_pre_vote(&mut self, effects: &mut Effects) {
+        self.role = Role::PreCandidate(ServerSet::single(self.id));
+
+        let last_entry = self.last_position();
+        for voter in self.other_voters().ids() {
             self.send(
                 voter,
                 self.term + 1,
-                Body::PreVote {
-                    last_index,
-                    last_term,
-                },
-                out,
+                Rpc::PreVoteRequest { last_entry },
+                effects,
             );
         }
-        self.count(out);
+        self.tally_votes(effects);
     }
 
-    fn elect_self(&mut self, out: &mut Out) {
+    /// Enters the next term, votes for itself and requests the other votes. (raft.go electSelf)
+    pub(crate) fn start_election(&mut self, effects: &mut Effects) {
         self.term += 1;
-        self.vote = Some((self.term, self.id));
-        self.role = Role::Candidate(1 << self.id);
-        let (last_index, last_term) = self.last();
-        for voter in ids(self.latest.members.voters).filter(|voter| *voter != self.id) {
-            self.send(
-                voter,
-                self.term,
-                Body::Vote {
-                    last_index,
-                    last_term,
-                },
-                out,
-            );
+        self.vote = Some(Vote {
+            term: self.term,
+            candidate: self.id,
+        });
+        self.role = Role::Candidate(ServerSet::single(self.id));
+
+        let last_entry = self.last_position();
+        for voter in self.other_voters().ids() {
+            self.send(voter, self.term, Rpc::VoteRequest { last_entry }, effects);
         }
-        self.count(out);
+        self.tally_votes(effects);
     }
 
-    fn count(&mut self, out: &mut Out) {
-        let has_quorum = |granted| self.latest.members.has_quorum(granted);
+    fn other_voters(&self) -> ServerSet {
+        self.latest.configuration.voters.without(self.id)
+    }
+
+    /// Starts the election after a quorum of pre-votes, and becomes the leader after a quorum of
+    /// votes. (raft.go runCandidate)
+    fn tally_votes(&mut self, effects: &mut Effects) {
+        let configuration = self.latest.configuration;
         match self.role {
-            Role::PreCandidate(granted) if has_quorum(granted) => self.elect_self(out),
-            Role::Candidate(granted) if has_quorum(granted) => self.lead(out),
+            Role::PreCandidate(votes) if configuration.is_quorum(votes) => {
+                self.start_election(effects)
+            }
+            Role::Candidate(votes) if configuration.is_quorum(votes) => self.become_leader(effects),
             _ => {}
         }
     }
 
-    /// Changes nothing here.
-    pub(crate) fn pre_vote(&self, from: Id, term: u8, last: (u8, u8), out: &mut Out) {
-        let members = self.latest.members;
-        let (is_known, is_voter) = (
-            members.all == 0 || members.has(from),
-            members.all == 0 || members.is_voter(from),
-        );
-        let is_current = is_known && term >= self.term;
-        let answered = if is_current { term } else { self.term };
-        let granted = is_current && is_voter && self.is_good_enough(last);
-        self.send(
-            from,
-            term,
-            Body::PreVoted {
-                term: answered,
-                granted,
-            },
-            out,
-        );
-    }
-
-    pub(crate) fn vote(&mut self, from: Id, term: u8, last: (u8, u8), out: &mut Out) {
-        let members = self.latest.members;
-        let granted = (members.all == 0 || members.has(from)) && term >= self.term && {
-            self.adopt(term);
-            (members.all == 0 || members.is_voter(from)) && self.decide(from, term, last)
-        };
-        self.send(
-            from,
-            term,
-            Body::Voted {
+    /// Reports whether this server would vote for the candidate, without changing any state.
+    /// (raft.go requestPreVote)
+    pub(super) fn handle_pre_vote_request(
+        &self,
+        candidate: ServerId,
+        term: Term,
+        last_entry: LogPosition,
+        effects: &mut Effects,
+    ) {
+        let response = if self.considers_request(candidate, term) {
+            let is_granted = self.is_eligible(candidate) && self.is_up_to_date(last_entry);
+            VoteResponse { term, is_granted }
+        } else {
+            VoteResponse {
                 term: self.term,
-                granted,
-            },
-            out,
-        );
+                is_granted: false,
+            }
+        };
+        self.send(candidate, term, Rpc::PreVoteResponse(response), effects);
     }
 
-    /// One vote a term, which is repeated when it is asked for again.
-    fn decide(&mut self, from: Id, term: u8, last: (u8, u8)) -> bool {
+    /// Grants or denies a vote. (raft.go requestVote)
+    pub(super) fn handle_vote_request(
+        &mut self,
+        candidate: ServerId,
+        term: Term,
+        last_entry: LogPosition,
+        effects: &mut Effects,
+    ) {
+        let mut is_granted = false;
+        if self.considers_request(candidate, term) {
+            // A nonvoter's request raises the term, although the vote is denied.
+            self.observe_term(term);
+            is_granted =
+                self.is_eligible(candidate) && self.try_vote(Vote { term, candidate }, last_entry);
+        }
+
+        let response = VoteResponse {
+            term: self.term,
+            is_granted,
+        };
+        self.send(candidate, term, Rpc::VoteResponse(response), effects);
+    }
+
+    /// Returns whether a request comes from a member and has no stale term. A server without a
+    /// configuration treats every candidate as a member.
+    fn considers_request(&self, candidate: ServerId, term: Term) -> bool {
+        let configuration = self.latest.configuration;
+        let is_member = configuration.members.is_empty() || configuration.is_member(candidate);
+        is_member && term >= self.term
+    }
+
+    /// Returns whether the candidate is a voter. A server without a configuration treats every
+    /// candidate as a voter.
+    fn is_eligible(&self, candidate: ServerId) -> bool {
+        let configuration = self.latest.configuration;
+        configuration.members.is_empty() || configuration.is_voter(candidate)
+    }
+
+    /// Returns whether a log that ends at `last_entry` is at least as up to date as this server's.
+    fn is_up_to_date(&self, last_entry: LogPosition) -> bool {
+        last_entry.recency() >= self.last_position().recency()
+    }
+
+    /// Casts `vote` if the candidate's log is up to date, and returns whether the vote is granted.
+    /// A server votes once per term, and repeats that vote if the same candidate requests it again.
+    fn try_vote(&mut self, vote: Vote, last_entry: LogPosition) -> bool {
         match self.vote {
-            Some((voted, candidate)) if voted == term => candidate == from,
-            _ if self.is_good_enough(last) => {
-                self.vote = Some((term, from));
+            Some(previous) if previous.term == vote.term => previous.candidate == vote.candidate,
+            _ if self.is_up_to_date(last_entry) => {
+                self.vote = Some(vote);
                 true
             }
             _ => false,
         }
     }
 
-    fn is_good_enough(&self, (index, term): (u8, u8)) -> bool {
-        let (own_index, own_term) = self.last();
-        (term, index) >= (own_term, own_index)
-    }
-
-    /// A newer term ends whatever this was.
-    pub(crate) fn adopt(&mut self, term: u8) {
+    /// Becomes a follower in `term` if that is newer than the current term.
+    pub(crate) fn observe_term(&mut self, term: Term) {
         if term > self.term {
-            (self.term, self.role) = (term, Role::Follower);
+            self.term = term;
+            self.role = Role::Follower;
         }
     }
 
-    pub(crate) fn pre_voted(
+    /// Counts a pre-vote, or gives up if the voter has a newer term. (raft.go runCandidate)
+    pub(super) fn handle_pre_vote_response(
         &mut self,
-        from: Id,
-        term: u8,
-        answered: u8,
-        granted: bool,
-        out: &mut Out,
+        voter: ServerId,
+        request_term: Term,
+        response: VoteResponse,
+        effects: &mut Effects,
     ) {
         let Role::PreCandidate(votes) = self.role else {
             return;
         };
-        if answered > self.term + 1 && !granted {
-            return self.adopt(answered);
-        }
-        if granted && term == self.term + 1 {
-            self.role = Role::PreCandidate(votes | 1 << from);
-            self.count(out);
+        let proposed_term = self.term + 1;
+
+        if response.term > proposed_term && !response.is_granted {
+            self.observe_term(response.term);
+        } else if response.is_granted && request_term == proposed_term {
+            self.role = Role::PreCandidate(votes.with(voter));
+            self.tally_votes(effects);
         }
     }
 
-    pub(crate) fn voted(&mut self, from: Id, term: u8, answered: u8, granted: bool, out: &mut Out) {
+    /// Counts a vote, or gives up if the voter has a newer term. (raft.go runCandidate)
+    pub(super) fn handle_vote_response(
+        &mut self,
+        voter: ServerId,
+        request_term: Term,
+        response: VoteResponse,
+        effects: &mut Effects,
+    ) {
         let Role::Candidate(votes) = self.role else {
             return;
         };
-        if answered > self.term {
-            return self.adopt(answered);
-        }
-        if granted && term == self.term {
-            self.role = Role::Candidate(votes | 1 << from);
-            self.count(out);
+
+        if response.term > self.term {
+            self.observe_term(response.term);
+        } else if response.is_granted && request_term == self.term {
+            self.role = Role::Candidate(votes.with(voter));
+            self.tally_votes(effects);
         }
     }
 }

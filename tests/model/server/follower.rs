@@ -1,124 +1,148 @@
-//! What a node does with entries and snapshots that a leader sends. (raft.go appendEntries,
-//! installSnapshot)
+//! How a follower handles the entries and snapshots that a leader sends.
 
-use crate::server::{Configured, Node, Out, Role};
-use crate::types::{Body, Entry, Id, Snapshot};
+use super::{Effects, Role, Server};
+use crate::message::{AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotResponse, Rpc};
+use crate::types::{Entry, LogPosition, ServerId, Snapshot, Term};
 
-impl Node {
-    pub(crate) fn append(
+impl Server {
+    /// Stores the leader's entries and advances the commit index, or rejects the request.
+    /// (raft.go appendEntries)
+    pub(super) fn handle_append_entries(
         &mut self,
-        from: Id,
-        term: u8,
-        (prev_index, prev_term): (u8, u8),
-        commit: u8,
-        entries: &[Entry],
-        out: &mut Out,
+        leader: ServerId,
+        term: Term,
+        request: &AppendEntriesRequest,
+        effects: &mut Effects,
     ) {
-        let last_log = self.last().0;
-        let success = term >= self.term && {
-            self.follow(term);
-            let fits = self.has(prev_index, prev_term);
-            fits && self.take(entries)
-        };
-        if success && commit > self.commit {
-            let up_to = commit.min(self.last().0);
-            self.commit_up_to(up_to, out);
-        }
-        // What the leader doesn't look at would only make more states.
-        let (prev_index, last_log, last_sent) = match entries.last() {
-            _ if !success => (prev_index, last_log, 0),
-            Some(entry) => (0, 0, entry.index),
-            None => return,
-        };
-        self.send(
-            from,
-            term,
-            Body::Appended {
+        let last_index_before = self.last_position().index;
+        if !self.try_append(term, request) {
+            let response = AppendEntriesResponse {
                 term: self.term,
-                success,
-                prev_index,
-                last_sent,
-                last_log,
-            },
-            out,
-        );
+                is_success: false,
+                previous_index: request.previous.index,
+                follower_last_index: last_index_before,
+                ..AppendEntriesResponse::default()
+            };
+            self.send(leader, term, Rpc::AppendEntriesResponse(response), effects);
+            return;
+        }
+
+        if request.leader_commit_index > self.commit_index {
+            let commit_index = request.leader_commit_index.min(self.last_position().index);
+            self.commit_up_to(commit_index, effects);
+        }
+
+        // The leader would ignore the acknowledgement of a request without entries.
+        if let Some(last_sent) = request.entries.last() {
+            let response = AppendEntriesResponse {
+                term: self.term,
+                is_success: true,
+                last_sent_index: last_sent.index,
+                ..AppendEntriesResponse::default()
+            };
+            self.send(leader, term, Rpc::AppendEntriesResponse(response), effects);
+        }
     }
 
-    fn follow(&mut self, term: u8) {
-        (self.term, self.role) = (term.max(self.term), Role::Follower);
+    /// Checks the term and the previous entry of a request, and then stores its entries. Returns
+    /// whether the request was accepted.
+    fn try_append(&mut self, term: Term, request: &AppendEntriesRequest) -> bool {
+        if term < self.term {
+            return false;
+        }
+        self.follow_leader(term);
+        self.has_previous_entry(request.previous) && self.merge_entries(&request.entries)
     }
 
-    /// The entry before the first new one is looked up in the log, and in the snapshot only when
-    /// that is the last one.
-    fn has(&self, index: u8, term: u8) -> bool {
-        let (last_index, last_term) = self.last();
-        index == 0
-            || if index == last_index {
-                term == last_term
-            } else {
-                self.entry(index).is_some_and(|it| it.term == term)
-            }
+    /// Becomes a follower in the leader's term, which must not be older than the server's own.
+    fn follow_leader(&mut self, term: Term) {
+        self.term = term;
+        self.role = Role::Follower;
     }
 
-    /// Stores what is new, and drops its own entries from the first that differs on. False when one
-    /// can't be read.
-    fn take(&mut self, entries: &[Entry]) -> bool {
-        let last_log = self.last_log();
-        for (at, entry) in entries.iter().enumerate() {
-            if entry.index > last_log {
-                self.store(&entries[at..]);
+    /// Returns whether this server has the entry that precedes those of a request.
+    ///
+    /// Like raft.go appendEntries, this consults the snapshot only if the snapshot is the server's
+    /// last position. Any other entry must be in the log.
+    fn has_previous_entry(&self, previous: LogPosition) -> bool {
+        if previous.index == 0 {
+            return true;
+        }
+        let last = self.last_position();
+        if previous.index == last.index {
+            return previous.term == last.term;
+        }
+        self.has_entry_at(previous)
+    }
+
+    /// Stores the entries that are new, after truncating the log at the first conflicting entry.
+    /// Returns false if an entry to compare with is missing from the log.
+    fn merge_entries(&mut self, entries: &[Entry]) -> bool {
+        let last_log_index = self.last_log_index();
+        for (offset, entry) in entries.iter().enumerate() {
+            if entry.index > last_log_index {
+                self.store_entries(&entries[offset..]);
                 return true;
             }
-            let Some(own) = self.entry(entry.index) else {
+            let Some(stored) = self.entry(entry.index) else {
                 return false;
             };
-            if own.term != entry.term {
-                self.log.retain(|own| own.index < entry.index);
+            if stored.term != entry.term {
+                self.log.retain(|stored| stored.index < entry.index);
+                // A configuration no longer applies once its entry is removed.
                 if entry.index <= self.latest.index {
                     self.latest = self.committed;
                 }
-                self.store(&entries[at..]);
+                self.store_entries(&entries[offset..]);
                 return true;
             }
         }
         true
     }
 
-    fn store(&mut self, entries: &[Entry]) {
+    /// Appends entries to the log, and puts the configurations among them into effect.
+    fn store_entries(&mut self, entries: &[Entry]) {
         self.log.extend_from_slice(entries);
-        entries.iter().for_each(|entry| self.configure(*entry));
+        for entry in entries {
+            self.process_configuration_entry(*entry);
+        }
     }
 
-    /// The log stays as it is: raft keeps the last 10,240 entries. What is here already isn't
-    /// installed again: raft would forget newer members that it has stored, but a leader waits
-    /// for the stream to end, so none comes late.
-    pub(crate) fn install(&mut self, from: Id, term: u8, snapshot: Snapshot, out: &mut Out) {
-        let success = term >= self.term;
-        let Snapshot {
-            index,
-            members,
-            head,
-            ..
-        } = snapshot;
-        let is_here = index <= self.snapshot.index
-            || self.entry(index).is_some_and(|it| it.term == snapshot.term);
-        if success {
-            self.follow(term);
+    /// Installs the leader's snapshot. (raft.go installSnapshot)
+    ///
+    /// The log is left unchanged, because Raft keeps the last 10,240 entries.
+    ///
+    /// The model skips a snapshot whose entries the server already has. Raft would install it and
+    /// lose a newer stored configuration, but a real leader waits until the transfer ends, so a
+    /// snapshot never arrives late.
+    pub(super) fn handle_install_snapshot(
+        &mut self,
+        leader: ServerId,
+        term: Term,
+        snapshot: Snapshot,
+        effects: &mut Effects,
+    ) {
+        let is_success = term >= self.term;
+        if is_success {
+            self.follow_leader(term);
+            let is_redundant =
+                snapshot.index <= self.snapshot.index || self.has_entry_at(snapshot.position());
+            if !is_redundant {
+                self.snapshot = snapshot;
+                self.restore_snapshot();
+            }
         }
-        if success && !is_here {
-            (self.snapshot, self.applied, self.head) = (snapshot, index, head);
-            self.latest = Configured { members, index };
-            self.committed = self.latest;
-        }
+
+        let response = InstallSnapshotResponse {
+            term: self.term,
+            is_success,
+            snapshot_index: snapshot.index,
+        };
         self.send(
-            from,
+            leader,
             term,
-            Body::Installed {
-                term: self.term,
-                success,
-                index,
-            },
-            out,
+            Rpc::InstallSnapshotResponse(response),
+            effects,
         );
     }
 }

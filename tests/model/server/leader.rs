@@ -1,194 +1,215 @@
-//! What a leader sends, and when an entry is committed. (raft.go runLeader, replication.go,
-//! commitment.go)
+//! How a leader appends, replicates and commits entries, and changes the membership.
 
-use crate::server::{Leading, Node, Out, Role};
-use crate::types::{Body, Entry, Id, Kind, MOST, Members, ids};
+use super::{Effects, LeaderState, Role, Server};
+use crate::message::{AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotResponse, Rpc};
+use crate::types::{
+    Configuration, Entry, EntryKind, Index, LogPosition, MAX_SERVERS, ServerId, Term,
+};
 
-impl Node {
-    pub(crate) fn lead(&mut self, out: &mut Out) {
-        let next = self.last().0 + 1;
-        self.role = Role::Leader(Leading {
-            next: [next; MOST],
-            matched: [0; MOST],
-            start: next,
+impl Server {
+    /// Becomes the leader, and appends the no-op entry that starts a term. (raft.go runLeader)
+    pub(super) fn become_leader(&mut self, effects: &mut Effects) {
+        let start_index = self.last_position().index + 1;
+        self.role = Role::Leader(LeaderState {
+            next_index: [start_index; MAX_SERVERS],
+            match_index: [0; MAX_SERVERS],
+            start_index,
         });
-        self.dispatch(Kind::Noop, out);
+        self.propose(EntryKind::Noop, effects);
     }
 
-    /// Appends an entry of its own.
-    pub(crate) fn dispatch(&mut self, kind: Kind, out: &mut Out) {
-        let entry = Entry {
-            index: self.last().0 + 1,
-            term: self.term,
-            kind,
-        };
+    /// Appends an entry and sends it to the followers. (raft.go dispatchLogs)
+    pub(crate) fn propose(&mut self, kind: EntryKind, effects: &mut Effects) {
+        self.append_own_entry(kind, effects);
+        self.replicate(effects);
+    }
+
+    /// Appends an entry of the current term, and counts the leader's copy towards the quorum.
+    fn append_own_entry(&mut self, kind: EntryKind, effects: &mut Effects) -> Entry {
+        let entry = Entry::new(self.last_position().index + 1, self.term, kind);
         self.log.push(entry);
-        self.matches(self.id, entry.index, out);
-        self.replicate(out);
+        self.record_match(self.id, entry.index, effects);
+        entry
     }
 
-    /// Members change one at a time, and not before an entry of the leader's own is committed.
+    /// Returns whether this server is a leader that accepts a membership change. The previous
+    /// change and an entry of the leader's own term must be committed first.
     /// (raft.go configurationChangeChIfStable)
-    pub(crate) fn may_change(&self) -> bool {
-        let Role::Leader(leading) = self.role else {
+    pub(crate) fn can_change_membership(&self) -> bool {
+        let Role::Leader(leader) = self.role else {
             return false;
         };
-        self.latest == self.committed && self.commit >= leading.start
+        self.latest == self.committed && self.commit_index >= leader.start_index
     }
 
-    /// Removes a server, or adds it again as a voter. Who is removed is still sent that. (raft.go
-    /// appendConfigurationEntry, startStopReplication)
-    pub(crate) fn change(&mut self, server: Id, out: &mut Out) {
-        let Members { all, voters } = self.latest.members;
-        let members = match self.latest.members.has(server) {
-            true => Members {
-                all: all & !(1 << server),
-                voters: voters & !(1 << server),
-            },
-            false => Members {
-                all: all | 1 << server,
-                voters: voters | 1 << server,
-            },
+    /// Removes `target` if it is a member, and adds it as a voter otherwise. The last voter is
+    /// never removed. (raft.go appendConfigurationEntry, startStopReplication)
+    pub(crate) fn toggle_member(&mut self, target: ServerId, effects: &mut Effects) {
+        let Configuration { members, voters } = self.latest.configuration;
+        let configuration = if members.contains(target) {
+            Configuration {
+                members: members.without(target),
+                voters: voters.without(target),
+            }
+        } else {
+            Configuration {
+                members: members.with(target),
+                voters: voters.with(target),
+            }
         };
-        if members.voters == 0 {
+        if configuration.voters.is_empty() {
             return;
         }
-        let entry = Entry {
-            index: self.last().0 + 1,
-            term: self.term,
-            kind: Kind::Configuration(members),
-        };
-        self.log.push(entry);
-        // raft counts its own copy by the members before, and then all by the new ones.
-        self.matches(self.id, entry.index, out);
-        self.configure(entry);
-        let Role::Leader(leading) = &mut self.role else {
+
+        // Raft counts the leader's own copy under the old configuration.
+        let entry = self.append_own_entry(EntryKind::Configuration(configuration), effects);
+        self.process_configuration_entry(entry);
+
+        let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        leading.matched[usize::from(server)] = if server == self.id { entry.index } else { 0 };
-        if members.has(server) {
-            leading.next[usize::from(server)] = entry.index + 1;
-        } else if server != self.id {
-            self.send(server, self.term, self.for_member(server), out);
+        leader.match_index[usize::from(target)] = if target == self.id { entry.index } else { 0 };
+        if configuration.is_member(target) {
+            leader.next_index[usize::from(target)] = entry.index + 1;
+        } else if target != self.id {
+            // A removed server still receives the entry that removes it.
+            self.send(target, self.term, self.replication_request(target), effects);
         }
-        self.matches(self.id, entry.index, out);
-        self.commit_up_to(self.commit, out);
-        self.replicate(out);
+
+        // Raft then counts all copies under the new one. (commitment.go setConfiguration)
+        self.record_match(self.id, entry.index, effects);
+        self.commit_up_to(self.commit_index, effects);
+        self.replicate(effects);
     }
 
-    /// Sends every other member what it is missing, by what is known of it.
-    fn replicate(&self, out: &mut Out) {
-        if !matches!(self.role, Role::Leader(_)) {
+    /// Sends a replication request to every other member, unless the server has stepped down.
+    fn replicate(&self, effects: &mut Effects) {
+        if !self.is_leader() {
             return;
         }
-        for id in ids(self.latest.members.all).filter(|id| *id != self.id) {
-            self.send(id, self.term, self.for_member(id), out);
+        for follower in self.latest.configuration.members.without(self.id).ids() {
+            self.send(
+                follower,
+                self.term,
+                self.replication_request(follower),
+                effects,
+            );
         }
     }
 
-    fn for_member(&self, id: Id) -> Body {
-        let Role::Leader(leading) = self.role else {
+    /// Returns a request with the entries from the follower's next index on, or with the snapshot
+    /// if the log no longer has them. (replication.go replicateTo)
+    fn replication_request(&self, follower: ServerId) -> Rpc {
+        let Role::Leader(leader) = self.role else {
             unreachable!("only a leader replicates")
         };
-        let next = leading.next[usize::from(id)];
-        let entries: Option<Vec<Entry>> = (next..=self.last().0)
+        let next_index = leader.next_index[usize::from(follower)];
+        let entries: Option<Vec<Entry>> = (next_index..=self.last_position().index)
             .map(|index| self.entry(index))
             .collect();
-        match (self.before(next), entries) {
-            (Some((prev_index, prev_term)), Some(entries)) => Body::Append {
-                prev_index,
-                prev_term,
-                commit: self.commit,
+
+        match (self.position_before(next_index), entries) {
+            (Some(previous), Some(entries)) => Rpc::AppendEntriesRequest(AppendEntriesRequest {
+                previous,
+                leader_commit_index: self.commit_index,
                 entries,
-            },
-            _ => Body::Install {
-                snapshot: self.snapshot,
-            },
+            }),
+            _ => Rpc::InstallSnapshotRequest(self.snapshot),
         }
     }
 
-    /// Index and term of the entry before `next`; none when it is known neither to the log nor as
-    /// the snapshot's last. (replication.go setPreviousLog)
-    fn before(&self, next: u8) -> Option<(u8, u8)> {
-        match next - 1 {
-            0 => Some((0, 0)),
-            index if index == self.snapshot.index => Some((index, self.snapshot.term)),
-            index => self.entry(index).map(|entry| (index, entry.term)),
+    /// Returns the position of the entry before `next_index`, or `None` if that entry is neither in
+    /// the log nor the last one of the snapshot. (replication.go setPreviousLog)
+    fn position_before(&self, next_index: Index) -> Option<LogPosition> {
+        match next_index - 1 {
+            0 => Some(LogPosition::default()),
+            index if index == self.snapshot.index => Some(self.snapshot.position()),
+            index => self.entry(index).map(Entry::position),
         }
     }
 
-    fn matches(&mut self, id: Id, index: u8, out: &mut Out) {
-        let Role::Leader(leading) = &mut self.role else {
+    /// Records that server `id` stores the log up to `index`, and commits the entries that a quorum
+    /// now stores. (commitment.go match, recalculate)
+    fn record_match(&mut self, id: ServerId, index: Index, effects: &mut Effects) {
+        let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        let matched = &mut leading.matched[usize::from(id)];
-        *matched = index.max(*matched);
-        let mut stored: Vec<u8> = ids(self.latest.members.voters)
-            .map(|id| leading.matched[usize::from(id)])
+        let match_index = &mut leader.match_index[usize::from(id)];
+        *match_index = index.max(*match_index);
+
+        let voters = self.latest.configuration.voters;
+        let mut voter_indexes: Vec<Index> = voters
+            .ids()
+            .map(|voter| leader.match_index[usize::from(voter)])
             .collect();
-        stored.sort_unstable();
-        let by_quorum = stored[(stored.len() - 1) / 2];
-        if by_quorum > self.commit && by_quorum >= leading.start {
-            self.commit_up_to(by_quorum, out);
-            // Who has removed itself ends as a follower. (raft.go leaderLoop)
-            if self.committed == self.latest && !self.latest.members.is_voter(self.id) {
-                self.role = Role::Follower;
-            }
+        voter_indexes.sort_unstable();
+        let quorum_index = voter_indexes[(voter_indexes.len() - 1) / 2];
+        if quorum_index <= self.commit_index || quorum_index < leader.start_index {
+            return;
+        }
+
+        self.commit_up_to(quorum_index, effects);
+        // A leader steps down once its own removal is committed. (raft.go leaderLoop)
+        if self.committed == self.latest && !voters.contains(self.id) {
+            self.role = Role::Follower;
         }
     }
 
-    /// `prev_index` and `last_sent` are the request's, so an answer that is late or comes twice is
-    /// not another one's.
-    pub(crate) fn appended(
+    /// Records a follower's progress, or retries from an earlier entry after a rejection.
+    /// (replication.go replicateTo, updateLastAppended)
+    pub(super) fn handle_append_response(
         &mut self,
-        from: Id,
-        term: u8,
-        answered: u8,
-        success: bool,
-        (prev_index, last_sent, last_log): (u8, u8, u8),
-        out: &mut Out,
+        follower: ServerId,
+        request_term: Term,
+        response: AppendEntriesResponse,
+        effects: &mut Effects,
     ) {
-        let Role::Leader(leading) = &mut self.role else {
+        let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        if term != self.term {
+        if request_term != self.term {
             return;
         }
-        let next = &mut leading.next[usize::from(from)];
-        if answered > term {
+
+        let next_index = &mut leader.next_index[usize::from(follower)];
+        if response.term > request_term {
+            // The leader steps down without adopting the term. (replication.go handleStaleTerm)
             self.role = Role::Follower;
-        } else if success && last_sent > 0 {
-            *next = (last_sent + 1).max(*next);
-            self.matches(from, last_sent, out);
-            self.replicate(out);
-        } else if !success && prev_index + 1 == *next {
-            *next = (*next - 1).min(last_log + 1).max(1);
-            self.replicate(out);
+        } else if response.is_success && response.last_sent_index > 0 {
+            *next_index = (response.last_sent_index + 1).max(*next_index);
+            self.record_match(follower, response.last_sent_index, effects);
+            self.replicate(effects);
+        } else if !response.is_success && response.previous_index + 1 == *next_index {
+            *next_index = (*next_index - 1)
+                .min(response.follower_last_index + 1)
+                .max(1);
+            self.replicate(effects);
         }
     }
 
-    pub(crate) fn installed(
+    /// Records that a follower has installed the snapshot, or steps down if the follower has a
+    /// newer term. (replication.go sendLatestSnapshot)
+    pub(super) fn handle_snapshot_response(
         &mut self,
-        from: Id,
-        term: u8,
-        answered: u8,
-        success: bool,
-        index: u8,
-        out: &mut Out,
+        follower: ServerId,
+        request_term: Term,
+        response: InstallSnapshotResponse,
+        effects: &mut Effects,
     ) {
-        let Role::Leader(leading) = &mut self.role else {
+        let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        if term != self.term {
+        if request_term != self.term {
             return;
         }
-        if answered > term {
+
+        if response.term > request_term {
             self.role = Role::Follower;
-        } else if success {
-            let next = &mut leading.next[usize::from(from)];
-            *next = (index + 1).max(*next);
-            self.matches(from, index, out);
-            self.replicate(out);
+        } else if response.is_success {
+            let next_index = &mut leader.next_index[usize::from(follower)];
+            *next_index = (response.snapshot_index + 1).max(*next_index);
+            self.record_match(follower, response.snapshot_index, effects);
+            self.replicate(effects);
         }
     }
 }

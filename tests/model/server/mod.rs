@@ -1,4 +1,4 @@
-//! One server: what it has on disk, what it knows while it runs, and how it starts.
+//! One Raft server: its stored and volatile state, restarts, snapshots and message dispatch.
 
 mod election;
 mod follower;
@@ -6,301 +6,323 @@ mod leader;
 
 use std::fmt;
 
-use crate::types::{Body, Entry, Id, Kind, MOST, Members, Message, Snapshot};
+use crate::message::{Message, Rpc};
+use crate::types::{
+    Configuration, Entry, EntryKind, Index, LogPosition, MAX_SERVERS, ServerId, ServerSet,
+    Snapshot, Term, UnsafeHead, Vote,
+};
 
+/// The state of one Raft server.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Node {
-    pub(crate) id: Id,
-    // On disk.
-    pub(crate) term: u8,
-    pub(crate) vote: Option<(u8, Id)>,
+pub(crate) struct Server {
+    pub(crate) id: ServerId,
+
+    // These fields are stored on disk.
+    pub(crate) term: Term,
+    pub(crate) vote: Option<Vote>,
     pub(crate) snapshot: Snapshot,
-    /// In the order of indexes; there may be a hole below the snapshot, as in real logs.
+    /// The entries, sorted by index. As in real logs, there may be a gap below the snapshot.
     pub(crate) log: Vec<Entry>,
-    // In memory.
+
+    // These fields are rebuilt after a restart.
     pub(crate) role: Role,
-    pub(crate) commit: u8,
-    pub(crate) applied: u8,
-    pub(crate) head: u8,
-    pub(crate) latest: Configured,
-    pub(crate) committed: Configured,
+    pub(crate) commit_index: Index,
+    pub(crate) applied_index: Index,
+    pub(crate) head: UnsafeHead,
+    /// The newest stored configuration, which is in effect even if it is not committed.
+    pub(crate) latest: IndexedConfiguration,
+    /// The newest configuration that is known to be committed.
+    pub(crate) committed: IndexedConfiguration,
 }
 
-/// A configuration, and the index from which it holds.
+/// A configuration and the index from which it applies. (configuration.go configurations)
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub(crate) struct Configured {
-    pub(crate) members: Members,
-    pub(crate) index: u8,
+pub(crate) struct IndexedConfiguration {
+    pub(crate) configuration: Configuration,
+    pub(crate) index: Index,
 }
 
+/// The Raft state of a server. (state.go RaftState)
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Role {
     Follower,
-    /// Asks who would vote for it in the next term: a mask of those that would.
-    PreCandidate(u8),
-    /// Has these votes.
-    Candidate(u8),
-    Leader(Leading),
+    /// The server collects pre-votes for the next term, and has received those in the set.
+    PreCandidate(ServerSet),
+    /// The server collects votes for its current term, and has received those in the set.
+    Candidate(ServerSet),
+    Leader(LeaderState),
 }
 
-/// By server: the next index to send, and the last one that is known to be stored.
+/// The replication progress that a leader tracks. Both arrays are indexed by server id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct Leading {
-    pub(crate) next: [u8; MOST],
-    pub(crate) matched: [u8; MOST],
-    /// The first index of its own term: nothing below it is committed by counting.
-    pub(crate) start: u8,
+pub(crate) struct LeaderState {
+    /// The next index to send to each server. (replication.go followerReplication)
+    next_index: [Index; MAX_SERVERS],
+    /// The last index that each server is known to store. (commitment.go matchIndexes)
+    match_index: [Index; MAX_SERVERS],
+    /// The first index of the leader's own term. A quorum for a lower index commits nothing.
+    /// (commitment.go startIndex)
+    start_index: Index,
 }
 
-impl fmt::Debug for Node {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Node {
-            id,
-            term,
-            vote,
-            snapshot,
-            log,
-            role,
-            commit,
-            applied,
-            head,
-            latest,
-            ..
-        } = self;
-        write!(f, "{id}: term {term}, vote {vote:?}, ")?;
-        if snapshot.index > 0 {
-            write!(
-                f,
-                "snapshot {}/{} {:?} head {}, ",
-                snapshot.index, snapshot.term, snapshot.members, snapshot.head
-            )?;
-        }
-        write!(
-            f,
-            "{log:?} {role:?} commit {commit}, applied {applied}, head {head}, {:?}",
-            latest.members
-        )
-    }
-}
-
-/// What a step gives beside the node's new state.
+/// The results of one step of a server, apart from its new state.
 #[derive(Debug, Default)]
-pub(crate) struct Out {
-    pub(crate) messages: Vec<Message>,
-    pub(crate) applied: Vec<Entry>,
-    /// raft panics where an entry that must be there isn't.
-    pub(crate) panics: bool,
+pub(crate) struct Effects {
+    pub(crate) sent_messages: Vec<Message>,
+    pub(crate) applied_entries: Vec<Entry>,
+    /// Whether the step needed a missing entry, which makes hashicorp/raft panic.
+    pub(crate) has_panicked: bool,
 }
 
-impl Node {
-    /// A server that starts with this on its disk.
+impl Server {
+    /// Starts a server from the given stored state.
     pub(crate) fn start(
-        id: Id,
-        term: u8,
-        vote: Option<(u8, Id)>,
+        id: ServerId,
+        term: Term,
+        vote: Option<Vote>,
         snapshot: Snapshot,
         log: Vec<Entry>,
-    ) -> Node {
-        let (latest, committed) = (Configured::default(), Configured::default());
-        let (role, commit, applied, head) = (Role::Follower, 0, 0, 0);
-        let mut node = Node {
+    ) -> Server {
+        let mut server = Server {
             id,
             term,
             vote,
             snapshot,
             log,
-            role,
-            commit,
-            applied,
-            head,
-            latest,
-            committed,
+            role: Role::Follower,
+            commit_index: 0,
+            applied_index: 0,
+            head: 0,
+            latest: IndexedConfiguration::default(),
+            committed: IndexedConfiguration::default(),
         };
-        node.restart(&mut Out::default());
-        node
+        server.restart(&mut Effects::default());
+        server
     }
 
-    /// Forgets what was in memory. (api.go NewRaft, restoreSnapshot)
-    pub(crate) fn restart(&mut self, out: &mut Out) {
-        let Snapshot {
-            index,
-            members,
-            head,
-            ..
-        } = self.snapshot;
-        (self.role, self.commit, self.applied, self.head) = (Role::Follower, 0, index, head);
-        self.latest = Configured { members, index };
-        self.committed = self.latest;
-        for index in index + 1..=self.last_log() {
+    /// Discards the volatile state and rebuilds it from the snapshot and the log. (api.go NewRaft)
+    pub(crate) fn restart(&mut self, effects: &mut Effects) {
+        self.role = Role::Follower;
+        self.commit_index = 0;
+        self.restore_snapshot();
+
+        for index in self.snapshot.index + 1..=self.last_log_index() {
             match self.entry(index) {
-                Some(entry) => self.configure(entry),
-                None => out.panics = true,
+                Some(entry) => self.process_configuration_entry(entry),
+                None => effects.has_panicked = true,
             }
         }
     }
 
-    /// A snapshot ends at the last command that was applied, and has the committed members: there
-    /// is none while these are newer. (snapshot.go takeSnapshot, compactLogs)
-    pub(crate) fn take_snapshot(&mut self, keeps_log: bool) {
-        let is_new =
-            |entry: &&Entry| entry.index > self.snapshot.index && entry.index <= self.applied;
-        let last = self
+    /// Resets the state machine and both configurations to the snapshot. (api.go restoreSnapshot)
+    fn restore_snapshot(&mut self) {
+        self.applied_index = self.snapshot.index;
+        self.head = self.snapshot.head;
+        self.latest = IndexedConfiguration {
+            configuration: self.snapshot.configuration,
+            index: self.snapshot.index,
+        };
+        self.committed = self.latest;
+    }
+
+    /// Takes a snapshot at the last applied command. (snapshot.go takeSnapshot, compactLogs)
+    ///
+    /// A snapshot contains the committed configuration, so none is taken if that configuration is
+    /// newer than the command. None is taken either if the last snapshot covers the command.
+    pub(crate) fn take_snapshot(&mut self, compaction: LogCompaction) {
+        let last_applied_command = self
             .log
             .iter()
-            .filter(is_new)
-            .rfind(|entry| matches!(entry.kind, Kind::Command(_)))
-            .copied();
-        let Some(Entry { index, term, .. }) =
-            last.filter(|last| last.index >= self.committed.index)
-        else {
+            .filter(|entry| entry.index > self.snapshot.index && entry.index <= self.applied_index)
+            .rfind(|entry| matches!(entry.kind, EntryKind::Command(_)));
+        let Some(&Entry { index, term, .. }) = last_applied_command else {
             return;
         };
+        if index < self.committed.index {
+            return;
+        }
+
         self.snapshot = Snapshot {
             index,
             term,
-            members: self.committed.members,
+            configuration: self.committed.configuration,
             head: self.head,
         };
-        if !keeps_log {
+        if compaction == LogCompaction::RemoveEntries {
             self.log.retain(|entry| entry.index > index);
         }
     }
 
-    /// A configuration holds as soon as it is stored. (raft.go processConfigurationLogEntry)
-    pub(crate) fn configure(&mut self, entry: Entry) {
-        if let Kind::Configuration(members) = entry.kind {
+    /// Puts a configuration entry into effect, which Raft does as soon as the entry is stored.
+    /// Other entries are ignored. (raft.go processConfigurationLogEntry)
+    fn process_configuration_entry(&mut self, entry: Entry) {
+        if let EntryKind::Configuration(configuration) = entry.kind {
             self.committed = self.latest;
-            self.latest = Configured {
-                members,
+            self.latest = IndexedConfiguration {
+                configuration,
                 index: entry.index,
             };
         }
     }
 
-    pub(crate) fn entry(&self, index: u8) -> Option<Entry> {
+    pub(crate) fn is_leader(&self) -> bool {
+        matches!(self.role, Role::Leader(_))
+    }
+
+    /// Returns the entry at `index`, if the log contains it.
+    pub(crate) fn entry(&self, index: Index) -> Option<Entry> {
         self.log.iter().find(|entry| entry.index == index).copied()
     }
 
-    pub(crate) fn last_log(&self) -> u8 {
+    /// Returns whether the log has an entry with this index and term.
+    pub(crate) fn has_entry_at(&self, position: LogPosition) -> bool {
+        self.entry(position.index)
+            .is_some_and(|entry| entry.term == position.term)
+    }
+
+    /// Returns whether `entry` is in the log, or its index is covered by the snapshot.
+    pub(crate) fn stores(&self, entry: Entry) -> bool {
+        entry.index <= self.snapshot.index || self.entry(entry.index) == Some(entry)
+    }
+
+    /// Returns the last index of the log, without regard to the snapshot. (state.go getLastLog)
+    pub(crate) fn last_log_index(&self) -> Index {
         self.log.last().map_or(0, |entry| entry.index)
     }
 
-    /// Index and term of the last entry, or of the snapshot when that is above it. (state.go
-    /// getLastEntry)
-    pub(crate) fn last(&self) -> (u8, u8) {
+    /// Returns the position of the last entry, or of the snapshot if its index is higher.
+    /// (state.go getLastEntry)
+    pub(crate) fn last_position(&self) -> LogPosition {
         match self.log.last() {
-            Some(entry) if entry.index >= self.snapshot.index => (entry.index, entry.term),
-            _ => (self.snapshot.index, self.snapshot.term),
+            Some(entry) if entry.index >= self.snapshot.index => entry.position(),
+            _ => self.snapshot.position(),
         }
     }
 
-    /// Applies what is committed, in order. (raft.go processLogs)
-    pub(crate) fn commit_up_to(&mut self, index: u8, out: &mut Out) {
-        self.commit = index;
+    /// Sets the commit index, and applies the entries up to it in order. (raft.go processLogs)
+    fn commit_up_to(&mut self, index: Index, effects: &mut Effects) {
+        self.commit_index = index;
         if self.latest.index <= index {
             self.committed = self.latest;
         }
-        while self.applied < index {
-            let Some(entry) = self.entry(self.applied + 1) else {
-                out.panics = true;
+
+        while self.applied_index < index {
+            let Some(entry) = self.entry(self.applied_index + 1) else {
+                effects.has_panicked = true;
                 return;
             };
-            self.applied += 1;
-            if let Kind::Command(head) = entry.kind {
+            self.applied_index += 1;
+            if let EntryKind::Command(head) = entry.kind {
                 self.head = head;
             }
-            out.applied.push(entry);
+            effects.applied_entries.push(entry);
         }
     }
 
-    pub(crate) fn send(&self, to: Id, term: u8, body: Body, out: &mut Out) {
-        out.messages.push(Message {
+    fn send(&self, to: ServerId, request_term: Term, rpc: Rpc, effects: &mut Effects) {
+        effects.sent_messages.push(Message {
             from: self.id,
             to,
-            term,
-            body,
+            request_term,
+            rpc,
         });
     }
 
-    pub(crate) fn receive(&mut self, message: &Message, out: &mut Out) {
-        let (from, term) = (message.from, message.term);
-        match &message.body {
-            Body::PreVote {
-                last_index,
-                last_term,
-            } => self.pre_vote(from, term, (*last_index, *last_term), out),
-            Body::Vote {
-                last_index,
-                last_term,
-            } => self.vote(from, term, (*last_index, *last_term), out),
-            Body::PreVoted {
-                term: answered,
-                granted,
-            } => self.pre_voted(from, term, *answered, *granted, out),
-            Body::Voted {
-                term: answered,
-                granted,
-            } => self.voted(from, term, *answered, *granted, out),
-            Body::Append {
-                prev_index,
-                prev_term,
-                commit,
-                entries,
-            } => {
-                self.append(from, term, (*prev_index, *prev_term), *commit, entries, out);
+    /// Passes a message to the handler for its type. (raft.go processRPC)
+    pub(crate) fn receive(&mut self, message: &Message, effects: &mut Effects) {
+        let from = message.from;
+        let term = message.request_term;
+        match &message.rpc {
+            Rpc::PreVoteRequest { last_entry } => {
+                self.handle_pre_vote_request(from, term, *last_entry, effects)
             }
-            Body::Install { snapshot } => self.install(from, term, *snapshot, out),
-            Body::Appended {
-                term: answered,
-                success,
-                prev_index,
-                last_sent,
-                last_log,
-            } => {
-                self.appended(
-                    from,
-                    term,
-                    *answered,
-                    *success,
-                    (*prev_index, *last_sent, *last_log),
-                    out,
-                );
+            Rpc::PreVoteResponse(response) => {
+                self.handle_pre_vote_response(from, term, *response, effects)
             }
-            Body::Installed {
-                term: answered,
-                success,
-                index,
-            } => {
-                self.installed(from, term, *answered, *success, *index, out);
+            Rpc::VoteRequest { last_entry } => {
+                self.handle_vote_request(from, term, *last_entry, effects)
+            }
+            Rpc::VoteResponse(response) => {
+                self.handle_vote_response(from, term, *response, effects)
+            }
+            Rpc::AppendEntriesRequest(request) => {
+                self.handle_append_entries(from, term, request, effects)
+            }
+            Rpc::AppendEntriesResponse(response) => {
+                self.handle_append_response(from, term, *response, effects)
+            }
+            Rpc::InstallSnapshotRequest(snapshot) => {
+                self.handle_install_snapshot(from, term, *snapshot, effects)
+            }
+            Rpc::InstallSnapshotResponse(response) => {
+                self.handle_snapshot_response(from, term, *response, effects)
             }
         }
     }
 
-    /// Whether this message can no longer change anything, here or by its answer.
-    pub(crate) fn ignores(&self, message: &Message, sender: &Node) -> bool {
-        match message.body {
-            Body::PreVoted { term, .. } => {
-                term <= self.term
-                    && !(matches!(self.role, Role::PreCandidate(_))
-                        && self.term + 1 == message.term)
+    /// Returns whether a message to this server can no longer have an effect, either directly or
+    /// through its response. This has no counterpart in Raft, and only keeps the state space small.
+    pub(crate) fn is_obsolete(&self, message: &Message, sender: &Server) -> bool {
+        let request_term = message.request_term;
+        match &message.rpc {
+            Rpc::PreVoteResponse(response) => {
+                let is_awaited =
+                    matches!(self.role, Role::PreCandidate(_)) && self.term + 1 == request_term;
+                response.term <= self.term && !is_awaited
             }
-            Body::Voted { term, .. } => {
-                term <= self.term
-                    && !(matches!(self.role, Role::Candidate(_)) && self.term == message.term)
+            Rpc::VoteResponse(response) => {
+                let is_awaited =
+                    matches!(self.role, Role::Candidate(_)) && self.term == request_term;
+                response.term <= self.term && !is_awaited
             }
-            Body::Appended {
-                success, last_sent, ..
-            } => match self.role {
-                Role::Leader(leading) if self.term == message.term => {
-                    success && last_sent <= leading.matched[usize::from(message.from)]
+            Rpc::AppendEntriesResponse(response) => match self.role {
+                Role::Leader(leader) if self.term == request_term => {
+                    let match_index = leader.match_index[usize::from(message.from)];
+                    response.is_success && response.last_sent_index <= match_index
                 }
                 _ => true,
             },
-            Body::Installed { .. } => {
-                !(matches!(self.role, Role::Leader(_)) && self.term == message.term)
+            Rpc::InstallSnapshotResponse(_) => !self.is_leader() || self.term != request_term,
+            // A pre-vote is requested for the term after the sender's own.
+            Rpc::PreVoteRequest { .. } => request_term < self.term && request_term <= sender.term,
+            Rpc::VoteRequest { .. }
+            | Rpc::AppendEntriesRequest(_)
+            | Rpc::InstallSnapshotRequest(_) => {
+                request_term < self.term && request_term < sender.term
             }
-            Body::PreVote { .. } => message.term < self.term && sender.term >= message.term,
-            _ => message.term < self.term && sender.term > message.term,
         }
     }
+}
+
+impl fmt::Debug for Server {
+    /// Writes the server on one line, for the trace of a counterexample.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: term {}, vote {:?}, ", self.id, self.term, self.vote)?;
+        let Snapshot {
+            index,
+            term,
+            configuration,
+            head,
+        } = self.snapshot;
+        if index > 0 {
+            write!(f, "snapshot {index}/{term} {configuration:?} head {head}, ")?;
+        }
+        write!(
+            f,
+            "{:?} {:?} commit {}, applied {}, head {}, {:?}",
+            self.log,
+            self.role,
+            self.commit_index,
+            self.applied_index,
+            self.head,
+            self.latest.configuration
+        )
+    }
+}
+
+/// What happens to the log entries that a new snapshot covers. (config.go `TrailingLogs`)
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LogCompaction {
+    KeepEntries,
+    RemoveEntries,
 }
