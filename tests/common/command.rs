@@ -1,4 +1,4 @@
-//! The built command, as a person runs it.
+//! Runs the built `op-conductor-init` binary, and checks the severities of the findings it prints.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -6,8 +6,8 @@ use std::process::{Command, Output};
 use op_conductor_init::report::explain;
 use serde_json::{Map, Value};
 
-/// Flags of `generate` for a cluster of three.
-pub(crate) const THREE: [&str; 6] = [
+/// The flags that make `generate` write a cluster of three servers.
+pub(crate) const THREE_SERVER_FLAGS: [&str; 6] = [
     "--nodes",
     "seq1.example:50050,seq2.example:50050,seq3.example:50050",
     "--server-ids",
@@ -16,94 +16,115 @@ pub(crate) const THREE: [&str; 6] = [
     "sequencer-1",
 ];
 
-/// A command in a directory of its own, without variables from outside.
+/// Returns a command that runs the binary in `dir`, with an empty environment.
 pub(crate) fn command(dir: &Path, args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
     command.current_dir(dir).env_clear().args(args);
     command
 }
 
+/// Runs the binary in `dir`. In tests/it, also asserts that each finding in the output has a
+/// severity that docs/reference/error-codes.md lists for it.
 pub(crate) fn run(dir: &Path, args: &[&str]) -> Output {
     let output = command(dir, args).output().unwrap();
-    // What salvage has mended is no error any more; and what real nodes leave is not the same in each run.
+
+    // The other test binaries are exempt because the state of real servers differs between runs.
+    // `salvage` is exempt because a problem that it has repaired is no longer an error.
     if env!("CARGO_CRATE_NAME") == "it" && args.first() != Some(&"salvage") {
-        check_severities(&output);
+        if let Ok(json) = serde_json::from_slice(&output.stdout) {
+            check_json_severities(&json);
+        }
+        check_text_severities(&output.stdout);
+        check_text_severities(&output.stderr);
     }
     output
 }
 
-/// Each finding has a severity that docs/reference/error-codes.md gives it.
-fn check_severities(output: &Output) {
-    fn walk(value: &Value) {
-        match value {
-            Value::Array(values) => values.iter().for_each(walk),
-            Value::Object(fields) => {
-                if let (Some(Value::String(id)), Some(Value::String(severity))) =
-                    (fields.get("id"), fields.get("severity"))
-                {
-                    judge_severity(severity, id);
-                }
-                judge_guards(fields);
-                fields.values().for_each(walk);
+/// Checks the severity of every finding in a JSON value, at any depth.
+fn check_json_severities(json: &Value) {
+    match json {
+        Value::Array(items) => {
+            for item in items {
+                check_json_severities(item);
             }
-            _ => {}
         }
+        Value::Object(fields) => {
+            if let Some(Value::String(id)) = fields.get("id")
+                && let Some(Value::String(severity)) = fields.get("severity")
+            {
+                assert_documented_severity(severity, id);
+            }
+            check_safety_check_severities(fields);
+            for value in fields.values() {
+                check_json_severities(value);
+            }
+        }
+        _ => {}
     }
-    if let Ok(value) = serde_json::from_slice(&output.stdout) {
-        walk(&value);
-    }
-    for line in [&output.stdout, &output.stderr]
-        .into_iter()
-        .flat_map(|text| text.split(|byte| *byte == b'\n'))
-    {
-        let text = String::from_utf8_lossy(line);
-        let headline = text
-            .trim_start()
-            .split_once("]:")
-            .and_then(|(start, _)| start.split_once('['));
-        if let Some((severity @ ("error" | "warning" | "note"), id)) = headline {
-            judge_severity(severity, id);
+}
+
+/// Checks the severity on every line that starts like `error[BOLT-001]:`.
+fn check_text_severities(text: &[u8]) {
+    for line in String::from_utf8_lossy(text).lines() {
+        if let Some((label, _)) = line.trim_start().split_once("]:")
+            && let Some((severity @ ("error" | "warning" | "note"), id)) = label.split_once('[')
+        {
+            assert_documented_severity(severity, id);
         }
     }
 }
 
-/// In a plan, what refuses is an error, and what was allowed is none.
-fn judge_guards(plan: &Map<String, Value>) {
-    let (Some(Value::Array(refused_by)), Some(Value::Array(findings))) =
-        (plan.get("refused_by"), plan.get("findings"))
-    else {
+/// If `object` is a plan, asserts that a safety check is an error exactly if it refused the plan.
+fn check_safety_check_severities(object: &Map<String, Value>) {
+    let Some(Value::Array(refused_by)) = object.get("refused_by") else {
         return;
     };
+    let Some(Value::Array(findings)) = object.get("findings") else {
+        return;
+    };
+
     for finding in findings {
-        let is_guard = finding["id"]
-            .as_str()
-            .is_some_and(|id| id.starts_with("GUARD-"));
-        assert!(
-            !is_guard || refused_by.contains(&finding["id"]) == (finding["severity"] == "error"),
-            "{finding:#}"
-        );
+        let id = &finding["id"];
+        if id.as_str().is_some_and(|id| id.starts_with("GUARD-")) {
+            assert_eq!(
+                refused_by.contains(id),
+                finding["severity"] == "error",
+                "{finding:#}"
+            );
+        }
     }
 }
 
-/// Fails unless docs/reference/error-codes.md gives this severity to findings of this id.
-pub(crate) fn judge_severity(severity: &str, id: &str) {
-    let Some(known) = explain::find(id) else {
+/// Asserts that docs/reference/error-codes.md allows `severity` for the finding `id`. An id that is
+/// not in the catalog is ignored.
+pub(crate) fn assert_documented_severity(severity: &str, id: &str) {
+    let Some(documented) = explain::find(id) else {
         return;
     };
     assert!(
-        known.allows(severity) || known.severity == "the worst of them",
+        documented.allows(severity) || documented.severity == "the worst of them",
         "{id}: {severity}, documented: {}",
-        known.severity
+        documented.severity
     );
 }
 
-/// Exit code, stdout and stderr, as a person sees them.
-pub(crate) fn shown(output: &Output) -> String {
-    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-    let (code, stdout, stderr) = (
-        output.status.code().unwrap(),
-        text(&output.stdout),
-        text(&output.stderr),
-    );
+/// Returns the exit status, stdout and stderr as one text, for snapshots and failure messages.
+pub(crate) fn format_output(output: &Output) -> String {
+    let code = output.status.code().unwrap();
+    let stdout = std::str::from_utf8(&output.stdout).unwrap();
+    let stderr = std::str::from_utf8(&output.stderr).unwrap();
     format!("exit {code}\n-- stdout\n{stdout}-- stderr\n{stderr}")
+}
+
+#[deprecated(since = "TEMP", note = "renamed to `THREE_SERVER_FLAGS`")]
+pub(crate) const THREE: [&str; 6] = THREE_SERVER_FLAGS;
+
+#[deprecated(since = "TEMP", note = "renamed to `assert_documented_severity`")]
+pub(crate) fn judge_severity(severity: &str, id: &str) {
+    assert_documented_severity(severity, id);
+}
+
+#[deprecated(since = "TEMP", note = "renamed to `format_output`")]
+pub(crate) fn shown(output: &Output) -> String {
+    format_output(output)
 }

@@ -10,6 +10,9 @@ use op_conductor_init::raft::{AppendedAt, CONF_BUCKET, Index, LOGS_BUCKET, Log, 
 const PAGE_SIZE: usize = 4096;
 const BRANCH_FLAG: u8 = 1;
 const LEAF_FLAG: u8 = 2;
+/// The offsets of the flags and of the element count in a page header.
+const FLAGS_OFFSET: usize = 8;
+const COUNT_OFFSET: usize = 10;
 
 /// Returns an encoded no-op entry of term 2. A few of these fill a page.
 pub(crate) fn noop_entry(index: u64) -> Vec<u8> {
@@ -60,7 +63,7 @@ pub(crate) fn lower_element_count(path: &Path, target: LogPage) {
     };
     let mut pages: Vec<&mut [u8]> = Vec::new();
     for (id, page) in (0_u64..).zip(bytes.chunks_mut(PAGE_SIZE)) {
-        if page[..8] == id.to_le_bytes() && page[8] == flag {
+        if page[..8] == id.to_le_bytes() && page[FLAGS_OFFSET] == flag {
             pages.push(page);
         }
     }
@@ -69,7 +72,7 @@ pub(crate) fn lower_element_count(path: &Path, target: LogPage) {
         // The very last leaf holds the buckets.
         LogPage::LastLeaf => pages.len() - 2,
     };
-    pages[position][10] -= 1;
+    pages[position][COUNT_OFFSET] -= 1;
     fs::write(path, bytes).unwrap();
 }
 

@@ -1,136 +1,227 @@
-//! Random sequences of puts, the same for Go and for us.
+//! Sequences of bolt transactions that both the oracle and our writer execute, so that the
+//! resulting files can be compared.
 
 use op_conductor_init::bolt::Db;
 use serde_json::{Value, json};
 
-use super::bolt_corruption::{initialized, new_store};
+use super::bolt_corruption::{create_raft_buckets, new_store};
 use super::{SplitMix, hex};
 
 const PAGE_SIZES: [usize; 3] = [4096, 16384, 65536];
-/// Bytes of values a sequence may have in all, so that a run stays short.
-const MOST_BYTES: usize = 6 << 20;
+const BUCKETS: [&str; 2] = ["logs", "conf"];
+/// The limit for the total length of the values in a sequence, which keeps a test run short.
+const MAX_TOTAL_VALUE_LEN: usize = 6 << 20;
+/// The first seed of the edge cases, which is above the seeds of random sequences.
+const EDGE_CASE_SEED: u64 = 1 << 32;
 
-struct Put {
-    key: Vec<u8>,
-    len: usize,
-    seed: u64,
-}
-
-struct Transaction {
-    reopen: bool,
-    bucket: &'static str,
-    puts: Vec<Put>,
-}
-
-pub(crate) struct Sequence {
+/// A list of transactions that put values into a new store.
+pub(crate) struct PutSequence {
     pub(crate) seed: u64,
     pub(crate) page_size: usize,
     transactions: Vec<Transaction>,
 }
 
-impl Sequence {
-    pub(crate) fn random(seed: u64) -> Sequence {
+struct Transaction {
+    /// Whether the store is closed and opened again before this transaction.
+    reopens_store: bool,
+    bucket: &'static str,
+    puts: Vec<Put>,
+}
+
+/// A key and its value, which is the first `value_len` bytes of `SplitMix(value_seed)`.
+struct Put {
+    key: Vec<u8>,
+    value_len: usize,
+    value_seed: u64,
+}
+
+impl PutSequence {
+    /// Returns the random sequence for `seed`.
+    pub(crate) fn random(seed: u64) -> PutSequence {
         let mut random = SplitMix(seed);
-        let page_size = PAGE_SIZES[random.index(3)];
+        let page_size = PAGE_SIZES[random.index(PAGE_SIZES.len())];
         let style = random.below(4);
-        let mut known: [Vec<Vec<u8>>; 2] = [Vec::new(), Vec::new()];
-        let mut bytes = 0;
-        let transactions = (0..1 + random.below(40)).map(|_| {
-            let bucket = usize::from(random.below(5) == 0);
-            let puts = (0..1 + random.skewed(if style == 0 { 300 } else { 20 })).map(|_| {
-                let keys = &mut known[bucket];
-                let key = if !keys.is_empty() && random.below(4) == 0 {
-                    keys[random.index(keys.len())].clone()
-                } else if style < 2 {
-                    (keys.len() as u64).to_be_bytes().to_vec()
-                } else {
-                    let len = 1 + random.skewed(599);
-                    random.bytes(len)
-                };
-                keys.push(key.clone());
-                let most = if random.below(8) == 0 {
-                    200 << 10
-                } else {
-                    3000
-                };
-                let len = random.skewed(most).min(MOST_BYTES - bytes);
-                bytes += len;
-                Put {
-                    key,
-                    len,
-                    seed: random.next(),
-                }
-            });
-            let puts = puts.collect();
-            Transaction {
-                reopen: random.below(5) == 0,
-                bucket: ["logs", "conf"][bucket],
-                puts,
-            }
-        });
-        Sequence {
+        let transaction_count = 1 + random.below(40);
+
+        let mut generator = TransactionGenerator {
+            random,
+            max_extra_puts: if style == 0 { 300 } else { 20 },
+            has_sequential_keys: style < 2,
+            used_keys: [Vec::new(), Vec::new()],
+            total_value_len: 0,
+        };
+        let transactions = (0..transaction_count)
+            .map(|_| generator.next_transaction())
+            .collect();
+        PutSequence {
             seed,
             page_size,
-            transactions: transactions.collect(),
+            transactions,
         }
     }
 
-    /// Sequences at the edges: a leaf that fills its page to the last byte, and its half, and files
-    /// that grow by a page with each transaction.
-    pub(crate) fn edges() -> Vec<Sequence> {
-        let sequence = |seed, lens: Vec<Vec<usize>>| {
-            let mut keys = 0_u64..;
-            let mut put = |len| Put {
-                key: keys.next().unwrap().to_be_bytes().to_vec(),
-                len,
-                seed: seed + len as u64,
-            };
-            let transaction = |lens: Vec<usize>| {
-                let puts = lens.into_iter().map(&mut put).collect();
-                Transaction {
-                    reopen: false,
-                    bucket: "logs",
-                    puts,
-                }
-            };
-            Sequence {
+    /// Returns sequences that hit boundaries: a leaf that fills its page, and half of its page, to
+    /// the last byte, and files that grow by one page in each transaction.
+    pub(crate) fn edge_cases() -> Vec<PutSequence> {
+        // Each element and its key take 24 bytes, and the page header takes 16.
+        let full_leaf = vec![476, 476, 492, 492, 488, 488, 488, 488];
+        let mut sequences = vec![PutSequence::from_value_lens(
+            EDGE_CASE_SEED,
+            vec![full_leaf],
+        )];
+
+        for transaction_count in 1..70 {
+            let seed = EDGE_CASE_SEED + transaction_count as u64;
+            sequences.push(PutSequence::from_value_lens(
                 seed,
-                page_size: 4096,
-                transactions: lens.into_iter().map(transaction).collect(),
+                vec![vec![3000]; transaction_count],
+            ));
+        }
+        sequences
+    }
+
+    /// Returns a sequence with sequential keys, and one transaction for each list of value lengths.
+    fn from_value_lens(seed: u64, lens_by_transaction: Vec<Vec<usize>>) -> PutSequence {
+        let mut next_key = 0_u64;
+        let mut transactions = Vec::new();
+        for value_lens in lens_by_transaction {
+            let mut puts = Vec::new();
+            for value_len in value_lens {
+                puts.push(Put {
+                    key: next_key.to_be_bytes().to_vec(),
+                    value_len,
+                    value_seed: seed + value_len as u64,
+                });
+                next_key += 1;
             }
-        };
-        // An element and a key take 24 bytes, and the page's header 16.
-        let full = sequence(1 << 32, vec![vec![476, 476, 492, 492, 488, 488, 488, 488]]);
-        let growing =
-            (1..70).map(|count| sequence((1 << 32) + count as u64, vec![vec![3000]; count]));
-        [full].into_iter().chain(growing).collect()
+            transactions.push(Transaction {
+                reopens_store: false,
+                bucket: "logs",
+                puts,
+            });
+        }
+        PutSequence {
+            seed,
+            page_size: 4096,
+            transactions,
+        }
     }
 
-    pub(crate) fn json(&self, file: &str) -> Value {
-        let put = |put: &Put| json!({"key": hex(&put.key), "len": put.len, "seed": put.seed});
-        let transaction = |tx: &Transaction| json!({"reopen": tx.reopen, "bucket": tx.bucket, "puts": tx.puts.iter().map(put).collect::<Vec<_>>()});
-        let txs: Vec<Value> = self.transactions.iter().map(transaction).collect();
-        json!({"file": file, "page_size": self.page_size, "txs": txs})
+    /// Returns the input that makes the oracle's `puts` subcommand write this sequence to `file`.
+    pub(crate) fn to_oracle_input(&self, file: &str) -> Value {
+        let transactions: Vec<Value> = self.transactions.iter().map(Transaction::to_json).collect();
+        json!({"file": file, "page_size": self.page_size, "txs": transactions})
     }
 
-    /// The same calls on our side.
-    pub(crate) fn write(&self) -> Vec<u8> {
+    /// Executes the sequence with our writer, and returns the bytes of the file.
+    pub(crate) fn write_store(&self) -> Vec<u8> {
         let mut db = new_store(self.page_size);
         for transaction in &self.transactions {
-            if transaction.reopen {
-                db = initialized(Db::open(db.into_storage()).unwrap());
+            if transaction.reopens_store {
+                db = Db::open(db.into_storage()).unwrap();
+                create_raft_buckets(&mut db);
             }
+
             let mut tx = db.begin().unwrap();
             for put in &transaction.puts {
-                tx.put(
-                    transaction.bucket.as_bytes(),
-                    &put.key,
-                    &SplitMix(put.seed).bytes(put.len),
-                )
-                .unwrap();
+                let value = SplitMix(put.value_seed).bytes(put.value_len);
+                tx.put(transaction.bucket.as_bytes(), &put.key, &value)
+                    .unwrap();
             }
             tx.commit().unwrap();
         }
         db.into_storage()
     }
+
+    #[deprecated(since = "TEMP", note = "renamed to `edge_cases`")]
+    pub(crate) fn edges() -> Vec<PutSequence> {
+        Self::edge_cases()
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `to_oracle_input`")]
+    pub(crate) fn json(&self, file: &str) -> Value {
+        self.to_oracle_input(file)
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `write_store`")]
+    pub(crate) fn write(&self) -> Vec<u8> {
+        self.write_store()
+    }
 }
+
+impl Transaction {
+    fn to_json(&self) -> Value {
+        let puts: Vec<Value> = self
+            .puts
+            .iter()
+            .map(|put| json!({"key": hex(&put.key), "len": put.value_len, "seed": put.value_seed}))
+            .collect();
+        json!({"reopen": self.reopens_store, "bucket": self.bucket, "puts": puts})
+    }
+}
+
+/// Generates the transactions of a random sequence.
+struct TransactionGenerator {
+    random: SplitMix,
+    /// The largest number of puts that follow the first one in a transaction.
+    max_extra_puts: usize,
+    /// Whether new keys are ascending integers, as in a Raft log, or random bytes.
+    has_sequential_keys: bool,
+    /// The key of every put so far, for each of [`BUCKETS`].
+    used_keys: [Vec<Vec<u8>>; 2],
+    total_value_len: usize,
+}
+
+impl TransactionGenerator {
+    /// Returns a transaction, which writes to the `conf` bucket in one of five cases.
+    fn next_transaction(&mut self) -> Transaction {
+        let bucket_index = usize::from(self.random.one_in(5));
+        let put_count = 1 + self.random.skewed(self.max_extra_puts);
+        let puts = (0..put_count)
+            .map(|_| self.next_put(bucket_index))
+            .collect();
+        Transaction {
+            reopens_store: self.random.one_in(5),
+            bucket: BUCKETS[bucket_index],
+            puts,
+        }
+    }
+
+    /// Returns a put, whose value may span many pages in one of eight cases.
+    fn next_put(&mut self, bucket_index: usize) -> Put {
+        let key = self.next_key(bucket_index);
+        let max_len = if self.random.one_in(8) {
+            200 << 10
+        } else {
+            3000
+        };
+        let value_len = self
+            .random
+            .skewed(max_len)
+            .min(MAX_TOTAL_VALUE_LEN - self.total_value_len);
+        self.total_value_len += value_len;
+        Put {
+            key,
+            value_len,
+            value_seed: self.random.next(),
+        }
+    }
+
+    /// Returns a key, which repeats an earlier key of the bucket in one of four cases.
+    fn next_key(&mut self, bucket_index: usize) -> Vec<u8> {
+        let used_keys = &mut self.used_keys[bucket_index];
+        let key = if !used_keys.is_empty() && self.random.one_in(4) {
+            used_keys[self.random.index(used_keys.len())].clone()
+        } else if self.has_sequential_keys {
+            (used_keys.len() as u64).to_be_bytes().to_vec()
+        } else {
+            let len = 1 + self.random.skewed(599);
+            self.random.bytes(len)
+        };
+        used_keys.push(key.clone());
+        key
+    }
+}
+
+#[deprecated(since = "TEMP", note = "renamed to `PutSequence`")]
+pub(crate) type Sequence = PutSequence;

@@ -1,218 +1,145 @@
-//! Databases whose whole history is known, what happens to them, and what must be true of what
-//! `salvage` makes of them.
+//! Fixtures for `salvage`: stores with a known history, ways to corrupt them, and checks of the
+//! result.
 
 mod corruption;
 pub(crate) mod history;
+mod invariants;
 
-use std::collections::BTreeSet;
-use std::io::BufRead;
+use std::fs;
 use std::path::Path;
 use std::time::Duration;
-use std::{fs, iter};
 
-pub(crate) use corruption::{KINDS, damage};
-pub(crate) use history::{Entries, LogHistory, StableHistory};
+pub(crate) use corruption::{CORRUPTION_KINDS, corrupt_file};
+pub(crate) use history::{EntriesByIndex, LogHistory, StableHistory};
+pub(crate) use invariants::{SalvageCase, check_salvage_result};
 use op_conductor_init::bolt::{self, Reader};
 use op_conductor_init::raft::codec::decode_log;
 use op_conductor_init::raft::{Index, LOGS_BUCKET};
-use op_conductor_init::report::Finding;
 use op_conductor_init::salvage::{Destination, Salvaged, WhichLog, salvage};
 
-/// The entries of a log store, which must be sound.
-fn entries(path: &Path) -> Entries {
-    let bytes = fs::read(path).unwrap();
-    assert_eq!(bolt::check(&bytes[..]).unwrap().problems, []);
-    let reader = Reader::open(&bytes[..]).unwrap();
-    let bucket = reader.bucket(LOGS_BUCKET).unwrap().unwrap();
-    let (mut cursor, mut found) = (bucket.cursor(), Entries::new());
-    while let Some(entry) = cursor.next().unwrap() {
-        let log = decode_log(entry.value).unwrap();
-        assert_eq!(Index::from_key(entry.key).unwrap(), log.index);
-        found.insert(log.index.0, (log.term.0, entry.value.to_vec()));
-    }
-    found
-}
+/// How long `salvage` waits for a lock. A process that another test spawns briefly inherits this
+/// test's file descriptors, and with them the locks.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Whether a doubt of this kind names the entry.
-fn names(doubts: &[Finding], id: &str, index: u64) -> bool {
-    let within = |doubt: &Finding| {
-        doubt.place.first_index <= Some(index) && Some(index) <= doubt.place.last_index
-    };
-    doubts.iter().any(|doubt| doubt.id == id && within(doubt))
-}
+/// Writes the two stores to `dir`/state/a, salvages them to `dir`/out/a, and returns the report and
+/// the entries of the new log. Asserts that the new stores are valid and the input is unchanged.
+pub(crate) fn run_salvage(dir: &Path, log: &[u8], stable: &[u8]) -> (Salvaged, EntriesByIndex) {
+    let server_dir = dir.join("state/a");
+    let log_path = server_dir.join("raft-log.db");
+    let stable_path = server_dir.join("raft-stable.db");
+    let output_dir = dir.join("out");
+    fs::create_dir_all(&server_dir).unwrap();
+    let _ = fs::remove_dir_all(&output_dir);
+    fs::write(&log_path, log).unwrap();
+    fs::write(&stable_path, stable).unwrap();
 
-/// Indexes of the entries of `last` whose bytes are in `file`, with the key before them, wherever
-/// that is.
-fn still_there(file: &[u8], last: &Entries) -> BTreeSet<u64> {
-    // What every entry begins with: a map of six, and its first key.
-    const START: &[u8] = b"\x86\xaaAppendedAt";
-    // `skip_until` is fast without optimization too.
-    let mut rest = file;
-    let bytes = iter::from_fn(|| {
-        let is_found = rest.skip_until(START[0]).unwrap() > 0;
-        is_found.then(|| file.len() - rest.len() - 1)
-    });
-    let starts = bytes.filter(|at| *at >= 8 && file[*at..].starts_with(START));
-    let entry = |at: usize| {
-        let index = u64::from_be_bytes(file[at - 8..at].try_into().unwrap());
-        last.get(&index)
-            .filter(|(_, value)| file[at..].starts_with(value))
-            .map(|_| index)
-    };
-    starts.filter_map(entry).collect()
-}
-
-/// Whether two entries are the same but for the time, of which nothing has a checksum.
-fn is_same(a: &[u8], b: &[u8]) -> bool {
-    let parts = |value| {
-        decode_log(value)
-            .map(|log| (log.index, log.term, log.kind, log.data, log.extensions))
-            .unwrap()
-    };
-    a == b || parts(a) == parts(b)
-}
-
-/// A server whose log is damaged.
-pub(crate) struct Case<'a> {
-    pub(crate) kind: &'a str,
-    pub(crate) log: &'a LogHistory,
-    /// Another log, of which pages may be in the file.
-    pub(crate) other: &'a LogHistory,
-    pub(crate) stable: &'a StableHistory,
-    /// Index of the newest snapshot: raft needs nothing up to that.
-    pub(crate) covered: u64,
-}
-
-/// When every page that is reached is of another log, the file can't tell.
-fn is_all_of_other(case: &Case<'_>, found: &Entries) -> bool {
-    let is_others = |(index, (term, value)): (&u64, &(u64, Vec<u8>))| {
-        case.other.ever.get(&(*index, *term)) == Some(value)
-    };
-    case.kind == "two generations" && found.iter().all(is_others)
-}
-
-/// When raft replaced the newest entries, and the disk dropped that write whole, then the page
-/// still has those that were removed before: as if they had been appended just now.
-fn is_older_page_that_fits(case: &Case<'_>, found: &Entries) -> bool {
-    let LogHistory {
-        last, before, ever, ..
-    } = case.log;
-    let was_removed = |(index, (term, _)): (&u64, &(u64, Vec<u8>))| {
-        let is_newer = last.get(index).is_none_or(|(newer, _)| newer > term);
-        before.contains_key(index) || (ever.contains_key(&(*index, *term)) && is_newer)
-    };
-    let has_all = before
-        .range(case.covered + 1..)
-        .all(|(index, _)| found.contains_key(index));
-    case.kind.starts_with("last writes") && has_all && found.iter().all(was_removed)
-}
-
-/// What must be true of each output.
-pub(crate) fn judge(
-    case: &Case<'_>,
-    damaged: &[u8],
-    salvaged: &Salvaged,
-    found: &Entries,
-) -> Result<(), String> {
-    let (Case { log, other, .. }, doubts) = (case, &salvaged.doubts);
-    let is_mixed = case.kind == "two generations";
-    // Without its meta a transaction was never committed.
-    let is_committed = Reader::open(damaged).ok().map(|it| it.meta())
-        != Reader::open(&log.images[0][..]).ok().map(|it| it.meta());
-    // What a snapshot covers need not be there.
-    let equals = |entries: &Entries| {
-        let is_same = |(index, (_, value)): (&u64, &(u64, Vec<u8>))| {
-            entries.get(index).is_some_and(|it| is_same(&it.1, value))
-        };
-        found.iter().all(is_same)
-            && entries
-                .range(case.covered + 1..)
-                .all(|(index, _)| found.contains_key(index))
-    };
-    let is_unknowable = is_all_of_other(case, found) || is_older_page_that_fits(case, found);
-    if salvaged.nothing_lost
-        && !is_unknowable
-        && !(equals(&log.last) || (!is_committed && equals(&log.before)))
-    {
-        return Err("nothing lost, but other entries".to_owned());
-    }
-    for (index, (term, value)) in found {
-        let is_committed = [log, other].iter().any(|log| {
-            log.ever
-                .get(&(*index, *term))
-                .is_some_and(|it| is_same(it, value))
-        });
-        // That an only entry should have a block can't be known.
-        let is_alone = found.len() == 1 && !salvaged.nothing_lost;
-        if !is_committed && !is_alone && !names(doubts, "SALVAGE-009", *index) {
-            return Err(format!("entry {index} of term {term} was never committed"));
-        }
-    }
-    for index in still_there(damaged, &log.last)
-        .into_iter()
-        .filter(|index| *index > case.covered)
-    {
-        let is_found = found
-            .get(&index)
-            .is_some_and(|it| is_same(&it.1, &log.last[&index].1));
-        // Which of two logs in one file an entry is of can't always be told.
-        let others = other.ever.range((index, 0)..=(index, u64::MAX)).next();
-        let is_unclear = is_unknowable || (is_mixed && others.is_some() && !salvaged.nothing_lost);
-        if !is_found && !is_unclear && !names(doubts, "SALVAGE-005", index) {
-            return Err(format!(
-                "entry {index} of term {} is in the file and was not found",
-                log.last[&index].0
-            ));
-        }
-    }
-    Ok(())
-}
-
-/// Salvages the server `state/a` in `dir` with these databases to `out/a`, and reads the new log.
-pub(crate) fn run(dir: &Path, log: &[u8], stable: &[u8]) -> (Salvaged, Entries) {
-    let (state, out) = (dir.join("state/a"), dir.join("out"));
-    fs::create_dir_all(&state).unwrap();
-    let _ = fs::remove_dir_all(&out);
-    fs::write(state.join("raft-log.db"), log).unwrap();
-    fs::write(state.join("raft-stable.db"), stable).unwrap();
-    // A command that another test starts has our handles for a moment, and with them the locks.
-    let lock_timeout = Duration::from_secs(10);
-    let salvaged = salvage(
-        &state,
+    let report = salvage(
+        &server_dir,
         WhichLog::Newest,
-        Destination::Directory(&out),
-        lock_timeout,
+        Destination::Directory(&output_dir),
+        LOCK_TIMEOUT,
         &(),
     )
     .unwrap();
-    let found = entries(&out.join("a/raft-log.db"));
-    assert_eq!(
-        bolt::check(&fs::read(out.join("a/raft-stable.db")).unwrap()[..])
-            .unwrap()
-            .problems,
-        []
-    );
-    let is_same = |name: &str, bytes: &[u8]| fs::read(state.join(name)).unwrap() == bytes;
+
+    let entries = decode_entries(&read_valid_store(&output_dir.join("a/raft-log.db")));
+    read_valid_store(&output_dir.join("a/raft-stable.db"));
     assert!(
-        is_same("raft-log.db", log) && is_same("raft-stable.db", stable),
-        "the input is not changed"
+        fs::read(log_path).unwrap() == log,
+        "salvage changed the input log store"
     );
-    (salvaged, found)
+    assert!(
+        fs::read(stable_path).unwrap() == stable,
+        "salvage changed the input stable store"
+    );
+    (report, entries)
 }
 
-/// Which entries were found, and where.
-pub(crate) fn spans(salvaged: &Salvaged) -> impl Iterator<Item = String> {
-    salvaged
-        .entries
-        .iter()
-        .map(|it| format!("{}..{} {:?}", it.first_index, it.last_index, it.origin))
+/// Reads a bolt file, and asserts that the integrity check finds no problem in it.
+fn read_valid_store(path: &Path) -> Vec<u8> {
+    let bytes = fs::read(path).unwrap();
+    assert_eq!(bolt::check(&bytes[..]).unwrap().problems, []);
+    bytes
 }
 
-/// The outcome in words.
-pub(crate) fn told(salvaged: &Salvaged) -> String {
-    let doubts = salvaged
-        .doubts
-        .iter()
-        .map(|it| format!("  {} {} {}", it.id, it.place, it.message));
-    spans(salvaged).chain(doubts).collect::<Vec<_>>().join("\n")
+/// Returns the entries of a log store, and asserts that each is stored under its own index.
+fn decode_entries(store: &[u8]) -> EntriesByIndex {
+    let reader = Reader::open(store).unwrap();
+    let bucket = reader.bucket(LOGS_BUCKET).unwrap().unwrap();
+    let mut cursor = bucket.cursor();
+
+    let mut entries = EntriesByIndex::new();
+    while let Some(pair) = cursor.next().unwrap() {
+        let log = decode_log(pair.value).unwrap();
+        assert_eq!(Index::from_key(pair.key).unwrap(), log.index);
+        entries.insert(log.index.0, (log.term.0, pair.value.to_vec()));
+    }
+    entries
+}
+
+/// Returns one line for each range of salvaged entries, with its indexes and its origin.
+pub(crate) fn describe_entry_ranges(report: &Salvaged) -> impl Iterator<Item = String> {
+    report.entries.iter().map(|range| {
+        format!(
+            "{}..{} {:?}",
+            range.first_index, range.last_index, range.origin
+        )
+    })
+}
+
+/// Returns the salvaged ranges and the findings as text, for snapshots and failure messages.
+pub(crate) fn describe_salvage(report: &Salvaged) -> String {
+    let mut lines: Vec<String> = describe_entry_ranges(report).collect();
+    for finding in &report.doubts {
+        lines.push(format!(
+            "  {} {} {}",
+            finding.id, finding.place, finding.message
+        ));
+    }
+    lines.join("\n")
+}
+
+#[deprecated(since = "TEMP", note = "renamed to `CORRUPTION_KINDS`")]
+pub(crate) const KINDS: [&str; 14] = CORRUPTION_KINDS;
+
+#[deprecated(since = "TEMP", note = "renamed to `EntriesByIndex`")]
+pub(crate) type Entries = EntriesByIndex;
+
+#[deprecated(since = "TEMP", note = "renamed to `SalvageCase`")]
+pub(crate) type Case<'a> = SalvageCase<'a>;
+
+#[deprecated(since = "TEMP", note = "renamed to `corrupt_file`")]
+pub(crate) fn damage(
+    kind: &str,
+    images: &[Vec<u8>; 2],
+    other: &[u8],
+    page_size: usize,
+    random: &mut super::SplitMix,
+) -> Vec<u8> {
+    corrupt_file(kind, images, other, page_size, random)
+}
+
+#[deprecated(since = "TEMP", note = "renamed to `check_salvage_result`")]
+pub(crate) fn judge(
+    case: &SalvageCase<'_>,
+    file: &[u8],
+    report: &Salvaged,
+    output: &EntriesByIndex,
+) -> Result<(), String> {
+    check_salvage_result(case, file, report, output)
+}
+
+#[deprecated(since = "TEMP", note = "renamed to `run_salvage`")]
+pub(crate) fn run(dir: &Path, log: &[u8], stable: &[u8]) -> (Salvaged, EntriesByIndex) {
+    run_salvage(dir, log, stable)
+}
+
+#[deprecated(since = "TEMP", note = "renamed to `describe_entry_ranges`")]
+pub(crate) fn spans(report: &Salvaged) -> impl Iterator<Item = String> {
+    describe_entry_ranges(report)
+}
+
+#[deprecated(since = "TEMP", note = "renamed to `describe_salvage`")]
+pub(crate) fn told(report: &Salvaged) -> String {
+    describe_salvage(report)
 }
