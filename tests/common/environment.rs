@@ -25,7 +25,7 @@ pub(crate) fn temp_dir() -> TempDir {
 /// Creates a file that the current user cannot read.
 pub(crate) fn create_unreadable_file(path: &Path) {
     if rustix::process::geteuid().is_root() {
-        // Permissions do not stop root, but nobody can read a write-only sysfs attribute.
+        // Permissions do not stop root, but root cannot read a write-only sysfs attribute.
         symlink("/sys/bus/cpu/drivers_probe", path).unwrap();
     } else {
         fs::write(path, "").unwrap();

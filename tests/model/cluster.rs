@@ -20,7 +20,7 @@ pub(crate) struct Cluster {
     pub(crate) bounds: Bounds,
 }
 
-/// What the plan of `generate` or `recover` promises about the cluster.
+/// The guarantees that the plan of `generate` or `recover` gives for the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(crate) struct PlanExpectations {
     /// The server that must win the first election, or `None` before a recovery.

@@ -9,7 +9,7 @@ use crate::search::{finds_violation, is_long_run, search_exhaustively, search_ra
 use crate::server::{Effects, Server};
 use crate::types::{Configuration, EntryKind, ServerSet};
 
-/// What may happen to a generated cluster. The default allows only the first election.
+/// The events that may occur in a generated cluster. The default allows only the first election.
 #[derive(Default)]
 struct Scenario {
     has_pre_vote: bool,

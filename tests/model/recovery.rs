@@ -19,7 +19,7 @@ pub(crate) struct Recovery {
     pub(crate) bounds: Bounds,
 }
 
-/// What happens to the servers that are not inputs of the recovery.
+/// The treatment of the servers that are not inputs of the recovery.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum AbsentServers {
     /// Their state is replaced with the planned state too.

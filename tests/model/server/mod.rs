@@ -320,7 +320,7 @@ impl fmt::Debug for Server {
     }
 }
 
-/// What happens to the log entries that a new snapshot covers. (config.go `TrailingLogs`)
+/// The treatment of the log entries that a new snapshot covers. (config.go `TrailingLogs`)
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LogCompaction {
     KeepEntries,
