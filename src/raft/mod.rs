@@ -5,21 +5,21 @@
 //! does with them when it starts. Storage is seen only as `(key, value)` pairs, in the two buckets
 //! that raft-boltdb has in every file.
 
-mod check;
 pub mod codec;
 mod configuration;
 mod error;
 mod log;
+mod log_checker;
 mod snapshot_meta;
 mod stable_store;
 
-pub(crate) use check::LAST_NUMBER;
-#[doc(hidden)]
-pub use check::LogChecker;
-pub use check::{ConfigurationAt, LogSummary};
 pub use configuration::{Configuration, ConfigurationError, Server, Suffrage};
 pub use error::{DecodeError, Error};
 pub use log::{AppendedAt, EntryForm, Index, Log, LogType, Term};
+pub(crate) use log_checker::LAST_NUMBER;
+#[doc(hidden)]
+pub use log_checker::LogChecker;
+pub use log_checker::{ConfigurationAt, LogSummary};
 pub(crate) use snapshot_meta::CRC64;
 pub use snapshot_meta::{META_FILE, STATE_FILE, SnapshotMeta};
 #[doc(hidden)]

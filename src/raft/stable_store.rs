@@ -2,16 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::check::LAST_NUMBER;
 use super::error::Error;
 use super::log::{Index, Term};
+use super::log_checker::LAST_NUMBER;
 use crate::report::{Finding, FindingId, Severity};
 
 /// The highest term the node has seen. (hashicorp/raft raft.go keyCurrentTerm)
 pub const CURRENT_TERM: &str = "CurrentTerm";
 /// The term of the last vote. (hashicorp/raft raft.go keyLastVoteTerm)
 pub const LAST_VOTE_TERM: &str = "LastVoteTerm";
-/// The *address* of the candidate that got it. (hashicorp/raft raft.go keyLastVoteCand, persistVote)
+/// The *address* of the candidate that got it. (hashicorp/raft raft.go keyLastVoteCand,
+/// persistVote)
 pub const LAST_VOTE_CAND: &str = "LastVoteCand";
 
 /// Content of the bucket `conf` of raft-stable.db.
@@ -21,7 +22,8 @@ pub struct StableState {
     pub current_term: Option<Term>,
     /// Voting writes it before the candidate, in a transaction of its own.
     pub last_vote_term: Option<Term>,
-    /// Text of an address. A live node writes the resolved one, so it need not be that of the configuration.
+    /// Text of an address. A live node writes the resolved one, so it need not be that of the
+    /// configuration.
     pub last_vote_cand: Option<Vec<u8>>,
     /// Keys that raft up to 1.8.0 doesn't have.
     pub other: Vec<(Vec<u8>, Vec<u8>)>,
@@ -106,8 +108,9 @@ pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Fi
         && vote > current
     {
         let message = format!("LastVoteTerm ({vote}) is higher than CurrentTerm ({current})");
-        // Heartbeats are handled beside the main thread, which stores the next term and votes in it. (hashicorp/raft
-        // net_transport.go handleCommand, raft.go processHeartbeat, electSelf)
+        // Heartbeats are handled beside the main thread, which stores the next term and votes in
+        // it. (hashicorp/raft net_transport.go handleCommand, raft.go processHeartbeat,
+        // electSelf)
         if vote.0 - current.0 == 1 {
             let reason = "Raft itself can cause this if a heartbeat from the previous leader arrives while the server is \
                  voting";

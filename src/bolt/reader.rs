@@ -1,8 +1,8 @@
 //! Reading: a file at its last committed state, and the buckets in it.
 //!
-//! Nothing is mapped into memory, nothing is locked, nothing is trusted. A file can be read while another process writes
-//! to it: bolt is copy-on-write, so if the metas are the same before and after ([`Reader::is_current`]), everything read
-//! in between is one committed state.
+//! Nothing is mapped into memory, nothing is locked, nothing is trusted. A file can be read while
+//! another process writes to it: bolt is copy-on-write, so if the metas are the same before and
+//! after ([`Reader::is_current`]), everything read in between is one committed state.
 
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use super::freelist::FreelistPage;
 use super::geometry::Geometry;
 use super::meta::{Meta, Metas};
 use super::page::PageId;
-use super::pages::{Page, Pages};
+use super::page_reader::{Page, Pages};
 use super::storage::ReadAt;
 use super::walk::Path;
 
@@ -28,13 +28,15 @@ impl<R: ReadAt> Reader<R> {
     /// Reads the metas of `source`.
     ///
     /// # Errors
-    /// [`Error::Empty`] and [`Error::NoMeta`] if it is not a bolt file; pages are checked only when they are read.
+    /// [`Error::Empty`] and [`Error::NoMeta`] if it is not a bolt file; pages are checked only when
+    /// they are read.
     pub fn open(source: R) -> Result<Reader<R>, Error> {
         let metas = Metas::read(&source)?;
         Reader::with(source, metas)
     }
 
-    /// Reads the state that the meta in `slot` leads to, though it may not be the last one; `None` if that meta is not valid.
+    /// Reads the state that the meta in `slot` leads to, though it may not be the last one; `None`
+    /// if that meta is not valid.
     ///
     /// # Errors
     /// As [`Reader::open`].
@@ -90,7 +92,8 @@ impl<R: ReadAt> Reader<R> {
             .map_err(Error::io("cannot copy the file"))
     }
 
-    /// Whether no transaction was committed since this reader was opened: then everything read is one state.
+    /// Whether no transaction was committed since this reader was opened: then everything read is
+    /// one state.
     ///
     /// # Errors
     /// Only if the file can't be read.
@@ -102,8 +105,8 @@ impl<R: ReadAt> Reader<R> {
         }
     }
 
-    /// Waits until a transaction is committed, for at most `at_most`. Right after a commit is the best time to read
-    /// something within one committed state of a busy file.
+    /// Waits until a transaction is committed, for at most `at_most`. Right after a commit is the
+    /// best time to read something within one committed state of a busy file.
     pub(crate) fn wait_for_commit(&self, at_most: Duration) -> Result<(), Error> {
         let end = Instant::now() + at_most;
         while self.is_current()? && Instant::now() < end {
@@ -112,7 +115,8 @@ impl<R: ReadAt> Reader<R> {
         Ok(())
     }
 
-    /// Number of free pages, by the header of the freelist; `None` if it is not on disk or can't be read.
+    /// Number of free pages, by the header of the freelist; `None` if it is not on disk or can't be
+    /// read.
     pub(crate) fn free_page_count(&self) -> Option<u64> {
         let freelist = FreelistPage::open(self.source(), self.geometry(), self.meta().freelist?);
         freelist.ok().map(|freelist| freelist.id_count())

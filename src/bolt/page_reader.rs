@@ -1,4 +1,5 @@
-//! The leaves and branches of one committed state: each is checked when it is read, and then slices.
+//! The leaves and branches of one committed state: each is checked when it is read, and then
+//! slices.
 
 use super::element::{
     BUCKET_HEADER_LEN, BucketHeader, Element, LeafElement, check_elements, table_len,
@@ -6,7 +7,7 @@ use super::element::{
 use super::error::{Error, PageError};
 use super::geometry::Geometry;
 use super::page::{PageHeader, PageId, PageKind, to_usize};
-use super::source::{Bytes, Source};
+use super::read_ahead::{Bytes, Source};
 use super::storage::ReadAt;
 
 /// The pages of a file.
@@ -41,8 +42,9 @@ impl<R: ReadAt> Pages<R> {
         }
     }
 
-    /// Reads the header of a leaf or branch. Who follows pointers learns here how long a run is, before its bytes are read: hostile
-    /// runs can overlap, and a branch can name one of them 65535 times.
+    /// Reads the header of a leaf or branch. Who follows pointers learns here how long a run is,
+    /// before its bytes are read: hostile runs can overlap, and a branch can name one of them
+    /// 65535 times.
     pub(crate) fn head(&self, id: PageId) -> Result<Head, Error> {
         let fail = |error| self.geometry.error(id, error);
         self.geometry.check_start(id).map_err(fail)?;
@@ -63,7 +65,8 @@ impl<R: ReadAt> Pages<R> {
         );
         let end = end.map_err(|error| self.geometry.error(head.id, error))?;
         // Not to the end of the run: in a sparse file that can be terabytes away.
-        // The first slot of the table is always included, so that the check can tell an empty leaf from a wrong count.
+        // The first slot of the table is always included, so that the check can tell an empty leaf
+        // from a wrong count.
         let bytes = self.bytes(head.id, to_usize(end).max(table_len(1)))?;
         // A branch is kept while the pages below it are read, which would then need another room.
         let is_copied = head.kind == PageKind::Branch && head.header.overflow == 0;
@@ -176,7 +179,8 @@ impl Page {
             .map(|(index, place)| (index, place.within(bytes)))
     }
 
-    /// The first element from `from` on that has a page below it, and that page: a child, or the root of a bucket that isn't inline.
+    /// The first element from `from` on that has a page below it, and that page: a child, or the
+    /// root of a bucket that isn't inline.
     pub(crate) fn below(&self, from: usize) -> Option<(usize, PageId)> {
         if !self.is_leaf() {
             return (from < self.len()).then(|| (from, self.place(from).child));
@@ -202,13 +206,14 @@ impl Page {
         ))
     }
 
-    /// Bytes of the longest value of a bucket: an inline one has at most a quarter of a page. (bbolt bucket.go maxInlineBucketSize)
+    /// Bytes of the longest value of a bucket: an inline one has at most a quarter of a page.
+    /// (bbolt bucket.go maxInlineBucketSize)
     pub(crate) fn most_of_bucket(&self) -> u64 {
         BUCKET_HEADER_LEN as u64 + self.head.run_len / self.head.header.span()
     }
 
-    /// Index of the first element whose key is not below `key`; on a branch, of the child that may hold it: the last whose key is not
-    /// above it, or the first. (bbolt cursor.go searchPage)
+    /// Index of the first element whose key is not below `key`; on a branch, of the child that may
+    /// hold it: the last whose key is not above it, or the first. (bbolt cursor.go searchPage)
     pub(crate) fn search(&self, key: &[u8]) -> usize {
         let (mut low, mut high) = (0, self.len());
         while low < high {
@@ -228,8 +233,8 @@ impl Page {
     }
 }
 
-/// Encodes a leaf or branch with its overflow: header, elements and data. `bytes` are zero, and as long as its pages. (bbolt node.go
-/// write)
+/// Encodes a leaf or branch with its overflow: header, elements and data. `bytes` are zero, and as
+/// long as its pages. (bbolt node.go write)
 pub(crate) fn encode_page<'a>(
     kind: PageKind,
     id: PageId,

@@ -19,7 +19,8 @@ pub(crate) const LAST_NUMBER: u64 = u64::MAX - (1 << 32);
 #[derive(Debug, Default)]
 pub struct LogChecker {
     summary: LogSummary,
-    /// Nearly all entries are commands in the usual form: the summary's maps get their numbers at the end.
+    /// Nearly all entries are commands in the usual form: the summary's maps get their numbers at
+    /// the end.
     commands: u64,
     findings: Findings,
 }
@@ -243,8 +244,8 @@ impl LogChecker {
     }
 }
 
-/// The members that a list of peers stands for: voters whose ids are their addresses. (hashicorp/raft configuration.go
-/// decodePeers)
+/// The members that a list of peers stands for: voters whose ids are their addresses.
+/// (hashicorp/raft configuration.go decodePeers)
 fn legacy_configuration(peers: Vec<String>) -> Configuration {
     let server = |address: String| Server {
         suffrage: Suffrage::Voter,

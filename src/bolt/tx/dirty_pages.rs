@@ -6,11 +6,12 @@ use std::ops::Range;
 use super::super::page::PageId;
 use super::super::storage::Storage;
 
-/// Bytes that are gathered before they are written: few calls, and the buffer stays in the processor's cache.
+/// Bytes that are gathered before they are written: few calls, and the buffer stays in the
+/// processor's cache.
 const ENOUGH_LEN: usize = 1 << 20;
 
-/// Runs of pages in one buffer. Most are allocated in ascending order: then the buffer has the order of the file, and
-/// one write is enough.
+/// Runs of pages in one buffer. Most are allocated in ascending order: then the buffer has the
+/// order of the file, and one write is enough.
 #[derive(Debug, Default)]
 pub(super) struct Dirty {
     bytes: Vec<u8>,
@@ -24,7 +25,8 @@ struct DirtyRun {
 }
 
 impl Dirty {
-    /// Adds whole pages of `len` zero bytes, which will be written from `page` on. A page must be added only once.
+    /// Adds whole pages of `len` zero bytes, which will be written from `page` on. A page must be
+    /// added only once.
     pub(super) fn add(&mut self, page: PageId, len: usize) -> &mut [u8] {
         let start = self.bytes.len();
         self.bytes.resize(start + len, 0);

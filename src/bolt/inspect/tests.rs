@@ -293,7 +293,8 @@ fn each_place_that_leads_to_no_page_counts_as_damage() {
         .iter()
         .filter_map(|it| it.child)
         .collect();
-    // The page ids in the first two elements of the branch: the branch itself, and a page behind the end.
+    // The page ids in the first two elements of the branch: the branch itself, and a page behind
+    // the end.
     for (element, child) in [(0, root.0), (1, 1 << 40)] {
         let at = to_usize(root.0) * 1024 + 16 + 16 * element + 8;
         bytes[at..at + 8].copy_from_slice(&child.to_le_bytes());

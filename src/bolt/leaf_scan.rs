@@ -1,28 +1,31 @@
 //! Pages by their own look: what can still be read when no tree leads there.
 //!
-//! bbolt packs a leaf without gaps: its first element says how many there are, and each says where its data ends. So the entries
-//! of a leaf are found even when its header is destroyed. Nothing here is proven by a checksum: callers know their entries.
+//! bbolt packs a leaf without gaps: its first element says how many there are, and each says where
+//! its data ends. So the entries of a leaf are found even when its header is destroyed. Nothing
+//! here is proven by a checksum: callers know their entries.
 
 use std::ops::Range;
 
 use super::element::{BUCKET_FLAG, ELEMENT_LEN, Element, split_bucket, table_len};
 use super::error::Error;
+use super::inspect::ElementView;
 use super::page::{
     MAX_KEY_LEN, PAGE_HEADER_LEN, PageHeader, PageId, PageKind, is_page_size, to_usize,
 };
-use super::source::Source;
+use super::read_ahead::Source;
 use super::storage::ReadAt;
-use super::view::ElementView;
 
 /// Bytes that are looked at for a page size, each [`STEP`] bytes.
 const STEP: u64 = 1024;
 /// Pages that must agree on their size before the rest of the file is left out.
 const ENOUGH: u64 = 64;
-/// Bytes of overflow that are read for each byte of the file, and of any file: hostile runs can overlap.
+/// Bytes of overflow that are read for each byte of the file, and of any file: hostile runs can
+/// overlap.
 const MOST_OVERLAP: u64 = 4;
 const LEAST_OVERLAP: u64 = 64 << 20;
 
-/// The page size by which most pages are where their own numbers put them; `None` if there are no pages.
+/// The page size by which most pages are where their own numbers put them; `None` if there are no
+/// pages.
 ///
 /// # Errors
 /// Only if the file can't be read.
@@ -116,7 +119,8 @@ impl<R: ReadAt> LeafReader<R> {
         self.file_len.div_ceil(self.page_size as u64)
     }
 
-    /// Moves to `page`; returns the leaf there if the page looks like one, with the overflow that belongs to it.
+    /// Moves to `page`; returns the leaf there if the page looks like one, with the overflow that
+    /// belongs to it.
     ///
     /// # Errors
     /// Only if the file can't be read.
@@ -144,7 +148,8 @@ impl<R: ReadAt> LeafReader<R> {
         &self.buffer[..self.len]
     }
 
-    /// Reads on until `len` bytes are there, the file ends, or a page begins that was written later.
+    /// Reads on until `len` bytes are there, the file ends, or a page begins that was written
+    /// later.
     ///
     /// # Errors
     /// Only if the file can't be read.
@@ -183,7 +188,8 @@ impl<R: ReadAt> LeafReader<R> {
         left.is_none()
     }
 
-    /// Offset in the run of the first page after its own that has a header of its own, from byte `from` on.
+    /// Offset in the run of the first page after its own that has a header of its own, from byte
+    /// `from` on.
     fn next_page(&self, from: usize) -> Option<usize> {
         let run = self.run();
         (from.max(self.page_size)..run.len())
@@ -213,7 +219,8 @@ impl FoundLeaf {
         FoundLeaf { elements, is_whole }
     }
 
-    /// The leaf of a bucket that is inside its parent's page; `value` is the bucket's. None if it is another bucket, or damaged.
+    /// The leaf of a bucket that is inside its parent's page; `value` is the bucket's. None if it
+    /// is another bucket, or damaged.
     pub fn inline(run: &[u8], value: &Range<usize>) -> Option<FoundLeaf> {
         let bytes = run.get(value.clone())?;
         let (_, page) = split_bucket(bytes).ok()?;
@@ -243,7 +250,8 @@ fn is_plausible(element: &Element) -> bool {
         && (1..=MAX_KEY_LEN as u64).contains(&(element.value_start - element.key_start))
 }
 
-/// The elements of a leaf that can be right and end within `len` bytes; one that covers the next is wrong.
+/// The elements of a leaf that can be right and end within `len` bytes; one that covers the next is
+/// wrong.
 fn elements(bytes: &[u8], count: u16, len: u64) -> impl Iterator<Item = Element> {
     let count = usize::from(count).min(bytes.len().saturating_sub(PAGE_HEADER_LEN) / ELEMENT_LEN);
     let mut floor = table_len(u16::try_from(count).unwrap_or(u16::MAX)) as u64;

@@ -1,6 +1,8 @@
-//! The pages of a file, for people who look at them: one taken apart, the tree page by page, and the use of each.
+//! The pages of a file, for people who look at them: one taken apart, the tree page by page, and
+//! the use of each.
 //!
-//! Damage stops nothing: a page that can't be used is reported as damaged, and what is below it is not reached.
+//! Damage stops nothing: a page that can't be used is reported as damaged, and what is below it is
+//! not reached.
 
 #[cfg(test)]
 mod tests;
@@ -12,8 +14,8 @@ use super::error::{Error, PageError};
 use super::freelist::FreelistPage;
 use super::geometry::{Geometry, PageSet};
 use super::page::{MAX_KEY_LEN, PageHeader, PageId, PageKind, to_usize};
-use super::pages::Page;
-use super::read::Reader;
+use super::page_reader::Page;
+use super::reader::Reader;
 use super::storage::ReadAt;
 use super::walk::{Level, Step, Stop, Walk};
 
@@ -169,7 +171,8 @@ impl<R: ReadAt> Reader<R> {
         Ok(())
     }
 
-    /// The leaves of this state, without those of `other`: two states that follow each other have most pages in common.
+    /// The leaves of this state, without those of `other`: two states that follow each other have
+    /// most pages in common.
     ///
     /// # Errors
     /// Only if the file can't be read.
@@ -246,7 +249,8 @@ impl TreeLeaves {
     }
 }
 
-/// Maximum number of damaged pages that are kept with the reason; more are only known to be damaged.
+/// Maximum number of damaged pages that are kept with the reason; more are only known to be
+/// damaged.
 const MAX_DAMAGED: usize = 100;
 
 /// Use of a page.
@@ -353,8 +357,8 @@ impl Survey {
         self.geometry.page_count()
     }
 
-    /// Neighbouring pages of the same use: the use, the first page, the number of pages. Branches and leaves are not put
-    /// together.
+    /// Neighbouring pages of the same use: the use, the first page, the number of pages. Branches
+    /// and leaves are not put together.
     pub fn runs(&self) -> impl Iterator<Item = (PageUse, PageId, u64)> + '_ {
         let mut next = 0;
         std::iter::from_fn(move || {

@@ -1,14 +1,14 @@
 //! Reading a database while another process writes it.
 //!
-//! bolt is copy-on-write: what is read between two looks at the metas that agree is one committed state. What isn't is
-//! read again, right after a commit, and when it is short from a copy in memory: copying is much faster than reading
-//! pages, so it fits between two commits.
+//! bolt is copy-on-write: what is read between two looks at the metas that agree is one committed
+//! state. What isn't is read again, right after a commit, and when it is short from a copy in
+//! memory: copying is much faster than reading pages, so it fits between two commits.
 
 use std::io;
 use std::time::Duration;
 
 use super::error::Error;
-use super::read::Reader;
+use super::reader::Reader;
 use super::storage::ReadAt;
 
 /// Attempts to read a database that changes during the read, and the pauses between them.
@@ -20,11 +20,13 @@ pub struct Limits {
     pub attempts_of_long: u32,
     /// Bytes of a file that isn't long.
     pub long_len: u64,
-    /// Bytes of a file that is copied to memory from the second attempt on; a longer one is read where it is.
+    /// Bytes of a file that is copied to memory from the second attempt on; a longer one is read
+    /// where it is.
     pub copied_len: u64,
     /// The pause before the second attempt; before the third it is twice that, and so on.
     pub pause: Duration,
-    /// Time to wait for the next commit before each attempt but the first: of a busy writer it comes soon.
+    /// Time to wait for the next commit before each attempt but the first: of a busy writer it
+    /// comes soon.
     pub next_commit: Duration,
 }
 
@@ -70,7 +72,8 @@ impl Limits {
 const COPIED_LEN: u64 = 32 << 20;
 /// Longer than a busy writer takes from one commit to the next.
 const NEXT_COMMIT: Duration = Duration::from_millis(50);
-/// Commits that are followed without a pause. raft-boltdb makes two in a row, when it appends and cuts the log's front.
+/// Commits that are followed without a pause. raft-boltdb makes two in a row, when it appends and
+/// cuts the log's front.
 const COMMITS_IN_A_ROW: u32 = 4;
 
 /// Source of a live database's bytes.
@@ -118,7 +121,8 @@ impl Attempts {
     /// Opens the database for the next attempt.
     ///
     /// # Errors
-    /// [`Error::Moving`] when enough were made; [`Error::Open`], and all errors of [`Reader::open`].
+    /// [`Error::Moving`] when enough were made; [`Error::Open`], and all errors of
+    /// [`Reader::open`].
     pub fn next<S: ReadAt>(
         &mut self,
         mut open: impl FnMut() -> io::Result<S>,
@@ -152,7 +156,8 @@ impl Attempts {
     }
 }
 
-/// Reads `source` right after a commit, or after `at_most`; `None` if both metas were being written.
+/// Reads `source` right after a commit, or after `at_most`; `None` if both metas were being
+/// written.
 fn after_commit<S: ReadAt>(
     source: S,
     copies: bool,
