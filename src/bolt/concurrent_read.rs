@@ -1,8 +1,9 @@
-//! Reading a database while another process writes it.
+//! Consistent reads of a database that another process is writing.
 //!
-//! bolt is copy-on-write: what is read between two looks at the metas that agree is one committed
-//! state. What isn't is read again, right after a commit, and when it is short from a copy in
-//! memory: copying is much faster than reading pages, so it fits between two commits.
+//! bolt is copy-on-write, so if the meta pages are the same before and after a read, the read saw a
+//! single committed version. Otherwise the read is retried directly after the next commit. For a
+//! retry, a small file is first copied into memory, because copying is much faster than parsing
+//! pages and fits between two commits.
 
 use std::io;
 use std::time::Duration;
@@ -11,211 +12,215 @@ use super::error::Error;
 use super::reader::Reader;
 use super::storage::ReadAt;
 
-/// Attempts to read a database that changes during the read, and the pauses between them.
+/// How often, and with which delays, a read is retried if the database changes during it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Limits {
-    /// Attempts in all, for a file of up to `long_len` bytes.
+pub struct RetryPolicy {
+    /// The maximum number of attempts for a file of up to `long_len` bytes.
     pub attempts: u32,
-    /// Attempts in all for a longer one, whose next attempt hardly does better.
+    /// The maximum number of attempts for a larger file, for which a retry is unlikely to succeed.
     pub attempts_of_long: u32,
-    /// Bytes of a file that isn't long.
+    /// The file size in bytes above which `attempts_of_long` applies.
     pub long_len: u64,
-    /// Bytes of a file that is copied to memory from the second attempt on; a longer one is read
-    /// where it is.
+    /// The size in bytes up to which a file is copied into memory for a retry. A larger file is
+    /// read in place.
     pub copied_len: u64,
-    /// The pause before the second attempt; before the third it is twice that, and so on.
+    /// The delay before the first retry. The second retry waits twice as long, the third three
+    /// times as long, and so on.
     pub pause: Duration,
-    /// Time to wait for the next commit before each attempt but the first: of a busy writer it
-    /// comes soon.
+    /// How long each retry waits for the next commit. A busy writer commits well within this time.
     pub next_commit: Duration,
 }
 
-impl Limits {
-    /// For all pages of a file.
-    pub(crate) const ALL_PAGES: Limits = Limits {
+impl RetryPolicy {
+    /// The policy for reading all pages of a file.
+    pub(crate) const ALL_PAGES: RetryPolicy = RetryPolicy {
         attempts: 20,
         attempts_of_long: 3,
-        long_len: COPIED_LEN,
-        copied_len: COPIED_LEN,
+        long_len: MAX_IN_MEMORY_LEN,
+        copied_len: MAX_IN_MEMORY_LEN,
         pause: Duration::from_millis(5),
-        next_commit: NEXT_COMMIT,
+        next_commit: COMMIT_TIMEOUT,
     };
-    /// For a few pages of a file, however long that is.
-    pub(crate) const FEW_PAGES: Limits = Limits {
+    /// The policy for reading a few pages, which takes the same time for any file size.
+    pub(crate) const FEW_PAGES: RetryPolicy = RetryPolicy {
         attempts_of_long: 20,
-        ..Limits::ALL_PAGES
+        ..RetryPolicy::ALL_PAGES
     };
-    /// For a part that the reader makes smaller at each attempt.
-    pub(crate) const SHRINKING_PART: Limits = Limits {
+    /// The policy for a caller that reads a smaller chunk at each retry.
+    pub(crate) const SHRINKING_CHUNK: RetryPolicy = RetryPolicy {
         attempts: 12,
         attempts_of_long: 12,
         long_len: u64::MAX,
-        ..Limits::COPY
+        ..RetryPolicy::COPY
     };
-    /// For copying a file to another file.
-    pub const COPY: Limits = Limits {
+    /// The policy for copying a database to another file.
+    pub const COPY: RetryPolicy = RetryPolicy {
         attempts: 3,
         attempts_of_long: 1,
         long_len: 64 << 20,
         copied_len: 0,
         pause: Duration::ZERO,
-        next_commit: NEXT_COMMIT,
+        next_commit: COMMIT_TIMEOUT,
     };
-    /// For copying a file of a few pages.
-    pub(crate) const COPY_OF_SHORT: Limits = Limits {
+    /// The policy for copying a database that has only a few pages.
+    pub(crate) const COPY_SMALL_FILE: RetryPolicy = RetryPolicy {
         attempts: 50,
-        ..Limits::COPY
+        ..RetryPolicy::COPY
     };
+    #[deprecated(since = "TEMP", note = "renamed to `COPY_SMALL_FILE`")]
+    pub(crate) const COPY_OF_SHORT: RetryPolicy = RetryPolicy::COPY_SMALL_FILE;
+    #[deprecated(since = "TEMP", note = "renamed to `SHRINKING_CHUNK`")]
+    pub(crate) const SHRINKING_PART: RetryPolicy = RetryPolicy::SHRINKING_CHUNK;
 }
 
-/// Bytes of a file that fits into memory several times.
-const COPIED_LEN: u64 = 32 << 20;
-/// Longer than a busy writer takes from one commit to the next.
-const NEXT_COMMIT: Duration = Duration::from_millis(50);
-/// Commits that are followed without a pause. raft-boltdb makes two in a row, when it appends and
-/// cuts the log's front.
-const COMMITS_IN_A_ROW: u32 = 4;
+/// The largest file that is copied into memory. Several files of this size fit into memory at once.
+const MAX_IN_MEMORY_LEN: u64 = 32 << 20;
+/// How long to wait for a commit. This is longer than the interval between the commits of a busy
+/// writer.
+const COMMIT_TIMEOUT: Duration = Duration::from_millis(50);
+/// How often copying is tried without a pause. raft-boltdb commits twice in a row when it appends
+/// entries and then deletes the oldest ones.
+const MAX_COPY_ATTEMPTS: u32 = 4;
 
-/// Source of a live database's bytes.
+/// The bytes of a database that may be in use: either the file or an in-memory copy.
 #[derive(Debug)]
 pub enum LiveSource<S> {
-    /// The database itself.
+    /// The database file itself.
     Itself(S),
-    /// One committed state, with a writer's next pages perhaps in the places that it leaves free.
+    /// A copy of one committed version. Its free pages may hold data of the writer's next
+    /// transaction.
     Copy(Vec<u8>),
 }
 
-/// Attempts to read a database within one committed state.
+/// The state of a retry loop that reads a single committed version of a database.
 ///
 /// ```text
 /// loop {
-///     let reader = attempts.next(open)?;       // Error::Moving when there were enough
-///     let found = ...;                         // may be anything, when the database moved
-///     if reader.is_current()? { break found }
+///     let reader = retry.next(open)?;   // fails with Error::Moving after the last attempt
+///     let result = ...;                 // may be garbage if the database changed
+///     if reader.is_current()? { break result }
 /// }
 /// ```
 #[derive(Debug)]
-pub struct Attempts {
-    limits: Limits,
-    /// Attempts that were begun.
-    made: u32,
-    /// Attempts that are allowed, by the length that the file had last.
-    allowed: u32,
+pub struct Retry {
+    policy: RetryPolicy,
+    /// The number of attempts that have been started.
+    attempt_count: u32,
+    /// The attempt limit for the most recently seen file size.
+    max_attempts: u32,
 }
 
-impl Attempts {
-    /// None is made yet.
-    pub fn new(limits: Limits) -> Attempts {
-        Attempts {
-            limits,
-            made: 0,
-            allowed: limits.attempts,
+impl Retry {
+    /// Creates the state for a loop that has made no attempt yet.
+    pub fn new(policy: RetryPolicy) -> Retry {
+        Retry {
+            policy,
+            attempt_count: 0,
+            max_attempts: policy.attempts,
         }
     }
 
-    /// Number of attempts before the present one.
-    pub fn earlier(&self) -> u32 {
-        self.made.saturating_sub(1)
+    /// Returns the number of attempts before the current one.
+    pub fn retry_count(&self) -> u32 {
+        self.attempt_count.saturating_sub(1)
     }
 
     /// Opens the database for the next attempt.
     ///
     /// # Errors
-    /// [`Error::Moving`] when enough were made; [`Error::Open`], and all errors of
-    /// [`Reader::open`].
+    /// Fails with [`Error::Moving`] if no attempts are left, with [`Error::Open`] if `open` fails,
+    /// and with any error of [`Reader::open`].
     pub fn next<S: ReadAt>(
         &mut self,
         mut open: impl FnMut() -> io::Result<S>,
     ) -> Result<Reader<LiveSource<S>>, Error> {
         loop {
-            if self.made >= self.allowed {
+            if self.attempt_count >= self.max_attempts {
                 return Err(Error::Moving {
-                    attempts: self.made,
+                    attempts: self.attempt_count,
                 });
             }
-            std::thread::sleep(self.limits.pause * self.made);
+            std::thread::sleep(self.policy.pause * self.attempt_count);
             let source = open().map_err(Error::Open)?;
             let len = source.byte_len().map_err(Error::Open)?;
-            self.allowed = if len > self.limits.long_len {
-                self.limits.attempts_of_long
+            self.max_attempts = if len > self.policy.long_len {
+                self.policy.attempts_of_long
             } else {
-                self.limits.attempts
+                self.policy.attempts
             };
-            self.made += 1;
-            if self.made == 1 {
+            self.attempt_count += 1;
+            if self.attempt_count == 1 {
                 return Reader::open(LiveSource::Itself(source));
             }
-            if let Some(reader) = after_commit(
-                source,
-                len <= self.limits.copied_len,
-                self.limits.next_commit,
-            )? {
+            if let Some(reader) = open_after_commit(source, len, &self.policy)? {
                 return Ok(reader);
             }
         }
     }
 }
 
-/// Reads `source` right after a commit, or after `at_most`; `None` if both metas were being
-/// written.
-fn after_commit<S: ReadAt>(
+/// Waits for the next commit, then opens `source` or, if it is small enough, a copy of it.
+///
+/// Returns `None` if no consistent version could be opened, so that another attempt is needed.
+fn open_after_commit<S: ReadAt>(
     source: S,
-    copies: bool,
-    at_most: Duration,
+    file_len: u64,
+    policy: &RetryPolicy,
 ) -> Result<Option<Reader<LiveSource<S>>>, Error> {
-    let Some(seen) = open_if_written(&source)? else {
+    let Some(before_commit) = open_if_initialized(&source)? else {
         return Ok(None);
     };
-    // Written to now, so that no time goes into making room between two commits.
-    let mut bytes = if copies {
-        vec![1; usize::try_from(seen.file_len()).unwrap_or_default()]
-    } else {
-        Vec::new()
-    };
-    seen.wait_for_commit(at_most)?;
-    drop(seen);
-    if !copies {
-        return open_if_written(LiveSource::Itself(source));
+    if file_len > policy.copied_len {
+        before_commit.wait_for_commit(policy.next_commit)?;
+        drop(before_commit);
+        return open_if_initialized(LiveSource::Itself(source));
     }
-    for _ in 0..COMMITS_IN_A_ROW {
-        let Some(reader) = open_if_written(&source)? else {
+
+    // A non-zero fill makes the system map the memory now, instead of during the short time between
+    // two commits.
+    let mut bytes = vec![1; usize::try_from(before_commit.file_len()).unwrap_or_default()];
+    before_commit.wait_for_commit(policy.next_commit)?;
+
+    for _ in 0..MAX_COPY_ATTEMPTS {
+        let Some(reader) = open_if_initialized(&source)? else {
             continue;
         };
-        bytes.resize(
-            usize::try_from(reader.file_len().min(COPIED_LEN)).unwrap_or_default(),
-            0,
-        );
-        let read = reader.read_raw(&mut bytes)?;
+        let copy_len = reader.file_len().min(MAX_IN_MEMORY_LEN);
+        bytes.resize(usize::try_from(copy_len).unwrap_or_default(), 0);
+        let read_len = reader.read_raw(&mut bytes)?;
         if reader.is_current()? {
-            bytes.truncate(read);
+            bytes.truncate(read_len);
             return Ok(Some(Reader::open(LiveSource::Copy(bytes))?));
         }
     }
     Ok(None)
 }
 
-/// A reader of what is committed; `None` while a database is being created.
-fn open_if_written<S: ReadAt>(source: S) -> Result<Option<Reader<S>>, Error> {
+/// Opens `source`, or returns `None` if it has no valid meta page, as happens while a database is
+/// being created.
+fn open_if_initialized<S: ReadAt>(source: S) -> Result<Option<Reader<S>>, Error> {
     match Reader::open(source) {
         Err(Error::Empty | Error::NoMeta { .. }) => Ok(None),
         reader => reader.map(Some),
     }
 }
 
-/// Result of `read` for one committed state; it gets the number of earlier attempts too.
+/// Calls `read` until it has seen a single committed version, and returns its result. The second
+/// argument of `read` is the number of previous attempts.
 ///
 /// # Errors
-/// Those of [`Attempts::next`], and what `read` fails with on a state that doesn't move.
+/// Fails with any error of [`Retry::next`], and with the error of `read` if the database did not
+/// change during that call.
 pub fn read_committed<S: ReadAt, T>(
-    limits: Limits,
+    policy: RetryPolicy,
     mut open: impl FnMut() -> io::Result<S>,
     mut read: impl FnMut(&Reader<LiveSource<S>>, u32) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let mut attempts = Attempts::new(limits);
+    let mut retry = Retry::new(policy);
     loop {
-        let reader = attempts.next(&mut open)?;
-        let result = read(&reader, attempts.earlier());
-        // What was read of a database that moved may be anything.
+        let reader = retry.next(&mut open)?;
+        let result = read(&reader, retry.retry_count());
+        // If the database changed, the result is meaningless, even if it is an error.
         if reader.is_current()? {
             return result;
         }
@@ -247,54 +252,57 @@ mod tests {
 
     const BUCKET: &[u8] = b"conf";
 
-    /// A database that commits `commits` times more, once after each look at its value.
-    struct Writer {
+    /// A database whose writer commits during each read, until `remaining_commits` reaches zero.
+    struct BusyDatabase {
         bytes: RefCell<Vec<u8>>,
-        commits: RefCell<u64>,
+        remaining_commits: RefCell<u64>,
     }
 
-    impl Writer {
-        fn new(commits: u64) -> Writer {
+    impl BusyDatabase {
+        fn new(remaining_commits: u64) -> BusyDatabase {
             let mut db = Db::create(Vec::new(), 4096).unwrap();
             let mut tx = db.begin().unwrap();
             tx.create_bucket_if_not_exists(BUCKET).unwrap();
-            tx.put(BUCKET, b"left", &commits.to_be_bytes()).unwrap();
+            tx.put(BUCKET, b"left", &remaining_commits.to_be_bytes())
+                .unwrap();
             tx.commit().unwrap();
-            Writer {
+            BusyDatabase {
                 bytes: RefCell::new(db.into_storage()),
-                commits: RefCell::new(commits),
+                remaining_commits: RefCell::new(remaining_commits),
             }
         }
 
+        /// Commits the decremented counter, unless it is already zero.
         fn commit(&self) {
-            let mut left = self.commits.borrow_mut();
-            if *left > 0 {
-                *left -= 1;
+            let mut remaining = self.remaining_commits.borrow_mut();
+            if *remaining > 0 {
+                *remaining -= 1;
                 let mut db = Db::open(self.bytes.take()).unwrap();
                 let mut tx = db.begin().unwrap();
-                tx.put(BUCKET, b"left", &left.to_be_bytes()).unwrap();
+                tx.put(BUCKET, b"left", &remaining.to_be_bytes()).unwrap();
                 tx.commit().unwrap();
                 self.bytes.replace(db.into_storage());
             }
         }
 
-        fn value(&self, limits: Limits) -> Result<(u64, u32), Error> {
-            let mut number = 0;
+        /// Returns the stored counter and the number of retries that reading it took.
+        fn read_counter(&self, policy: RetryPolicy) -> Result<(u64, u32), Error> {
+            let mut retries = 0;
             let found = read_committed(
-                limits,
+                policy,
                 || Ok(self),
-                |reader, earlier| {
-                    number = earlier;
+                |reader, retry_count| {
+                    retries = retry_count;
                     let value = reader.bucket(BUCKET)?.unwrap().get(b"left")?.unwrap();
                     self.commit();
                     Ok(u64::from_be_bytes(value.try_into().unwrap()))
                 },
             );
-            found.map(|value| (value, number))
+            found.map(|value| (value, retries))
         }
     }
 
-    impl ReadAt for &Writer {
+    impl ReadAt for &BusyDatabase {
         fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
             self.bytes.borrow().read_at(buf, offset)
         }
@@ -304,48 +312,52 @@ mod tests {
         }
     }
 
-    const QUICK: Limits = Limits {
+    const NO_PAUSE: RetryPolicy = RetryPolicy {
         pause: Duration::ZERO,
-        ..Limits::COPY
+        ..RetryPolicy::COPY
     };
 
     #[test]
-    fn a_database_that_moves_is_read_again_until_it_stands_still() {
-        assert_eq!(Writer::new(0).value(QUICK).unwrap(), (0, 0));
-        assert_eq!(Writer::new(2).value(QUICK).unwrap(), (0, 2));
-        let error = Writer::new(3).value(QUICK).unwrap_err();
+    fn read_is_retried_until_database_stops_changing() {
+        assert_eq!(BusyDatabase::new(0).read_counter(NO_PAUSE).unwrap(), (0, 0));
+        assert_eq!(BusyDatabase::new(2).read_counter(NO_PAUSE).unwrap(), (0, 2));
+        let error = BusyDatabase::new(3).read_counter(NO_PAUSE).unwrap_err();
         assert!(matches!(error, Error::Moving { attempts: 3 }), "{error:?}");
     }
 
     #[test]
-    fn a_copy_is_one_committed_state_whatever_is_written_meanwhile() {
-        let copies = Limits {
-            copied_len: COPIED_LEN,
-            ..QUICK
+    fn in_memory_copy_is_unaffected_by_later_commits() {
+        let copies = RetryPolicy {
+            copied_len: MAX_IN_MEMORY_LEN,
+            ..NO_PAUSE
         };
-        // The second attempt reads a copy, which no commit moves.
-        assert_eq!(Writer::new(9).value(copies).unwrap(), (8, 1));
+        // The second attempt reads a copy, which later commits do not change.
+        assert_eq!(BusyDatabase::new(9).read_counter(copies).unwrap(), (8, 1));
     }
 
     #[test]
-    fn a_long_database_has_its_own_number_of_attempts() {
-        let long = Limits {
+    fn large_database_has_its_own_attempt_limit() {
+        let long = RetryPolicy {
             long_len: 0,
             attempts_of_long: 2,
-            ..QUICK
+            ..NO_PAUSE
         };
         assert!(matches!(
-            Writer::new(9).value(long),
+            BusyDatabase::new(9).read_counter(long),
             Err(Error::Moving { attempts: 2 })
         ));
     }
 
     #[test]
-    fn what_is_not_a_database_is_an_error_at_the_first_attempt() {
-        let found = read_committed(Limits::ALL_PAGES, || Ok(vec![0; 10_000]), |_, _| Ok(()));
+    fn invalid_or_missing_file_fails_without_retry() {
+        let found = read_committed(
+            RetryPolicy::ALL_PAGES,
+            || Ok(vec![0; 10_000]),
+            |_, _| Ok(()),
+        );
         assert!(matches!(found, Err(Error::NoMeta { .. })));
         let absent = read_committed(
-            Limits::COPY,
+            RetryPolicy::COPY,
             || Err::<Vec<u8>, _>(io::ErrorKind::NotFound.into()),
             |_, _| Ok(()),
         );

@@ -1,4 +1,4 @@
-//! Reasons why a bolt file could not be read or written.
+//! Errors from reading and writing bolt files.
 
 use std::io;
 
@@ -27,7 +27,7 @@ pub enum MetaError {
     OtherPageSize { expected: usize, found: u32 },
 }
 
-/// Reasons why a leaf, branch or freelist page can't be used.
+/// Reasons why a leaf, branch or freelist page is not valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
@@ -128,12 +128,13 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns a function for `map_err` that wraps an I/O error with the message `what`.
     pub(crate) fn io(what: &'static str) -> impl FnOnce(io::Error) -> Error {
         move |source| Error::Io { what, source }
     }
 }
 
-/// The word for a page that should have been of another kind.
+/// Writes the name that bbolt uses for this kind of page.
 impl std::fmt::Display for PageKind {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(self.name())

@@ -1,19 +1,20 @@
-//! The free pages: on disk, and as a put transaction allocates from them.
+//! The freelist: its format on disk, and the allocation of pages from it.
 
 use super::error::{Error, PageError};
 use super::geometry::Geometry;
 use super::page::{PAGE_HEADER_LEN, PageHeader, PageId, PageKind, le_u64, put_le_u64, to_usize};
 use super::storage::ReadAt;
 
-/// Count that means "the first id holds the count". (bbolt freelist.go write)
+/// The header count which means that the real count is stored in place of the first id. (bbolt
+/// freelist.go write)
 const COUNT_ESCAPE: u16 = 0xFFFF;
-/// Bytes of an id.
+/// Length of a page id in bytes.
 const ID_LEN: usize = size_of::<u64>();
-/// Bytes of the page header and the count that may follow it.
-pub(crate) const FREELIST_HEAD_LEN: usize = PAGE_HEADER_LEN + ID_LEN;
-const READING: &str = "cannot read the freelist";
+/// Length of the page header plus the 64-bit count that may follow it.
+pub(crate) const FREELIST_PREFIX_LEN: usize = PAGE_HEADER_LEN + ID_LEN;
+const READ_FAILED: &str = "cannot read the freelist";
 
-/// A freelist page that was checked against the bounds of the file. Its ids are not read yet.
+/// A freelist page whose header has been validated. Its ids are read on demand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FreelistPage {
     id: PageId,
@@ -33,38 +34,46 @@ impl FreelistPage {
         geometry
             .check_start(page)
             .map_err(|error| geometry.error(page, error))?;
-        let mut head = [0; FREELIST_HEAD_LEN];
+        let mut prefix = [0; FREELIST_PREFIX_LEN];
         source
-            .read_full_at(&mut head, geometry.offset(page))
-            .map_err(Error::io(READING))?;
-        FreelistPage::decode(&head, geometry, page)
+            .read_full_at(&mut prefix, geometry.offset(page))
+            .map_err(Error::io(READ_FAILED))?;
+        FreelistPage::decode(&prefix, geometry, page)
     }
 
-    /// Checks the header of the freelist at `page`, which must have a place in the file.
+    /// Validates the header of the freelist at `page`, which must have passed
+    /// [`Geometry::check_start`].
     pub(crate) fn decode(
-        head: &[u8; FREELIST_HEAD_LEN],
+        prefix: &[u8; FREELIST_PREFIX_LEN],
         geometry: &Geometry,
         page: PageId,
     ) -> Result<FreelistPage, Error> {
-        let fail = |error| geometry.error(page, error);
-        let header = PageHeader::decode(head).expect("the head is longer than a page header");
-        let run_len = geometry.check_header(page, &header).map_err(fail)?;
+        let header = PageHeader::decode(prefix).expect("the prefix is longer than a page header");
+        let run_len = geometry
+            .check_header(page, &header)
+            .map_err(|error| geometry.error(page, error))?;
         if header.kind() != Some(PageKind::Freelist) {
-            return Err(fail(PageError::Kind {
-                found: header.flags,
-            }));
+            return Err(geometry.error(
+                page,
+                PageError::Kind {
+                    found: header.flags,
+                },
+            ));
         }
-        let (ids_at, id_count) = match header.count {
-            COUNT_ESCAPE => (FREELIST_HEAD_LEN, le_u64(head, PAGE_HEADER_LEN)),
+        let (ids_start, id_count) = match header.count {
+            COUNT_ESCAPE => (FREELIST_PREFIX_LEN, le_u64(prefix, PAGE_HEADER_LEN)),
             count => (PAGE_HEADER_LEN, u64::from(count)),
         };
-        if id_count > (run_len - ids_at as u64) / ID_LEN as u64 {
-            return Err(fail(PageError::FreelistCount {
-                count: id_count,
-                run_len,
-            }));
+        if id_count > (run_len - ids_start as u64) / ID_LEN as u64 {
+            return Err(geometry.error(
+                page,
+                PageError::FreelistCount {
+                    count: id_count,
+                    run_len,
+                },
+            ));
         }
-        let ids_offset = geometry.offset(page) + ids_at as u64;
+        let ids_offset = geometry.offset(page) + ids_start as u64;
         Ok(FreelistPage {
             id: page,
             overflow: header.overflow,
@@ -73,53 +82,54 @@ impl FreelistPage {
         })
     }
 
-    /// Number of free pages.
+    /// Returns the number of free pages.
     pub(crate) fn id_count(&self) -> u64 {
         self.id_count
     }
 
-    /// Pages after the first that the list itself has.
+    /// Returns the number of overflow pages that the freelist itself occupies.
     pub(crate) fn overflow(&self) -> u32 {
         self.overflow
     }
 
-    /// Pages of the list itself, its first included.
+    /// Returns the pages that the freelist itself occupies.
     pub(crate) fn page_ids(&self) -> impl Iterator<Item = PageId> + use<> {
         (self.id.0..=self.id.0 + u64::from(self.overflow)).map(PageId)
     }
 
-    /// Calls `each` for the ids of the free pages, as they are in the file. Nothing is allocated by their number.
-    pub(crate) fn each_id<R: ReadAt + ?Sized>(
+    /// Calls `visit` with each free page id, in stored order. The ids are read in fixed-size
+    /// chunks, so a corrupt count cannot cause a large allocation.
+    pub(crate) fn for_each_id<R: ReadAt + ?Sized>(
         &self,
         source: &R,
-        mut each: impl FnMut(PageId),
+        mut visit: impl FnMut(PageId),
     ) -> Result<(), Error> {
         let mut chunk = [0; 4096];
-        let (mut offset, end) = (
-            self.ids_offset,
-            self.ids_offset + self.id_count * ID_LEN as u64,
-        );
+        let mut offset = self.ids_offset;
+        let end = self.ids_offset + self.id_count * ID_LEN as u64;
         while offset < end {
             let len = to_usize(end - offset).min(chunk.len());
             source
                 .read_full_at(&mut chunk[..len], offset)
-                .map_err(Error::io(READING))?;
-            chunk[..len]
-                .chunks_exact(ID_LEN)
-                .for_each(|id| each(PageId(le_u64(id, 0))));
+                .map_err(Error::io(READ_FAILED))?;
+            for id in chunk[..len].chunks_exact(ID_LEN) {
+                visit(PageId(le_u64(id, 0)));
+            }
             offset += len as u64;
         }
         Ok(())
     }
 }
 
-/// Free pages as a put transaction sees them: bbolt's array freelist without readers, where every page that an earlier
+/// The in-memory freelist of a writer.
+///
+/// It behaves like bbolt's array freelist without open readers, so every page that an earlier
 /// transaction freed can be allocated. (bbolt freelist.go, db.go freePages)
 #[derive(Debug, Default)]
 pub(crate) struct Freelist {
-    /// Can be allocated; ascending.
+    /// Pages that can be allocated, in ascending order.
     free: Vec<PageId>,
-    /// Freed by the running transaction; its predecessor still needs them.
+    /// Pages that the current transaction has freed. The last committed version still uses them.
     pending: Vec<PageId>,
 }
 
@@ -147,37 +157,40 @@ impl Freelist {
             .extend((page.0..=page.0 + u64::from(overflow)).map(PageId));
     }
 
-    /// Takes the lowest run of `pages` contiguous free pages. (bbolt freelist.go arrayAllocate)
-    pub(crate) fn allocate(&mut self, pages: usize) -> Option<PageId> {
-        let mut run = 0;
-        for at in 0..self.free.len() {
-            let follows = at > 0 && self.free[at].0 - self.free[at - 1].0 == 1;
-            run = if follows { run + 1 } else { 1 };
-            if run == pages {
-                let start = at + 1 - pages;
+    /// Removes the lowest run of `page_count` contiguous free pages and returns its first page.
+    /// (bbolt freelist.go arrayAllocate)
+    pub(crate) fn allocate(&mut self, page_count: usize) -> Option<PageId> {
+        let mut run_length = 0;
+        for index in 0..self.free.len() {
+            let is_contiguous = index > 0 && self.free[index].0 - self.free[index - 1].0 == 1;
+            run_length = if is_contiguous { run_length + 1 } else { 1 };
+            if run_length == page_count {
+                let start = index + 1 - page_count;
                 let first = self.free[start];
-                self.free.drain(start..=at);
+                self.free.drain(start..=index);
                 return Some(first);
             }
         }
         None
     }
 
-    /// Pages to allocate for the list itself: at times one more than it fills. (bbolt tx.go commitFreelist)
+    /// Returns the number of pages to allocate for the freelist itself. As in bbolt, this is
+    /// sometimes one more than necessary. (bbolt tx.go commitFreelist)
     pub(crate) fn page_count(&self, page_size: usize) -> usize {
         let count = self.len();
         let escape = usize::from(count >= usize::from(COUNT_ESCAPE));
         (PAGE_HEADER_LEN + ID_LEN * (count + escape)) / page_size + 1
     }
 
-    /// Encodes the list into its `pages` pages, which are zero: free and pending ids, ascending, since both are free
-    /// after this commit.
-    pub(crate) fn encode(&self, id: PageId, pages: usize, bytes: &mut [u8]) {
+    /// Encodes the freelist into `bytes`, which must be `page_count` zeroed pages.
+    ///
+    /// Pending ids are included, because they are free after this commit.
+    pub(crate) fn encode(&self, id: PageId, page_count: usize, bytes: &mut [u8]) {
         let mut ids: Vec<PageId> = self.free.iter().chain(&self.pending).copied().collect();
         ids.sort_unstable();
         let count = u16::try_from(ids.len()).unwrap_or(COUNT_ESCAPE);
-        let overflow =
-            u32::try_from(pages - 1).expect("a freelist of 2^32 pages would not fit in memory");
+        let overflow = u32::try_from(page_count - 1)
+            .expect("a freelist of 2^32 pages would not fit in memory");
         PageHeader {
             id,
             flags: PageKind::Freelist.flags(),
@@ -185,15 +198,16 @@ impl Freelist {
             overflow,
         }
         .encode(bytes);
-        let mut at = PAGE_HEADER_LEN;
-        let mut put = |value: u64| {
-            put_le_u64(bytes, at, value);
-            at += ID_LEN;
-        };
+
+        let mut offset = PAGE_HEADER_LEN;
         if count == COUNT_ESCAPE {
-            put(ids.len() as u64);
+            put_le_u64(bytes, offset, ids.len() as u64);
+            offset += ID_LEN;
         }
-        ids.iter().for_each(|id| put(id.0));
+        for id in ids {
+            put_le_u64(bytes, offset, id.0);
+            offset += ID_LEN;
+        }
     }
 
     fn len(&self) -> usize {
@@ -205,11 +219,12 @@ impl Freelist {
 mod tests {
     use super::*;
 
-    fn list(ids: impl IntoIterator<Item = u64>) -> Freelist {
+    fn freelist_with(ids: impl IntoIterator<Item = u64>) -> Freelist {
         Freelist::new(ids.into_iter().map(PageId).collect())
     }
 
-    fn decoded(bytes: &[u8], page: PageId) -> Result<Vec<PageId>, Error> {
+    /// Returns the ids in the encoded freelist `bytes`, as if it were stored at `page`.
+    fn decode_ids(bytes: &[u8], page: PageId) -> Result<Vec<PageId>, Error> {
         let high_water = PageId(page.0 + bytes.len() as u64 / 4096);
         let file_len = high_water.0 * 4096;
         let geometry = Geometry {
@@ -217,18 +232,18 @@ mod tests {
             high_water,
             file_len,
         };
-        let (head, _) = bytes.split_first_chunk().unwrap();
-        let mut freelist = FreelistPage::decode(head, &geometry, page)?;
-        // The bytes are those of the page alone.
+        let (prefix, _) = bytes.split_first_chunk().unwrap();
+        let mut freelist = FreelistPage::decode(prefix, &geometry, page)?;
+        // `bytes` starts at the freelist page, not at the start of the file.
         freelist.ids_offset -= geometry.offset(page);
         let mut ids = Vec::new();
-        freelist.each_id(bytes, |id| ids.push(id))?;
+        freelist.for_each_id(bytes, |id| ids.push(id))?;
         Ok(ids)
     }
 
     #[test]
-    fn the_lowest_run_that_is_long_enough_is_allocated() {
-        let mut free = list([2, 4, 5, 7, 8, 9]);
+    fn allocate_takes_lowest_run_that_fits() {
+        let mut free = freelist_with([2, 4, 5, 7, 8, 9]);
         assert_eq!(free.allocate(2), Some(PageId(4)));
         assert_eq!(free.allocate(2), Some(PageId(7)));
         assert_eq!(free.allocate(2), None);
@@ -237,8 +252,8 @@ mod tests {
     }
 
     #[test]
-    fn pages_freed_now_wait_for_the_next_transaction() {
-        let mut free = list([]);
+    fn freed_pages_are_not_reused_before_next_transaction() {
+        let mut free = freelist_with([]);
         free.free(PageId(3), 1);
         assert_eq!(free.allocate(1), None);
         free.release();
@@ -248,12 +263,12 @@ mod tests {
     #[test]
     fn freelists_around_65535_ids_keep_their_last_id() {
         for count in [0_u64, 1, 65534, 65535, 65536] {
-            let free = list(2..2 + count);
-            let pages = free.page_count(4096);
-            let mut bytes = vec![0; pages * 4096];
-            free.encode(PageId(1_000_000), pages, &mut bytes);
+            let free = freelist_with(2..2 + count);
+            let page_count = free.page_count(4096);
+            let mut bytes = vec![0; page_count * 4096];
+            free.encode(PageId(1_000_000), page_count, &mut bytes);
             assert_eq!(
-                decoded(&bytes, PageId(1_000_000)).unwrap(),
+                decode_ids(&bytes, PageId(1_000_000)).unwrap(),
                 free.free,
                 "{count} ids"
             );
@@ -266,21 +281,24 @@ mod tests {
         }
     }
 
-    /// 16 bytes, 8 for each id, and the rest of a page; a page more when none is left over. (bbolt freelist.go size, tx.go
-    /// commitFreelist)
+    /// bbolt counts 16 bytes for the header and 8 for each id, and adds a page even if the last one
+    /// is exactly full. (bbolt freelist.go size, tx.go commitFreelist)
     #[test]
-    fn a_list_that_fills_its_pages_is_given_one_more() {
-        let pages = |count: u64| list(2..2 + count).page_count(4096);
+    fn freelist_that_exactly_fills_its_pages_gets_one_more() {
+        fn pages_for(id_count: u64) -> usize {
+            freelist_with(2..2 + id_count).page_count(4096)
+        }
+
         assert_eq!(
-            [0, 509, 510, 511, 1021, 1022].map(pages),
+            [0, 509, 510, 511, 1021, 1022].map(pages_for),
             [1, 1, 2, 2, 2, 3]
         );
-        // From 65,535 on the count takes the place of an id.
-        assert_eq!([66_044, 66_045].map(pages), [129, 130]);
+        // From 65,535 ids on, the count takes up the space of one more id.
+        assert_eq!([66_044, 66_045].map(pages_for), [129, 130]);
     }
 
     #[test]
-    fn a_count_above_the_page_is_refused_before_it_is_used() {
+    fn id_count_that_exceeds_page_is_rejected() {
         let mut page = vec![0; 4096];
         PageHeader {
             id: PageId(2),
@@ -290,7 +308,7 @@ mod tests {
         }
         .encode(&mut page);
         page[16..24].copy_from_slice(&u64::MAX.to_le_bytes());
-        let error = decoded(&page, PageId(2)).unwrap_err();
+        let error = decode_ids(&page, PageId(2)).unwrap_err();
         let expected = PageError::FreelistCount {
             count: u64::MAX,
             run_len: 4096,
@@ -299,7 +317,7 @@ mod tests {
             matches!(error, Error::Page { error, .. } if error == expected),
             "{error}"
         );
-        for (count, is_sound) in [(509, true), (510, true), (511, false), (512, false)] {
+        for (count, is_valid) in [(509, true), (510, true), (511, false), (512, false)] {
             PageHeader {
                 id: PageId(2),
                 flags: 0x10,
@@ -307,7 +325,11 @@ mod tests {
                 overflow: 0,
             }
             .encode(&mut page);
-            assert_eq!(decoded(&page, PageId(2)).is_ok(), is_sound, "{count} ids");
+            assert_eq!(
+                decode_ids(&page, PageId(2)).is_ok(),
+                is_valid,
+                "{count} ids"
+            );
         }
     }
 }

@@ -1,92 +1,98 @@
-//! The leaves and branches of one committed state: each is checked when it is read, and then
-//! slices.
+//! Reading, validating and encoding leaf and branch pages.
+//!
+//! A page is validated once, when it is read. After that, its elements can be sliced without
+//! further checks.
 
 use super::element::{
-    BUCKET_HEADER_LEN, BucketHeader, Element, LeafElement, check_elements, table_len,
+    BUCKET_HEADER_LEN, BucketHeader, ElementHeader, LeafElement, check_elements, table_len,
 };
 use super::error::{Error, PageError};
 use super::geometry::Geometry;
 use super::page::{PageHeader, PageId, PageKind, to_usize};
-use super::read_ahead::{Bytes, Source};
+use super::read_ahead::{ReadAhead, SharedBytes};
 use super::storage::ReadAt;
 
-/// The pages of a file.
+/// Reads the leaf and branch pages of one committed version.
 #[derive(Debug)]
-pub(crate) struct Pages<R> {
-    pub(crate) source: Source<R>,
+pub(crate) struct PageReader<R> {
+    pub(crate) source: ReadAhead<R>,
     pub(crate) geometry: Geometry,
 }
 
-/// The header of a leaf or branch, within the bounds of the file.
+/// The validated header of a leaf or branch page, and what follows from it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Head {
+pub(crate) struct PageInfo {
     pub(crate) id: PageId,
     pub(crate) header: PageHeader,
     pub(crate) kind: PageKind,
-    /// Bytes of the page and its overflow.
+    /// Length of the page and its overflow pages in bytes.
     pub(crate) run_len: u64,
 }
 
-/// A leaf or branch with its overflow, as far as its elements go.
+/// A validated leaf or branch page, with its bytes up to the end of the last element.
 #[derive(Debug, Clone)]
 pub(crate) struct Page {
-    pub(crate) head: Head,
-    pub(crate) bytes: Bytes,
+    pub(crate) info: PageInfo,
+    pub(crate) bytes: SharedBytes,
 }
 
-impl<R: ReadAt> Pages<R> {
-    pub(crate) fn new(source: R, geometry: Geometry) -> Pages<R> {
-        Pages {
-            source: Source::new(source, geometry.file_len),
+impl<R: ReadAt> PageReader<R> {
+    pub(crate) fn new(source: R, geometry: Geometry) -> PageReader<R> {
+        PageReader {
+            source: ReadAhead::new(source, geometry.file_len),
             geometry,
         }
     }
 
-    /// Reads the header of a leaf or branch. Who follows pointers learns here how long a run is,
-    /// before its bytes are read: hostile runs can overlap, and a branch can name one of them
-    /// 65535 times.
-    pub(crate) fn head(&self, id: PageId) -> Result<Head, Error> {
-        let fail = |error| self.geometry.error(id, error);
-        self.geometry.check_start(id).map_err(fail)?;
-        let header = PageHeader::decode(&self.bytes(id, self.geometry.page_size)?)
+    /// Reads and validates the header of a leaf or branch page.
+    ///
+    /// This is separate from [`PageReader::read_page`] so that a caller learns the extent of a page
+    /// before reading it. In a malicious file, large pages can overlap, and a branch can refer to
+    /// one of them 65535 times.
+    pub(crate) fn read_info(&self, id: PageId) -> Result<PageInfo, Error> {
+        let geometry = &self.geometry;
+        geometry
+            .check_start(id)
+            .map_err(|error| geometry.error(id, error))?;
+        let header = PageHeader::decode(&self.read_bytes(id, geometry.page_size)?)
             .expect("a page has a header");
-        let run_len = self.geometry.check_header(id, &header).map_err(fail)?;
-        Head::new(id, header, run_len).map_err(fail)
+        geometry
+            .check_header(id, &header)
+            .and_then(|run_len| PageInfo::new(id, header, run_len))
+            .map_err(|error| geometry.error(id, error))
     }
 
-    /// Reads the page of a header.
-    pub(crate) fn page(&self, head: Head) -> Result<Page, Error> {
-        // The table is given back before more is read: then its room is used again.
-        let end = check_elements(
-            &self.bytes(head.id, table_len(head.header.count))?,
-            &head.header,
-            head.kind,
-            head.run_len,
-        );
-        let end = end.map_err(|error| self.geometry.error(head.id, error))?;
-        // Not to the end of the run: in a sparse file that can be terabytes away.
-        // The first slot of the table is always included, so that the check can tell an empty leaf
-        // from a wrong count.
-        let bytes = self.bytes(head.id, to_usize(end).max(table_len(1)))?;
-        // A branch is kept while the pages below it are read, which would then need another room.
-        let is_copied = head.kind == PageKind::Branch && head.header.overflow == 0;
-        Ok(Page {
-            head,
-            bytes: if is_copied { bytes[..].into() } else { bytes },
-        })
+    /// Reads the page that `info` describes, and validates the bounds of its elements.
+    pub(crate) fn read_page(&self, info: PageInfo) -> Result<Page, Error> {
+        let table = self.read_bytes(info.id, table_len(info.header.count))?;
+        let data_end = check_elements(&table, &info.header, info.kind, info.run_len)
+            .map_err(|error| self.geometry.error(info.id, error))?;
+        // Release the read buffer, so that the next read can reuse it.
+        drop(table);
+
+        // Read only to the end of the data, because in a sparse file the overflow pages can span
+        // terabytes. Always include the first slot of the table, so that the checker can
+        // distinguish an empty leaf from a wrong count.
+        let mut bytes = self.read_bytes(info.id, to_usize(data_end).max(table_len(1)))?;
+
+        // A branch stays in use while its children are read. Copying it frees the read buffer for
+        // them.
+        if info.kind == PageKind::Branch && info.header.overflow == 0 {
+            bytes = SharedBytes::from(&bytes[..]);
+        }
+        Ok(Page { info, bytes })
     }
 
-    fn bytes(&self, page: PageId, len: usize) -> Result<Bytes, Error> {
+    /// Reads exactly `len` bytes from the start of `page`.
+    fn read_bytes(&self, page: PageId, len: usize) -> Result<SharedBytes, Error> {
         let offset = self.geometry.offset(page);
         let bytes = self
             .source
             .bytes(offset, len)
             .map_err(Error::io("cannot read a page"))?;
         if bytes.len() < len {
-            let (end, file_len) = (
-                offset.saturating_add(len as u64),
-                offset + bytes.len() as u64,
-            );
+            let end = offset.saturating_add(len as u64);
+            let file_len = offset + bytes.len() as u64;
             return Err(self
                 .geometry
                 .error(page, PageError::Truncated { end, file_len }));
@@ -95,8 +101,10 @@ impl<R: ReadAt> Pages<R> {
     }
 }
 
-impl Head {
-    fn new(id: PageId, header: PageHeader, run_len: u64) -> Result<Head, PageError> {
+impl PageInfo {
+    /// Checks that `header` describes a leaf or a non-empty branch whose element table fits into
+    /// `run_len` bytes.
+    fn new(id: PageId, header: PageHeader, run_len: u64) -> Result<PageInfo, PageError> {
         let Some(kind @ (PageKind::Leaf | PageKind::Branch)) = header.kind() else {
             return Err(PageError::Kind {
                 found: header.flags,
@@ -111,7 +119,7 @@ impl Head {
         if kind == PageKind::Branch && header.count == 0 {
             return Err(PageError::EmptyBranch);
         }
-        Ok(Head {
+        Ok(PageInfo {
             id,
             header,
             kind,
@@ -119,14 +127,14 @@ impl Head {
         })
     }
 
-    /// Pages of the run, its first included.
+    /// Returns the ids of the page and its overflow pages.
     pub(crate) fn run(&self) -> std::ops::Range<u64> {
         self.id.0..self.id.0 + self.header.span()
     }
 }
 
 impl Page {
-    /// The page of an inline bucket, which has no id of its own.
+    /// Validates and copies the page of an inline bucket. Such a page has no id of its own.
     pub(crate) fn inline(bytes: &[u8]) -> Result<Page, PageError> {
         let run_len = bytes.len() as u64;
         let header = PageHeader::decode(bytes).ok_or(PageError::Short { len: run_len })?;
@@ -135,16 +143,16 @@ impl Page {
                 found: header.flags,
             });
         }
-        let head = Head::new(PageId(0), header, run_len)?;
-        check_elements(bytes, &header, head.kind, run_len)?;
+        let info = PageInfo::new(PageId(0), header, run_len)?;
+        check_elements(bytes, &header, info.kind, run_len)?;
         Ok(Page {
-            head,
+            info,
             bytes: bytes.into(),
         })
     }
 
     pub(crate) fn is_leaf(&self) -> bool {
-        self.head.kind == PageKind::Leaf
+        self.info.kind == PageKind::Leaf
     }
 
     /// Returns the number of bytes from the start of the page to the end of its last element.
@@ -156,70 +164,81 @@ impl Page {
         }
     }
 
-    /// Number of elements.
+    /// Returns the number of elements.
     pub(crate) fn len(&self) -> usize {
-        usize::from(self.head.header.count)
+        usize::from(self.info.header.count)
     }
 
-    /// Element `index`, which must be below the count: where its parts are.
+    /// Returns the header of element `index`, which must be less than [`Page::len`].
     #[inline]
-    pub(crate) fn place(&self, index: usize) -> Element {
-        Element::decode(&self.bytes, self.head.kind, index)
+    pub(crate) fn element_header(&self, index: usize) -> ElementHeader {
+        ElementHeader::decode(&self.bytes, self.info.kind, index)
     }
 
-    /// Element `index`, which must be below the count. That of a branch has no value.
+    /// Returns element `index`, which must be less than [`Page::len`]. In a branch, the value is
+    /// empty.
     pub(crate) fn element(&self, index: usize) -> LeafElement<'_> {
-        self.place(index).within(&self.bytes)
+        self.element_header(index).resolve(&self.bytes)
     }
 
-    /// All elements, with their indexes.
+    /// Returns all elements with their indexes.
     pub(crate) fn elements(&self) -> impl Iterator<Item = (usize, LeafElement<'_>)> {
         let bytes: &[u8] = &self.bytes;
-        Element::all(bytes, self.head.kind, self.head.header.count)
-            .map(|(index, place)| (index, place.within(bytes)))
+        ElementHeader::decode_all(bytes, self.info.kind, self.info.header.count)
+            .map(|(index, header)| (index, header.resolve(bytes)))
     }
 
-    /// The first element from `from` on that has a page below it, and that page: a child, or the
-    /// root of a bucket that isn't inline.
-    pub(crate) fn below(&self, from: usize) -> Option<(usize, PageId)> {
+    /// Returns the index of the first element at or after `from` that refers to another page, and
+    /// that page. It is either the child of a branch or the root of a bucket that is not inline.
+    pub(crate) fn next_child(&self, from: usize) -> Option<(usize, PageId)> {
         if !self.is_leaf() {
-            return (from < self.len()).then(|| (from, self.place(from).child));
+            if from >= self.len() {
+                return None;
+            }
+            return Some((from, self.element_header(from).child));
         }
-        // Looked at without their keys: nearly all elements are plain.
-        let all = Element::all(&self.bytes, PageKind::Leaf, self.head.header.count);
-        let mut buckets = all.skip(from).filter(|(_, element)| element.is_bucket());
-        buckets.find_map(|(index, _)| {
-            Some((
-                index,
-                self.bucket(index).filter(|(_, it)| !it.is_inline())?.1.root,
-            ))
-        })
+
+        // Few elements are buckets, so test the flags before slicing keys and values.
+        let headers =
+            ElementHeader::decode_all(&self.bytes, PageKind::Leaf, self.info.header.count);
+        for (index, header) in headers.skip(from) {
+            if header.is_bucket()
+                && let Some((_, bucket)) = self.bucket(index)
+                && !bucket.is_inline()
+            {
+                return Some((index, bucket.root));
+            }
+        }
+        None
     }
 
-    /// Name and header of the bucket that element `index` has, if it has one.
+    /// Returns the name and header of the bucket in element `index`, or `None` if the element is
+    /// not a well-formed bucket.
     pub(crate) fn bucket(&self, index: usize) -> Option<(&[u8], BucketHeader)> {
         let element = self.element(index);
-        let is_bucket = element.is_bucket() && element.value.len() as u64 <= self.most_of_bucket();
-        Some((
-            element.key,
-            BucketHeader::decode(element.value).filter(|_| is_bucket)?,
-        ))
+        if !element.is_bucket() || element.value.len() as u64 > self.max_bucket_value_len() {
+            return None;
+        }
+        Some((element.key, BucketHeader::decode(element.value)?))
     }
 
-    /// Bytes of the longest value of a bucket: an inline one has at most a quarter of a page.
-    /// (bbolt bucket.go maxInlineBucketSize)
-    pub(crate) fn most_of_bucket(&self) -> u64 {
-        BUCKET_HEADER_LEN as u64 + self.head.run_len / self.head.header.span()
+    /// Returns the maximum accepted length of a bucket's value: a bucket header plus one page.
+    /// bbolt itself inlines at most a quarter of a page. (bbolt bucket.go maxInlineBucketSize)
+    pub(crate) fn max_bucket_value_len(&self) -> u64 {
+        BUCKET_HEADER_LEN as u64 + self.info.run_len / self.info.header.span()
     }
 
-    /// Index of the first element whose key is not below `key`; on a branch, of the child that may
-    /// hold it: the last whose key is not above it, or the first. (bbolt cursor.go searchPage)
+    /// Returns the index at which a search for `key` continues. (bbolt cursor.go searchPage)
+    ///
+    /// In a leaf, this is the first element whose key is not less than `key`. In a branch, it is
+    /// the last child whose key is not greater than `key`, or the first child if there is none.
     pub(crate) fn search(&self, key: &[u8]) -> usize {
-        let (mut low, mut high) = (0, self.len());
+        let mut low = 0;
+        let mut high = self.len();
         while low < high {
             let middle = low.midpoint(high);
-            let found = self.element(middle).key;
-            if found < key || found == key && !self.is_leaf() {
+            let middle_key = self.element(middle).key;
+            if middle_key < key || (middle_key == key && !self.is_leaf()) {
                 low = middle + 1;
             } else {
                 high = middle;
@@ -233,8 +252,8 @@ impl Page {
     }
 }
 
-/// Encodes a leaf or branch with its overflow: header, elements and data. `bytes` are zero, and as
-/// long as its pages. (bbolt node.go write)
+/// Encodes a page's header, element table and data into `bytes`, which must be zeroed and as long
+/// as the page with its overflow pages. (bbolt node.go write)
 pub(crate) fn encode_page<'a>(
     kind: PageKind,
     id: PageId,
@@ -242,18 +261,18 @@ pub(crate) fn encode_page<'a>(
     elements: impl ExactSizeIterator<Item = (LeafElement<'a>, PageId)>,
     bytes: &mut [u8],
 ) -> Result<(), Error> {
-    let too_many = PageError::Count {
-        count: u16::MAX,
-        run_len: bytes.len() as u64,
-    };
-    let count = u16::try_from(elements.len())
-        .ok()
-        .filter(|count| *count < u16::MAX);
-    let count = count.ok_or(Error::Page {
-        page: id,
-        offset: 0,
-        error: too_many,
-    })?;
+    let count = u16::try_from(elements.len()).unwrap_or(u16::MAX);
+    if count == u16::MAX {
+        let error = PageError::Count {
+            count,
+            run_len: bytes.len() as u64,
+        };
+        return Err(Error::Page {
+            page: id,
+            offset: 0,
+            error,
+        });
+    }
     let pages = bytes.len().div_ceil(page_size);
     let overflow = u32::try_from(pages - 1).expect("a run of 2^32 pages would not fit in memory");
     PageHeader {
@@ -263,20 +282,22 @@ pub(crate) fn encode_page<'a>(
         overflow,
     }
     .encode(bytes);
-    let mut at = table_len(count);
+
+    let mut key_start = table_len(count);
     for (index, (LeafElement { flags, key, value }, child)) in elements.enumerate() {
-        let (value_start, end) = (at + key.len(), at + key.len() + value.len());
-        let place = Element {
+        let value_start = key_start + key.len();
+        let end = value_start + value.len();
+        let header = ElementHeader {
             flags,
             child,
-            key_start: at as u64,
+            key_start: key_start as u64,
             value_start: value_start as u64,
             end: end as u64,
         };
-        place.encode(bytes, kind, index);
-        bytes[at..value_start].copy_from_slice(key);
+        header.encode(bytes, kind, index);
+        bytes[key_start..value_start].copy_from_slice(key);
         bytes[value_start..end].copy_from_slice(value);
-        at = end;
+        key_start = end;
     }
     Ok(())
 }

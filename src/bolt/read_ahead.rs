@@ -1,4 +1,4 @@
-//! The bytes of a file, read in large pieces by who goes forward, and copied by nobody.
+//! A read buffer that reads ahead during sequential access and shares its bytes without copying.
 
 use std::cell::RefCell;
 use std::io;
@@ -8,60 +8,64 @@ use std::sync::Arc;
 use super::page::to_usize;
 use super::storage::ReadAt;
 
-/// Bytes that are read ahead at first and at most. After a jump nothing is, before a read that
-/// moves forward.
-const SMALL: usize = 16 << 10;
-const LARGE: usize = 256 << 10;
+/// The initial read-ahead length. It doubles with each sequential read, and a jump resets it to
+/// zero.
+const MIN_READ_AHEAD: usize = 16 << 10;
+/// The maximum read-ahead length.
+const MAX_READ_AHEAD: usize = 256 << 10;
 
-/// A source, and the piece of it that was read last.
+/// Wraps a file and buffers the most recently read part of it.
 #[derive(Debug)]
-pub(crate) struct Source<R> {
+pub(crate) struct ReadAhead<R> {
     inner: R,
-    /// Bytes that the source has.
+    /// Length of the file in bytes. Read-ahead stops there.
     len: u64,
-    piece: RefCell<Piece>,
+    buffer: RefCell<ReadBuffer>,
 }
 
+/// A contiguous part of the file in memory.
 #[derive(Debug, Default)]
-struct Piece {
-    room: Arc<Vec<u8>>,
-    /// Bytes of the room that were read, and their offset in the source.
+struct ReadBuffer {
+    data: Arc<Vec<u8>>,
+    /// The number of valid bytes in `data`.
     len: usize,
+    /// The file offset of the first byte of `data`.
     start: u64,
-    ahead: usize,
+    /// The current read-ahead length.
+    read_ahead_len: usize,
 }
 
-/// Bytes of a piece, which stay as long as somebody has them.
+/// A reference-counted slice of a read buffer. Later reads do not change it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Bytes {
-    room: Arc<Vec<u8>>,
+pub(crate) struct SharedBytes {
+    data: Arc<Vec<u8>>,
     range: Range<usize>,
 }
 
-impl Deref for Bytes {
+impl Deref for SharedBytes {
     type Target = [u8];
 
     #[inline]
     fn deref(&self) -> &[u8] {
-        &self.room[self.range.clone()]
+        &self.data[self.range.clone()]
     }
 }
 
-impl From<&[u8]> for Bytes {
-    fn from(bytes: &[u8]) -> Bytes {
-        Bytes {
-            room: Arc::new(bytes.to_vec()),
+impl From<&[u8]> for SharedBytes {
+    fn from(bytes: &[u8]) -> SharedBytes {
+        SharedBytes {
+            data: Arc::new(bytes.to_vec()),
             range: 0..bytes.len(),
         }
     }
 }
 
-impl<R: ReadAt> Source<R> {
-    pub(crate) fn new(inner: R, len: u64) -> Source<R> {
-        Source {
+impl<R: ReadAt> ReadAhead<R> {
+    pub(crate) fn new(inner: R, len: u64) -> ReadAhead<R> {
+        ReadAhead {
             inner,
             len,
-            piece: RefCell::default(),
+            buffer: RefCell::default(),
         }
     }
 
@@ -69,59 +73,72 @@ impl<R: ReadAt> Source<R> {
         &self.inner
     }
 
-    /// `len` bytes from `offset` on, or as many as there are.
-    pub(crate) fn bytes(&self, offset: u64, len: usize) -> io::Result<Bytes> {
-        let piece = &mut *self.piece.borrow_mut();
-        let at = offset.checked_sub(piece.start).map(to_usize);
-        if let Some(at) = at.filter(|at| at.saturating_add(len) <= piece.len) {
-            return Ok(Bytes {
-                room: Arc::clone(&piece.room),
-                range: at..at + len,
+    /// Returns `len` bytes starting at `offset`, or fewer if the file ends earlier.
+    pub(crate) fn bytes(&self, offset: u64, len: usize) -> io::Result<SharedBytes> {
+        let buffer = &mut *self.buffer.borrow_mut();
+        let position = offset.checked_sub(buffer.start).map(to_usize);
+        if let Some(position) = position
+            && position.saturating_add(len) <= buffer.len
+        {
+            return Ok(SharedBytes {
+                data: Arc::clone(&buffer.data),
+                range: position..position + len,
             });
         }
-        let is_forward = at.is_some_and(|at| at <= piece.len + piece.ahead.max(SMALL));
-        piece.ahead = if is_forward {
-            (piece.ahead * 2).clamp(SMALL, LARGE)
+
+        // A short skip past the end of the buffer still counts as sequential access.
+        let sequential_limit = buffer.len + buffer.read_ahead_len.max(MIN_READ_AHEAD);
+        let is_sequential = position.is_some_and(|position| position <= sequential_limit);
+        buffer.read_ahead_len = if is_sequential {
+            (buffer.read_ahead_len * 2).clamp(MIN_READ_AHEAD, MAX_READ_AHEAD)
         } else {
             0
         };
-        let left = to_usize(self.len.saturating_sub(offset));
-        piece.read(&self.inner, offset, len.max(piece.ahead.min(left)))?;
-        Ok(Bytes {
-            room: Arc::clone(&piece.room),
-            range: 0..len.min(piece.len),
+
+        let remaining_len = to_usize(self.len.saturating_sub(offset));
+        let fill_len = len.max(buffer.read_ahead_len.min(remaining_len));
+        buffer.fill(&self.inner, offset, fill_len)?;
+        Ok(SharedBytes {
+            data: Arc::clone(&buffer.data),
+            range: 0..len.min(buffer.len),
         })
     }
 }
 
-impl Piece {
-    /// Moves to `offset`. What it has from there on is not read again: a page that was checked
-    /// stays so, whatever a writer does.
-    fn read<R: ReadAt>(&mut self, source: &R, offset: u64, len: usize) -> io::Result<()> {
-        let at = offset
-            .checked_sub(self.start)
-            .map_or(self.len, to_usize)
-            .min(self.len);
-        let kept = self.len - at;
-        match Arc::get_mut(&mut self.room) {
-            Some(room) => room.copy_within(at..self.len, 0),
-            None => self.room = Arc::new(self.room[at..self.len].to_vec()),
+impl ReadBuffer {
+    /// Fills the buffer with up to `len` bytes starting at `offset`.
+    ///
+    /// Bytes that are already buffered are kept instead of being read again. This ensures that a
+    /// concurrent writer cannot change the part of a page that has already been validated.
+    fn fill<R: ReadAt>(&mut self, source: &R, offset: u64, len: usize) -> io::Result<()> {
+        let kept_start = match offset.checked_sub(self.start) {
+            Some(position) => to_usize(position).min(self.len),
+            None => self.len,
+        };
+        let kept_len = self.len - kept_start;
+        match Arc::get_mut(&mut self.data) {
+            Some(data) => data.copy_within(kept_start..self.len, 0),
+            // A `SharedBytes` still refers to the old allocation.
+            None => self.data = Arc::new(self.data[kept_start..self.len].to_vec()),
         }
-        (self.start, self.len) = (offset, 0);
-        let room = Arc::get_mut(&mut self.room).expect("nobody else has a new one");
-        // A sparse file can be longer than any memory.
-        room.try_reserve(len.saturating_sub(room.len()))
+        self.start = offset;
+        self.len = 0;
+
+        let data = Arc::get_mut(&mut self.data).expect("the buffer is not shared at this point");
+        // A sparse file can be larger than the available memory.
+        data.try_reserve(len.saturating_sub(data.len()))
             .map_err(|_| io::ErrorKind::OutOfMemory)?;
-        room.resize(len.max(room.len()), 0);
-        self.len = kept + source.read_full_at(&mut room[kept..len], offset + kept as u64)?;
+        data.resize(len.max(data.len()), 0);
+        let read_len = source.read_full_at(&mut data[kept_len..len], offset + kept_len as u64)?;
+        self.len = kept_len + read_len;
         Ok(())
     }
 }
 
-impl<R: ReadAt> ReadAt for Source<R> {
-    fn read_at(&self, out: &mut [u8], offset: u64) -> io::Result<usize> {
-        let bytes = self.bytes(offset, out.len())?;
-        out[..bytes.len()].copy_from_slice(&bytes);
+impl<R: ReadAt> ReadAt for ReadAhead<R> {
+    fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        let bytes = self.bytes(offset, buf.len())?;
+        buf[..bytes.len()].copy_from_slice(&bytes);
         Ok(bytes.len())
     }
 
@@ -134,13 +151,13 @@ impl<R: ReadAt> ReadAt for Source<R> {
 mod tests {
     use super::*;
 
-    /// A file that is written to between any two reads.
-    struct Changing(std::cell::Cell<u8>);
+    /// A file whose bytes are all 1 in the first read, 2 in the second, and so on.
+    struct ChangingFile(std::cell::Cell<u8>);
 
-    impl ReadAt for Changing {
-        fn read_at(&self, out: &mut [u8], _: u64) -> io::Result<usize> {
-            out.fill(self.0.replace(self.0.get() + 1));
-            Ok(out.len())
+    impl ReadAt for ChangingFile {
+        fn read_at(&self, buf: &mut [u8], _: u64) -> io::Result<usize> {
+            buf.fill(self.0.replace(self.0.get() + 1));
+            Ok(buf.len())
         }
 
         fn byte_len(&self) -> io::Result<u64> {
@@ -149,10 +166,13 @@ mod tests {
     }
 
     #[test]
-    fn the_beginning_of_a_page_stays_as_it_was_when_the_rest_is_read() {
+    fn buffered_start_of_page_is_not_read_again() {
         for is_shared in [false, true] {
-            let source = Source::new(Changing(1.into()), 1 << 30);
-            let _earlier = Some(source.bytes(0, 8192).unwrap()).filter(|_| is_shared);
+            let source = ReadAhead::new(ChangingFile(1.into()), 1 << 30);
+            let first_read = source.bytes(0, 8192).unwrap();
+            if !is_shared {
+                drop(first_read);
+            }
             assert_eq!(*source.bytes(4096, 16).unwrap(), [1; 16]);
             let page = source.bytes(4096, 1 << 20).unwrap();
             assert_eq!(
@@ -164,39 +184,34 @@ mod tests {
     }
 
     #[test]
-    fn reads_are_those_of_the_source_in_any_order() {
-        let bytes: Vec<u8> = (0..3_000_000_u32).map(|i| (i % 251) as u8).collect();
-        let source = Source::new(bytes.as_slice(), 2_900_000);
-        let (mut state, mut kept) = (1_u64, Vec::new());
+    fn reads_in_any_order_match_the_file() {
+        let file: Vec<u8> = (0..3_000_000_u32).map(|i| (i % 251) as u8).collect();
+        let source = ReadAhead::new(file.as_slice(), 2_900_000);
+        let mut random = 1_u64;
+        let mut offset = 0;
+        let mut reads = Vec::new();
         for _ in 0..2_000 {
-            state = state
+            random = random
                 .wrapping_mul(6364136223846793005)
                 .wrapping_add(1442695040888963407);
-            // A jump now and then, else a little forward.
-            let offset = if state % 16 == 0 {
-                (state >> 33) % 3_100_000
+            // Most reads move slightly forward, and one in 16 jumps.
+            if random.is_multiple_of(16) {
+                offset = (random >> 33) % 3_100_000;
             } else {
-                (state >> 33) % 3_000
-            };
-            let offset = if state % 16 == 0 {
-                offset
-            } else {
-                kept.last().map_or(0, |(at, _)| *at) + offset
-            };
-            let read = source.bytes(offset, (state % 9_000) as usize).unwrap();
-            let at = to_usize(offset).min(bytes.len());
-            assert_eq!(
-                *read,
-                bytes[at..(at + (state % 9_000) as usize).min(bytes.len())],
-                "offset {offset}"
-            );
-            kept.push((offset, read));
+                offset += (random >> 33) % 3_000;
+            }
+            let len = (random % 9_000) as usize;
+
+            let bytes = source.bytes(offset, len).unwrap();
+            let start = to_usize(offset).min(file.len());
+            let end = (start + len).min(file.len());
+            assert_eq!(*bytes, file[start..end], "offset {offset}");
+            reads.push((start, bytes));
         }
-        assert!(kept.iter().all(|(at, kept)| {
-            bytes
-                .get(to_usize(*at)..)
-                .unwrap_or_default()
-                .starts_with(kept)
-        }));
+
+        // Later reads have not changed the earlier results.
+        for (start, bytes) in reads {
+            assert!(file[start..].starts_with(&bytes));
+        }
     }
 }

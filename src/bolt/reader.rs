@@ -1,8 +1,8 @@
-//! Reading: a file at its last committed state, and the buckets in it.
+//! Read access to the last committed version of a file and to its buckets.
 //!
-//! Nothing is mapped into memory, nothing is locked, nothing is trusted. A file can be read while
-//! another process writes to it: bolt is copy-on-write, so if the metas are the same before and
-//! after ([`Reader::is_current`]), everything read in between is one committed state.
+//! The reader does not memory-map, lock or trust the file. Another process may write to the file at
+//! the same time. bolt is copy-on-write, so if the meta pages are unchanged after a read
+//! ([`Reader::is_current`]), the read saw a single committed version.
 
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
@@ -13,49 +13,49 @@ use super::freelist::FreelistPage;
 use super::geometry::Geometry;
 use super::meta::{Meta, Metas};
 use super::page::PageId;
-use super::page_reader::{Page, Pages};
+use super::page_reader::{Page, PageReader};
 use super::storage::ReadAt;
-use super::walk::Path;
+use super::walk::CursorPath;
 
-/// A bolt file at its last committed state.
+/// A reader for one committed version of a bolt file.
 #[derive(Debug)]
 pub struct Reader<R> {
-    pub(super) pages: Pages<R>,
+    pub(super) pages: PageReader<R>,
     metas: Metas,
 }
 
 impl<R: ReadAt> Reader<R> {
-    /// Reads the metas of `source`.
+    /// Opens the last committed version. Only the meta pages are read, and other pages are
+    /// validated when they are used.
     ///
     /// # Errors
-    /// [`Error::Empty`] and [`Error::NoMeta`] if it is not a bolt file; pages are checked only when
-    /// they are read.
+    /// Fails with [`Error::Empty`] or [`Error::NoMeta`] if `source` is not a bolt file.
     pub fn open(source: R) -> Result<Reader<R>, Error> {
         let metas = Metas::read(&source)?;
-        Reader::with(source, metas)
+        Reader::from_metas(source, metas)
     }
 
-    /// Reads the state that the meta in `slot` leads to, though it may not be the last one; `None`
-    /// if that meta is not valid.
+    /// Opens the version that meta page `slot` points to, which may be the older one. Returns
+    /// `None` if that meta page is invalid.
     ///
     /// # Errors
-    /// As [`Reader::open`].
+    /// Fails in the same cases as [`Reader::open`].
     pub fn open_at(source: R, slot: usize) -> Result<Option<Reader<R>>, Error> {
         let metas = Metas::read(&source)?;
-        match metas.slots.get(slot) {
-            Some(Ok(_)) => Reader::with(
-                source,
-                Metas {
-                    live: slot,
-                    ..metas
-                },
-            )
-            .map(Some),
-            _ => Ok(None),
+        if !matches!(metas.slots.get(slot), Some(Ok(_))) {
+            return Ok(None);
         }
+        Reader::from_metas(
+            source,
+            Metas {
+                live: slot,
+                ..metas
+            },
+        )
+        .map(Some)
     }
 
-    fn with(source: R, metas: Metas) -> Result<Reader<R>, Error> {
+    fn from_metas(source: R, metas: Metas) -> Result<Reader<R>, Error> {
         let file_len = source
             .byte_len()
             .map_err(Error::io("cannot read the size of the file"))?;
@@ -65,38 +65,39 @@ impl<R: ReadAt> Reader<R> {
             file_len,
         };
         Ok(Reader {
-            pages: Pages::new(source, geometry),
+            pages: PageReader::new(source, geometry),
             metas,
         })
     }
 
-    /// Both metas.
+    /// Returns both meta pages.
     pub fn metas(&self) -> &Metas {
         &self.metas
     }
 
-    /// The meta that counts.
+    /// Returns the meta of the version that this reader reads.
     pub fn meta(&self) -> Meta {
         self.metas.live()
     }
 
-    /// Length of the file in bytes when it was opened.
+    /// Returns the length in bytes that the file had when it was opened.
     pub fn file_len(&self) -> u64 {
         self.pages.geometry.file_len
     }
 
-    /// Reads the file's first bytes, unchecked; returns how many there were.
+    /// Fills `buf` from the start of the file without validation, and returns the number of bytes
+    /// read.
     pub(crate) fn read_raw(&self, buf: &mut [u8]) -> Result<usize, Error> {
         self.source()
             .read_full_at(buf, 0)
             .map_err(Error::io("cannot copy the file"))
     }
 
-    /// Whether no transaction was committed since this reader was opened: then everything read is
-    /// one state.
+    /// Returns whether no transaction has been committed since this reader was opened. If so,
+    /// everything that it has read is consistent.
     ///
     /// # Errors
-    /// Only if the file can't be read.
+    /// Fails only if the file cannot be read.
     pub fn is_current(&self) -> Result<bool, Error> {
         match Metas::read(self.source()) {
             Ok(metas) => Ok(metas == self.metas),
@@ -105,41 +106,46 @@ impl<R: ReadAt> Reader<R> {
         }
     }
 
-    /// Waits until a transaction is committed, for at most `at_most`. Right after a commit is the
-    /// best time to read something within one committed state of a busy file.
-    pub(crate) fn wait_for_commit(&self, at_most: Duration) -> Result<(), Error> {
-        let end = Instant::now() + at_most;
-        while self.is_current()? && Instant::now() < end {
+    /// Waits until a transaction is committed or `timeout` expires. A read of a busy file is most
+    /// likely to succeed directly after a commit.
+    pub(crate) fn wait_for_commit(&self, timeout: Duration) -> Result<(), Error> {
+        let deadline = Instant::now() + timeout;
+        while self.is_current()? && Instant::now() < deadline {
             std::thread::sleep(Duration::from_micros(100));
         }
         Ok(())
     }
 
-    /// Number of free pages, by the header of the freelist; `None` if it is not on disk or can't be
-    /// read.
+    /// Returns the number of free pages according to the freelist's header, or `None` if the
+    /// freelist is not stored or cannot be read.
     pub(crate) fn free_page_count(&self) -> Option<u64> {
         let freelist = FreelistPage::open(self.source(), self.geometry(), self.meta().freelist?);
         freelist.ok().map(|freelist| freelist.id_count())
     }
 
-    /// The top-level bucket, which holds the others.
+    /// Returns the root bucket, which contains the top-level buckets.
     pub fn root(&self) -> Bucket<'_, R> {
         Bucket::new(self, self.meta().root, None)
     }
 
-    /// The bucket `name` of the top level; `None` if the key does not exist.
+    /// Returns the top-level bucket `name`, or `None` if it does not exist.
     ///
     /// # Errors
-    /// [`Error::Incompatible`] if the key is not a bucket, and all errors of reading.
+    /// Fails with [`Error::Incompatible`] if the key is not a bucket, or if a page cannot be read.
     pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket<'_, R>>, Error> {
         self.root().bucket(name)
     }
 
-    /// The same, of a bucket that must be there.
-    pub(crate) fn needed(&self, name: &[u8]) -> Result<Bucket<'_, R>, Error> {
+    /// Returns the top-level bucket `name`, or fails with [`Error::NoBucket`] if it does not exist.
+    pub(crate) fn require_bucket(&self, name: &[u8]) -> Result<Bucket<'_, R>, Error> {
         self.bucket(name)?.ok_or_else(|| Error::NoBucket {
             name: name.to_vec(),
         })
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `require_bucket`")]
+    pub(crate) fn needed(&self, name: &[u8]) -> Result<Bucket<'_, R>, Error> {
+        self.require_bucket(name)
     }
 
     pub(crate) fn geometry(&self) -> &Geometry {
@@ -151,15 +157,15 @@ impl<R: ReadAt> Reader<R> {
     }
 }
 
-/// A bucket: keys in order, each with a value or another bucket.
+/// A sorted map from keys to values or nested buckets.
 #[derive(Debug)]
 pub struct Bucket<'r, R> {
     pub(super) reader: &'r Reader<R>,
     pub(super) header: BucketHeader,
     /// The page of an inline bucket.
     pub(super) inline: Option<Page>,
-    /// The way to the key that was looked up last.
-    pub(super) last_path: RefCell<Path>,
+    /// The path to the most recently looked-up key, which the next lookup reuses.
+    pub(super) last_path: RefCell<CursorPath>,
 }
 
 impl<'r, R: ReadAt> Bucket<'r, R> {
@@ -172,40 +178,39 @@ impl<'r, R: ReadAt> Bucket<'r, R> {
         }
     }
 
-    /// Root of its tree, and its sequence.
+    /// Returns the bucket's root page and sequence number.
     pub fn header(&self) -> BucketHeader {
         self.header
     }
 
-    /// Whether it is inside its parent's page.
+    /// Returns whether the bucket is stored inside its parent's page.
     pub fn is_inline(&self) -> bool {
         self.inline.is_some()
     }
 
-    /// The nested bucket `name`; `None` if the key does not exist.
+    /// Returns the nested bucket `name`, or `None` if it does not exist.
     ///
     /// # Errors
-    /// [`Error::Incompatible`] if the key is not a bucket, and all errors of reading.
+    /// Fails with [`Error::Incompatible`] if the key is not a bucket, or if a page cannot be read.
     pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket<'r, R>>, Error> {
         let mut cursor = self.cursor();
-        match cursor.seek(name)? {
-            Some(entry) if entry.key == name => {
-                if !entry.is_bucket() {
-                    return Err(Error::Incompatible {
-                        key: name.to_vec(),
-                        is_bucket: false,
-                    });
-                }
-                let fail = |page, error| self.reader.geometry().error(page, error);
-                let (header, inline) =
-                    split_bucket(entry.value).map_err(|error| fail(self.header.root, error))?;
-                let inline = inline
-                    .map(Page::inline)
-                    .transpose()
-                    .map_err(|error| fail(PageId(0), error))?;
-                Ok(Some(Bucket::new(self.reader, header, inline)))
-            }
-            _ => Ok(None),
+        let Some(element) = cursor.seek(name)?.filter(|element| element.key == name) else {
+            return Ok(None);
+        };
+        if !element.is_bucket() {
+            return Err(Error::Incompatible {
+                key: name.to_vec(),
+                is_bucket: false,
+            });
         }
+
+        let geometry = self.reader.geometry();
+        let (header, inline) =
+            split_bucket(element.value).map_err(|error| geometry.error(self.header.root, error))?;
+        let inline = inline
+            .map(Page::inline)
+            .transpose()
+            .map_err(|error| geometry.error(PageId(0), error))?;
+        Ok(Some(Bucket::new(self.reader, header, inline)))
     }
 }

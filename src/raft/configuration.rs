@@ -1,4 +1,4 @@
-//! Members of a cluster, and their suffrage.
+//! The Raft configuration: the members of a cluster and their suffrage.
 
 use std::borrow::Borrow;
 use std::collections::HashSet;
@@ -13,19 +13,20 @@ use crate::report;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Suffrage {
-    /// Counts in elections and commits.
+    /// The server counts towards the quorum for elections and commits.
     Voter,
-    /// Receives entries only.
+    /// The server receives entries but does not vote.
     Nonvoter,
-    /// Legacy: becomes a voter once it has caught up; counts as a nonvoter.
+    /// A legacy state for a server that becomes a voter once it has caught up. Raft treats it as a
+    /// nonvoter.
     Staging,
-    /// A number that raft doesn't have: it reads it and counts it as a nonvoter.
+    /// A value that Raft does not define. Raft decodes it and treats the server as a nonvoter.
     #[serde(untagged)]
     Unknown(u8),
 }
 
 impl Suffrage {
-    /// The number on disk.
+    /// Returns the number that represents this suffrage on disk.
     pub const fn to_byte(self) -> u8 {
         match self {
             Suffrage::Voter => 0,
@@ -35,7 +36,7 @@ impl Suffrage {
         }
     }
 
-    /// The suffrage with this number.
+    /// Returns the suffrage that `byte` represents on disk.
     pub const fn from_byte(byte: u8) -> Suffrage {
         match byte {
             0 => Suffrage::Voter,
@@ -57,10 +58,10 @@ impl fmt::Display for Suffrage {
     }
 }
 
-/// One member.
+/// A member of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Server {
-    /// Whether its vote counts.
+    /// Whether the server's vote counts.
     pub suffrage: Suffrage,
     /// op-conductor's `--raft.server.id`.
     #[serde(deserialize_with = "report::name")]
@@ -73,7 +74,7 @@ pub struct Server {
 /// The members of a cluster, in their order on disk.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Configuration<S = Arc<Server>> {
-    /// All members. Those that several configurations share are held once, unless they are plain [`Server`]s.
+    /// All members. By default, each is in an [`Arc`], so that configurations can share them.
     pub servers: Vec<S>,
 }
 
@@ -111,7 +112,7 @@ impl FromIterator<Server> for Configuration {
     }
 }
 
-/// Reasons why raft refuses a configuration. (hashicorp/raft configuration.go checkConfiguration)
+/// Reasons why Raft rejects a configuration. (hashicorp/raft configuration.go checkConfiguration)
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
@@ -131,7 +132,7 @@ pub enum ConfigurationError {
 }
 
 impl Server {
-    /// A member that was read from somewhere.
+    /// Creates a member from fields that were read from a file.
     pub(super) fn read(suffrage: Suffrage, id: String, address: String) -> Server {
         report::remember(&id);
         report::remember(&address);
@@ -144,10 +145,11 @@ impl Server {
 }
 
 impl<S: Borrow<Server>> Configuration<S> {
-    /// Checks it as raft does before it accepts one: ids and addresses present and unique, at least one voter; and that
-    /// each suffrage is one that raft writes.
+    /// Validates the configuration by Raft's rules: ids and addresses must be non-empty and unique,
+    /// and there must be a voter. In addition, each suffrage must be one that Raft defines.
     pub fn check(&self) -> Result<(), ConfigurationError> {
-        let (mut ids, mut addresses) = (HashSet::new(), HashSet::new());
+        let mut ids = HashSet::new();
+        let mut addresses = HashSet::new();
         for server in &self.servers {
             let Server {
                 id,
@@ -183,7 +185,7 @@ impl<S: Borrow<Server>> Configuration<S> {
         Ok(())
     }
 
-    /// Members whose vote counts.
+    /// Returns the members whose vote counts.
     pub fn voters(&self) -> impl Iterator<Item = &Server> {
         self.servers
             .iter()
@@ -191,12 +193,13 @@ impl<S: Borrow<Server>> Configuration<S> {
             .filter(|server| server.suffrage == Suffrage::Voter)
     }
 
-    /// Votes that a candidate needs. (hashicorp/raft raft.go quorumSize)
+    /// Returns the number of votes that a candidate needs to win. (hashicorp/raft raft.go
+    /// quorumSize)
     pub fn quorum(&self) -> usize {
         self.voters().count() / 2 + 1
     }
 
-    /// The member with this id.
+    /// Returns the member with the given id.
     pub fn server(&self, id: &str) -> Option<&Server> {
         self.servers
             .iter()
@@ -206,16 +209,13 @@ impl<S: Borrow<Server>> Configuration<S> {
 }
 
 impl Configuration {
-    /// Whether both have the same members, in any order.
+    /// Returns whether both configurations have the same members, in any order.
     pub fn has_same_members(&self, other: &Configuration) -> bool {
-        let set = |configuration: &Configuration| {
-            configuration
-                .servers
-                .iter()
-                .cloned()
-                .collect::<HashSet<_>>()
-        };
-        self == other || set(self) == set(other)
+        self == other || self.member_set() == other.member_set()
+    }
+
+    fn member_set(&self) -> HashSet<&Server> {
+        self.servers.iter().map(Arc::as_ref).collect()
     }
 }
 
@@ -223,65 +223,75 @@ impl Configuration {
 mod tests {
     use super::*;
 
+    /// Builds a configuration from the id, address and suffrage of each server.
     fn configuration(servers: &[(&str, &str, Suffrage)]) -> Configuration {
-        let server = |(id, address, suffrage): &(&str, &str, Suffrage)| Server {
-            suffrage: *suffrage,
-            id: (*id).to_owned(),
-            address: (*address).to_owned(),
-        };
-        Configuration::from_iter(servers.iter().map(server))
+        servers
+            .iter()
+            .map(|&(id, address, suffrage)| Server {
+                suffrage,
+                id: id.to_owned(),
+                address: address.to_owned(),
+            })
+            .collect()
+    }
+
+    fn check_error(servers: &[(&str, &str, Suffrage)]) -> ConfigurationError {
+        configuration(servers).check().unwrap_err()
     }
 
     #[test]
-    fn each_rule_of_raft_has_its_error() {
+    fn each_violated_rule_has_its_own_error() {
         use ConfigurationError::*;
         use Suffrage::*;
-        let refused =
-            |servers: &[(&str, &str, Suffrage)]| configuration(servers).check().unwrap_err();
+
         assert_eq!(
             configuration(&[("a", "x", Voter), ("b", "y", Nonvoter)]).check(),
             Ok(())
         );
         assert_eq!(
-            refused(&[("", "x", Voter)]),
+            check_error(&[("", "x", Voter)]),
             EmptyId {
                 address: "x".to_owned()
             }
         );
         assert_eq!(
-            refused(&[("a", "", Voter)]),
+            check_error(&[("a", "", Voter)]),
             EmptyAddress { id: "a".to_owned() }
         );
         assert_eq!(
-            refused(&[("a", "x", Voter), ("a", "y", Voter)]),
+            check_error(&[("a", "x", Voter), ("a", "y", Voter)]),
             DuplicateId { id: "a".to_owned() }
         );
         assert_eq!(
-            refused(&[("a", "x", Voter), ("b", "x", Voter)]),
+            check_error(&[("a", "x", Voter), ("b", "x", Voter)]),
             DuplicateAddress {
                 address: "x".to_owned()
             }
         );
         assert_eq!(
-            refused(&[("a", "x", Nonvoter), ("b", "y", Staging)]),
+            check_error(&[("a", "x", Nonvoter), ("b", "y", Staging)]),
             NoVoter
         );
-        assert_eq!(refused(&[]), NoVoter);
+        assert_eq!(check_error(&[]), NoVoter);
     }
 
     #[test]
-    fn members_are_the_same_in_any_order() {
+    fn member_comparison_ignores_order() {
         use Suffrage::*;
-        let both = configuration(&[("a", "x", Voter), ("b", "y", Voter)]);
+        let two_voters = configuration(&[("a", "x", Voter), ("b", "y", Voter)]);
         assert!(
-            both.has_same_members(&both)
-                && both.has_same_members(&configuration(&[("b", "y", Voter), ("a", "x", Voter)]))
+            two_voters.has_same_members(&two_voters)
+                && two_voters
+                    .has_same_members(&configuration(&[("b", "y", Voter), ("a", "x", Voter)]))
         );
-        assert!(!both.has_same_members(&configuration(&[("a", "x", Voter), ("b", "y", Nonvoter)])));
+        assert!(
+            !two_voters
+                .has_same_members(&configuration(&[("a", "x", Voter), ("b", "y", Nonvoter)]))
+        );
     }
 
     #[test]
-    fn a_quorum_is_more_than_half_of_the_voters() {
+    fn quorum_is_majority_of_voters() {
         use Suffrage::*;
         assert_eq!(
             configuration(&[("a", "x", Voter), ("b", "y", Voter), ("c", "z", Nonvoter)]).quorum(),

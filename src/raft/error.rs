@@ -1,9 +1,9 @@
-//! Reasons why raft's bytes could not be read.
+//! Errors from decoding Raft's stored data.
 
-/// A long quotation in a decoder's message is cut after this number of characters.
+/// The number of characters after which a decoder's message is truncated.
 const MAX_MESSAGE_CHARS: usize = 200;
 
-/// Problems with a key, an entry or a stable value.
+/// Reasons why a log key, a log entry, a stable value or snapshot metadata cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
@@ -22,7 +22,7 @@ pub enum Error {
     StableLen { key: &'static str, len: usize },
 }
 
-/// Reason why a decoder could not read some bytes, in its own words.
+/// The error message of an underlying msgpack or JSON decoder.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct DecodeError {
@@ -30,12 +30,13 @@ pub struct DecodeError {
 }
 
 impl DecodeError {
-    /// serde quotes what it finds where it doesn't belong, which may be megabytes.
+    /// Wraps the message of `error`. The message is truncated, because serde quotes the unexpected
+    /// value, which can be megabytes long.
     #[expect(clippy::needless_pass_by_value, reason = "for map_err")]
     pub(super) fn new(error: impl ToString) -> DecodeError {
         let mut message = error.to_string();
-        if let Some((at, _)) = message.char_indices().nth(MAX_MESSAGE_CHARS) {
-            message.truncate(at);
+        if let Some((offset, _)) = message.char_indices().nth(MAX_MESSAGE_CHARS) {
+            message.truncate(offset);
             message.push_str("...");
         }
         DecodeError {

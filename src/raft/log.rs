@@ -1,4 +1,4 @@
-//! One entry of the log, and the programs that write it so.
+//! Raft log entries, their field types, and the encodings in which different programs store them.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::Error;
 
-/// Position of an entry in the log; the first is 1.
+/// The position of an entry in the log. The first entry has index 1.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -15,14 +15,17 @@ use super::error::Error;
 pub struct Index(pub u64);
 
 impl Index {
-    /// The key in the log store: 8 bytes big endian. (raft-boltdb v2/util.go uint64ToBytes)
+    /// Returns the key of this index in the log store, which is 8 bytes in big-endian order.
+    /// (raft-boltdb v2/util.go uint64ToBytes)
     pub const fn to_key(self) -> [u8; 8] {
         self.0.to_be_bytes()
     }
 
-    /// The index of a key.
+    /// Decodes a key of the log store.
     ///
-    /// raft-boltdb panics on a key of less than 8 bytes and cuts a longer one off; both are refused here.
+    /// # Errors
+    /// Fails unless the key is 8 bytes long. raft-boltdb panics on a shorter key and truncates a
+    /// longer one.
     pub fn from_key(key: &[u8]) -> Result<Index, Error> {
         let bytes = key
             .try_into()
@@ -31,7 +34,7 @@ impl Index {
     }
 }
 
-/// Number of an election period. Terms of a log never go back.
+/// A Raft term. The terms of the entries in a log never decrease.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -53,24 +56,24 @@ impl fmt::Display for Term {
 /// The type of an entry. (hashicorp/raft log.go LogType)
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum LogType {
-    /// Applied to the state machine: in op-conductor, an unsafe payload.
+    /// A command for the state machine. In op-conductor, it holds an unsafe payload.
     Command,
-    /// Written by a new leader.
+    /// An empty entry that a new leader appends.
     Noop,
-    /// Legacy: a list of peers with one more.
+    /// A legacy entry that holds the list of peers after one was added.
     AddPeerDeprecated,
-    /// Legacy: a list of peers with one less.
+    /// A legacy entry that holds the list of peers after one was removed.
     RemovePeerDeprecated,
-    /// Waits until all before it is applied.
+    /// An entry that is used to wait until all preceding entries have been applied.
     Barrier,
     /// A new configuration of the cluster.
     Configuration,
-    /// Nothing that raft up to 1.8.0 knows.
+    /// A type that is unknown to Raft 1.8.0 and earlier.
     Unknown(u8),
 }
 
 impl LogType {
-    /// The number on disk.
+    /// Returns the number that represents this type on disk.
     pub const fn to_byte(self) -> u8 {
         match self {
             LogType::Command => 0,
@@ -83,7 +86,7 @@ impl LogType {
         }
     }
 
-    /// The type with this number.
+    /// Returns the type that `byte` represents on disk.
     pub const fn from_byte(byte: u8) -> LogType {
         match byte {
             0 => LogType::Command,
@@ -111,25 +114,29 @@ impl fmt::Display for LogType {
     }
 }
 
-/// One entry. `None` is Go's nil slice, which has other bytes than an empty one.
+/// A log entry, named after `raft.Log`.
+///
+/// In the byte fields, `None` represents Go's nil slice, which is encoded differently from an empty
+/// slice.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Log<'a> {
-    /// Its index.
+    /// The position of the entry in the log.
     pub index: Index,
-    /// The term of the leader that made it.
+    /// The term of the leader that created the entry.
     pub term: Term,
-    /// Its type.
+    /// The type of the entry.
     pub kind: LogType,
-    /// Its data.
+    /// The content, whose format depends on the type.
     pub data: Option<Cow<'a, [u8]>>,
-    /// Middleware's own bytes; op-conductor has none.
+    /// Opaque bytes for middleware. op-conductor does not use them.
     pub extensions: Option<Cow<'a, [u8]>>,
-    /// Time at which the leader appended it.
+    /// The time at which the leader appended the entry.
     pub appended_at: AppendedAt,
 }
 
 impl<'a> Log<'a> {
-    /// An entry that no leader appended: it has the zero time, and no extensions.
+    /// Creates an entry without extensions and with the zero time, which marks it as not appended
+    /// by a leader.
     pub fn new(index: Index, term: Term, kind: LogType, data: Option<Cow<'a, [u8]>>) -> Log<'a> {
         Log {
             index,
@@ -142,19 +149,19 @@ impl<'a> Log<'a> {
     }
 }
 
-/// A time as Go's `MarshalBinary` has it: seconds since the year 1, nanoseconds, minutes east of UTC.
+/// The time at which an entry was appended, with the fields of Go's `Time.MarshalBinary`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AppendedAt {
     /// Seconds since 0001-01-01T00:00:00Z.
     pub seconds: i64,
     /// Nanoseconds of the second.
     pub nanos: u32,
-    /// Minutes east of UTC; -1 means UTC itself.
+    /// The zone offset in minutes east of UTC, or -1 for UTC itself.
     pub zone: i16,
 }
 
 impl AppendedAt {
-    /// Go's zero time: what an entry that no leader appended has.
+    /// Go's zero time, which is the time of entries that no leader appended.
     pub const ZERO: AppendedAt = AppendedAt {
         seconds: 0,
         nanos: 0,
@@ -163,7 +170,7 @@ impl AppendedAt {
     /// Seconds from the year 1 to 1970.
     const UNIX_EPOCH: i64 = 62_135_596_800;
 
-    /// From seconds since 1970, in UTC.
+    /// Creates a UTC time from a Unix timestamp.
     pub const fn from_unix(seconds: i64, nanos: u32) -> AppendedAt {
         AppendedAt {
             seconds: seconds.saturating_add(Self::UNIX_EPOCH),
@@ -172,61 +179,71 @@ impl AppendedAt {
         }
     }
 
-    /// Whether it is the zero time.
+    /// Returns whether this is Go's zero time.
     pub const fn is_zero(&self) -> bool {
         self.seconds == 0 && self.nanos == 0
     }
 
-    /// The same as a timestamp; none for zero and for years that no calendar here has.
+    /// Converts the time to a timestamp. Returns `None` for the zero time and for times outside the
+    /// supported range.
     pub fn timestamp(&self) -> Option<jiff::Timestamp> {
         let seconds = self.seconds.checked_sub(Self::UNIX_EPOCH)?;
         let nanos = i32::try_from(self.nanos).ok()?;
-        (!self.is_zero())
-            .then(|| jiff::Timestamp::new(seconds, nanos).ok())
-            .flatten()
+        if self.is_zero() {
+            return None;
+        }
+        jiff::Timestamp::new(seconds, nanos).ok()
     }
 }
 
-/// Encoding of an entry, by the programs that write it. The order of fields is that of the keys: go-msgpack sorts them.
+/// The encoding of a log entry, which indicates the program that wrote it. In the msgpack
+/// encodings, go-msgpack sorts the fields by name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum EntryForm {
-    /// raft-boltdb v1 and v2 by their defaults, and this tool: times as `MarshalBinary` has them.
+    /// The canonical encoding, with times in `MarshalBinary` format. This tool writes it, as do
+    /// raft-boltdb v1 and v2 by default.
     Usual,
-    /// raft-boltdb from 2.3.0 on with `MsgpackUseNewTimeFormat`: go-msgpack's own times.
+    /// The encoding of raft-boltdb 2.3.0 and later with `MsgpackUseNewTimeFormat`, which stores
+    /// times in go-msgpack's own format.
     NewTime,
-    /// raft before 1.3, which had no times.
+    /// The encoding of Raft before 1.3, whose entries have no time.
     WithoutTime,
-    /// op-conductor-init 0.1.0 to 0.1.2, the Go tool: term, index and type one after the other.
+    /// The encoding of the Go tool (op-conductor-init 0.1.0 to 0.1.2), which starts with the raw
+    /// term, index and type.
     GoTool,
-    /// Another program.
+    /// An unrecognized encoding.
     Other,
 }
 
-/// A key of one letter less than 32 is a fixstr, with its length in the first byte.
-const APPENDED_AT: &[u8] = b"\xaaAppendedAt";
-/// Bytes of term, index and type.
-const GO_TOOL_HEAD: usize = 17;
+/// The map key `AppendedAt` as a msgpack fixstr, whose first byte includes the length.
+const APPENDED_AT_KEY: &[u8] = b"\xaaAppendedAt";
+/// The length of the term (8 bytes), index (8 bytes) and type (1 byte) with which the Go tool
+/// starts an entry.
+const GO_TOOL_HEADER_LEN: usize = 17;
 
 impl EntryForm {
-    /// Of the value of an entry that can be decoded, and doesn't have the very bytes that raft-boltdb writes.
-    pub(crate) fn of_unusual(value: &[u8]) -> EntryForm {
+    /// Identifies the encoding of an entry that can be decoded but is not canonical.
+    pub(crate) fn from_noncanonical(value: &[u8]) -> EntryForm {
         match value.split_first() {
-            Some((0x86, rest)) => match rest.strip_prefix(APPENDED_AT).and_then(<[u8]>::first) {
-                // Nil, 4, 8 and 12 bytes. (go-msgpack v2 msgpack.go encodeTime)
-                Some(0xc0 | 0xa4 | 0xa8 | 0xac) => EntryForm::NewTime,
-                _ => EntryForm::Other,
-            },
+            Some((0x86, rest)) => {
+                match rest.strip_prefix(APPENDED_AT_KEY).and_then(<[u8]>::first) {
+                    // The time is nil or a string of 4, 8 or 12 bytes. (go-msgpack v2 msgpack.go
+                    // encodeTime)
+                    Some(0xc0 | 0xa4 | 0xa8 | 0xac) => EntryForm::NewTime,
+                    _ => EntryForm::Other,
+                }
+            }
             Some((0x84 | 0x85, rest)) if rest.starts_with(b"\xa4Data") => EntryForm::WithoutTime,
             _ => EntryForm::Other,
         }
     }
 
-    /// Of the value under the key `index`, which can't be decoded.
-    pub(crate) fn of_undecodable(index: Index, value: &[u8]) -> EntryForm {
-        let has_index = value.len() >= GO_TOOL_HEAD && value[8..16] == index.to_key();
-        if has_index && value[16] <= 5 {
+    /// Identifies the encoding of an entry that is stored under `index` and cannot be decoded.
+    pub(crate) fn from_undecodable(index: Index, value: &[u8]) -> EntryForm {
+        let has_index = value.len() >= GO_TOOL_HEADER_LEN && value[8..16] == index.to_key();
+        if has_index && value[16] <= LogType::Configuration.to_byte() {
             EntryForm::GoTool
         } else {
             EntryForm::Other
@@ -250,47 +267,41 @@ impl fmt::Display for EntryForm {
 
 #[cfg(test)]
 mod tests {
-    use super::super::codec::{decode_log, encode_log, is_written_form};
+    use super::super::codec::{decode_log, encode_log, is_canonical};
     use super::super::log::{AppendedAt, Log, LogType, Term};
     use super::*;
 
-    fn form(value: &[u8]) -> EntryForm {
+    fn detect_form(value: &[u8]) -> EntryForm {
         match decode_log(value) {
-            Ok(_) if is_written_form(value) => EntryForm::Usual,
-            Ok(_) => EntryForm::of_unusual(value),
-            Err(_) => EntryForm::of_undecodable(Index(7), value),
+            Ok(_) if is_canonical(value) => EntryForm::Usual,
+            Ok(_) => EntryForm::from_noncanonical(value),
+            Err(_) => EntryForm::from_undecodable(Index(7), value),
         }
     }
 
     #[test]
-    fn each_writer_has_its_form() {
-        let (index, term, kind) = (Index(7), Term(2), LogType::Noop);
-        let appended_at = AppendedAt::from_unix(1_800_000_000, 0);
+    fn encoding_of_each_known_writer_is_detected() {
         let log = Log {
-            index,
-            term,
-            kind,
-            data: None,
-            extensions: None,
-            appended_at,
+            appended_at: AppendedAt::from_unix(1_800_000_000, 0),
+            ..Log::new(Index(7), Term(2), LogType::Noop, None)
         };
-        let mut usual = Vec::new();
-        encode_log(&log, &mut usual);
-        assert_eq!(form(&usual), EntryForm::Usual);
-        let after_time = &usual[1 + APPENDED_AT.len() + 16..];
+        let mut canonical = Vec::new();
+        encode_log(&log, &mut canonical);
+        assert_eq!(detect_form(&canonical), EntryForm::Usual);
+        let after_time = &canonical[1 + APPENDED_AT_KEY.len() + 16..];
         for time in [&b"\xc0"[..], b"\xa4\x6b\x49\xd2\x00"] {
             assert_eq!(
-                form(&[b"\x86", APPENDED_AT, time, after_time].concat()),
+                detect_form(&[b"\x86", APPENDED_AT_KEY, time, after_time].concat()),
                 EntryForm::NewTime
             );
         }
         assert_eq!(
-            form(&[b"\x85", after_time].concat()),
+            detect_form(&[b"\x85", after_time].concat()),
             EntryForm::WithoutTime
         );
         let (others, kind) = after_time.split_at(after_time.len() - 6);
         assert_eq!(
-            form(&[b"\x85", kind, others].concat()),
+            detect_form(&[b"\x85", kind, others].concat()),
             EntryForm::Other,
             "the keys in another order"
         );
@@ -300,13 +311,16 @@ mod tests {
             b"\x05configuration",
         ]
         .concat();
-        assert_eq!(form(&go_tool), EntryForm::GoTool);
+        assert_eq!(detect_form(&go_tool), EntryForm::GoTool);
         assert_eq!(
-            form(&[&go_tool[..16], b"\x06configuration"].concat()),
+            detect_form(&[&go_tool[..16], b"\x06configuration"].concat()),
             EntryForm::Other,
             "raft has no such type"
         );
-        assert_eq!(form(b"junk"), EntryForm::Other);
-        assert_eq!(form(&[&usual[..], b"\0"].concat()), EntryForm::Other);
+        assert_eq!(detect_form(b"junk"), EntryForm::Other);
+        assert_eq!(
+            detect_form(&[&canonical[..], b"\0"].concat()),
+            EntryForm::Other
+        );
     }
 }

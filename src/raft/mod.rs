@@ -1,9 +1,9 @@
-//! HashiCorp Raft on disk: log entries, configurations, stable keys, snapshots.
+//! The on-disk formats of HashiCorp Raft: log entries, configurations, stable keys and snapshots.
 //!
-//! Reading order: [`Log`] and [`Configuration`] say what there is, [`codec`] turns them into
-//! go-msgpack's bytes and back, [`StableState`], [`SnapshotMeta`] and [`LogChecker`] know what raft
-//! does with them when it starts. Storage is seen only as `(key, value)` pairs, in the two buckets
-//! that raft-boltdb has in every file.
+//! [`Log`] and [`Configuration`] are the basic types, and [`codec`] converts them to and from
+//! go-msgpack's encoding. [`StableState`], [`SnapshotMeta`] and [`LogChecker`] model how Raft
+//! treats them at startup. This module sees storage only as key-value pairs in the two buckets that
+//! raft-boltdb creates in every file.
 
 pub mod codec;
 mod configuration;
@@ -16,9 +16,9 @@ mod stable_store;
 pub use configuration::{Configuration, ConfigurationError, Server, Suffrage};
 pub use error::{DecodeError, Error};
 pub use log::{AppendedAt, EntryForm, Index, Log, LogType, Term};
-pub(crate) use log_checker::LAST_NUMBER;
 #[doc(hidden)]
 pub use log_checker::LogChecker;
+pub(crate) use log_checker::MAX_INDEX_OR_TERM;
 pub use log_checker::{ConfigurationAt, LogSummary};
 pub(crate) use snapshot_meta::CRC64;
 pub use snapshot_meta::{META_FILE, STATE_FILE, SnapshotMeta};
@@ -29,17 +29,20 @@ pub use stable_store::check_stable;
 pub use stable_store::{CURRENT_TERM, LAST_VOTE_CAND, LAST_VOTE_TERM, StableState, Vote};
 
 #[doc(hidden)]
-#[allow(deprecated, reason = "they are warned who use it")]
+#[allow(deprecated, reason = "callers get the deprecation warning")]
 pub use crate::state::compat::snapshot_store;
 
-/// Name of the log store. (op-conductor consensus/raft.go NewRaftConsensus)
+/// File name of the log store. (op-conductor consensus/raft.go NewRaftConsensus)
 pub const LOG_FILE: &str = "raft-log.db";
-/// Name of the stable store. (op-conductor consensus/raft.go NewRaftConsensus)
+/// File name of the stable store. (op-conductor consensus/raft.go NewRaftConsensus)
 pub const STABLE_FILE: &str = "raft-stable.db";
-/// Name of the snapshot store. (hashicorp/raft file_snapshot.go snapPath)
+/// Directory name of the snapshot store. (hashicorp/raft file_snapshot.go snapPath)
 pub const SNAPSHOTS_DIR: &str = "snapshots";
-/// Bucket of the log entries: key = index, 8 bytes big endian. (raft-boltdb v2/bolt_store.go
-/// dbLogs)
+/// The bucket of log entries, whose keys are 8-byte big-endian indexes. (raft-boltdb
+/// v2/bolt_store.go dbLogs)
 pub const LOGS_BUCKET: &[u8] = b"logs";
 /// Bucket of the stable keys. (raft-boltdb v2/bolt_store.go dbConf)
 pub const CONF_BUCKET: &[u8] = b"conf";
+
+#[deprecated(since = "TEMP", note = "renamed to `MAX_INDEX_OR_TERM`")]
+pub(crate) const LAST_NUMBER: u64 = MAX_INDEX_OR_TERM;

@@ -1,7 +1,5 @@
-//! meta.json of a snapshot, as raft's FileSnapshotStore writes and reads it. (hashicorp/raft
+//! A snapshot's `meta.json`, as Raft's `FileSnapshotStore` reads and writes it. (hashicorp/raft
 //! file_snapshot.go)
-
-use std::sync::Arc;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -17,38 +15,41 @@ use crate::report::{KeyPolicy, ValueWithKeyPolicy};
 /// Name of the file in which raft describes a snapshot. (hashicorp/raft file_snapshot.go
 /// metaFilePath)
 pub const META_FILE: &str = "meta.json";
-/// The state machine's state. (hashicorp/raft file_snapshot.go stateFilePath)
+/// Name of the file that holds the state machine's data. (hashicorp/raft file_snapshot.go
+/// stateFilePath)
 pub const STATE_FILE: &str = "state.bin";
 
 /// Content of a snapshot's `meta.json`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotMeta {
-    /// Name of its directory, which should be its id.
+    /// The name of the snapshot's directory, which should equal its id.
     pub directory: String,
-    /// `<term>-<index>-<unix milliseconds>`.
+    /// The snapshot's id, in the form `<term>-<index>-<unix milliseconds>`.
     pub id: String,
-    /// Last index that it covers.
+    /// The index of the last entry that the snapshot covers.
     pub index: Index,
     /// Term of the entry at that index.
     pub term: Term,
-    /// Members at that index.
+    /// The cluster's members at that index.
     pub configuration: Configuration,
-    /// Index of the entry that they come from.
+    /// The index of the entry that introduced this configuration.
     pub configuration_index: Index,
-    /// Bytes of `state.bin`.
+    /// The length of `state.bin` in bytes.
     pub size: u64,
-    /// CRC-64 of `state.bin`, 8 bytes big endian; empty while it is being written.
+    /// The CRC-64 of `state.bin` as 8 big-endian bytes. It is empty while the snapshot is being
+    /// written.
     pub crc: Vec<u8>,
-    /// The voters' addresses, as raft before version 1 of the format had them.
+    /// The encoded addresses of the voters, which version 0 of the format used instead of a
+    /// configuration.
     pub peers: Vec<u8>,
-    /// 0 or 1.
+    /// The version of the snapshot format, which is 0 or 1.
     pub version: i64,
 }
 
 /// Decodes the meta.json of the snapshot directory `name`, as leniently as Go does.
 ///
 /// # Errors
-/// Fails if raft ignores the snapshot.
+/// Fails if Raft would ignore the snapshot.
 pub fn decode_meta(text: &[u8], name: &str) -> Result<SnapshotMeta, Error> {
     // Go reads bytes that aren't UTF-8 as U+FFFD.
     let meta = GoMeta::parse(&String::from_utf8_lossy(text));
@@ -58,26 +59,17 @@ pub fn decode_meta(text: &[u8], name: &str) -> Result<SnapshotMeta, Error> {
             version: meta.version,
         });
     }
-    let server = |server: GoServer| {
-        // Go has an int here, and takes whatever it doesn't know for a nonvoter.
-        let suffrage =
-            u8::try_from(server.suffrage).map_or(Suffrage::Unknown(u8::MAX), Suffrage::from_byte);
-        Server::read(suffrage, server.id, server.address)
-    };
-    let servers = meta.configuration.servers;
+    let servers = meta.configuration.servers.into_iter();
     Ok(SnapshotMeta {
         directory: name.to_owned(),
         id: meta.id,
         index: Index(meta.index),
         term: Term(meta.term),
-        configuration: Configuration {
-            servers: servers
-                .into_iter()
-                .map(|it| Arc::new(server(it.unwrap_or_default())))
-                .collect(),
-        },
+        configuration: servers
+            .map(|server| server.unwrap_or_default().into_server())
+            .collect(),
         configuration_index: Index(meta.configuration_index),
-        // No file has a size below 0.
+        // A negative size is treated as 0.
         size: u64::try_from(meta.size).unwrap_or_default(),
         crc: meta.crc.0,
         peers: meta.peers.0,
@@ -85,15 +77,10 @@ pub fn decode_meta(text: &[u8], name: &str) -> Result<SnapshotMeta, Error> {
     })
 }
 
-/// Encodes a meta.json as Go does: one line, `<`, `>` and `&` escaped. (hashicorp/raft
+/// Encodes a `meta.json` as Go does: on one line, with `<`, `>` and `&` escaped. (hashicorp/raft
 /// file_snapshot.go writeMeta)
 pub fn encode_meta(meta: &SnapshotMeta) -> Vec<u8> {
-    let server = |server: &Arc<Server>| GoServer {
-        suffrage: i64::from(server.suffrage.to_byte()),
-        id: server.id.clone(),
-        address: server.address.clone(),
-    };
-    let go = GoMeta {
+    let go_meta = GoMeta {
         version: meta.version,
         id: meta.id.clone(),
         index: meta.index.0,
@@ -104,15 +91,14 @@ pub fn encode_meta(meta: &SnapshotMeta) -> Vec<u8> {
                 .configuration
                 .servers
                 .iter()
-                .map(server)
-                .map(Some)
+                .map(|server| Some(GoServer::from_server(server)))
                 .collect(),
         },
         configuration_index: meta.configuration_index.0,
         size: i64::try_from(meta.size).unwrap_or(i64::MAX),
         crc: Base64(meta.crc.clone()),
     };
-    let text = serde_json::to_string(&go).expect("it has only strings and numbers");
+    let text = serde_json::to_string(&go_meta).expect("the metadata has only strings and numbers");
     let escaped = text
         .replace('<', "\\u003c")
         .replace('>', "\\u003e")
@@ -120,9 +106,11 @@ pub fn encode_meta(meta: &SnapshotMeta) -> Vec<u8> {
     (escaped + "\n").into_bytes()
 }
 
-/// raft's fileSnapshotMeta, as encoding/json writes it, and as its Decoder reads it: a key in any
-/// case, null for what isn't said, nothing required, and what follows it ignored. Keys are read in
-/// lower case, see [`LowerKeys`].
+/// Raft's `fileSnapshotMeta`, as Go's `encoding/json` writes and reads it.
+///
+/// When reading, keys are case-insensitive, null is equivalent to a missing field, all fields are
+/// optional, and trailing text is ignored. [`CaseInsensitiveKeys`] converts the keys to lower case
+/// first.
 #[derive(Serialize, Deserialize, Default)]
 #[serde(default, rename_all(serialize = "PascalCase"))]
 struct GoMeta {
@@ -141,8 +129,9 @@ struct GoMeta {
 }
 
 impl GoMeta {
+    /// Parses the first JSON value in `text`.
     fn parse(text: &str) -> serde_json::Result<GoMeta> {
-        let value = ValueWithKeyPolicy::<LowerKeys>::deserialize(
+        let value = ValueWithKeyPolicy::<CaseInsensitiveKeys>::deserialize(
             &mut serde_json::Deserializer::from_str(text),
         )?
         .0;
@@ -150,11 +139,11 @@ impl GoMeta {
     }
 }
 
-/// Keys are in lower case; of those that differ in case alone, or not at all, the last in the text
-/// counts. Null changes nothing.
-struct LowerKeys;
+/// Converts keys to lower case. If several keys are then equal, the last one whose value is not
+/// null wins.
+struct CaseInsensitiveKeys;
 
-impl KeyPolicy for LowerKeys {
+impl KeyPolicy for CaseInsensitiveKeys {
     fn add<E>(object: &mut Map<String, Value>, key: String, value: Value) -> Result<(), E> {
         if !value.is_null() {
             object.insert(key.to_ascii_lowercase(), value);
@@ -163,22 +152,24 @@ impl KeyPolicy for LowerKeys {
     }
 }
 
-/// Go's []byte in JSON: base64, in which line ends don't count, or null.
+/// A Go `[]byte` in JSON, which is null or a base64 string in which line breaks are ignored.
 #[derive(Default)]
 struct Base64(Vec<u8>);
 
 impl Serialize for Base64 {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        (!self.0.is_empty())
-            .then(|| BASE64_STANDARD.encode(&self.0))
-            .serialize(serializer)
+        if self.0.is_empty() {
+            serializer.serialize_none()
+        } else {
+            serializer.serialize_some(&BASE64_STANDARD.encode(&self.0))
+        }
     }
 }
 
 impl<'de> Deserialize<'de> for Base64 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Base64, D::Error> {
         let mut text = String::deserialize(deserializer)?;
-        text.retain(|letter| !matches!(letter, '\r' | '\n'));
+        text.retain(|character| !matches!(character, '\r' | '\n'));
         BASE64_STANDARD
             .decode(text)
             .map(Base64)
@@ -186,12 +177,14 @@ impl<'de> Deserialize<'de> for Base64 {
     }
 }
 
+/// A `raft.Configuration` in JSON. Go decodes a null server as one with zero values.
 #[derive(Deserialize, Serialize, Default)]
 #[serde(default, rename_all(serialize = "PascalCase"))]
 struct GoConfiguration {
     servers: Vec<Option<GoServer>>,
 }
 
+/// A `raft.Server` in JSON.
 #[derive(Deserialize, Serialize, Default)]
 #[serde(default, rename_all(serialize = "PascalCase"))]
 struct GoServer {
@@ -201,10 +194,27 @@ struct GoServer {
     address: String,
 }
 
-/// Go's crc64.ECMA, with a table for 16 bytes at a time.
+impl GoServer {
+    fn from_server(server: &Server) -> GoServer {
+        GoServer {
+            suffrage: i64::from(server.suffrage.to_byte()),
+            id: server.id.clone(),
+            address: server.address.clone(),
+        }
+    }
+
+    fn into_server(self) -> Server {
+        // The suffrage is an `int` in Go, and Raft treats any unknown value as a nonvoter.
+        let suffrage =
+            u8::try_from(self.suffrage).map_or(Suffrage::Unknown(u8::MAX), Suffrage::from_byte);
+        Server::read(suffrage, self.id, self.address)
+    }
+}
+
+/// The algorithm of Go's `crc64.ECMA`, with a table that processes 16 bytes at a time.
 pub(crate) static CRC64: Crc<u64, Table<16>> = Crc::<u64, Table<16>>::new(&CRC_64_XZ);
 
-/// The checksum of a state.bin as meta.json holds it: 8 bytes big endian.
+/// Returns the checksum of a `state.bin` in the 8-byte big-endian form that `meta.json` stores.
 pub fn checksum(state: &[u8]) -> [u8; 8] {
     CRC64.checksum(state).to_be_bytes()
 }
@@ -214,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_checksum_is_go_s() {
+    fn checksum_matches_go_crc64_ecma() {
         // crc64.Checksum([]byte("123456789"), crc64.MakeTable(crc64.ECMA))
         assert_eq!(
             checksum(b"123456789"),

@@ -1,39 +1,53 @@
-//! Makes durable what was written so far while more is written, so that less is left to do at the end.
+//! Background syncing of a file that is still being written, which shortens the final sync.
 
 use std::io;
 use std::thread::{self, JoinHandle};
 
-use super::super::storage::Storage;
+use crate::bolt::storage::Storage;
 
-/// Bytes that are written before the next sync begins.
-const SYNC_LEN: u64 = 16 << 20;
+/// The minimum number of bytes that are written between the starts of two syncs.
+const SYNC_INTERVAL_LEN: u64 = 16 << 20;
 
-/// Syncs one file on another thread, again and again.
+/// Repeatedly syncs one file on a background thread.
 #[derive(Debug, Default)]
 pub(crate) struct SyncAhead {
-    /// Bytes that were written when the last sync began.
-    synced: u64,
+    /// The length that the file had when the last sync started.
+    synced_len: u64,
     thread: Option<JoinHandle<io::Result<()>>>,
 }
 
 impl SyncAhead {
-    /// Hears that `storage` has `len` bytes now. Where no thread can be started, all is left for the end.
-    pub(crate) fn written(&mut self, storage: &impl Storage, len: u64) -> io::Result<()> {
-        if len - self.synced >= SYNC_LEN && self.thread.as_ref().is_none_or(JoinHandle::is_finished)
-        {
-            self.finish()?;
-            let start = |mut own: Box<dyn Storage + Send>| {
-                thread::Builder::new().spawn(move || own.sync()).ok()
-            };
-            (self.synced, self.thread) = (len, storage.second_writer().and_then(start));
+    /// Records that `len` bytes have been written to `storage` in total, and starts a sync if one
+    /// is due.
+    ///
+    /// If no thread can be started, the data is left for the caller's final sync.
+    pub(crate) fn record_written(&mut self, storage: &impl Storage, len: u64) -> io::Result<()> {
+        let is_due = len - self.synced_len >= SYNC_INTERVAL_LEN;
+        let is_idle = self.thread.as_ref().is_none_or(JoinHandle::is_finished);
+        if !is_due || !is_idle {
+            return Ok(());
+        }
+
+        self.finish()?;
+        self.synced_len = len;
+        if let Some(mut handle) = storage.second_writer() {
+            self.thread = thread::Builder::new().spawn(move || handle.sync()).ok();
         }
         Ok(())
     }
 
-    /// Waits for the last sync. The system reports a failure only once, so it must not be missed.
+    #[deprecated(since = "TEMP", note = "renamed to `record_written`")]
+    pub(crate) fn written(&mut self, storage: &impl Storage, len: u64) -> io::Result<()> {
+        self.record_written(storage, len)
+    }
+
+    /// Waits for the running sync and returns its result. The operating system reports a write-back
+    /// error only once, so the caller must not ignore it.
     pub(crate) fn finish(&mut self) -> io::Result<()> {
-        let ended = self.thread.take().map_or(Ok(Ok(())), JoinHandle::join);
-        ended.unwrap_or_else(|_| {
+        let Some(thread) = self.thread.take() else {
+            return Ok(());
+        };
+        thread.join().unwrap_or_else(|_| {
             Err(io::Error::other(
                 "the background thread that syncs the file panicked",
             ))

@@ -1,6 +1,6 @@
-//! Format of a file that is not a bolt file.
+//! Recognition of common file types, to explain why a file is not a bolt database.
 
-/// The first bytes of other formats: offset, bytes, name.
+/// The signatures of other file types, each given as its offset, its magic bytes and a description.
 const MAGICS: [(usize, &[u8], &str); 9] = [
     (0, b"SQLite format 3\0", "an SQLite database"),
     (0, &[0x1f, 0x8b], "a gzip file"),
@@ -13,24 +13,29 @@ const MAGICS: [(usize, &[u8], &str); 9] = [
     (0, b"{", "JSON text"),
 ];
 
-/// Whether a file is an archive, by its first bytes; 262 are enough.
-pub(crate) fn is_packed(head: &[u8]) -> bool {
-    guess_format(head).is_some_and(|format| {
-        ["gzip", "zstd", "zip", "tar"]
-            .iter()
-            .any(|kind| format.contains(kind))
-    })
+/// Returns whether `prefix` is the start of an archive or a compressed file. The first 262 bytes
+/// are sufficient.
+pub(crate) fn is_archive(prefix: &[u8]) -> bool {
+    let Some(description) = guess_file_type(prefix) else {
+        return false;
+    };
+    ["gzip", "zstd", "zip", "tar"]
+        .iter()
+        .any(|name| description.contains(name))
 }
 
-/// Format of a file by its first bytes; 262 are enough.
-pub(super) fn guess_format(head: &[u8]) -> Option<&'static str> {
-    if !head.is_empty() && head.iter().all(|byte| *byte == 0) {
+/// Describes the type of the file that starts with `prefix`. The first 262 bytes are sufficient.
+pub(super) fn guess_file_type(prefix: &[u8]) -> Option<&'static str> {
+    if !prefix.is_empty() && prefix.iter().all(|byte| *byte == 0) {
         return Some("nothing but zeros");
     }
-    let is_at =
-        |at: usize, magic: &[u8]| head.get(at..).is_some_and(|rest| rest.starts_with(magic));
-    MAGICS
-        .iter()
-        .find(|(at, magic, _)| is_at(*at, magic))
-        .map(|(_, _, name)| *name)
+    for (offset, magic, description) in MAGICS {
+        if prefix
+            .get(offset..)
+            .is_some_and(|rest| rest.starts_with(magic))
+        {
+            return Some(description);
+        }
+    }
+    None
 }

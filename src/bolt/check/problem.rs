@@ -1,32 +1,34 @@
-//! Problems that a check can find.
+//! The problems that the checker can find, with their messages and finding ids.
 
 use std::fmt;
 
-use super::super::error::{MetaError, PageError};
-use super::super::page::{MAX_DEPTH, MAX_KEY_LEN, MAX_PAGE_SIZE, MIN_PAGE_SIZE, PageId, TxId};
+use crate::bolt::error::{MetaError, PageError};
+use crate::bolt::page::{MAX_DEPTH, MAX_KEY_LEN, MAX_PAGE_SIZE, MIN_PAGE_SIZE, PageId, TxId};
 use crate::report::FindingId;
 
-/// One thing that is wrong with a file, and where.
+/// A defect in a file, and its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// Kind of the problem.
+    /// What is wrong.
     pub kind: ProblemKind,
-    /// The page it is on.
+    /// The affected page, if the problem concerns a single page.
     pub page: Option<PageId>,
-    /// Pages from the root down to and including that page; empty if no tree leads there.
+    /// The pages from the root down to and including `page`. This is empty if the page was not
+    /// reached through a tree.
     pub path: Vec<PageId>,
-    /// Bytes from the start of the file; `None` for a page that is not in the file.
+    /// The byte offset in the file, or `None` if the page lies outside the file.
     pub offset: Option<u64>,
 }
 
-/// One way to be wrong. bbolt would fail or lose data, unless [`ProblemKind::is_harmless`].
+/// The kinds of defects in a file. Unless [`ProblemKind::is_harmless`] returns `true`, bbolt would
+/// fail or lose data.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum ProblemKind {
     #[error("the file is empty")]
     Empty,
-    #[error("both meta pages are invalid (page 0: {first}; page 1: {second}){}", looks_like(.format))]
+    #[error("both meta pages are invalid (page 0: {first}; page 1: {second}){}", file_type_suffix(.format))]
     NoMeta {
         first: MetaError,
         second: MetaError,
@@ -120,7 +122,7 @@ pub enum ProblemKind {
 }
 
 impl ProblemKind {
-    /// The stable id of this way to be wrong.
+    /// Returns the stable finding id of this kind of problem.
     pub fn id(&self) -> &'static str {
         self.finding_id().code()
     }
@@ -162,61 +164,74 @@ impl ProblemKind {
         }
     }
 
-    /// Whether raft-boltdb works with the file without harm.
+    /// Returns whether raft-boltdb can use the file safely despite this problem.
     pub fn is_harmless(&self) -> bool {
         matches!(
             self,
-            // The next commit writes the older meta, whatever is there. (bbolt tx.go writeMeta)
+            // The next commit overwrites the older meta page without reading it. (bbolt tx.go
+            // writeMeta)
             ProblemKind::OlderMeta { .. }
-            // Only a transaction's check reads a meta as a page; opening and committing take it as it is, and each commit writes
-            // the header too. (bbolt db.go mmap, internal/common/page.go FastCheck, meta.go Write)
+            // Only `Tx.Check` validates the header of a meta page. Opening and committing ignore
+            // it, and each commit rewrites one. (bbolt db.go mmap, internal/common/page.go
+            // FastCheck, meta.go Write)
             | ProblemKind::MetaHeader { .. }
-            // Sorted when it is read. (bbolt freelist.go read)
+            // bbolt sorts the freelist when it reads it. (bbolt freelist.go read)
             | ProblemKind::FreelistOrder { .. }
         )
     }
 }
 
 impl Problem {
-    /// Description of the problem: what is wrong, what that means to the reader of the message, and where it is.
-    pub(crate) fn with_meaning(&self, meaning: Option<&str>) -> String {
+    /// Returns a message that states the problem, its `consequence` if one is given, and its
+    /// location.
+    pub(crate) fn describe(&self, consequence: Option<&str>) -> String {
         let page = self
             .page
             .map_or_else(String::new, |page| format!("page {page}: "));
-        let meaning = meaning.map_or_else(String::new, |meaning| format!(", so {meaning}"));
-        let path = path_text(&self.path);
-        let place = match (self.path.len() > 1, self.offset) {
+        let consequence =
+            consequence.map_or_else(String::new, |consequence| format!(", so {consequence}"));
+        let path = format_path(&self.path);
+        let location = match (self.path.len() > 1, self.offset) {
             (true, Some(offset)) => format!(" (path {path}, offset {offset:#x})"),
             (true, None) => format!(" (path {path})"),
             (false, Some(offset)) => format!(" (offset {offset:#x})"),
             (false, None) => String::new(),
         };
-        format!("{page}{}{meaning}{place}", self.kind)
+        format!("{page}{}{consequence}{location}", self.kind)
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `describe`")]
+    pub(crate) fn with_meaning(&self, consequence: Option<&str>) -> String {
+        self.describe(consequence)
     }
 }
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.with_meaning(None))
+        f.write_str(&self.describe(None))
     }
 }
 
-/// `3 > 7 > 9`; only the two ends of a path that is longer than in any real file.
-fn path_text(path: &[PageId]) -> String {
-    let text = |pages: &[PageId]| {
-        pages
-            .iter()
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join(" > ")
-    };
+/// Formats `path` as `3 > 7 > 9`. If it is longer than any path in a real file, only its two ends
+/// are shown.
+fn format_path(path: &[PageId]) -> String {
     match path.len() {
-        0..=10 => text(path),
-        len => format!("{} > ... > {}", text(&path[..4]), text(&path[len - 4..])),
+        0..=10 => join_pages(path),
+        len => format!(
+            "{} > ... > {}",
+            join_pages(&path[..4]),
+            join_pages(&path[len - 4..])
+        ),
     }
 }
 
-fn looks_like(format: &Option<&'static str>) -> String {
+fn join_pages(pages: &[PageId]) -> String {
+    let ids: Vec<String> = pages.iter().map(ToString::to_string).collect();
+    ids.join(" > ")
+}
+
+/// Returns the clause that names the detected file type, or an empty string if none was detected.
+fn file_type_suffix(format: &Option<&'static str>) -> String {
     format.map_or_else(String::new, |format| {
         format!(", and the file appears to be {format}")
     })

@@ -1,9 +1,12 @@
-use super::*;
-use crate::bolt::tests::logs;
-use crate::bolt::{Db, PageUse};
+//! Tests for page views, tree walks and page maps.
 
-/// A file with a branch, leaves, overflow and free pages.
-fn file() -> Vec<u8> {
+use super::*;
+use crate::bolt::page::to_usize;
+use crate::bolt::tests::log_file;
+use crate::bolt::{Db, Error, PageError, PageId, PageKind, ReadAt, Reader};
+
+/// Returns a file that has a branch, leaves, overflow pages and free pages.
+fn sample_file() -> Vec<u8> {
     let mut db = Db::create(Vec::new(), 1024).unwrap();
     for round in 0..3_u64 {
         let mut tx = db.begin().unwrap();
@@ -24,19 +27,37 @@ fn file() -> Vec<u8> {
     db.into_storage()
 }
 
+/// Returns the number of pages that have the given use.
+fn count_pages(map: &PageMap, page_use: PageUse) -> u64 {
+    map.runs()
+        .filter(|(run_use, ..)| *run_use == page_use)
+        .map(|(.., page_count)| page_count)
+        .sum()
+}
+
+/// Returns the first page of the last run that has the given use.
+fn last_run_start(map: &PageMap, page_use: PageUse) -> PageId {
+    let (_, first, _) = map
+        .runs()
+        .filter(|(run_use, ..)| *run_use == page_use)
+        .last()
+        .unwrap();
+    first
+}
+
+/// Returns, for each element of `page`, whether it is a bucket.
+fn bucket_flags(reader: &Reader<&[u8]>, page: PageId) -> Vec<bool> {
+    let elements = reader.page(page).unwrap().elements;
+    elements.iter().map(|element| element.is_bucket).collect()
+}
+
 #[test]
-fn every_page_has_its_use_and_they_add_up_to_what_check_counts() {
-    let reader = Reader::open(file()).unwrap();
-    let survey = reader.survey().unwrap();
+fn page_map_agrees_with_page_counts_of_check() {
+    let reader = Reader::open(sample_file()).unwrap();
+    let page_map = reader.page_map().unwrap();
     let check = reader.check().unwrap();
-    assert_eq!((check.problems.len(), survey.damaged.len()), (0, 0));
-    let count = |wanted| {
-        survey
-            .runs()
-            .filter(|(kind, ..)| *kind == wanted)
-            .map(|(.., pages)| pages)
-            .sum::<u64>()
-    };
+    assert_eq!((check.problems.len(), page_map.damaged.len()), (0, 0));
+
     let pages = check.pages;
     assert_eq!(
         [
@@ -48,7 +69,7 @@ fn every_page_has_its_use_and_they_add_up_to_what_check_counts() {
             PageUse::Freelist,
             PageUse::Lost
         ]
-        .map(count),
+        .map(|page_use| count_pages(&page_map, page_use)),
         [
             2,
             pages.branch,
@@ -63,42 +84,44 @@ fn every_page_has_its_use_and_they_add_up_to_what_check_counts() {
         pages.branch > 0 && pages.overflow > 0 && pages.free > 0,
         "{pages:?}"
     );
-    assert_eq!(survey.page_count(), pages.total);
+    assert_eq!(page_map.page_count(), pages.total);
 }
 
 #[test]
-fn a_walk_visits_buckets_and_pages_from_left_to_right() {
-    let reader = Reader::open(file()).unwrap();
-    let (mut names, mut firsts) = (Vec::new(), Vec::new());
-    let walk = &mut |item: TreeItem<'_>| {
-        match item {
-            TreeItem::Page(page) => {
-                if let Some((name, _)) = &page.bucket {
-                    names.push(String::from_utf8(name.clone()).unwrap());
+fn walk_visits_buckets_and_pages_from_left_to_right() {
+    let reader = Reader::open(sample_file()).unwrap();
+    let mut names = Vec::new();
+    let mut first_keys = Vec::new();
+    reader
+        .walk_tree(&mut |item| {
+            match item {
+                TreeItem::Page(page) => {
+                    if let Some((name, _)) = &page.bucket {
+                        names.push(String::from_utf8(name.clone()).unwrap());
+                    }
+                    if page.kind == PageKind::Leaf && page.depth > 1 {
+                        first_keys.push(page.keys.clone().unwrap().0);
+                    }
                 }
-                if page.kind == PageKind::Leaf && page.depth > 1 {
-                    firsts.push(page.keys.clone().unwrap().0);
+                TreeItem::Inline(_, name, _) => {
+                    names.push(format!("inline {}", String::from_utf8_lossy(name)))
                 }
+                TreeItem::Damaged(..) => panic!("{item:?}"),
             }
-            TreeItem::Inline(_, name, _) => {
-                names.push(format!("inline {}", String::from_utf8_lossy(name)))
-            }
-            TreeItem::Damaged(..) => panic!("{item:?}"),
-        }
-        true
-    };
-    reader.walk_tree(walk).unwrap();
+            true
+        })
+        .unwrap();
     assert_eq!(names, ["", "inline conf", "logs"]);
-    assert!(firsts.len() > 5 && firsts.is_sorted());
+    assert!(first_keys.len() > 5 && first_keys.is_sorted());
 }
 
 #[test]
-fn damage_is_reported_and_the_rest_is_surveyed() {
-    let mut bytes = file();
+fn corrupt_leaf_is_reported_and_other_pages_are_still_mapped() {
+    let mut bytes = sample_file();
     let leaf = {
         let reader = Reader::open(&bytes[..]).unwrap();
-        let survey = reader.survey().unwrap();
-        survey
+        let page_map = reader.page_map().unwrap();
+        page_map
             .runs()
             .filter(|(kind, ..)| *kind == PageUse::Leaf)
             .nth(3)
@@ -106,30 +129,32 @@ fn damage_is_reported_and_the_rest_is_surveyed() {
             .1
     };
     bytes[to_usize(leaf.0) * 1024 + 8] = 0x40;
-    let survey = Reader::open(&bytes[..]).unwrap().survey().unwrap();
-    assert_eq!(survey.use_of(leaf), PageUse::Damaged);
+    let page_map = Reader::open(&bytes[..]).unwrap().page_map().unwrap();
+    assert_eq!(page_map.use_of(leaf), PageUse::Damaged);
     assert!(
-        matches!(survey.damaged[..], [(page, PageError::Kind { found: 0x40 })] if page == leaf)
+        matches!(page_map.damaged[..], [(page, PageError::Kind { found: 0x40 })] if page == leaf)
     );
     assert!(
-        survey
+        page_map
             .runs()
             .filter(|(kind, ..)| *kind == PageUse::Leaf)
             .count()
             > 5
     );
     let mut depths = Vec::new();
-    let walk = &mut |item: TreeItem<'_>| {
-        match item {
-            TreeItem::Page(page) if page.kind == PageKind::Leaf && page.depth > 0 => {
-                depths.push(page.depth)
+    let reader = Reader::open(&bytes[..]).unwrap();
+    reader
+        .walk_tree(&mut |item| {
+            match item {
+                TreeItem::Page(page) if page.kind == PageKind::Leaf && page.depth > 0 => {
+                    depths.push(page.depth)
+                }
+                TreeItem::Damaged(depth, ..) => depths.push(depth),
+                _ => {}
             }
-            TreeItem::Damaged(depth, ..) => depths.push(depth),
-            _ => {}
-        }
-        true
-    };
-    Reader::open(&bytes[..]).unwrap().walk_tree(walk).unwrap();
+            true
+        })
+        .unwrap();
     assert!(
         depths.len() > 5 && depths.iter().all(|depth| *depth == depths[0]),
         "{depths:?}"
@@ -137,83 +162,77 @@ fn damage_is_reported_and_the_rest_is_surveyed() {
 }
 
 #[test]
-fn a_damaged_freelist_has_a_reason() {
-    let mut bytes = file();
+fn corrupt_freelist_is_reported_with_its_error() {
+    let mut bytes = sample_file();
     let freelist = Reader::open(&bytes[..]).unwrap().meta().freelist.unwrap();
     bytes[to_usize(freelist.0) * 1024 + 8] = 0x40;
-    let survey = Reader::open(&bytes[..]).unwrap().survey().unwrap();
-    assert_eq!(survey.use_of(freelist), PageUse::Damaged);
+    let page_map = Reader::open(&bytes[..]).unwrap().page_map().unwrap();
+    assert_eq!(page_map.use_of(freelist), PageUse::Damaged);
     assert!(
-        matches!(survey.damaged[..], [(page, PageError::Kind { found: 0x40 })] if page == freelist)
+        matches!(page_map.damaged[..], [(page, PageError::Kind { found: 0x40 })] if page == freelist)
     );
 }
 
 #[test]
-fn of_many_damaged_pages_the_first_hundred_have_a_reason() {
-    let mut bytes = logs(400, 900);
+fn errors_are_kept_for_first_100_corrupt_pages() {
+    let mut bytes = log_file(400, 900);
     let reader = Reader::open(&bytes[..]).unwrap();
     let mut leaves: Vec<PageId> = reader.tree_leaves(None).unwrap().iter().collect();
     leaves.retain(|leaf| *leaf != reader.meta().root.root);
-    leaves
-        .iter()
-        .for_each(|leaf| bytes[to_usize(leaf.0) * 1024 + 8] = 0x40);
-    let survey = Reader::open(&bytes[..]).unwrap().survey().unwrap();
-    assert_eq!(survey.damaged.len(), 100);
+    for leaf in &leaves {
+        bytes[to_usize(leaf.0) * 1024 + 8] = 0x40;
+    }
+    let page_map = Reader::open(&bytes[..]).unwrap().page_map().unwrap();
+    assert_eq!(page_map.damaged.len(), 100);
     assert!(
         leaves
             .iter()
-            .all(|leaf| survey.use_of(*leaf) == PageUse::Damaged)
+            .all(|leaf| page_map.use_of(*leaf) == PageUse::Damaged)
     );
 }
 
 #[test]
-fn a_page_is_taken_apart() {
-    let bytes = file();
+fn each_kind_of_page_is_decoded() {
+    let bytes = sample_file();
     let reader = Reader::open(&bytes[..]).unwrap();
-    let survey = reader.survey().unwrap();
-    let of = |wanted| {
-        survey
-            .runs()
-            .filter(|(kind, ..)| *kind == wanted)
-            .map(|(_, page, _)| page)
-            .last()
-            .unwrap()
-    };
-    let leaf = reader.page(of(PageUse::Leaf)).unwrap();
+    let page_map = reader.page_map().unwrap();
+
+    let leaf = reader
+        .page(last_run_start(&page_map, PageUse::Leaf))
+        .unwrap();
     assert_eq!(leaf.elements.len(), usize::from(leaf.header.count));
     assert!(
         leaf.elements
             .iter()
-            .all(|it| !leaf.bytes[it.key.clone()].is_empty() && it.child.is_none())
+            .all(|element| !leaf.bytes[element.key.clone()].is_empty() && element.child.is_none())
     );
-    let are_buckets = |page: PageId| {
-        reader
-            .page(page)
-            .unwrap()
-            .elements
-            .iter()
-            .map(|it| it.is_bucket)
-            .collect::<Vec<_>>()
-    };
-    assert_eq!(are_buckets(reader.meta().root.root), [true, true]);
+
+    assert_eq!(bucket_flags(&reader, reader.meta().root.root), [true, true]);
     assert!(
-        are_buckets(reader.bucket(b"logs").unwrap().unwrap().header().root)
-            .iter()
-            .all(|is_bucket| !is_bucket)
+        bucket_flags(
+            &reader,
+            reader.bucket(b"logs").unwrap().unwrap().header().root
+        )
+        .iter()
+        .all(|is_bucket| !is_bucket)
     );
-    let branch = reader.page(of(PageUse::Branch)).unwrap();
+    let branch = reader
+        .page(last_run_start(&page_map, PageUse::Branch))
+        .unwrap();
     assert!(
         branch
             .elements
             .iter()
-            .all(|it| it.child.is_some() && it.value.is_empty())
+            .all(|element| element.child.is_some() && element.value.is_empty())
     );
     assert!(
-        are_buckets(branch.elements[0].child.unwrap())
+        bucket_flags(&reader, branch.elements[0].child.unwrap())
             .iter()
             .all(|is_bucket| !is_bucket)
     );
-    let freelist = reader.page(of(PageUse::Freelist)).unwrap();
+    let freelist = reader
+        .page(last_run_start(&page_map, PageUse::Freelist))
+        .unwrap();
     assert_eq!(
         freelist.free.len() as u64,
         reader.check().unwrap().pages.free
@@ -226,17 +245,19 @@ fn a_page_is_taken_apart() {
     reader.source().read_full_at(&mut first, 0).unwrap();
     assert_eq!(reader.page(PageId(0)).unwrap().bytes, first);
     assert!(matches!(
-        reader.page(PageId(survey.page_count())),
+        reader.page(PageId(page_map.page_count())),
         Err(Error::Page { .. })
     ));
 }
 
 #[test]
-fn buckets_values_and_children_are_told_apart() {
+fn elements_distinguish_buckets_values_and_children() {
     let mut db = Db::create(Vec::new(), 1024).unwrap();
     let mut tx = db.begin().unwrap();
     tx.create_bucket_if_not_exists(b"logs").unwrap();
-    (0..40_u8).for_each(|key| tx.put(b"logs", &[key], &[0; 100]).unwrap());
+    for key in 0..40_u8 {
+        tx.put(b"logs", &[key], &[0; 100]).unwrap();
+    }
     tx.commit().unwrap();
     let bytes = db.into_storage();
     let reader = Reader::open(&bytes[..]).unwrap();
@@ -244,7 +265,7 @@ fn buckets_values_and_children_are_told_apart() {
     assert_eq!(
         top.elements
             .iter()
-            .map(|it| (it.is_bucket, it.child))
+            .map(|element| (element.is_bucket, element.child))
             .collect::<Vec<_>>(),
         [(true, None)]
     );
@@ -256,19 +277,17 @@ fn buckets_values_and_children_are_told_apart() {
             && branch
                 .elements
                 .iter()
-                .all(|it| !it.is_bucket && it.value.is_empty())
+                .all(|element| !element.is_bucket && element.value.is_empty())
     );
     let leaf = reader.page(branch.elements[0].child.unwrap()).unwrap();
     assert!(!leaf.elements.is_empty());
-    assert!(
-        leaf.elements
-            .iter()
-            .all(|it| !it.is_bucket && it.child.is_none() && it.value.len() == 100)
-    );
+    assert!(leaf.elements.iter().all(|element| !element.is_bucket
+        && element.child.is_none()
+        && element.value.len() == 100));
 }
 
 #[test]
-fn a_page_is_shown_with_its_bytes_whatever_its_kind() {
+fn page_view_has_raw_bytes_for_each_kind_of_page() {
     let bytes = Db::create(Vec::new(), 1024).unwrap().into_storage();
     let reader = Reader::open(&bytes[..]).unwrap();
     for page in 0..4 {
@@ -282,8 +301,8 @@ fn a_page_is_shown_with_its_bytes_whatever_its_kind() {
 }
 
 #[test]
-fn each_place_that_leads_to_no_page_counts_as_damage() {
-    let mut bytes = logs(40, 300);
+fn each_invalid_child_reference_is_counted() {
+    let mut bytes = log_file(40, 300);
     let reader = Reader::open(&bytes[..]).unwrap();
     let root = reader.bucket(b"logs").unwrap().unwrap().header().root;
     let leaves_before: Vec<PageId> = reader
@@ -291,13 +310,13 @@ fn each_place_that_leads_to_no_page_counts_as_damage() {
         .unwrap()
         .elements
         .iter()
-        .filter_map(|it| it.child)
+        .filter_map(|element| element.child)
         .collect();
-    // The page ids in the first two elements of the branch: the branch itself, and a page behind
-    // the end.
+    // Make the first child of the branch the branch itself, and the second a page past the end of
+    // the file.
     for (element, child) in [(0, root.0), (1, 1 << 40)] {
-        let at = to_usize(root.0) * 1024 + 16 + 16 * element + 8;
-        bytes[at..at + 8].copy_from_slice(&child.to_le_bytes());
+        let offset = to_usize(root.0) * 1024 + 16 + 16 * element + 8;
+        bytes[offset..offset + 8].copy_from_slice(&child.to_le_bytes());
     }
     let leaves = Reader::open(&bytes[..]).unwrap().tree_leaves(None).unwrap();
     assert_eq!(leaves.damaged, 2);

@@ -1,32 +1,43 @@
-//! The pages that a commit has encoded and not yet written.
+//! A buffer for the pages that a commit has encoded but not yet written.
 
 use std::io;
 use std::ops::Range;
 
-use super::super::page::PageId;
-use super::super::storage::Storage;
+use crate::bolt::page::PageId;
+use crate::bolt::storage::Storage;
 
-/// Bytes that are gathered before they are written: few calls, and the buffer stays in the
-/// processor's cache.
-const ENOUGH_LEN: usize = 1 << 20;
+/// The number of buffered bytes at which pages should be written. It is large enough to need few
+/// system calls, and small enough for the CPU cache.
+const FLUSH_THRESHOLD: usize = 1 << 20;
 
-/// Runs of pages in one buffer. Most are allocated in ascending order: then the buffer has the
-/// order of the file, and one write is enough.
+/// Encoded pages in a single buffer.
+///
+/// Most pages are allocated in ascending order. The buffer then has the same order as the file, and
+/// a single write is sufficient.
 #[derive(Debug, Default)]
-pub(super) struct Dirty {
+pub(super) struct DirtyPages {
     bytes: Vec<u8>,
     runs: Vec<DirtyRun>,
 }
 
+/// A page with its overflow pages, and its position in the buffer.
 #[derive(Debug)]
 struct DirtyRun {
     page: PageId,
     range: Range<usize>,
 }
 
-impl Dirty {
-    /// Adds whole pages of `len` zero bytes, which will be written from `page` on. A page must be
-    /// added only once.
+impl DirtyRun {
+    /// Returns whether `next` directly follows this run, both in the buffer and in the file.
+    fn is_followed_by(&self, next: &DirtyRun, page_size: usize) -> bool {
+        let page_count = (self.range.len() / page_size) as u64;
+        self.range.end == next.range.start && self.page.0 + page_count == next.page.0
+    }
+}
+
+impl DirtyPages {
+    /// Returns `len` zeroed bytes that will be written starting at `page`. `len` must be a multiple
+    /// of the page size, and each page may be added only once.
     pub(super) fn add(&mut self, page: PageId, len: usize) -> &mut [u8] {
         let start = self.bytes.len();
         self.bytes.resize(start + len, 0);
@@ -37,23 +48,23 @@ impl Dirty {
         &mut self.bytes[start..]
     }
 
-    /// Whether enough bytes were gathered.
-    pub(super) fn is_enough(&self) -> bool {
-        self.bytes.len() >= ENOUGH_LEN
+    /// Returns whether enough bytes are buffered for a write.
+    pub(super) fn should_flush(&self) -> bool {
+        self.bytes.len() >= FLUSH_THRESHOLD
     }
 
-    /// Writes all runs in the order of their page ids, neighbours in one write, and removes them.
+    /// Writes all runs in order of their page ids and empties the buffer. Adjacent runs are
+    /// combined into one write.
     pub(super) fn write<S: Storage>(
         &mut self,
         storage: &mut S,
         page_size: usize,
     ) -> io::Result<()> {
         self.runs.sort_unstable_by_key(|run| run.page);
-        let follows = |a: &DirtyRun, b: &DirtyRun| {
-            let pages = ((a.range.end - a.range.start) / page_size) as u64;
-            a.range.end == b.range.start && a.page.0 + pages == b.page.0
-        };
-        for neighbours in self.runs.chunk_by(follows) {
+        for neighbours in self
+            .runs
+            .chunk_by(|run, next| run.is_followed_by(next, page_size))
+        {
             if let [first, ..] = neighbours
                 && let [.., last] = neighbours
             {
@@ -69,14 +80,14 @@ impl Dirty {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::storage::ReadAt;
     use super::*;
+    use crate::bolt::storage::ReadAt;
 
-    /// Records the writes.
+    /// Storage that records the offset and bytes of each write.
     #[derive(Default)]
-    struct Recorder(Vec<(u64, Vec<u8>)>);
+    struct WriteRecorder(Vec<(u64, Vec<u8>)>);
 
-    impl ReadAt for Recorder {
+    impl ReadAt for WriteRecorder {
         fn read_at(&self, _: &mut [u8], _: u64) -> io::Result<usize> {
             Ok(0)
         }
@@ -86,7 +97,7 @@ mod tests {
         }
     }
 
-    impl Storage for Recorder {
+    impl Storage for WriteRecorder {
         fn write_all_at(&mut self, bytes: &[u8], offset: u64) -> io::Result<()> {
             self.0.push((offset, bytes.to_vec()));
             Ok(())
@@ -102,13 +113,14 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_are_written_in_one_write_and_others_apart() {
-        let mut dirty = Dirty::default();
-        // (page, pages): 7 is added before 6, so their bytes are not in the order of the file.
+    fn only_adjacent_runs_are_combined_into_one_write() {
+        let mut dirty = DirtyPages::default();
+        // Each pair is a first page and a page count. Page 7 is added before page 6, so they are
+        // not adjacent in the buffer.
         for (page, pages) in [(3_u8, 1), (4, 2), (7, 1), (6, 1), (9, 1)] {
             dirty.add(PageId(page.into()), pages * 10).fill(page);
         }
-        let mut recorder = Recorder::default();
+        let mut recorder = WriteRecorder::default();
         dirty.write(&mut recorder, 10).unwrap();
         let three_to_five = [[3; 10], [4; 10], [4; 10]].concat();
         let expected = [

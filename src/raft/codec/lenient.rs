@@ -1,7 +1,8 @@
-//! Everything that go-msgpack/v2 2.1 decodes, through rmp-serde: the only file that names it.
+//! A decoder for all encodings that go-msgpack/v2 2.1 accepts. This is the only user of rmp-serde.
 //!
-//! Structs may be maps (any order, unknown keys, str or bin keys, the last of equal keys counts) or arrays in the
-//! order of Go's declaration; bytes may be str, bin, nil or an array of integers; bytes after the value are ignored.
+//! A struct may be an array in the order of its Go declaration, or a map. Map keys may be str or
+//! bin and come in any order. Unknown keys are ignored, and the last of several equal keys wins. A
+//! byte string may be str, bin, nil or an array of integers. Trailing bytes are ignored.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -13,10 +14,10 @@ use super::decode_time;
 use crate::raft::error::DecodeError;
 use crate::raft::{AppendedAt, Index, Log, LogType, Term};
 
-/// Deeper nesting than this is only found in hostile bytes; the real entries have four levels.
+/// The maximum nesting depth. Real entries have four levels, so only malicious input exceeds it.
 const MAX_DEPTH: usize = 32;
 
-/// A value in whatever form.
+/// A dynamically typed msgpack value.
 #[derive(Debug, Default)]
 enum Value<'a> {
     #[default]
@@ -26,40 +27,57 @@ enum Value<'a> {
     Extension(i8, Vec<u8>),
     List(Vec<Value<'a>>),
     Map(Vec<(Value<'a>, Value<'a>)>),
-    /// What no field is.
+    /// A boolean or float, which no Raft field accepts.
     Other(Unexpected<'static>),
 }
 
-/// raft.Log. (hashicorp/raft log.go)
+/// The fields of a `raft.Server`, before its suffrage is validated.
+pub(super) struct RawServer {
+    pub(super) suffrage: i64,
+    pub(super) id: String,
+    pub(super) address: String,
+}
+
+/// Decodes a `raft.Log`. (hashicorp/raft log.go)
 pub(super) fn decode_log(bytes: &[u8]) -> Result<Log<'_>, DecodeError> {
     let names = ["Index", "Term", "Type", "Data", "Extensions", "AppendedAt"];
-    let [index, term, kind, data, extensions, appended_at] = Value::decode(bytes)?.fields(names)?;
+    let [index, term, kind, data, extensions, appended_at] =
+        Value::decode(bytes)?.into_fields(names)?;
     Ok(Log {
-        index: Index(index.integer()?),
-        term: Term(term.integer()?),
-        kind: LogType::from_byte(kind.integer()?),
-        appended_at: appended_at.time(bytes)?,
-        data: data.bytes()?,
-        extensions: extensions.bytes()?,
+        index: Index(index.to_integer()?),
+        term: Term(term.to_integer()?),
+        kind: LogType::from_byte(kind.to_integer()?),
+        appended_at: appended_at.to_time(bytes)?,
+        data: data.into_bytes()?,
+        extensions: extensions.into_bytes()?,
     })
 }
 
-/// raft.Configuration: suffrage, id and address of each raft.Server. (hashicorp/raft configuration.go)
-pub(super) fn decode_servers(bytes: &[u8]) -> Result<Vec<(i64, String, String)>, DecodeError> {
-    let [servers] = Value::decode(bytes)?.fields(["Servers"])?;
-    let server = |server: Value<'_>| {
-        let [suffrage, id, address] = server.fields(["Suffrage", "ID", "Address"])?;
-        Ok((suffrage.integer()?, id.text()?, address.text()?))
-    };
-    servers.list()?.into_iter().map(server).collect()
+/// Decodes the servers of a `raft.Configuration`. (hashicorp/raft configuration.go)
+pub(super) fn decode_servers(bytes: &[u8]) -> Result<Vec<RawServer>, DecodeError> {
+    let [servers] = Value::decode(bytes)?.into_fields(["Servers"])?;
+    servers
+        .into_list()?
+        .into_iter()
+        .map(decode_server)
+        .collect()
 }
 
-/// A list of addresses, or nil.
+fn decode_server(value: Value<'_>) -> Result<RawServer, DecodeError> {
+    let [suffrage, id, address] = value.into_fields(["Suffrage", "ID", "Address"])?;
+    Ok(RawServer {
+        suffrage: suffrage.to_integer()?,
+        id: id.into_string()?,
+        address: address.into_string()?,
+    })
+}
+
+/// Decodes a list of addresses. Nil is decoded as an empty list.
 pub(super) fn decode_peers(bytes: &[u8]) -> Result<Vec<String>, DecodeError> {
     Value::decode(bytes)?
-        .list()?
+        .into_list()?
         .into_iter()
-        .map(Value::text)
+        .map(Value::into_string)
         .collect()
 }
 
@@ -70,99 +88,105 @@ impl<'a> Value<'a> {
         Value::deserialize(&mut deserializer).map_err(DecodeError::new)
     }
 
-    /// The fields of a Go struct; one that isn't there is nil. `names` are in Go's order.
-    fn fields<const N: usize>(self, names: [&str; N]) -> Result<[Value<'a>; N], DecodeError> {
+    /// Returns the fields of a Go struct, with nil for each missing field. `names` must be in the
+    /// order of the Go declaration.
+    fn into_fields<const N: usize>(self, names: [&str; N]) -> Result<[Value<'a>; N], DecodeError> {
         let mut fields = std::array::from_fn(|_| Value::Nil);
         match self {
-            Value::List(values) => fields
-                .iter_mut()
-                .zip(values)
-                .for_each(|(field, value)| *field = value),
+            Value::List(values) => {
+                for (field, value) in fields.iter_mut().zip(values) {
+                    *field = value;
+                }
+            }
             Value::Map(pairs) => {
                 for (name, value) in pairs {
-                    let name = name.bytes()?.unwrap_or_default();
-                    // It looks at a name's first byte before it asks for the length, and gives up.
+                    let name = name.into_bytes()?.unwrap_or_default();
+                    // go-msgpack accesses the first byte of a name before it checks the length, so
+                    // it fails on an empty name.
                     if name.is_empty() {
                         return Err(DecodeError::new(
                             "a field name is empty, which Raft's msgpack decoder rejects",
                         ));
                     }
-                    if let Some(at) = names
+                    if let Some(index) = names
                         .iter()
                         .position(|known| known.as_bytes() == name.as_ref())
                     {
-                        fields[at] = value;
+                        fields[index] = value;
                     }
                 }
             }
             other => {
-                return Err(other.unlike(&format!("a map or an array with {}", names.join(", "))));
+                return Err(
+                    other.type_error(&format!("a map or an array with {}", names.join(", ")))
+                );
             }
         }
         Ok(fields)
     }
 
-    fn integer<T: TryFrom<i128> + Default>(&self) -> Result<T, DecodeError> {
+    /// Converts the value to an integer type. Nil is converted to zero.
+    fn to_integer<T: TryFrom<i128> + Default>(&self) -> Result<T, DecodeError> {
         match self {
             Value::Nil => Ok(T::default()),
             Value::Integer(number) => {
-                T::try_from(*number).map_err(|_| self.unlike("a smaller number"))
+                T::try_from(*number).map_err(|_| self.type_error("a smaller number"))
             }
-            other => Err(other.unlike("a number")),
+            other => Err(other.type_error("a number")),
         }
     }
 
-    /// Bytes in any form; `None` is nil.
-    fn bytes(self) -> Result<Option<Cow<'a, [u8]>>, DecodeError> {
+    /// Converts the value to a byte string, or to `None` if it is nil.
+    fn into_bytes(self) -> Result<Option<Cow<'a, [u8]>>, DecodeError> {
         match self {
             Value::Nil => Ok(None),
             Value::Bytes(bytes) => Ok(Some(Cow::Borrowed(bytes))),
             Value::List(bytes) => Ok(Some(
-                bytes.iter().map(Value::integer).collect::<Result<_, _>>()?,
+                bytes
+                    .iter()
+                    .map(Value::to_integer)
+                    .collect::<Result<_, _>>()?,
             )),
-            other => Err(other.unlike("bytes, a string, nil, or an array of integers below 256")),
+            other => {
+                Err(other.type_error("bytes, a string, nil, or an array of integers below 256"))
+            }
         }
     }
 
-    /// Go strings may hold any bytes; ids and addresses that aren't UTF-8 could not be typed or dialled anyway.
-    fn text(self) -> Result<String, DecodeError> {
-        Ok(String::from_utf8_lossy(&self.bytes()?.unwrap_or_default()).into_owned())
+    /// Converts the value to a string, replacing invalid UTF-8. Go strings may hold arbitrary
+    /// bytes, but an id or address that is not UTF-8 could not be typed or dialed anyway.
+    fn into_string(self) -> Result<String, DecodeError> {
+        Ok(String::from_utf8_lossy(&self.into_bytes()?.unwrap_or_default()).into_owned())
     }
 
-    fn list(self) -> Result<Vec<Value<'a>>, DecodeError> {
+    fn into_list(self) -> Result<Vec<Value<'a>>, DecodeError> {
         match self {
             Value::Nil => Ok(Vec::new()),
             Value::List(values) => Ok(values),
-            other => Err(other.unlike("an array")),
+            other => Err(other.type_error("an array")),
         }
     }
 
-    /// `whole` is what `self` was borrowed from. (go-msgpack v2 msgpack.go DecodeTime)
-    fn time(&self, whole: &[u8]) -> Result<AppendedAt, DecodeError> {
+    /// Converts the value to a time. `input` is the buffer from which the value was decoded.
+    /// (go-msgpack v2 msgpack.go DecodeTime)
+    fn to_time(&self, input: &[u8]) -> Result<AppendedAt, DecodeError> {
         let bytes: &[u8] = match self {
             Value::Nil => return Ok(AppendedAt::ZERO),
             Value::Bytes(bytes) => bytes,
             Value::Extension(-1, bytes) => bytes,
-            other => return Err(other.unlike("a time: bytes, a string, nil or extension -1")),
+            other => return Err(other.type_error("a time: bytes, a string, nil or extension -1")),
         };
-        // Only a fixstr is tried as MarshalBinary: its marker, the byte before it, holds the length.
-        let start = (bytes.as_ptr() as usize).wrapping_sub(whole.as_ptr() as usize);
-        let marker = start
-            .checked_sub(1)
-            .and_then(|at| whole.get(at))
-            .map(|marker| usize::from(*marker));
-        if let Some(time) = decode_time(bytes).filter(|_| marker == Some(0xa0 | bytes.len())) {
+        if is_fixstr(bytes, input)
+            && let Some(time) = decode_time(bytes)
+        {
             return Ok(time);
         }
-        let number = |bytes: &[u8]| {
-            bytes
-                .iter()
-                .fold(0_u64, |sum, byte| sum << 8 | u64::from(*byte))
-        };
+
+        // Otherwise the time must be in one of msgpack's three timestamp formats.
         let (seconds, nanos) = match bytes.len() {
-            4 => (number(bytes), 0),
-            8 => (number(bytes) & 0x3_ffff_ffff, number(bytes) >> 34),
-            12 => (number(&bytes[4..]), number(&bytes[..4])),
+            4 => (be_uint(bytes), 0),
+            8 => (be_uint(bytes) & 0x3_ffff_ffff, be_uint(bytes) >> 34),
+            12 => (be_uint(&bytes[4..]), be_uint(&bytes[..4])),
             len => {
                 return Err(DecodeError::new(format_args!(
                     "expected a time of 4, 8, 12 or 15 bytes, found {len}"
@@ -175,7 +199,8 @@ impl<'a> Value<'a> {
         ))
     }
 
-    fn unlike(&self, expected: &str) -> DecodeError {
+    /// Returns an error which says that this value was found instead of `expected`.
+    fn type_error(&self, expected: &str) -> DecodeError {
         let found = match self {
             Value::Nil => Unexpected::Unit,
             Value::Integer(number) => match u64::try_from(*number) {
@@ -194,15 +219,33 @@ impl<'a> Value<'a> {
     }
 }
 
+/// Returns whether `bytes` was decoded from a fixstr in `input`. go-msgpack tries Go's
+/// `MarshalBinary` format only for a fixstr.
+///
+/// serde does not expose the marker, so it is read from the byte that precedes `bytes` in `input`.
+fn is_fixstr(bytes: &[u8], input: &[u8]) -> bool {
+    let start = (bytes.as_ptr() as usize).wrapping_sub(input.as_ptr() as usize);
+    let marker = start.checked_sub(1).and_then(|offset| input.get(offset));
+    marker.is_some_and(|marker| usize::from(*marker) == 0xa0 | bytes.len())
+}
+
+/// Decodes a big-endian unsigned integer of up to 8 bytes.
+fn be_uint(bytes: &[u8]) -> u64 {
+    bytes
+        .iter()
+        .fold(0, |value, byte| value << 8 | u64::from(*byte))
+}
+
 impl<'de> Deserialize<'de> for Value<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Value<'de>, D::Error> {
-        deserializer.deserialize_any(AnyVisitor)
+        deserializer.deserialize_any(ValueVisitor)
     }
 }
 
-struct AnyVisitor;
+/// Builds a [`Value`] from any msgpack type.
+struct ValueVisitor;
 
-impl<'de> Visitor<'de> for AnyVisitor {
+impl<'de> Visitor<'de> for ValueVisitor {
     type Value = Value<'de>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -233,8 +276,8 @@ impl<'de> Visitor<'de> for AnyVisitor {
         Ok(Value::Bytes(bytes))
     }
 
-    fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Value<'de>, E> {
-        Ok(Value::Bytes(text.as_bytes()))
+    fn visit_borrowed_str<E>(self, into_string: &'de str) -> Result<Value<'de>, E> {
+        Ok(Value::Bytes(into_string.as_bytes()))
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(
