@@ -9,7 +9,7 @@ use crate::report::FindingId;
 /// A defect in a file, and its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// What is wrong.
+    /// The kind of defect.
     pub kind: ProblemKind,
     /// The affected page, if the problem concerns a single page.
     pub page: Option<PageId>,

@@ -13,7 +13,7 @@ use crate::bolt::storage::ReadAt;
 /// corrupt.
 const MAX_PAGE_ERRORS: usize = 100;
 
-/// What a page is used for.
+/// The purpose that a page serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PageUse {
     /// One of the two meta pages.
