@@ -9,14 +9,14 @@ use futures_util::future::try_join_all;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::cluster::{Campaign, Cluster};
 use super::conductor_image::{ConductorImage, ROLLUP_CONFIG_PATH};
 use super::container::{Storage, format_log_section};
 use super::image::Image;
-use super::member::Member;
 use super::network::Network;
 use super::node_spec::{NodeCommand, NodeSpec};
-use super::sequencer::{ChainHead, OpNodeCall, Sequencer, SequencerUrls};
+use super::raft_containers::{Campaign, Cluster};
+use super::reported_member::Member;
+use super::sequencer_containers::{ChainHead, OpNodeCall, Sequencer, SequencerUrls};
 use super::timeline::{TimelineEvent, TimelineEventKind};
 use super::{Error, wait_for};
 use crate::payload::Envelope;

@@ -7,7 +7,7 @@ use super::container::{Container, ContainerSpec};
 use super::image::Image;
 use super::network::Network;
 use super::node_spec::{NodeSpec, STORAGE_DIR};
-use super::sequencer::SequencerUrls;
+use super::sequencer_containers::SequencerUrls;
 use super::target::Target;
 use super::{Cause, Error, RPC_PORT, START_TIMEOUT, owned_arguments, poll_until};
 

@@ -7,9 +7,9 @@
 
 mod address_map;
 mod archive;
+mod boot_or_upgrade;
 mod checks;
 mod cleanup;
-mod cluster;
 mod compat;
 mod conductor_cluster;
 mod conductor_image;
@@ -18,18 +18,18 @@ mod docker;
 mod error;
 mod exit;
 mod image;
-mod job;
 mod labels;
-mod member;
 mod network;
-mod node_event;
 mod node_spec;
 mod options;
+mod raft_containers;
+mod raft_node_event;
 mod report;
+mod reported_member;
 mod reseed;
 mod rpc;
 mod run;
-mod sequencer;
+mod sequencer_containers;
 mod settings;
 mod stack;
 mod state_copy;
@@ -41,6 +41,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 pub use address_map::MovedServer;
+pub use boot_or_upgrade::{Job, ParseUpgradeError, Upgrade};
 pub(crate) use checks::CheckKind;
 pub(crate) use cleanup::{remove_abandoned_runs, remove_all};
 #[allow(deprecated)]
@@ -48,7 +49,6 @@ pub use compat::{CallError, Happened, Moment, NoImage, StateCopyError, docker_an
 pub use docker::check_docker;
 pub use error::{Cause, Error};
 pub use image::Image;
-pub use job::{Job, ParseUpgradeError, Upgrade};
 pub use options::{GateOptions, Stack};
 pub(crate) use report::Fault;
 pub use report::{BootedImage, Check, Status, TargetReport};
@@ -65,14 +65,14 @@ use tokio::time::{Instant, sleep};
 /// Building blocks for custom tests: create a [`Network`](testing::Network), and start Raft-only
 /// nodes or op-conductors in it.
 pub mod testing {
-    pub use super::cluster::{Campaign, Cluster};
     #[allow(deprecated)]
     pub use super::compat::{Call, Conductors, Event, Place, Site, Started, State, What};
     pub use super::conductor_cluster::{ConductorCluster, SequencerStart};
     pub use super::conductor_image::ConductorImage;
     pub use super::network::Network;
-    pub use super::node_event::{NodeEvent, NodeEventKind, RaftState};
-    pub use super::sequencer::{ChainHead, OpNodeCall};
+    pub use super::raft_containers::{Campaign, Cluster};
+    pub use super::raft_node_event::{NodeEvent, NodeEventKind, RaftState};
+    pub use super::sequencer_containers::{ChainHead, OpNodeCall};
     pub use super::stack::{Genesis, StackConfig};
 }
 

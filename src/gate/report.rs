@@ -8,8 +8,8 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, TestCaseStatus, TestSuite};
 use serde::Serialize;
 
+use super::boot_or_upgrade::{Job, Upgrade};
 use super::checks::{CheckKind, Direction};
-use super::job::{Job, Upgrade};
 use super::settings::IgnoredSetting;
 use super::state_copy::{StateCopy, describe_finding};
 use super::target::Target;

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
+use super::boot_or_upgrade::Job;
 use super::checks::{
     CheckContext, CheckError, CheckKind, CheckResult, SNAPSHOT_FLAGS, check_state, plan,
 };
@@ -13,13 +14,12 @@ use super::conductor_image::ConductorImage;
 use super::container::Storage;
 use super::docker::check_docker;
 use super::image::{Image, ensure_buildable};
-use super::job::Job;
 use super::labels::Retention;
 use super::network::Network;
 use super::node_spec::NodeSpec;
 use super::options::{GateOptions, Stack};
 use super::report::{BootedImage, Check, Fault, Status, TargetReport};
-use super::sequencer::{ChainHead, Sequencer};
+use super::sequencer_containers::{ChainHead, Sequencer};
 use super::settings::{Selection, Settings};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use super::address_map::{MovedServer, plan_address_changes};
-use super::job::Job;
+use super::boot_or_upgrade::Job;
 use super::node_spec::RaftAddress;
 use super::temp_dirs::create_temp_dir;
 use super::{Error, POLL_INTERVAL, SAMPLE_HEAD};

@@ -5,7 +5,7 @@
 //! the old sequencer is restarted, but only if the new one is known not to be sequencing.
 //!
 //! `initial_state` queries the servers, `preconditions` decides what remains to be done, and
-//! `execution` does it. `status` reports what each server is doing.
+//! `execution` does it. `sequencing_status` reports what each server is doing.
 
 mod compat;
 mod error;
@@ -13,7 +13,7 @@ mod execution;
 mod initial_state;
 pub mod nodes;
 mod preconditions;
-mod status;
+mod sequencing_status;
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub(crate) use initial_state::InitialState;
 use initial_state::Side;
 use nodes::{Block, Conductor, OpNode};
 use preconditions::RemainingWork;
-pub use status::SequencingStatus;
+pub use sequencing_status::SequencingStatus;
 
 /// The pause between two queries while waiting. Gateways limit the number of requests per second.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -7,9 +7,9 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
-use super::discovery::has_namespace;
 use super::endpoint::{Endpoint, Retry};
 use super::error::RpcError;
+use super::identify_program::has_namespace;
 use super::op_node::{Chain, RollupConfig};
 use crate::cluster::{MembersError, MembersFile};
 use crate::raft::Configuration;

@@ -19,10 +19,10 @@ mod block_id;
 mod conductor;
 #[cfg(feature = "gate")]
 mod container_http;
-mod discovery;
 mod endpoint;
 mod error;
 mod execution_client;
+mod identify_program;
 mod jsonrpc;
 mod op_node;
 mod proxy_settings;
@@ -40,12 +40,12 @@ pub use block_id::{BlockId, BlockIdError};
 pub(crate) use conductor::{ConductorClient, ConductorControl, MembershipError};
 #[cfg(feature = "gate")]
 pub(crate) use container_http::send_to_container;
-pub(crate) use discovery::Program;
 pub use endpoint::Endpoint;
 pub(crate) use endpoint::MAX_RESPONSE_LEN;
 pub(crate) use error::truncate_message;
 pub use error::{JsonError, RpcError, TransportError};
 pub(crate) use execution_client::ExecutionClient;
+pub(crate) use identify_program::Program;
 pub(crate) use jsonrpc::{decode_error, decode_object, decode_part, encode_request, keep_null};
 pub use op_node::{Block, Chain};
 pub(crate) use op_node::{OpNodeClient, OpNodeControl, PeerInfo, StartRejection};

@@ -6,9 +6,9 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::json;
 
-use super::discovery::has_namespace;
 use super::endpoint::{Endpoint, Retry};
 use super::error::RpcError;
+use super::identify_program::has_namespace;
 use crate::payload::Hash;
 
 /// A block number that no chain has reached.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::gate::job::Job;
+use crate::gate::boot_or_upgrade::Job;
 use crate::gate::options::{GateOptions, Stack};
 
 /// The direction in which servers are replaced.

@@ -3,8 +3,8 @@
 mod block;
 mod final_state;
 mod health;
+mod isolated_load;
 mod kind;
-mod own_log;
 mod restart;
 mod start;
 mod state;
@@ -20,11 +20,11 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 pub(super) use upgrade::SNAPSHOT_FLAGS;
 
-use super::cluster::{Campaign, UnexpectedExit};
+use super::boot_or_upgrade::Job;
 use super::conductor_cluster::ConductorCluster;
 use super::conductor_image::ConductorImage;
-use super::job::Job;
 use super::options::GateOptions;
+use super::raft_containers::{Campaign, UnexpectedExit};
 use super::state_copy::StateCopy;
 use super::{Error, poll_until};
 use crate::payload::Head;

@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::state::membership_warning;
 use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, fail};
-use crate::gate::member::Member;
+use crate::gate::reported_member::Member;
 use crate::raft::Configuration;
 
 impl CheckContext<'_> {

@@ -18,7 +18,7 @@ use self::geth_rpc::{fetch_block, fetch_enode_url, fetch_genesis_hash, fetch_lat
 use super::container::{Container, ContainerSpec, DataDir, Storage};
 use super::image::{Image, StackImages};
 use super::network::Network;
-use super::sequencer::Sequencer;
+use super::sequencer_containers::Sequencer;
 use super::temp_dirs::create_temp_dir;
 use super::{Error, OnProgress, RPC_PORT, START_TIMEOUT, owned_arguments, wait_for};
 use crate::head::UnsafeHead;

@@ -14,7 +14,7 @@ use crate::gate::conductor_image::{ConductorImage, ROLLUP_CONFIG_PATH};
 use crate::gate::container::Storage;
 use crate::gate::network::Network;
 use crate::gate::node_spec::{NodeCommand, NodeSpec, RaftAddress};
-use crate::gate::sequencer::{ChainHead, Sequencer, SequencerUrls};
+use crate::gate::sequencer_containers::{ChainHead, Sequencer, SequencerUrls};
 use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Error, Image, poll_until};
 use crate::report::with_sources;

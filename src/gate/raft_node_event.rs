@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::member::Member;
+use super::reported_member::Member;
 use crate::raft::Server;
 
 /// The role of a Raft node.

@@ -16,8 +16,8 @@ use super::container::{
 use super::exit::{self, Shutdown};
 use super::image::Image;
 use super::network::Network;
-use super::node_event::NodeEvent;
 use super::node_spec::{DEFAULT_RAFT_PORT, NodeCommand, NodeSpec, STORAGE_DIR};
+use super::raft_node_event::NodeEvent;
 use super::timeline::{TimelineEvent, TimelineEventKind, parse_raft_state_change};
 use super::{Error, START_TIMEOUT, lock, owned_arguments, wait_for};
 
