@@ -49,9 +49,11 @@ struct BlockBody {
 
 /// Decodes any of the supported JSON documents, or a batch response that contains exactly one.
 pub(super) fn decode_envelope(json: &[u8]) -> Result<Envelope, Error> {
-    if let Ok([response]) = serde_json::from_slice::<[&RawValue; 1]>(json) {
-        return decode_envelope(response.get().as_bytes());
-    }
+    // Only one array is unwrapped. serde_json does not limit the nesting depth of a `RawValue`.
+    let json = match serde_json::from_slice::<[&RawValue; 1]>(json) {
+        Ok([response]) => response.get().as_bytes(),
+        Err(_) => json,
+    };
 
     let outline: Outline<'_> = decode_object(json)?;
     if let Some(error) = outline.error {

@@ -243,6 +243,18 @@ mod tests {
     }
 
     #[test]
+    fn batch_is_unwrapped_but_nested_arrays_are_rejected() {
+        let block = read_vector("v3.block.json");
+        assert!(decode_file(format!("[{block}]").as_bytes()).is_ok());
+
+        for depth in [2, 100_000] {
+            let nested = format!("{}{block}{}", "[".repeat(depth), "]".repeat(depth));
+            let error = decode_file(nested.as_bytes()).unwrap_err();
+            assert!(matches!(error, Error::Json(JsonError::Unknown)), "{error}");
+        }
+    }
+
+    #[test]
     fn block_with_only_transaction_hashes_is_rejected() {
         let mut block: Value = serde_json::from_str(&read_vector("v3.block.json")).unwrap();
         block["transactions"] = json!([block["transactions"][0]["hash"]]);
