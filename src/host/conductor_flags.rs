@@ -28,7 +28,7 @@ impl ConductorFlags {
     /// variables.
     ///
     /// As in urfave/cli, an argument overrides its environment variable, and an empty variable
-    /// counts as unset.
+    /// counts as unset. If a variable is repeated, its first value counts, as in Go's `os.Getenv`.
     pub(super) fn parse<'a>(
         args: impl IntoIterator<Item = &'a str>,
         env_vars: impl IntoIterator<Item = (&'a str, &'a str)>,

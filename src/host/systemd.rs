@@ -1,5 +1,6 @@
 //! Finds the systemd services that would start an op-conductor.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::Path;
 use std::time::Duration;
@@ -31,7 +32,7 @@ pub(super) fn conductor_services() -> Vec<ConductorService> {
     output.split("\n\n").filter_map(parse_service).collect()
 }
 
-/// Parses what `systemctl show` prints for one unit, and reads the unit's environment file.
+/// Parses what `systemctl show` prints for one unit, and reads the unit's environment files.
 ///
 /// Returns `None` if the unit is not a loaded service, or if its server id or storage directory is
 /// unknown.
@@ -45,15 +46,8 @@ fn parse_service(unit: &str) -> Option<ConductorService> {
     let (_, command) = property(unit, "ExecStart")?.split_once("argv[]=")?;
     let args = command.split(" ; ").next()?.split_whitespace().skip(1);
 
-    let env_file = read_environment_file(unit).unwrap_or_default();
-    let env_vars = property(unit, "Environment")
-        .unwrap_or_default()
-        .split_whitespace()
-        .chain(env_file.lines())
-        .filter_map(|assignment| assignment.split_once('='))
-        .map(|(name, value)| (name.trim_matches('"'), value.trim_matches('"')));
-
-    let flags = ConductorFlags::parse(args, env_vars);
+    let env_files = read_environment_files(unit);
+    let flags = ConductorFlags::parse(args, effective_environment(unit, &env_files));
     for required_flag in ["raft.server.id", "raft.storage.dir"] {
         // Variables are not expanded here, so a value that refers to one is unknown.
         if flags.get(required_flag)?.contains('$') {
@@ -69,20 +63,49 @@ fn parse_service(unit: &str) -> Option<ConductorService> {
     })
 }
 
-/// Reads the first environment file of a unit, which is listed as `PATH (ignore_errors=no)`.
-fn read_environment_file(unit: &str) -> Option<String> {
-    let path = property(unit, "EnvironmentFiles")?.split(" (").next()?;
-    read_file_with_timeout(Path::new(path), TIMEOUT).ok()
+/// Returns the content of a unit's environment files, in order. Unreadable files are skipped.
+fn read_environment_files(unit: &str) -> Vec<String> {
+    // Each file has its own line of the form `EnvironmentFiles=PATH (ignore_errors=no)`.
+    property_values(unit, "EnvironmentFiles")
+        .filter_map(|value| value.split(" (").next())
+        .filter_map(|path| read_file_with_timeout(Path::new(path), TIMEOUT).ok())
+        .collect()
 }
 
-/// Returns the value in the line `NAME=VALUE` of a unit's properties.
-fn property<'a>(unit: &'a str, name: &str) -> Option<&'a str> {
+/// Returns the environment variables that systemd passes to a service, by name.
+///
+/// The environment files override `Environment=`, and a later assignment overrides an earlier one,
+/// even with an empty value. (systemd.exec(5))
+fn effective_environment<'a>(unit: &'a str, env_files: &'a [String]) -> BTreeMap<&'a str, &'a str> {
+    let from_unit = property(unit, "Environment")
+        .unwrap_or_default()
+        .split_whitespace();
+    let from_files = env_files.iter().flat_map(|content| content.lines());
+
+    let mut environment = BTreeMap::new();
+    for assignment in from_unit.chain(from_files) {
+        if let Some((name, value)) = assignment.split_once('=') {
+            environment.insert(name.trim_matches('"'), value.trim_matches('"'));
+        }
+    }
+    environment
+}
+
+/// Returns the value in the first line `NAME=VALUE` of a unit's properties.
+fn property<'a>(unit: &'a str, name: &'static str) -> Option<&'a str> {
+    property_values(unit, name).next()
+}
+
+/// Returns the value in each line `NAME=VALUE` of a unit's properties.
+fn property_values<'a>(unit: &'a str, name: &'static str) -> impl Iterator<Item = &'a str> {
     unit.lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
+        .filter_map(move |line| line.strip_prefix(name)?.strip_prefix('='))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     const UNIT: &str = "\
@@ -103,6 +126,30 @@ ExecStart={ path=/bin/op-conductor ; argv[]=/bin/op-conductor --raft.storage.dir
     #[test]
     fn service_with_a_variable_in_its_storage_directory_is_ignored() {
         assert!(parse_service(&UNIT.replace("/data", "$DATA")).is_none());
+    }
+
+    #[test]
+    fn last_assignment_in_the_environment_files_wins() {
+        let mut unit = UNIT.to_owned();
+        let directory = tempfile::tempdir().unwrap();
+        let first = directory.path().join("first.env");
+        let second = directory.path().join("second.env");
+        let first_lines = [
+            "OP_CONDUCTOR_RAFT_SERVER_ID=n2",
+            "OP_CONDUCTOR_RAFT_SERVER_ID=n3",
+            "OP_CONDUCTOR_RPC_PORT=1",
+            "OP_CONDUCTOR_NETWORK=op",
+        ];
+        fs::write(&first, first_lines.join("\n")).unwrap();
+        fs::write(&second, "OP_CONDUCTOR_RPC_PORT=2\nOP_CONDUCTOR_NETWORK=\n").unwrap();
+        for path in [first, second] {
+            unit += &format!("\nEnvironmentFiles={} (ignore_errors=no)", path.display());
+        }
+
+        let flags = parse_service(&unit).unwrap().flags;
+        assert_eq!(flags.get("raft.server.id"), Some("n3"));
+        assert_eq!(flags.get("rpc.port"), Some("2"));
+        assert_eq!(flags.get("network"), None);
     }
 
     #[test]
