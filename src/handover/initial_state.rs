@@ -69,8 +69,8 @@ pub(super) struct ConductorState {
     pub(super) leader_id: String,
     pub(super) is_paused: bool,
     pub(super) is_healthy: bool,
-    /// The members of its cluster, or `None` if the response has an unknown format.
-    pub(super) members: Option<Configuration>,
+    /// The members of its cluster. There are none if it has not joined a cluster.
+    pub(super) members: Configuration,
     /// The chain of its op-node. Only a leader reports it.
     pub(super) chain: Option<Chain>,
     /// Whether its op-node is known to be an active sequencer. Only a leader reports it.
@@ -231,7 +231,7 @@ fn query_conductor(conductor: &Conductor) -> Result<ConductorState, RpcError> {
     let leader_id = client.leader_id()?.unwrap_or_default();
     let is_paused = client.is_paused()?;
     let is_healthy = client.is_sequencer_healthy()?;
-    let members = client.members_if_listed()?;
+    let members = client.unvalidated_members()?;
     let proxied_chain = client.proxied_chain().ok();
 
     Ok(ConductorState {

@@ -4,7 +4,6 @@
 use super::Error;
 use super::error::start_hint;
 use super::initial_state::{ConductorState, InitialState, OpNodeState, Side};
-use crate::raft::Configuration;
 use crate::rpc::StartRejection;
 
 /// The part of a handover that remains to be done.
@@ -203,10 +202,10 @@ fn check_single_leader(cluster: &[&ConductorState]) -> Result<(), Error> {
 /// Checks that every member of the old cluster is listed. One that is left out is not paused, and
 /// could start a second sequencer.
 fn check_all_members_listed(old_cluster: &[&ConductorState]) -> Result<(), Error> {
-    let members = old_cluster
-        .first()
-        .and_then(|conductor| conductor.members.as_ref());
-    let member_count = members.map_or(0, |members| members.servers.len());
+    let Some(first) = old_cluster.first() else {
+        return Ok(());
+    };
+    let member_count = first.members.servers.len();
     if old_cluster.len() < member_count {
         return Err(Error::NotAll {
             all: member_count,
@@ -243,7 +242,7 @@ fn check_cluster_can_commit(cluster: &[&ConductorState], work: RemainingWork) ->
         });
     }
 
-    let quorum = first.members.as_ref().map_or(1, Configuration::quorum);
+    let quorum = first.members.quorum();
     if cluster.len() < quorum {
         return Err(Error::NoQuorum {
             quorum,
@@ -304,7 +303,7 @@ mod tests {
             leader_id: leader_id.to_owned(),
             is_paused: true,
             is_healthy: true,
-            members: Some(members.collect()),
+            members: members.collect(),
             chain: None,
             has_active_sequencer: false,
             execution_client_error: None,

@@ -12,7 +12,7 @@ use super::error::RpcError;
 use super::identify_program::has_namespace;
 use super::op_node::{Chain, RollupConfig};
 use crate::cluster::{MembersError, MembersFile};
-use crate::raft::Configuration;
+use crate::raft::{Configuration, Server, Suffrage};
 
 /// Part of a follower's error for a proxied call. (op-conductor/rpc/api.go ErrNotLeader)
 const NOT_LEADER_MESSAGE: &str = "non-leader";
@@ -21,6 +21,37 @@ const NOT_LEADER_MESSAGE: &str = "non-leader";
 #[derive(Deserialize)]
 struct Leader {
     id: String,
+}
+
+/// The result of `conductor_clusterMembership`.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected a list of members")]
+enum Membership {
+    /// Older releases return only the list.
+    List(Vec<ServerInfo>),
+    Versioned {
+        /// The key is required, but Go encodes an empty list as `null`.
+        #[serde(deserialize_with = "Option::deserialize")]
+        servers: Option<Vec<ServerInfo>>,
+    },
+}
+
+/// A member in the result of `conductor_clusterMembership`.
+#[derive(Deserialize)]
+struct ServerInfo {
+    id: String,
+    addr: String,
+    suffrage: u8,
+}
+
+impl From<ServerInfo> for Server {
+    fn from(info: ServerInfo) -> Server {
+        Server {
+            suffrage: Suffrage::from_byte(info.suffrage),
+            id: info.id,
+            address: info.addr,
+        }
+    }
 }
 
 /// The reason why an op-conductor did not report the members of a cluster.
@@ -75,7 +106,7 @@ impl ConductorClient {
         Ok(leader.map(|leader| leader.id))
     }
 
-    /// Returns the members of the cluster, or the precise reason why they are unknown.
+    /// Returns the members of the cluster if they are valid, or else the precise reason.
     pub(crate) fn members(&self) -> Result<Configuration, MembershipError> {
         let body = self
             .endpoint
@@ -91,11 +122,14 @@ impl ConductorClient {
         })
     }
 
-    /// Returns the members of the cluster, or `None` if the call succeeds but its result is not a
-    /// list of members.
-    pub(crate) fn members_if_listed(&self) -> Result<Option<Configuration>, RpcError> {
-        let result: Value = self.call("conductor_clusterMembership")?;
-        Ok(parse_members(&result.to_string()).ok())
+    /// Returns the members of the cluster without validating them, because Raft counts a member
+    /// whatever its address is. The list is empty if op-conductor has not joined a cluster.
+    pub(crate) fn unvalidated_members(&self) -> Result<Configuration, RpcError> {
+        let servers = match self.call::<Membership>("conductor_clusterMembership")? {
+            Membership::List(servers) => servers,
+            Membership::Versioned { servers } => servers.unwrap_or_default(),
+        };
+        Ok(servers.into_iter().map(Server::from).collect())
     }
 
     /// Returns the chain of op-conductor's op-node. The call fails on a follower, and with
@@ -176,7 +210,7 @@ impl ConductorControl {
     }
 }
 
-/// Parses a response of `conductor_clusterMembership`, or only its result.
+/// Parses a response of `conductor_clusterMembership`, and validates the members.
 fn parse_members(json: &str) -> Result<Configuration, MembersError> {
     let servers = MembersFile::parse(json)?.list_of(&[])?.servers.clone();
     Ok(Configuration { servers })

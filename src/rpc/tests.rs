@@ -597,6 +597,31 @@ fn connection_is_reused_for_the_next_call() {
     server.into_request();
 }
 
+/// Queries the members from an op-conductor that responds with `result`, and counts them.
+fn count_members(result: &str) -> Result<usize, RpcError> {
+    let server = MockServer::responding(result_response(result));
+    let client = ConductorClient::new(server.endpoint(), LONG_TIMEOUT);
+    Ok(client.unvalidated_members()?.servers.len())
+}
+
+#[test]
+fn member_with_an_invalid_address_is_counted() {
+    let list = r#"[{"id":"a","addr":"a:1","suffrage":0},{"id":"b","addr":"b","suffrage":0}]"#;
+    assert_eq!(count_members(list).unwrap(), 2);
+    assert_eq!(
+        count_members(&format!(r#"{{"servers":{list},"version":1}}"#)).unwrap(),
+        2
+    );
+    assert_eq!(count_members(r#"{"servers":null,"version":0}"#).unwrap(), 0);
+}
+
+#[test]
+fn membership_in_an_unknown_format_is_an_error() {
+    for result in ["null", "{}", r#"{"servers":[{"name":"a"}]}"#] {
+        assert!(count_members(result).is_err(), "{result}");
+    }
+}
+
 /// Returns a response to [`Batch::Conductor`] in which `conductor_leader` is true.
 fn leader_batch_response() -> String {
     http_response("200 OK", r#"[{"jsonrpc":"2.0","id":1,"result":true}]"#)
