@@ -12,18 +12,25 @@ use crate::rpc::{RpcError, StartRejection, encode_request};
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what the fields are")]
 pub enum Cause {
+    /// The watcher cancelled the handover.
     #[error("the command was interrupted by a signal")]
     Interrupted,
+    /// An RPC call failed.
     #[error(transparent)]
     Rpc(#[from] RpcError),
+    /// The op-node at `url` is not in sync, so it cannot start sequencing on `block`.
     #[error("{url} has not received block {block}")]
     Behind { url: String, block: Hash },
+    /// The unsafe head of the op-node at `url` did not advance within the timeout.
     #[error("{url} is not producing blocks")]
     NoBlock { url: String },
+    /// The new sequencer at `url` produces blocks, but the old op-node does not receive them.
     #[error("the other op-node does not receive the blocks that {url} produces")]
     Unpublished { url: String },
+    /// The op-conductor at `url` did not report a healthy sequencer within the timeout.
     #[error("op-conductor at {url} reports its sequencer as unhealthy")]
     Unhealthy { url: String },
+    /// The op-node at `url` runs without `--sequencer.enabled`.
     #[error("sequencing is not enabled on {url}")]
     NotEnabled { url: String },
     /// The new sequencer may still be active, but it cannot publish blocks.
@@ -32,6 +39,10 @@ pub enum Cause {
 }
 
 impl Cause {
+    fn is_interruption(&self) -> bool {
+        matches!(self, Cause::Interrupted)
+    }
+
     /// Returns the next step after this failure, when the old sequencer is active.
     fn hint(&self) -> &'static str {
         match self {
@@ -87,7 +98,8 @@ pub enum Error {
     OtherSequencer,
     /// Both op-nodes use an op-conductor, and only one cluster is listed.
     BothHaveConductor,
-    /// As `BothHaveConductor`, and neither op-node is sequencing.
+    /// Both op-nodes use an op-conductor, only one cluster is listed, and neither op-node is
+    /// sequencing. `from` is the URL of the old op-node.
     BothWait { from: String },
     /// op-conductors are listed, but neither op-node uses one.
     NoneHasConductor,
@@ -99,9 +111,9 @@ pub enum Error {
     NotLeader { url: String, leader: String },
     /// An op-conductor does not follow the leader.
     OtherLeader { url: String, leader: String },
-    /// Fewer op-conductors are listed than a quorum.
+    /// Only `given` op-conductors of a cluster are listed, which is less than its `quorum`.
     NoQuorum { quorum: usize, given: usize },
-    /// Not all op-conductors of the old cluster are listed.
+    /// The old cluster has `all` members, but only `given` of their op-conductors are listed.
     NotAll { all: usize, given: usize },
     /// An op-conductor reports its sequencer as unhealthy.
     Unhealthy { url: String },
@@ -110,11 +122,11 @@ pub enum Error {
     NoClient { cause: String },
     /// The new op-node rejected a trial start, which has no effect.
     NoStart { url: String, cause: String },
-    /// The handover was aborted before the old sequencer was stopped.
+    /// The handover was aborted before the old sequencer, at `url`, was stopped.
     Kept { url: String, cause: Box<Cause> },
     /// Another process stopped the old sequencer during the handover.
     StoppedElsewhere { url: String },
-    /// The handover was rolled back, and the old sequencer is active again.
+    /// The handover was rolled back, and the old sequencer, at `url`, is active again.
     Returned { url: String, cause: Box<Cause> },
     /// The sequencer at `url` does not report its state and cannot be fenced, so `other` was not
     /// started. It can be started manually on `block`.
@@ -135,8 +147,8 @@ pub enum Error {
         last: Box<Cause>,
         cause: Box<Cause>,
     },
-    /// The new sequencer's blocks could not be confirmed. It was left active, because its
-    /// op-conductor is not paused and would restart it.
+    /// The new sequencer, at `url`, was active already, but its blocks could not be confirmed. It
+    /// was left active, because its op-conductor is not paused and would restart it.
     Silent { url: String, cause: Box<Cause> },
     /// The new sequencer is active, but its op-conductors may still be paused, or those of the old
     /// sequencer may not be.
@@ -177,16 +189,21 @@ impl Error {
         )
     }
 
-    /// Returns whether the watcher interrupted the handover, and the sequencer that was active
-    /// before is still active.
+    /// Returns whether the watcher interrupted the handover, and the sequencer that was active when
+    /// the handover began is active now.
     pub fn is_interrupted(&self) -> bool {
-        let (Error::Kept { cause, .. }
-        | Error::Returned { cause, .. }
-        | Error::Silent { cause, .. }) = self
-        else {
-            return false;
-        };
-        matches!(**cause, Cause::Interrupted)
+        match self {
+            // The old sequencer was never stopped, or has been restarted.
+            Error::Kept { cause, .. } | Error::Returned { cause, .. } => cause.is_interruption(),
+            // The new sequencer was active from the beginning, and was left active.
+            Error::Silent { cause, .. } => cause.is_interruption(),
+            _ => false,
+        }
+    }
+
+    /// Returns whether a failed handover has left the old sequencer active.
+    pub(super) fn left_old_sequencer_active(&self) -> bool {
+        matches!(self, Error::Kept { .. } | Error::Returned { .. })
     }
 
     /// Returns the operator's next step. The result is never `None`.
@@ -196,7 +213,33 @@ impl Error {
 
     /// Returns what happened, without the hint.
     pub(crate) fn message(&self) -> String {
-        let failed_check = match self {
+        let description = self.description();
+        if self.may_have_changed_servers() {
+            description
+        } else {
+            format!("{description} (nothing was changed)")
+        }
+    }
+
+    /// Returns whether the error occurred after all preconditions were met, when the handover may
+    /// have paused an op-conductor, or stopped or started a sequencer.
+    fn may_have_changed_servers(&self) -> bool {
+        matches!(
+            self,
+            Error::Kept { .. }
+                | Error::StoppedElsewhere { .. }
+                | Error::Returned { .. }
+                | Error::Unclear { .. }
+                | Error::Stuck { .. }
+                | Error::Halted { .. }
+                | Error::Silent { .. }
+                | Error::Paused { .. }
+        )
+    }
+
+    /// Returns the sentence that describes this error.
+    fn description(&self) -> String {
+        match self {
             Error::Node { cause } => format!("cannot query op-node: {cause}"),
             Error::Conductor { cause } => format!("cannot query op-conductor: {cause}"),
             Error::NoMethod { cause, .. } => format!("op-node rejected a required RPC method: {cause}"),
@@ -239,44 +282,41 @@ impl Error {
             Error::Unhealthy { url } => format!("op-conductor at {url} reports its sequencer as unhealthy"),
             Error::NoClient { cause } => format!("op-conductor cannot query its execution client: {cause}"),
             Error::NoStart { url, cause } => format!("{url} cannot start sequencing: {cause}"),
-
-            // The remaining errors occur after the checks, when the handover may have changed something.
             Error::Kept { url, cause } => {
-                return format!("the handover failed, and {url} is still the active sequencer: {cause}");
+                format!("the handover failed, and {url} is still the active sequencer: {cause}")
             }
             Error::StoppedElsewhere { url } => {
-                return format!(
+                format!(
                     "another process stopped the sequencer at {url}, so this command did not start a sequencer"
-                );
+                )
             }
             Error::Returned { url, cause } => {
-                return format!("the handover was rolled back, and {url} is the active sequencer again: {cause}");
+                format!("the handover was rolled back, and {url} is the active sequencer again: {cause}")
             }
             Error::Unclear { url, cause, .. } => {
-                return format!(
+                format!(
                     "cannot determine whether {url} is sequencing, so the other sequencer was not started: {cause}"
-                );
+                )
             }
             Error::Stuck { url, cause } => {
-                return format!(
+                format!(
                     "the sequencer at {url} was started, but it produces no blocks and cannot be stopped: {cause}"
-                );
+                )
             }
             Error::Halted { url, last, cause, .. } => {
-                return format!(
+                format!(
                     "there is no active sequencer. The handover failed ({cause}), and the old sequencer at {url} could not be restarted ({last})"
-                );
+                )
             }
             Error::Silent { url, cause } => {
-                return format!(
+                format!(
                     "{url} remains the active sequencer because op-conductor manages it, but the handover could not be confirmed: {cause}"
-                );
+                )
             }
             Error::Paused { url, cause } => {
-                return format!("{url} is the active sequencer, but the handover is incomplete: {cause}");
+                format!("{url} is the active sequencer, but the handover is incomplete: {cause}")
             }
-        };
-        format!("{failed_check} (nothing was changed)")
+        }
     }
 
     /// Returns what the operator should do next. Every error has a next step.

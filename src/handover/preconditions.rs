@@ -31,6 +31,7 @@ impl InitialState {
         check_single_leader(&new_cluster)?;
         self.check_conductors_match_op_nodes(&old_cluster, work)?;
 
+        // The leader of the new cluster may manage another op-node than `to`.
         if work == RemainingWork::StopAndStart
             && let Some(conductor) = new_cluster
                 .iter()
@@ -42,8 +43,10 @@ impl InitialState {
             });
         }
         if work != RemainingWork::Confirm {
+            // Only a move between two clusters requires every old member. A rollback to a single
+            // sequencer must be possible while a member is down.
             if self.to.has_conductor {
-                check_all_members_listed(&old_cluster)?;
+                check_no_member_is_omitted(&old_cluster)?;
             }
             check_cluster_can_commit(&old_cluster, work)?;
         }
@@ -199,9 +202,9 @@ fn check_single_leader(cluster: &[&ConductorState]) -> Result<(), Error> {
     }
 }
 
-/// Checks that every member of the old cluster is listed. One that is left out is not paused, and
-/// could start a second sequencer.
-fn check_all_members_listed(old_cluster: &[&ConductorState]) -> Result<(), Error> {
+/// Checks that as many op-conductors of the old cluster are listed as it has members. One that is
+/// left out is not paused, and could start a second sequencer.
+fn check_no_member_is_omitted(old_cluster: &[&ConductorState]) -> Result<(), Error> {
     let Some(first) = old_cluster.first() else {
         return Ok(());
     };

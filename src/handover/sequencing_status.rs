@@ -21,20 +21,15 @@ impl SequencingStatus {
     pub fn query(nodes: &Nodes) -> SequencingStatus {
         let unsafe_head = highest_unsafe_head(nodes);
 
-        let op_nodes = [&nodes.from, &nodes.to];
         let mut servers = Vec::new();
-        for node in op_nodes {
+        for node in [&nodes.from, &nodes.to] {
             servers.push((node.to_string(), describe_op_node(node)));
         }
         for conductor in &nodes.conductors {
             servers.push((conductor.to_string(), describe_conductor(conductor)));
         }
 
-        let block_seconds = op_nodes
-            .iter()
-            .find_map(|node| node.client().chain().ok())
-            .map_or(0, |chain| chain.block_seconds);
-        let timeout = Duration::from_secs(block_seconds) * 2;
+        let timeout = query_block_time(nodes).unwrap_or(Duration::ZERO) * 2;
         let chain =
             unsafe_head.map(|number| (number, wait_for_block_after(nodes, number, timeout)));
         SequencingStatus { servers, chain }
@@ -42,14 +37,24 @@ impl SequencingStatus {
 
     /// Returns a sentence that says whether the chain is producing blocks.
     pub fn summary(&self) -> String {
-        match self.chain {
-            Some((block, true)) => format!("The chain is producing blocks (unsafe head {block})."),
-            Some((block, false)) => format!("The chain is HALTED at block {block}."),
-            None => {
-                "Both op-nodes are unreachable. If they are running, check the network.".to_owned()
-            }
+        let Some((unsafe_head, is_producing)) = self.chain else {
+            return "Both op-nodes are unreachable. If they are running, check the network."
+                .to_owned();
+        };
+        if is_producing {
+            format!("The chain is producing blocks (unsafe head {unsafe_head}).")
+        } else {
+            format!("The chain is HALTED at block {unsafe_head}.")
         }
     }
+}
+
+/// Returns the block time that either op-node reports.
+fn query_block_time(nodes: &Nodes) -> Option<Duration> {
+    let chain = [&nodes.from, &nodes.to]
+        .iter()
+        .find_map(|node| node.client().chain().ok())?;
+    Some(Duration::from_secs(chain.block_seconds))
 }
 
 /// Returns the highest block number that either op-node reports.

@@ -11,7 +11,7 @@ use std::fmt::Display;
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime};
 
-use sequencer::{SequencerState, StartError};
+use sequencer::{SequencerState, StartError, StartPoint};
 
 use super::initial_state::{InitialState, Side};
 use super::nodes::Block;
@@ -83,7 +83,7 @@ impl Handover<'_> {
 
         let switch = match self.switch_sequencer(work) {
             Ok(switch) => switch,
-            Err(error @ (Error::Kept { .. } | Error::Returned { .. })) => {
+            Err(error) if error.left_old_sequencer_active() => {
                 self.resume_old_cluster(&paused);
                 return Err(error);
             }
@@ -189,7 +189,7 @@ impl Handover<'_> {
                     });
                 }
                 SequencerState::Stopped => {
-                    return Err(self.restart_old_sequencer(None, error.into()));
+                    return Err(self.restart_old_sequencer(StartPoint::OwnHead, error.into()));
                 }
                 SequencerState::Unknown => {
                     return Err(self.unknown_state_error(Side::Old, latest.hash, error.into()));
@@ -246,14 +246,14 @@ impl Handover<'_> {
         last_hash: Hash,
         latest: ObservedBlock,
     ) -> Result<ObservedBlock, Error> {
-        match self.start_when_synced(Side::New, Some(last_hash)) {
+        match self.start_when_synced(Side::New, StartPoint::Block(last_hash)) {
             Ok(parent) if parent.block == latest.block => Ok(latest),
             Ok(parent) => Ok(parent),
             Err(StartError::NotStarted(cause)) => {
-                Err(self.restart_old_sequencer(Some(last_hash), cause))
+                Err(self.restart_old_sequencer(StartPoint::Block(last_hash), cause))
             }
             Err(StartError::StateUnknown(cause)) => {
-                Err(self.fence_and_roll_back(latest.block, cause, SequencerState::Unknown))
+                Err(self.roll_back_without_stopping(latest.block, cause, SequencerState::Unknown))
             }
         }
     }

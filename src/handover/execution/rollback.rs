@@ -1,14 +1,15 @@
 //! Returns sequencing to the old op-node after a failure, without ever letting two sequencers
 //! publish blocks.
 //!
-//! Each function returns the error that describes the resulting state. Its `cause` parameter is the
-//! original failure.
+//! A handover that needs a rollback has failed, even if the rollback succeeds. The methods
+//! therefore return the error that describes the resulting state. Their `cause` is the original
+//! failure.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::Handover;
-use super::sequencer::{SequencerState, StartError};
+use super::sequencer::{SequencerState, StartError, StartPoint};
 use crate::handover::initial_state::Side;
 use crate::handover::nodes::Block;
 use crate::handover::{Cause, Error, Nodes, POLL_INTERVAL};
@@ -46,16 +47,21 @@ impl Handover<'_> {
         let deadline = Instant::now() + self.timeouts.takeover;
         loop {
             let error = match self.try_stop(to) {
-                Ok(last_hash) => return self.restart_old_sequencer(Some(last_hash), cause),
+                Ok(last_hash) => {
+                    return self.restart_old_sequencer(StartPoint::Block(last_hash), cause);
+                }
                 Err(error) => error,
             };
             match self.state_after_failed_call(to, &error, SequencerState::Stopped) {
                 SequencerState::Stopped => {
-                    let last_hash = to.client().unsafe_head().ok().map(|head| head.hash);
-                    return self.restart_old_sequencer(last_hash, cause);
+                    let start_point = match to.client().unsafe_head() {
+                        Ok(new_head) => StartPoint::Block(new_head.hash),
+                        Err(_) => StartPoint::OwnHead,
+                    };
+                    return self.restart_old_sequencer(start_point, cause);
                 }
                 SequencerState::Active if Instant::now() < deadline => sleep(POLL_INTERVAL),
-                state => return self.fence_and_roll_back(last_old_block, cause, state),
+                state => return self.roll_back_without_stopping(last_old_block, cause, state),
             }
         }
     }
@@ -63,8 +69,9 @@ impl Handover<'_> {
     /// Rolls back although the new sequencer, which is in `new_state`, cannot be stopped by a call.
     ///
     /// The old sequencer is restarted only if the new one can be prevented from publishing blocks,
-    /// or has exited.
-    pub(super) fn fence_and_roll_back(
+    /// or has exited. Otherwise the error tells the operator on which block to start it, which is
+    /// `last_old_block` if the old op-node does not respond.
+    pub(super) fn roll_back_without_stopping(
         &self,
         last_old_block: Block,
         cause: Cause,
@@ -73,14 +80,14 @@ impl Handover<'_> {
         let Nodes { from, to, .. } = self.nodes;
         if self.fence_new_sequencer() {
             return self.restart_old_sequencer(
-                None,
+                StartPoint::OwnHead,
                 Cause::Fenced {
                     cause: cause.into(),
                 },
             );
         }
         if self.has_new_op_node_exited() {
-            return self.restart_old_sequencer(None, cause);
+            return self.restart_old_sequencer(StartPoint::OwnHead, cause);
         }
 
         if new_state == SequencerState::Unknown {
@@ -99,39 +106,44 @@ impl Handover<'_> {
     /// op-node closes its RPC server before it stops sequencing. It must therefore refuse
     /// connections twice, two block times apart, with no new block in between.
     fn has_new_op_node_exited(&self) -> bool {
-        let Some(head_before) = self.old_head_if_new_node_refuses() else {
+        let old_node = self.nodes.from.client();
+        let Ok(head_before) = old_node.unsafe_head() else {
             return false;
         };
+        if !self.new_op_node_refuses_connections() {
+            return false;
+        }
+
         sleep(self.block_time() * 2);
-        self.old_head_if_new_node_refuses() == Some(head_before)
+        let Ok(head_after) = old_node.unsafe_head() else {
+            return false;
+        };
+        self.new_op_node_refuses_connections() && head_after == head_before
     }
 
-    /// Returns the old op-node's unsafe head, if the new op-node's own host refuses connections.
-    fn old_head_if_new_node_refuses(&self) -> Option<Block> {
-        let Nodes { from, to, .. } = self.nodes;
-        let head = from.client().unsafe_head().ok()?;
-        let is_refused = self.initial.to.is_reached_directly
-            && to
-                .client()
-                .is_sequencer_active()
-                .is_err_and(|error| error.is_connection_refused());
-        is_refused.then_some(head)
+    /// Returns whether the new op-node's own host, and not a gateway, refuses a connection.
+    fn new_op_node_refuses_connections(&self) -> bool {
+        if !self.initial.to.is_reached_directly {
+            return false;
+        }
+        let response = self.nodes.to.client().is_sequencer_active();
+        response.is_err_and(|error| error.is_connection_refused())
     }
 
-    /// Restarts the old sequencer, preferably on the block `last_hash`, and otherwise on its own
-    /// unsafe head. The caller must know that the new sequencer publishes no blocks.
-    pub(super) fn restart_old_sequencer(&self, last_hash: Option<Hash>, cause: Cause) -> Error {
+    /// Restarts the old sequencer on `preferred_start`, or on its own unsafe head if it does not
+    /// receive that block. The caller must know that the new sequencer publishes no blocks.
+    pub(super) fn restart_old_sequencer(&self, preferred_start: StartPoint, cause: Cause) -> Error {
         let from = &self.nodes.from;
         // An unpublished block exists only on the new op-node, so waiting for it is pointless.
-        let last_hash = if matches!(cause, Cause::Unpublished { .. }) {
-            None
+        let start_point = if matches!(cause, Cause::Unpublished { .. }) {
+            StartPoint::OwnHead
         } else {
-            last_hash
+            preferred_start
         };
 
-        let mut result = self.start_when_synced(Side::Old, last_hash);
+        let mut result = self.start_when_synced(Side::Old, start_point);
         if matches!(result, Err(StartError::NotStarted(Cause::Behind { .. }))) {
-            result = self.start_when_synced(Side::Old, None);
+            result = self.start_when_synced(Side::Old, StartPoint::OwnHead);
         }
 
         match result {
@@ -144,25 +156,28 @@ impl Handover<'_> {
             }
             Err(StartError::NotStarted(restart_cause)) => Error::Halted {
                 url: from.to_string(),
-                block: self.hash_for_manual_start(last_hash),
+                block: self.hash_for_manual_start(start_point),
                 last: restart_cause.into(),
                 cause: cause.into(),
             },
             Err(StartError::StateUnknown(restart_cause)) => self.unknown_state_error(
                 Side::Old,
-                self.hash_for_manual_start(last_hash),
+                self.hash_for_manual_start(start_point),
                 restart_cause,
             ),
         }
     }
 
-    /// Returns the block on which the operator should start a sequencer: `last_hash`, or else the
-    /// latest known unsafe head of the old op-node.
-    fn hash_for_manual_start(&self, last_hash: Option<Hash>) -> Hash {
-        last_hash.unwrap_or_else(|| {
-            let head = self.nodes.from.client().unsafe_head();
-            head.unwrap_or(self.initial.from.unsafe_head).hash
-        })
+    /// Returns the hash of the block on which the operator should start a sequencer, after the old
+    /// one could not be restarted on `start_point`.
+    fn hash_for_manual_start(&self, start_point: StartPoint) -> Hash {
+        match start_point {
+            StartPoint::Block(hash) => hash,
+            StartPoint::OwnHead => {
+                let head = self.nodes.from.client().unsafe_head();
+                head.unwrap_or(self.initial.from.unsafe_head).hash
+            }
+        }
     }
 
     /// Returns the error for a sequencer whose state is unknown. The operator can start the other

@@ -19,6 +19,15 @@ pub(super) enum SequencerState {
     Unknown,
 }
 
+/// The block on which a sequencer is started.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum StartPoint {
+    /// The block with this hash, for which the op-node may have to wait.
+    Block(Hash),
+    /// Whichever block is the op-node's unsafe head.
+    OwnHead,
+}
+
 /// The reason why starting a sequencer failed.
 pub(super) enum StartError {
     /// The sequencer is known not to be active.
@@ -42,12 +51,12 @@ impl Handover<'_> {
         result
     }
 
-    /// Starts a sequencer as soon as its unsafe head is `required_head`, or on any unsafe head if
-    /// that is `None`. Returns the block on which the sequencer was started.
+    /// Starts a sequencer as soon as its op-node has reached `start_point`. Returns the block on
+    /// which the sequencer was started.
     pub(super) fn start_when_synced(
         &self,
         side: Side,
-        required_head: Option<Hash>,
+        start_point: StartPoint,
     ) -> Result<ObservedBlock, StartError> {
         let node = match side {
             Side::Old => &self.nodes.from,
@@ -55,7 +64,7 @@ impl Handover<'_> {
         };
         let first_attempt_at = Instant::now();
         loop {
-            let cause = match self.start_if_synced(node, required_head) {
+            let cause = match self.start_if_synced(node, start_point) {
                 Err(StartError::NotStarted(cause)) => cause,
                 result => return result,
             };
@@ -87,17 +96,17 @@ impl Handover<'_> {
         }
     }
 
-    /// Makes one attempt to start a sequencer, unless its unsafe head differs from `required_head`.
+    /// Makes one attempt to start a sequencer, if its op-node has reached `start_point`.
     fn start_if_synced(
         &self,
         node: &OpNode,
-        required_head: Option<Hash>,
+        start_point: StartPoint,
     ) -> Result<ObservedBlock, StartError> {
         let head = node
             .client()
             .unsafe_head()
             .map_err(|error| StartError::NotStarted(error.into()))?;
-        if let Some(required_head) = required_head
+        if let StartPoint::Block(required_head) = start_point
             && head.hash != required_head
         {
             return Err(StartError::NotStarted(Cause::Behind {
