@@ -22,14 +22,14 @@ const MANAGED_IMAGE_LABEL: &str = "op-conductor-init.managed=true";
 #[derive(Debug, Default)]
 pub(crate) struct CleanupSummary {
     /// The number of runs whose containers and networks were removed.
-    pub runs: usize,
+    pub run_count: usize,
     /// The number of removed images.
-    pub images: usize,
+    pub image_count: usize,
     /// The total size of the removed images.
-    pub bytes: u64,
+    pub image_bytes: u64,
     /// The images that could not be removed, for example because they are in use, each with
     /// Docker's error.
-    pub left: Vec<String>,
+    pub removal_errors: Vec<String>,
 }
 
 /// Removes the temporary directories, containers and networks of killed runs, and returns the
@@ -46,7 +46,7 @@ pub(crate) async fn remove_abandoned_runs() -> Result<usize, Error> {
 pub(crate) async fn remove_all() -> Result<CleanupSummary, Error> {
     let docker = connect().await?;
     let mut summary = CleanupSummary {
-        runs: remove_ended_runs(&docker, |_| true).await?,
+        run_count: remove_ended_runs(&docker, |_| true).await?,
         ..CleanupSummary::default()
     };
 
@@ -57,10 +57,10 @@ pub(crate) async fn remove_all() -> Result<CleanupSummary, Error> {
         let references = removable_references(&image);
         let failures = remove_image_references(&docker, &references).await;
         if failures.is_empty() && !references.is_empty() {
-            summary.images += 1;
-            summary.bytes += u64::try_from(image.size).unwrap_or_default();
+            summary.image_count += 1;
+            summary.image_bytes += u64::try_from(image.size).unwrap_or_default();
         }
-        summary.left.extend(failures);
+        summary.removal_errors.extend(failures);
     }
     Ok(summary)
 }

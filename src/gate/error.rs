@@ -17,7 +17,8 @@ pub enum Error {
     /// Another program uses a server's directory.
     #[error("{}: locked by another process, such as op-conductor, or the file system does not support locks", path.display())]
     InUse { path: PathBuf },
-    /// A server's directory cannot be inspected.
+    /// An I/O error occurred while a server's lock was being taken. A lock that another process
+    /// holds is reported as [`Error::InUse`].
     #[error(transparent)]
     Locked(#[from] dir::Error),
     /// The state cannot be copied.
@@ -29,7 +30,8 @@ pub enum Error {
     /// No directory contains a configuration.
     #[error("{}: no directory contains a configuration, so Raft would start without members", path.display())]
     NoMembers { path: PathBuf },
-    /// Too few voters have a directory to elect a leader.
+    /// No leader can be elected, because only `here` of the `voters` have a directory in `path`,
+    /// which is less than the `quorum`.
     #[error("{}: found state for {here} of {voters} voters ({quorum} required), so no leader can be elected", path.display())]
     TooFew {
         path: PathBuf,
@@ -70,13 +72,14 @@ pub enum Error {
     /// A node with this id was never started.
     #[error("{node} was not started")]
     NotStarted { node: String },
-    /// A node exited because the host lacks memory, disk space or a port.
+    /// A node exited because the host lacks memory, disk space or a port. `said` is the log line
+    /// that best explains the exit.
     #[error("{node} exited because the host lacks memory, disk space or a port: {said}")]
     NoRoom { node: String, said: String },
     /// A container has no published port because it has exited.
     #[error("{node} has exited")]
     Ended { node: String },
-    /// A program of the real stack does not respond.
+    /// A program of the real stack does not respond. `last` is its last log line.
     #[error("{program} did not start; last log line: {last}")]
     NoStart {
         program: String,
@@ -91,7 +94,7 @@ pub enum Error {
     /// A member has no address that can be dialled.
     #[error("{node} has no address")]
     NoAddress { node: String },
-    /// An expected event did not happen in time.
+    /// The event that `what` describes did not happen within `seconds`.
     #[error("timed out after {seconds} s waiting for {what}")]
     Timeout { what: String, seconds: u64 },
     /// The latest command in the state is not a block that this program can decode.
@@ -158,7 +161,8 @@ pub enum Cause {
         "the pull failed: {0}; if the registry requires a login, run `docker pull` first; upstream publishes some releases only under images/nexus/"
     )]
     Pull(testcontainers::bollard::errors::Error),
-    /// The release cannot be built.
+    /// The `release` cannot be built from source. `image` is upstream's image of it, and `nearest`
+    /// is the closest release that can be built.
     #[error(
         "{release} cannot be built from source; use its image {image}, or the closest buildable release, {nearest}"
     )]

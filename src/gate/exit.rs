@@ -35,6 +35,28 @@ impl Shutdown {
     }
 }
 
+/// A resource that the host could not provide to a server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum HostShortage {
+    /// The server's port was in use. Raft's port 50050 is ephemeral, so the kernel may have
+    /// assigned it to Docker's name server or to a client.
+    Port,
+    DiskSpace,
+}
+
+impl HostShortage {
+    /// Recognizes Go's messages for `EADDRINUSE` and `ENOSPC`.
+    pub(super) fn from_log_line(line: &str) -> Option<HostShortage> {
+        if line.contains("address already in use") {
+            Some(HostShortage::Port)
+        } else if line.contains("no space left on device") {
+            Some(HostShortage::DiskSpace)
+        } else {
+            None
+        }
+    }
+}
+
 /// Returns the log line that best explains a failure: the first line of a crash, the last error, or
 /// the last line.
 pub(super) fn find_reason(lines: &[String]) -> Option<String> {
@@ -49,6 +71,11 @@ pub(super) fn find_reason(lines: &[String]) -> Option<String> {
                 .rfind(|line| contains_any(line, &ERROR_MARKERS))
         })
         .or(lines.last())?;
+    Some(extract_message(line))
+}
+
+/// Returns the message in a log line, without its timestamp, level and stack trace.
+fn extract_message(line: &str) -> String {
     // op-conductor's errors include their stack trace, with escaped line breaks.
     let line = line.split("\\n").next().unwrap_or_default().trim();
 
@@ -56,11 +83,11 @@ pub(super) fn find_reason(lines: &[String]) -> Option<String> {
     // (op-conductor/cmd/main.go)
     if let Some((_, message)) = line.split_once(" message=\"") {
         let message = message.strip_suffix('"').unwrap_or(message);
-        return Some(message.replace("\\\"", "\""));
+        return message.replace("\\\"", "\"");
     }
     // The timestamp and the level precede `msg=`.
     let message_start = line.find("msg=").unwrap_or(0);
-    Some(line[message_start..].to_owned())
+    line[message_start..].to_owned()
 }
 
 fn contains_any(line: &str, markers: &[&str]) -> bool {

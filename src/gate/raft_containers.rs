@@ -13,7 +13,7 @@ use super::archive::InMemoryFiles;
 use super::container::{
     Container, ContainerSpec, DataDir, LogLine, OutputStream, Storage, format_log_section,
 };
-use super::exit::{self, Shutdown};
+use super::exit::{self, HostShortage, Shutdown};
 use super::image::Image;
 use super::network::Network;
 use super::node_spec::{DEFAULT_RAFT_PORT, NodeCommand, NodeSpec, STORAGE_DIR};
@@ -283,31 +283,31 @@ impl Cluster {
         self.container(id)?.exit_code().await
     }
 
-    /// Returns the first node that exited without being stopped.
+    /// Restarts the nodes whose port was taken at their first start, and returns the first node
+    /// that exited for another reason without being stopped.
     ///
-    /// A node whose port was taken is restarted once. If the host lacks memory, disk space or the
-    /// port, the error is [`Error::NoRoom`], because the exit says nothing about the release.
-    pub(super) async fn find_unexpected_exit(&self) -> Result<Option<UnexpectedExit>, Error> {
+    /// If the host lacks memory, disk space or the port, the error is [`Error::NoRoom`], because
+    /// the exit says nothing about the release.
+    pub(super) async fn supervise_nodes(&self) -> Result<Option<UnexpectedExit>, Error> {
         for (id, container) in &self.containers {
             let start_count = self.start_count_since_stop(id);
-            if start_count == 0 {
+            let was_stopped_on_purpose = start_count == 0;
+            if was_stopped_on_purpose {
                 continue;
             }
             let Some(code) = container.exit_code().await? else {
                 continue;
             };
-            let reason = self.exit_reason(id).await?;
 
-            // 50050 is an ephemeral port, so the kernel may have assigned it to Docker's name
-            // server or to a client.
-            let is_port_taken = reason.contains("address already in use");
-            if is_port_taken && start_count == 1 {
+            let reason = self.most_relevant_log_line(id).await?;
+            let shortage = HostShortage::from_log_line(&reason);
+            if shortage == Some(HostShortage::Port) && start_count == 1 {
                 self.restart(id).await?;
                 continue;
             }
 
             let is_out_of_memory = container.was_oom_killed().await?;
-            if is_port_taken || is_out_of_memory || reason.contains("no space left on device") {
+            if shortage.is_some() || is_out_of_memory {
                 return Err(Error::NoRoom {
                     node: id.clone(),
                     said: reason,
@@ -347,7 +347,7 @@ impl Cluster {
 
     /// Returns the log line that best explains why a node exited or misbehaved since its last
     /// start.
-    pub(super) async fn exit_reason(&self, id: &str) -> Result<String, Error> {
+    pub(super) async fn most_relevant_log_line(&self, id: &str) -> Result<String, Error> {
         let lines = self.container(id)?.lines_since_start().await?;
         Ok(exit::find_reason(&lines).unwrap_or_else(|| "(no output)".to_owned()))
     }

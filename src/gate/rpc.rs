@@ -75,7 +75,7 @@ impl Container {
     ///
     /// # Errors
     /// Fails with the container's last log line if the container exits or the timeout expires.
-    pub(super) async fn answers(&self, method: &str) -> Result<(), Error> {
+    pub(super) async fn wait_until_serving(&self, method: &str) -> Result<(), Error> {
         let Err(cause) = wait_for(method, START_TIMEOUT, || self.poll_method(method)).await else {
             return Ok(());
         };

@@ -4,6 +4,13 @@ use super::{CheckContext, CheckResult, fail};
 use crate::gate::timeline::TimelineEventKind;
 use crate::payload::{Envelope, Head};
 
+/// A block that the cluster has committed.
+struct CommittedBlock {
+    head: Head,
+    /// The encoded payload envelope.
+    envelope: Vec<u8>,
+}
+
 impl CheckContext<'_> {
     /// Commits a block on top of the unsafe head.
     pub(super) async fn check_next_block(&mut self) -> CheckResult {
@@ -20,21 +27,21 @@ impl CheckContext<'_> {
 
     /// Commits the next block through `leader`, and returns the block's number.
     pub(super) async fn commit_next_block(&mut self, leader: &str) -> CheckResult<u64> {
-        let (head, bytes) = if self.cluster.has_real_stack() {
+        let CommittedBlock { head, envelope } = if self.cluster.has_real_stack() {
             self.wait_for_produced_block(leader).await?
         } else {
             self.commit_empty_block(leader).await?
         };
         self.cluster
             .record_event(leader, TimelineEventKind::Committed { block: head.number });
-        self.last_payload = Some(bytes);
+        self.last_committed_envelope = Some(envelope);
         Ok(head.number)
     }
 
     /// Builds a child of the last block and commits it, as op-node would.
-    async fn commit_empty_block(&self, leader: &str) -> CheckResult<(Head, Vec<u8>)> {
+    async fn commit_empty_block(&self, leader: &str) -> CheckResult<CommittedBlock> {
         let parent = self
-            .last_payload
+            .last_committed_envelope
             .as_deref()
             .unwrap_or(self.state.head_payload());
         let block = match Envelope::decode(parent).and_then(|parent| parent.child()) {
@@ -44,12 +51,15 @@ impl CheckContext<'_> {
         if let Err(error) = self.cluster.commit(leader, &block).await {
             return Err(self.call_error(error).await);
         }
-        Ok((block.head(), block.encode()))
+        Ok(CommittedBlock {
+            head: block.head(),
+            envelope: block.encode(),
+        })
     }
 
     /// Waits until the leader's op-node produces a block, and every running execution client has it
     /// without a reorg.
-    async fn wait_for_produced_block(&self, leader: &str) -> CheckResult<(Head, Vec<u8>)> {
+    async fn wait_for_produced_block(&self, leader: &str) -> CheckResult<CommittedBlock> {
         let previous = self
             .last_block()
             .or(self.state.head.as_ref().map(|(head, _)| *head));
@@ -84,6 +94,9 @@ impl CheckContext<'_> {
                 ));
             }
         }
-        Ok((block.head, block.bytes))
+        Ok(CommittedBlock {
+            head: block.head,
+            envelope: block.bytes,
+        })
     }
 }

@@ -85,7 +85,7 @@ impl CheckContext<'_> {
             if let Err(error) = self.cluster.is_healthy(id).await {
                 return Err(self.call_error(error).await);
             }
-            let log_line = self.cluster.exit_reason(id).await?;
+            let log_line = self.cluster.most_relevant_log_line(id).await?;
             return fail(format!(
                 "{id} did not report healthy within {} s; it logged: {log_line}",
                 self.timeout_secs()

@@ -14,11 +14,15 @@ use crate::gate::conductor_image::{ConductorImage, ROLLUP_CONFIG_PATH};
 use crate::gate::container::Storage;
 use crate::gate::network::Network;
 use crate::gate::node_spec::{NodeCommand, NodeSpec, RaftAddress};
-use crate::gate::sequencer_containers::{ChainHead, Sequencer, SequencerUrls};
+use crate::gate::sequencer_containers::{ChainHead, SequencerUrls};
 use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Error, Image, poll_until};
 use crate::report::with_sources;
 use crate::state::{CheckLevel, Node, StateDir};
+
+/// The name under which the logs list the stub that the isolated servers share. Other stubs are
+/// listed under the id of their server.
+const SHARED_STUB_OWNER: &str = "all servers";
 
 /// The values of a server's state that never decrease while it runs alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,7 +31,7 @@ struct Watermarks {
     last_index: u64,
     term: u64,
     /// The number of the unsafe head.
-    head: Option<u64>,
+    head_number: Option<u64>,
 }
 
 impl Watermarks {
@@ -48,7 +52,7 @@ impl Watermarks {
         Ok(Watermarks {
             last_index: log_index.max(snapshot_index),
             term: node.stable.current_term.map_or(0, |term| term.0),
-            head: node.head.map(|stored| stored.head.number),
+            head_number: node.head.map(|stored| stored.head.number),
         })
     }
 
@@ -64,7 +68,7 @@ impl Watermarks {
                 "its term went from {} to {}",
                 before.term, self.term
             ))
-        } else if self.head < before.head {
+        } else if self.head_number < before.head_number {
             Some("its unsafe head was lost".to_owned())
         } else {
             None
@@ -137,6 +141,23 @@ impl CheckContext<'_> {
         Ok(())
     }
 
+    /// Starts one stub for all isolated servers, which can share it because they are paused.
+    async fn start_shared_stub(
+        &self,
+        isolated: &mut ConductorCluster,
+    ) -> Result<SequencerUrls, Error> {
+        let image = Image::stub(&|_| ()).await?;
+        isolated
+            .start_stub(
+                &image,
+                SHARED_STUB_OWNER,
+                self.state.head_payload(),
+                ChainHead::Seeded,
+            )
+            .await?;
+        Ok(isolated.sequencer(SHARED_STUB_OWNER)?.urls())
+    }
+
     /// Starts each server under a host name that is not in the configuration, so that no server
     /// finds another.
     async fn start_isolated(
@@ -145,22 +166,11 @@ impl CheckContext<'_> {
         program: &ConductorImage,
         servers: &[ReplacedServer],
     ) -> Result<(), Error> {
-        // The servers are paused, so they can share one stub.
-        let mut urls = SequencerUrls::default();
-        if !program.is_raft_only() {
-            let image = Image::stub(&|_| ()).await?;
-            let host = isolated.network().next_name("stub");
-            let stub = Sequencer::start_stub(
-                isolated.network(),
-                &host,
-                &image,
-                self.state.head_payload(),
-                ChainHead::Seeded,
-            )
-            .await?;
-            urls = stub.urls();
-            isolated.sequencers.insert("all servers".to_owned(), stub);
-        }
+        let urls = if program.is_raft_only() {
+            SequencerUrls::default()
+        } else {
+            self.start_shared_stub(isolated).await?
+        };
 
         let hosts: Vec<String> = (1..=servers.len())
             .map(|number| format!("isolated-{number}.gate.test"))
@@ -201,7 +211,7 @@ mod tests {
         let before = Watermarks {
             last_index: 20,
             term: 5,
-            head: Some(110),
+            head_number: Some(110),
         };
         assert_eq!(before.describe_loss(before), None);
         assert_eq!(
@@ -220,7 +230,7 @@ mod tests {
             },
             Watermarks { term: 0, ..before },
             Watermarks {
-                head: None,
+                head_number: None,
                 ..before
             },
         ] {

@@ -150,6 +150,8 @@ mod tests {
 
     #[test]
     fn every_check_is_explained() {
+        // With this many servers, step numbers have one or two digits, as in `upgrade-12`.
+        let server_count = 12;
         let options = GateOptions {
             stack: Stack::Real,
             soak: Some(Duration::ZERO),
@@ -161,7 +163,7 @@ mod tests {
         ];
         for check in jobs
             .iter()
-            .flat_map(|job| plan(job, options, 12))
+            .flat_map(|job| plan(job, options, server_count))
             .chain([CheckKind::CleanUp])
         {
             assert!(find_check(&check.to_string()).is_some(), "{check}");

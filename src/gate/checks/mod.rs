@@ -87,6 +87,9 @@ impl ReplacedServer {
 }
 
 /// A running cluster, and what the checks have observed so far.
+///
+/// Each check continues on the cluster that the previous one left, so the checks must run in the
+/// order of the [`plan`].
 pub(super) struct CheckContext<'a> {
     state: &'a StateCopy,
     job: &'a Job,
@@ -101,9 +104,9 @@ pub(super) struct CheckContext<'a> {
     /// The time at which the first leader was observed.
     elected_at: Instant,
     /// The envelope of the last committed block. `next-block` sets it.
-    last_payload: Option<Vec<u8>>,
+    last_committed_envelope: Option<Vec<u8>>,
     /// The servers that the current round has yet to replace, in order.
-    to_replace: Vec<String>,
+    servers_to_replace: Vec<String>,
     /// The servers that the current round has replaced.
     replaced: Vec<ReplacedServer>,
     /// The logs of the isolated servers of a failed `own-log` check.
@@ -129,8 +132,8 @@ impl<'a> CheckContext<'a> {
             cluster,
             first_leader: None,
             elected_at: Instant::now(),
-            last_payload: None,
-            to_replace: Vec::new(),
+            last_committed_envelope: None,
+            servers_to_replace: Vec::new(),
             replaced: Vec::new(),
             isolated_logs: String::new(),
         }
@@ -184,7 +187,7 @@ impl<'a> CheckContext<'a> {
 
     /// Returns the last block that a check committed.
     fn last_block(&self) -> Option<Head> {
-        Head::peek(self.last_payload.as_deref()?).ok()
+        Head::peek(self.last_committed_envelope.as_deref()?).ok()
     }
 
     fn timeout_secs(&self) -> u64 {
@@ -281,11 +284,12 @@ impl<'a> CheckContext<'a> {
     }
 }
 
-/// Fails if a server has exited without being stopped.
+/// Fails if a server has exited without being stopped. A server whose port was taken is restarted
+/// once instead.
 async fn ensure_running(cluster: &ConductorCluster) -> CheckResult<()> {
-    let Some(UnexpectedExit { id, code }) = cluster.find_unexpected_exit().await? else {
+    let Some(UnexpectedExit { id, code }) = cluster.supervise_nodes().await? else {
         return Ok(());
     };
-    let reason = cluster.exit_reason(&id).await?;
+    let reason = cluster.most_relevant_log_line(&id).await?;
     fail(format!("{id} exited with code {code}: {reason}"))
 }

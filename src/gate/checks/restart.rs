@@ -65,7 +65,7 @@ impl CheckContext<'_> {
         fail(format!(
             "the leader {leader} was not the only active sequencer within {} s (active: {active}); it logged: {}",
             self.timeout_secs(),
-            self.cluster.exit_reason(&leader).await?
+            self.cluster.most_relevant_log_line(&leader).await?
         ))
     }
 
@@ -96,7 +96,7 @@ impl CheckContext<'_> {
             Shutdown::Killed => Ok(format!("; {id} did not exit on SIGTERM and was killed")),
             Shutdown::Crashed { code } => fail(format!(
                 "{id} crashed at shutdown with exit code {code}: {}",
-                self.cluster.exit_reason(id).await?
+                self.cluster.most_relevant_log_line(id).await?
             )),
         }
     }

@@ -141,7 +141,7 @@ impl CheckContext<'_> {
             .poll(|| async { Ok(self.cluster.sequencer_starts().await?.into_iter().next()) })
             .await?;
         let Some(first_start) = first_start else {
-            let log_line = self.cluster.exit_reason(leader).await?;
+            let log_line = self.cluster.most_relevant_log_line(leader).await?;
             return fail(format!(
                 "no sequencer started within {} s; {leader} logged: {log_line}",
                 self.timeout_secs()

@@ -60,17 +60,7 @@ impl CheckContext<'_> {
     /// blocks.
     pub(super) async fn replace_next_server(&mut self, direction: Direction) -> CheckResult {
         let leader = self.wait_for_leader().await?;
-        if self.to_replace.is_empty() {
-            self.to_replace = self
-                .state
-                .nodes
-                .iter()
-                .filter(|id| **id != leader)
-                .cloned()
-                .collect();
-            self.to_replace.push(leader.clone());
-        }
-        let id = self.to_replace.remove(0);
+        let id = self.take_next_server_to_replace(&leader);
         let mut step = String::new();
         if id == leader && self.state.present_voter_count() > 1 {
             step = self.transfer_leadership(&id).await? + ", ";
@@ -94,6 +84,17 @@ impl CheckContext<'_> {
         Ok(format!(
             "{step}, block {block} on all servers{shutdown_note}"
         ))
+    }
+
+    /// Takes the next server of the current round. If that round is complete, begins another, in
+    /// which `leader` comes last.
+    fn take_next_server_to_replace(&mut self, leader: &str) -> String {
+        if self.servers_to_replace.is_empty() {
+            let followers = self.state.nodes.iter().filter(|id| *id != leader);
+            self.servers_to_replace = followers.cloned().collect();
+            self.servers_to_replace.push(leader.to_owned());
+        }
+        self.servers_to_replace.remove(0)
     }
 
     /// Returns the name of the target that servers run after they were replaced in this direction.

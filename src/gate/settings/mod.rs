@@ -169,6 +169,18 @@ impl Settings {
             arguments: vec![Vec::new(); releases.len()],
             ..Selection::default()
         };
+        self.select_from_file(&mut selection, releases, gate_flags);
+        self.select_verbatim(&mut selection, releases);
+        selection
+    }
+
+    /// Adds each setting of the file to `selection`, as applied or ignored.
+    fn select_from_file(
+        &self,
+        selection: &mut Selection,
+        releases: &[&BTreeSet<String>],
+        gate_flags: &[&str],
+    ) {
         for (index, setting) in self.from_file.iter().enumerate() {
             let value = match self.value_to_apply(index, gate_flags) {
                 Ok(value) => value,
@@ -187,7 +199,10 @@ impl Settings {
                 }
             }
         }
+    }
 
+    /// Adds each verbatim flag to `selection`, as applied or ignored.
+    fn select_verbatim(&self, selection: &mut Selection, releases: &[&BTreeSet<String>]) {
         for flag in &self.verbatim {
             let label = format!("--{}", flag.name);
             // A flag that no release lists in its help may be hidden, so the newest release
@@ -202,7 +217,6 @@ impl Settings {
                 }
             }
         }
-        selection
     }
 
     /// Returns the first flag of the file that a release with these flags would exit on.
@@ -253,8 +267,12 @@ impl Settings {
             .iter()
             .enumerate()
             .any(|(other_index, other)| {
-                (is_flag(other), other_index) > (is_flag(setting), index)
-                    && canonical_name(&other.name) == name
+                let has_precedence = if is_flag(other) == is_flag(setting) {
+                    other_index > index
+                } else {
+                    is_flag(other)
+                };
+                has_precedence && canonical_name(&other.name) == name
             })
     }
 
@@ -336,23 +354,31 @@ fn is_plain_value(value: &str) -> bool {
 }
 
 /// Returns whether `text` is a sequence of decimal numbers with units, such as `1.5s` or `1m30s`.
-/// (Go time.ParseDuration)
+/// Unlike Go, it rejects `0` without a unit. (Go time.ParseDuration)
 fn is_go_duration(text: &str) -> bool {
-    const UNITS: [&str; 8] = ["ns", "us", "\u{b5}s", "\u{3bc}s", "ms", "s", "m", "h"];
     let mut rest = text.strip_prefix(['+', '-']).unwrap_or(text);
-    loop {
-        let after_number = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
-        let number = &rest[..rest.len() - after_number.len()];
-        let after_unit = UNITS
-            .iter()
-            .find_map(|unit| after_number.strip_prefix(unit));
-        match after_unit {
-            Some(_) if number.parse::<f64>().is_err() => return false,
-            Some("") => return true,
-            Some(after_unit) => rest = after_unit,
-            None => return false,
+    while let Some(after_unit) = strip_number_and_unit(rest) {
+        if after_unit.is_empty() {
+            return true;
         }
+        rest = after_unit;
     }
+    false
+}
+
+/// Removes one component of a duration, such as `1.5s`, from the start of `text`.
+fn strip_number_and_unit(text: &str) -> Option<&str> {
+    // The first match counts, so `ms` must precede `m`. Go accepts two characters for "micro".
+    const UNITS: [&str; 8] = ["ns", "us", "\u{b5}s", "\u{3bc}s", "ms", "s", "m", "h"];
+
+    let unit_start = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
+    let (number, after_number) = text.split_at(unit_start);
+    if number.parse::<f64>().is_err() {
+        return None;
+    }
+    UNITS
+        .iter()
+        .find_map(|unit| after_number.strip_prefix(unit))
 }
 
 #[cfg(test)]

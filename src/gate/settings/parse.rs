@@ -322,10 +322,10 @@ fn split_words(line: &str) -> Vec<String> {
     let mut spaced = String::new();
     for (index, &character) in characters.iter().enumerate() {
         // `10,240` is one invalid number, not the number 10.
-        let is_inside_server_number = spaced.ends_with(|c: char| c.is_ascii_digit())
+        let is_between_digits = spaced.ends_with(|c: char| c.is_ascii_digit())
             && characters.get(index + 1).is_some_and(char::is_ascii_digit);
-        let is_separator = matches!(character, '[' | ']' | '}' | '\\')
-            || (character == ',' && !is_inside_server_number);
+        let is_separator =
+            matches!(character, '[' | ']' | '}' | '\\') || (character == ',' && !is_between_digits);
         spaced.push(if is_separator { ' ' } else { character });
     }
     spaced.split_whitespace().map(str::to_owned).collect()

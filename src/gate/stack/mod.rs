@@ -92,7 +92,7 @@ impl TestChain {
         try_join_all(
             sequencers
                 .iter()
-                .map(|sequencer| sequencer.op_node.answers(OP_NODE_READY_METHOD)),
+                .map(|sequencer| sequencer.op_node.wait_until_serving(OP_NODE_READY_METHOD)),
         )
         .await?;
         Ok(TestChain {
@@ -136,7 +136,7 @@ async fn start_l1(network: &Network, image: &Image, genesis: &Genesis) -> Result
         }),
     };
     let l1 = Container::start(network, &host, spec).await?;
-    l1.answers(GETH_READY_METHOD).await?;
+    l1.wait_until_serving(GETH_READY_METHOD).await?;
     Ok(l1)
 }
 
@@ -153,7 +153,7 @@ async fn start_execution_client(
 
     let host = network.next_name("op-geth");
     let client = Container::start_service(network, &host, image, arguments, &files).await?;
-    client.answers(GETH_READY_METHOD).await?;
+    client.wait_until_serving(GETH_READY_METHOD).await?;
     Ok(client)
 }
 
@@ -263,11 +263,11 @@ impl Sequencer {
     pub(super) async fn restart(&self) -> Result<(), Error> {
         let client = self.require_execution_client()?;
         client.restart().await?;
-        client.answers(GETH_READY_METHOD).await?;
+        client.wait_until_serving(GETH_READY_METHOD).await?;
         self.connect_to_peers().await?;
 
         self.op_node.restart().await?;
-        self.op_node.answers(OP_NODE_READY_METHOD).await
+        self.op_node.wait_until_serving(OP_NODE_READY_METHOD).await
     }
 
     /// Returns the execution client's latest block.

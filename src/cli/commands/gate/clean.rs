@@ -11,19 +11,19 @@ pub(super) async fn remove_leftovers() -> Result<(), Failure> {
     gate::check_docker().await.map_err(Failure::new)?;
     let removed = gate::remove_all().await.map_err(Failure::new)?;
 
-    let result_word = if removed.left.is_empty() {
+    let result_word = if removed.removal_errors.is_empty() {
         ResultWord::Ok
     } else {
         ResultWord::Warning
     };
     let summary = format!(
         "removed {} ({}) and the containers of {}",
-        pluralize(removed.images as u64, "image", "images"),
-        format_bytes(removed.bytes),
-        pluralize(removed.runs as u64, "run", "runs")
+        pluralize(removed.image_count as u64, "image", "images"),
+        format_bytes(removed.image_bytes),
+        pluralize(removed.run_count as u64, "run", "runs")
     );
     let mut text = result_line(result_word, &summary);
-    for name in &removed.left {
+    for name in &removed.removal_errors {
         text += &format!("Still in use: {}\n", one_line(name));
     }
     text += "\nTo also remove Go's caches, which all projects share, run:\n  go clean -cache -modcache\n";
