@@ -12,6 +12,7 @@ use super::open_stores::OpenStore;
 use super::processes::{ProcessDir, Processes};
 use super::subprocess::read_file_with_timeout;
 use super::systemd::conductor_services;
+use crate::rpc::RpcAddress;
 
 /// Programs whose names start with `op-conductor`, but which are not op-conductor.
 const SIMILARLY_NAMED_PROGRAMS: [&str; 3] =
@@ -28,20 +29,22 @@ pub(crate) struct ConductorProcess {
     pub service: Option<String>,
     /// The user that `service` runs as.
     pub user: Option<String>,
-    pub settings: ConductorFlags,
+    /// The flags from the command line and the environment, without those that may hold secrets.
+    pub flags: ConductorFlags,
     /// The Raft server id.
     pub id: String,
     /// The server's state directory, as a path that this process can open.
     pub dir: Option<PathBuf>,
-    /// The host and port at which the RPC server can be reached.
-    pub rpc: (String, u16),
+    /// The address at which the RPC server can be reached. The port is 0, on which nothing
+    /// listens, if `--rpc.port` is not a port number.
+    pub rpc: RpcAddress,
     pub stage: StartupStage,
     /// The Raft databases that the process has open.
     pub stores: Vec<OpenStore>,
     /// The name of the chain, or else the hash of its genesis block.
     pub chain: Option<String>,
     /// The identity of the network namespace, which is equal for all processes in it.
-    pub network: Option<u64>,
+    pub netns_id: Option<u64>,
     /// The root of op-conductor's file system, as a path that this process can open.
     pub root: PathBuf,
     /// The /proc directory of op-conductor, or of this process if op-conductor is not running.
@@ -146,8 +149,7 @@ impl Processes {
         let mut conductor = ConductorProcess::from_flags(flags, &file_system, process);
 
         if let Some(stores) = self.open_stores(pid) {
-            let (_, rpc_port) = conductor.rpc;
-            conductor.stage = self.startup_stage(pid, rpc_port, &stores);
+            conductor.stage = self.startup_stage(pid, conductor.rpc.port, &stores);
             conductor.stores = stores;
         } else {
             conductor.stage = StartupStage::PermissionDenied;
@@ -198,9 +200,9 @@ impl ConductorProcess {
             stage: StartupStage::Stopped,
             stores: Vec::new(),
             chain: chain_name_or_genesis_hash(&flags, file_system),
-            network: proc_dir.netns_id(),
+            netns_id: proc_dir.netns_id(),
             root: file_system.to_local_path(Path::new("/")),
-            settings: flags,
+            flags,
             proc_dir,
         }
     }
@@ -291,13 +293,13 @@ fn server_dir(flags: &ConductorFlags, file_system: &FileSystemView<'_>) -> Optio
 }
 
 /// Returns the host and port of the RPC server, with a wildcard address replaced by loopback.
-fn rpc_address(flags: &ConductorFlags) -> (String, u16) {
+fn rpc_address(flags: &ConductorFlags) -> RpcAddress {
     let host = match flags.get("rpc.addr") {
         None | Some("0.0.0.0" | "::") => "127.0.0.1",
         Some(host) => host,
     };
     let port = flags.get("rpc.port").and_then(|port| port.parse().ok());
-    (host.to_owned(), port.unwrap_or_default())
+    RpcAddress::new(host, port.unwrap_or(0))
 }
 
 /// Returns the value of `--network`, or else the L2 genesis hash in the rollup configuration.
@@ -367,7 +369,7 @@ mod tests {
 
         let listening = add_conductor(&proc, 1, &[locked_log, rpc_socket]);
         assert_eq!(listening.stage, StartupStage::Listening);
-        assert_eq!(listening.rpc.1, 8547);
+        assert_eq!(listening.rpc.port, 8547);
         assert!(listening.uses_directory(&state));
         assert!(listening.uses_directory(&state.join("n1")));
         assert!(!listening.uses_directory(proc.path()));
@@ -390,10 +392,11 @@ mod tests {
     }
 
     #[test]
-    fn hidden_processes_cause_a_warning() {
+    fn invisible_init_process_causes_a_warning() {
         let proc = FakeProc::new();
         assert_eq!(proc.processes().visibility_warning(), None);
 
+        // Process 1 always exists, so a /proc that shows this process but not process 1 hides it.
         fs::create_dir(proc.path().join("self")).unwrap();
         assert!(proc.processes().visibility_warning().is_some());
 

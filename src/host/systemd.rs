@@ -20,11 +20,14 @@ pub(super) struct ConductorService {
     pub(super) flags: ConductorFlags,
 }
 
-/// Returns the services whose names start with `op-conductor`, or none if systemd is unavailable.
+/// Returns the services whose names start with `op-conductor`, or none if `systemctl` fails or
+/// times out.
 pub(super) fn conductor_services() -> Vec<ConductorService> {
     let args = [
         "show",
         "--property=Id,LoadState,ExecStart,Environment,EnvironmentFiles,User",
+        // A pattern matches only the units that systemd has in memory, which may not include a
+        // stopped one. A unit that is named exactly is loaded on demand. (systemctl(1))
         "op-conductor.service",
         "op-conductor*",
     ];
