@@ -12,7 +12,7 @@ use super::transaction_json::TransactionList;
 use crate::payload::{
     Block, Envelope, EnvelopeError, Header, Version, Withdrawal, withdrawals_root,
 };
-use crate::rpc::{JsonError, decode_error, decode_object, decode_part, keep_null};
+use crate::rpc::{JsonError, decode_object, decode_part, decode_unredacted_error, keep_null};
 
 /// The fields that show whether a JSON object is a JSON-RPC response, the result of
 /// `engine_getPayload`, an execution payload or a block. Their values stay undecoded.
@@ -57,7 +57,7 @@ pub(super) fn decode_envelope(json: &[u8]) -> Result<Envelope, Error> {
 
     let outline: Outline<'_> = decode_object(json)?;
     if let Some(error) = outline.error {
-        return Err(decode_error(error).into());
+        return Err(decode_unredacted_error(error).into());
     }
     match outline.result.map(|result| result.get().as_bytes()) {
         None => decode_result(json, &outline),

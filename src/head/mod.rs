@@ -90,7 +90,7 @@ pub fn load(source: &Source, check_hash: bool) -> Result<UnsafeHead, Error> {
 fn fetch_block(endpoint: &Endpoint, requested: BlockId) -> Result<Envelope, Error> {
     let response = ExecutionClient::new(endpoint).block_with_transactions(requested)?;
     let envelope = match block_json::decode_envelope(&response.json) {
-        Err(Error::Json(error)) => return Err(endpoint.response_error(error).into()),
+        Err(Error::Json(error)) => return Err(endpoint.redacted_response_error(error).into()),
         result => result?,
     };
 

@@ -129,7 +129,7 @@ impl Endpoint {
         retry: Retry,
     ) -> Result<T, RpcError> {
         let body = self.call_raw(method, params, retry)?;
-        decode_result(&body).map_err(|error| self.response_error(error))
+        decode_result(&body).map_err(|error| self.redacted_response_error(error))
     }
 
     /// Calls a method, and returns the undecoded body of the response, which may be a JSON-RPC
@@ -267,38 +267,43 @@ impl Endpoint {
     fn status_error(&self, status: u16, body: &[u8], proxy: Option<&Proxy>) -> RpcError {
         // Some servers send JSON-RPC errors with another status than 200.
         if let Some(error) = find_error(body) {
-            return self.response_error(error);
+            return self.redacted_response_error(error);
         }
         let proxy_url = proxy.map(|proxy| redact_uri(proxy.uri()));
         RpcError::Status {
             url: format!("{self}{}", proxy_suffix(proxy_url.as_deref())),
             status,
-            body: self.quote(&String::from_utf8_lossy(body)),
+            body: self.redact_and_truncate(&String::from_utf8_lossy(body)),
         }
     }
 
-    /// Converts an error in the body of a response, and redacts the server's text in it.
-    pub(crate) fn response_error(&self, error: JsonError) -> RpcError {
-        let error = match error {
+    /// Returns the error for a response whose body has a JSON-RPC error or cannot be decoded.
+    pub(crate) fn redacted_response_error(&self, error: JsonError) -> RpcError {
+        RpcError::Answer {
+            url: self.to_string(),
+            error: self.redact_json_error(error),
+        }
+    }
+
+    /// Removes secrets from the variants that contain text from the server.
+    fn redact_json_error(&self, error: JsonError) -> JsonError {
+        match error {
+            // The server's own error message may repeat the URL or a header of the request.
             JsonError::Answer { code, message } => JsonError::Answer {
                 code,
-                message: self.quote(&message),
+                message: self.redact_and_truncate(&message),
             },
-            // serde quotes a string that it finds in place of another type.
+            // A decoding error quotes a string that serde finds in place of another type.
             JsonError::Part { part, cause } => JsonError::Part {
                 part,
                 cause: serde_json::Error::custom(self.redact(&cause.to_string())),
             },
             other => other,
-        };
-        RpcError::Answer {
-            url: self.to_string(),
-            error,
         }
     }
 
     /// Returns the redacted beginning of a server's text, for use in a message.
-    fn quote(&self, text: &str) -> String {
+    fn redact_and_truncate(&self, text: &str) -> String {
         let first_line = text.lines().next().unwrap_or_default();
         truncate_message(&self.redact(first_line))
     }

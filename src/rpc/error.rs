@@ -37,7 +37,8 @@ pub enum RpcError {
     /// secret.
     #[error("header {number}: expected 'Name: value'")]
     Header { number: usize },
-    /// No complete HTTP response was received.
+    /// The HTTP request failed before a complete response was received. `proxy` is the redacted URL
+    /// of the proxy, if one was used.
     #[error("request to {url} failed: {cause}{}", proxy_suffix(proxy.as_deref()))]
     Exchange {
         url: String,
@@ -66,10 +67,13 @@ pub enum RpcError {
         status: u16,
         body: String,
     },
-    /// The response is a JSON-RPC error, or its result cannot be decoded.
+    /// An HTTP response was received, but it has no usable result. `error` is
+    /// [`JsonError::Answer`] if the server returned a JSON-RPC error, and another variant if the
+    /// body cannot be decoded.
     #[error("request to {url} failed: {error}")]
     Answer { url: String, error: JsonError },
-    /// The server returned another block than the requested one.
+    /// The server returned the block with this `number` and `hash`, but the request was for
+    /// `asked`.
     #[error("request to {url} failed: expected block {asked}, found block {number} {hash}")]
     OtherBlock {
         url: String,
@@ -117,7 +121,8 @@ pub enum JsonError {
         "unrecognized JSON. Expected a response of engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber"
     )]
     Unknown,
-    /// The response is a JSON-RPC error.
+    /// The response is a JSON-RPC error. If the error object is malformed, `code` is 0 and
+    /// `message` is its JSON text.
     #[error("the node returned error {code}: {message}")]
     Answer { code: i64, message: String },
     /// The result is `null`.

@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 
 use super::error::JsonError;
 
+/// The code that is reported for an `error` member that is not a JSON-RPC error object.
+const MALFORMED_ERROR_CODE: i64 = 0;
+
 /// A response whose result and error are not decoded yet.
 #[derive(Deserialize)]
 struct RawResponse<'a> {
@@ -38,7 +41,7 @@ pub(super) fn request_object(id: usize, method: &str, params: &Value) -> Value {
 pub(super) fn decode_result<T: DeserializeOwned>(body: &[u8]) -> Result<T, JsonError> {
     let response: RawResponse<'_> = decode_object(body)?;
     if let Some(error) = response.error {
-        return Err(decode_error(error));
+        return Err(decode_unredacted_error(error));
     }
     let result = response.result.map_or("null", RawValue::get);
     decode_part("the result", result.as_bytes())
@@ -47,17 +50,17 @@ pub(super) fn decode_result<T: DeserializeOwned>(body: &[u8]) -> Result<T, JsonE
 /// Returns the JSON-RPC error in `body`, if `body` is a response that has one.
 pub(super) fn find_error(body: &[u8]) -> Option<JsonError> {
     let response: RawResponse<'_> = decode_object(body).ok()?;
-    response.error.map(decode_error)
+    response.error.map(decode_unredacted_error)
 }
 
 /// Decodes the `error` member of a response. If it is malformed, its JSON text becomes the message.
 ///
 /// The message is complete. The caller must redact it first, and then truncate it.
-pub(crate) fn decode_error(error: &RawValue) -> JsonError {
+pub(crate) fn decode_unredacted_error(error: &RawValue) -> JsonError {
     match serde_json::from_str(error.get()) {
         Ok(ErrorObject { code, message }) => JsonError::Answer { code, message },
         Err(_) => JsonError::Answer {
-            code: 0,
+            code: MALFORMED_ERROR_CODE,
             message: error.get().to_owned(),
         },
     }

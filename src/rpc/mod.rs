@@ -46,7 +46,9 @@ pub(crate) use error::truncate_message;
 pub use error::{JsonError, RpcError, TransportError};
 pub(crate) use execution_client::ExecutionClient;
 pub(crate) use identify_program::Program;
-pub(crate) use jsonrpc::{decode_error, decode_object, decode_part, encode_request, keep_null};
+pub(crate) use jsonrpc::{
+    decode_object, decode_part, decode_unredacted_error, encode_request, keep_null,
+};
 pub use op_node::{Block, Chain};
 pub(crate) use op_node::{OpNodeClient, OpNodeControl, PeerInfo, StartRejection};
 pub(crate) use status_client::{Batch, BatchError, BatchResponse, RpcAddress, StatusClient};

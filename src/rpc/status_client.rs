@@ -294,28 +294,23 @@ mod tests {
 
     #[test]
     fn batches_contain_only_read_only_methods() {
-        let read_only_suffixes = [
-            "Status",
-            "Config",
-            "Active",
-            "Stats",
-            "Number",
-            "leader",
-            "Membership",
-            "paused",
-            "stopped",
-            "Healthy",
-            "WithID",
-            "Overridden",
+        let read_only_methods = [
+            "admin_sequencerActive",
+            "conductor_clusterMembership",
+            "conductor_leader",
+            "conductor_leaderOverridden",
+            "conductor_leaderWithID",
+            "conductor_paused",
+            "conductor_sequencerHealthy",
+            "conductor_stopped",
+            "eth_getBlockByNumber",
+            "opp2p_peerStats",
+            "optimism_rollupConfig",
+            "optimism_syncStatus",
         ];
         for batch in [Batch::Conductor, Batch::Proxied, Batch::OpNode] {
             for method in batch.methods() {
-                assert!(
-                    read_only_suffixes
-                        .iter()
-                        .any(|suffix| method.ends_with(suffix)),
-                    "{method}"
-                );
+                assert!(read_only_methods.contains(method), "{method}");
             }
         }
     }

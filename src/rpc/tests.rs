@@ -594,6 +594,7 @@ fn connection_is_reused_for_the_next_call() {
     let endpoint = server.endpoint();
     assert_eq!(call_test_method(&endpoint).unwrap(), 5);
     assert_eq!(call_test_method(&endpoint).unwrap(), 5);
+    // The server accepts only one connection. Joining its thread surfaces any panic in it.
     server.into_request();
 }
 
