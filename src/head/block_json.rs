@@ -14,11 +14,26 @@ use crate::payload::{
 };
 use crate::rpc::{JsonError, decode_object, decode_part, decode_unredacted_error, keep_null};
 
-/// The fields that show whether a JSON object is a JSON-RPC response, the result of
+/// A JSON object that has been parsed just far enough to identify it.
+struct JsonObject<'a> {
+    text: &'a [u8],
+    keys: IdentifyingKeys<'a>,
+}
+
+impl<'a> JsonObject<'a> {
+    fn parse(text: &'a [u8]) -> Result<JsonObject<'a>, JsonError> {
+        Ok(JsonObject {
+            text,
+            keys: decode_object(text)?,
+        })
+    }
+}
+
+/// The keys that show whether a JSON object is a JSON-RPC response, the result of
 /// `engine_getPayload`, an execution payload or a block. Their values stay undecoded.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Outline<'a> {
+struct IdentifyingKeys<'a> {
     #[serde(borrow)]
     error: Option<&'a RawValue>,
     #[serde(borrow, default, deserialize_with = "keep_null")]
@@ -55,35 +70,38 @@ pub(super) fn decode_envelope(json: &[u8]) -> Result<Envelope, Error> {
         Err(_) => json,
     };
 
-    let outline: Outline<'_> = decode_object(json)?;
-    if let Some(error) = outline.error {
+    let document = JsonObject::parse(json)?;
+    if let Some(error) = document.keys.error {
         return Err(decode_unredacted_error(error).into());
     }
-    match outline.result.map(|result| result.get().as_bytes()) {
-        None => decode_result(json, &outline),
+    match document.keys.result.map(|result| result.get().as_bytes()) {
+        // The document is a result without the response around it.
+        None => decode_result(&document),
         Some(b"null") => Err(JsonError::NoBlock.into()),
-        Some(result) => decode_result(result, &decode_object(result)?),
+        Some(result) => decode_result(&JsonObject::parse(result)?),
     }
 }
 
-/// Decodes the result of `engine_getPayload` or `eth_getBlockByNumber`. `outline` describes `json`.
-fn decode_result(json: &[u8], outline: &Outline<'_>) -> Result<Envelope, Error> {
-    if let Some(payload) = outline.execution_payload {
-        decode_execution_payload(payload.get().as_bytes(), outline.parent_beacon_block_root)
-    } else if outline.transactions.is_some() && outline.hash.is_some() {
-        decode_block(json, outline)
+/// Decodes the result of `engine_getPayload` or `eth_getBlockByNumber`.
+fn decode_result(result: &JsonObject<'_>) -> Result<Envelope, Error> {
+    let keys = &result.keys;
+    if let Some(payload) = keys.execution_payload {
+        let payload = JsonObject::parse(payload.get().as_bytes())?;
+        decode_execution_payload(&payload, keys.parent_beacon_block_root)
+    } else if keys.transactions.is_some() && keys.hash.is_some() {
+        decode_block(result)
     } else {
         Err(JsonError::Unknown.into())
     }
 }
 
-/// Decodes the result of `eth_getBlockByNumber`. `outline` describes `json`.
-fn decode_block(json: &[u8], outline: &Outline<'_>) -> Result<Envelope, Error> {
-    let Some(beacon_root) = outline.parent_beacon_block_root else {
-        return Err(before_ecotone_error(outline));
+/// Decodes the result of `eth_getBlockByNumber`.
+fn decode_block(block: &JsonObject<'_>) -> Result<Envelope, Error> {
+    let Some(beacon_root) = block.keys.parent_beacon_block_root else {
+        return Err(before_ecotone_error(&block.keys));
     };
-    let mut header: Header = decode_part("the block", json)?;
-    let body: BlockBody = decode_part("the block", json)?;
+    let mut header: Header = decode_part("the block", block.text)?;
+    let body: BlockBody = decode_part("the block", block.text)?;
     if body.transactions.has_hex_strings {
         return Err(JsonError::HashesOnly.into());
     }
@@ -100,18 +118,17 @@ fn decode_block(json: &[u8], outline: &Outline<'_>) -> Result<Envelope, Error> {
 /// Decodes the `executionPayload` of `engine_getPayload`. It has a withdrawals root only since
 /// Isthmus. (op-geth beacon/engine/types.go BlockToExecutableData)
 fn decode_execution_payload(
-    json: &[u8],
+    payload: &JsonObject<'_>,
     beacon_root: Option<&RawValue>,
 ) -> Result<Envelope, Error> {
-    let outline: Outline<'_> = decode_object(json)?;
     let Some(beacon_root) = beacon_root else {
-        if outline.blob_gas_used.is_none() {
-            return Err(before_ecotone_error(&outline));
+        if payload.keys.blob_gas_used.is_none() {
+            return Err(before_ecotone_error(&payload.keys));
         }
         return Err(JsonError::NoBeaconRoot.into());
     };
-    let body = decode_part("executionPayload", json)?;
-    let header = decode_part("executionPayload", json)?;
+    let body = decode_part("executionPayload", payload.text)?;
+    let header = decode_part("executionPayload", payload.text)?;
     build_envelope(header, body, beacon_root)
 }
 
@@ -136,8 +153,8 @@ fn build_envelope(
 }
 
 /// Returns the error for a block from before Ecotone, with the payload version of that block.
-fn before_ecotone_error(outline: &Outline<'_>) -> Error {
-    let version = if outline.withdrawals.is_some() {
+fn before_ecotone_error(keys: &IdentifyingKeys<'_>) -> Error {
+    let version = if keys.withdrawals.is_some() {
         Version::V2
     } else {
         Version::V1

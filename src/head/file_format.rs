@@ -1,7 +1,5 @@
 //! Detects the format of a file that contains a block, and decodes the block.
 
-use std::borrow::Cow;
-
 use base64::prelude::{BASE64_STANDARD, Engine};
 
 use super::{Error, block_json};
@@ -15,7 +13,7 @@ use crate::rpc::{JsonError, truncate_message};
 pub(super) fn decode_file(bytes: &[u8]) -> Result<Envelope, Error> {
     let decoded_text = match decode_text(bytes) {
         // Binary SSZ can start with any bytes, including those that announce a text encoding.
-        Err(TextError::Encoding { .. }) => Cow::default(),
+        Err(TextError::Encoding { .. }) => return Ok(Envelope::decode(bytes)?),
         result => result?,
     };
     let text = trim_pasted(strip_kubectl_messages(&decoded_text));

@@ -81,7 +81,8 @@ pub fn load(source: &Source, check_hash: bool) -> Result<UnsafeHead, Error> {
     };
 
     let bytes = envelope.encode();
-    // Encoding can change the form of the envelope, so the head is read from the encoded bytes.
+    // A V4 envelope with an empty withdrawals root is encoded as V3, so the head is read from the
+    // encoded bytes.
     let head = Head::peek(&bytes).map_err(EnvelopeError::from)?;
     Ok(UnsafeHead { bytes, head, hash })
 }
