@@ -43,8 +43,8 @@ impl InitialState {
             });
         }
         if work != RemainingWork::Confirm {
-            // Only a move between two clusters requires every old member. A rollback to a single
-            // sequencer must be possible while a member is down.
+            // Only a move between two clusters requires every old member. In a rollback to a single
+            // sequencer, the op-conductor of the server that is kept has been stopped.
             if self.to.has_conductor {
                 check_no_member_is_omitted(&old_cluster)?;
             }

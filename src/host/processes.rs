@@ -81,7 +81,7 @@ impl Processes {
     /// Returns the process that holds the `flock` on the file that `pid` has open as `fd`.
     ///
     /// This needs Linux 5.14 or later, where `fdinfo` includes the inode. The device is not
-    /// compared, so the result is only suitable for messages.
+    /// compared, so a locked file with the same inode on another file system matches too.
     pub(super) fn flock_owner(&self, pid: u32, fd: u32) -> Option<u32> {
         let fdinfo = self.process(pid).read_text(&format!("fdinfo/{fd}"));
         let inode = fdinfo

@@ -63,7 +63,7 @@ fn local_servers_using(dirs: &[&Path], limits: Limits) -> Vec<Local> {
         .conductors()
         .into_iter()
         .filter(|conductor| {
-            conductor.network == processes.own_netns_id()
+            conductor.netns_id == processes.own_netns_id()
                 && dirs.iter().any(|dir| conductor.uses_directory(dir))
         })
         .map(|conductor| Local::new(conductor, limits))

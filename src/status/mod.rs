@@ -160,13 +160,8 @@ impl Local {
             StartupStage::Listening | StartupStage::PermissionDenied
         ) {
             let names = NameResolver::from_root(&local.it.root, limits.each);
-            let (host, port) = &local.it.rpc;
-            if let Ok(told) = query(
-                &names,
-                &RpcAddress::new(host, *port),
-                Batch::Conductor,
-                limits.patient,
-            ) {
+
+            if let Ok(told) = query(&names, &local.it.rpc, Batch::Conductor, limits.patient) {
                 local.servers = Listed::all(told.get("conductor_clusterMembership"));
             }
         }
@@ -246,8 +241,7 @@ impl Live {
             .find(|servers| !servers.is_empty())
             .cloned()
             .unwrap_or_default();
-        let own =
-            |id: &str| at(&here, id).map(|local| RpcAddress::new(&local.it.rpc.0, local.it.rpc.1));
+        let own = |id: &str| at(&here, id).map(|local| local.it.rpc.clone());
         let members = Member::all(&servers, own);
         Live {
             here,
@@ -398,7 +392,7 @@ impl Live {
     /// Returns the responses of the op-nodes that local op-conductors use, by server id.
     fn query_local_nodes(&self, limit: Duration) -> BTreeMap<String, BatchResponse> {
         let responses = threads::map_concurrently(&self.here, |local| {
-            let url = RpcAddress::from_url(local.it.settings.get("node.rpc")?)?;
+            let url = RpcAddress::from_url(local.it.flags.get("node.rpc")?)?;
             let answers = query(&self.names, &url, Batch::OpNode, limit).ok()?;
             Some((local.it.id.clone(), answers))
         });

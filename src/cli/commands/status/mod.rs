@@ -48,7 +48,7 @@ pub(crate) fn here(
     let mut by_network: BTreeMap<Option<u64>, Vec<ConductorProcess>> = BTreeMap::new();
     for conductor in conductors {
         by_network
-            .entry(conductor.network)
+            .entry(conductor.netns_id)
             .or_default()
             .push(conductor.clone());
     }
@@ -59,7 +59,7 @@ pub(crate) fn here(
         |group| name(&group[0]),
         |group| {
             let first = &group[0];
-            if first.network == own {
+            if first.netns_id == own {
                 return check_clusters(group, None, limits);
             }
             // A thread stays in the namespace that it enters, and so do the threads that it starts.

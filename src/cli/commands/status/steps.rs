@@ -392,7 +392,7 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
         .filter(|_| live.goes_on == Some(false) && live.answers().count() >= live.quorum())?;
     // Its path may be a key.
     let node = it
-        .settings
+        .flags
         .get("node.rpc")
         .and_then(RpcAddress::from_url)
         .and_then(|node| node.to_command_argument());
@@ -514,7 +514,7 @@ fn why(live: &Live, it: &Member) -> String {
     let limit = |flag| {
         local
             .it
-            .settings
+            .flags
             .get(flag)
             .and_then(|it| it.parse::<i64>().ok())
             .unwrap_or_default()
