@@ -17,8 +17,8 @@ pub enum Error {
     /// Another program uses a server's directory.
     #[error("{}: locked by another process, such as op-conductor, or the file system does not support locks", path.display())]
     InUse { path: PathBuf },
-    /// An I/O error occurred while a server's lock was being taken. A lock that another process
-    /// holds is reported as [`Error::InUse`].
+    /// A server's lock cannot be checked, because of an I/O error or because its log is in another
+    /// kind of store. A lock that another process holds is reported as [`Error::InUse`].
     #[error(transparent)]
     Locked(#[from] dir::Error),
     /// The state cannot be copied.

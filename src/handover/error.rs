@@ -189,8 +189,8 @@ impl Error {
         )
     }
 
-    /// Returns whether the watcher interrupted the handover, and the sequencer that was active when
-    /// the handover began is active now.
+    /// Returns whether the watcher interrupted the handover, and the handover has not moved
+    /// sequencing to the new op-node.
     pub fn is_interrupted(&self) -> bool {
         match self {
             // The old sequencer was never stopped, or has been restarted.
