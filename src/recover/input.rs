@@ -9,7 +9,7 @@ use super::Error;
 use super::content_hash::ContentHash;
 use super::copy_detection::is_copy;
 use super::facts::{Damage, History, Position, ServerFacts, StoredBlock, last_entry};
-use super::replaced_state::ReplacementTraces;
+use super::replacement_traces::ReplacementTraces;
 use super::stored_heads::{HeadTracker, WhichHead, read_head};
 use crate::durable;
 use crate::payload::Head;

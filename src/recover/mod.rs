@@ -33,7 +33,7 @@ mod members;
 mod plan_file;
 mod planning;
 mod quorum_coverage;
-mod replaced_state;
+mod replacement_traces;
 mod rollback_check;
 mod safety_checks;
 mod snapshot_position;

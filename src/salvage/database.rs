@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
+use super::entry_ranges::Origin;
 use super::entry_scan::{FoundEntry, PageContext, find_entries};
-use super::extents::Origin;
 use super::tolerant_file::{DEFAULT_PAGE_SIZE, TolerantFile};
 use crate::bolt::{
     self, Check, LeafReader, Metas, PageId, ProblemKind, Reader, TreeLeaves, TxId, guess_page_size,

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::database::CorruptDatabase;
+use super::entry_ranges::{CurrentVersion, Extent, ExtentMap, Origin, Segment, group_into_extents};
 use super::entry_scan::FoundEntry;
-use super::extents::{CurrentVersion, Extent, ExtentMap, Origin, Segment, group_into_extents};
 use super::findings;
 use super::last_transaction::{LastTransaction, LogBounds};
 use crate::bolt::{self, PageId};

@@ -6,8 +6,8 @@ use std::io;
 
 use super::block_check::{BlockReport, EntryIntegrity, check_blocks};
 use super::database::CorruptDatabase;
+use super::entry_ranges::{Extent, Origin};
 use super::entry_scan::{PageContext, find_entries, find_raw_entries};
-use super::extents::{Extent, Origin};
 use crate::bolt::{self, BulkWriter, Reader};
 use crate::raft::codec::decode_log;
 use crate::raft::{CONF_BUCKET, Index, LOGS_BUCKET, Term};

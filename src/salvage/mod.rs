@@ -3,8 +3,8 @@
 //!
 //! 1. `database` reads the versions of a database that its two meta pages describe, and visits
 //!    every page, whether or not it is reachable.
-//! 2. `entry_scan` finds the log entries on each page, and `extents` keeps the newest entry for
-//!    each index. `log_selection` chooses the range that Raft can start with, and
+//! 2. `entry_scan` finds the log entries on each page, and `entry_ranges` keeps the newest entry
+//!    for each index. `log_selection` chooses the range that Raft can start with, and
 //!    `last_transaction` checks whether Raft could have written the current version.
 //! 3. `log_writer` writes the new log. `block_check` verifies its block hashes, because bolt has no
 //!    page checksums.
@@ -17,10 +17,9 @@
 //! entry can help to elect a second leader, or a leader that lacks a committed entry.
 
 mod block_check;
-mod cut;
 mod database;
+mod entry_ranges;
 mod entry_scan;
-mod extents;
 mod findings;
 mod last_transaction;
 mod log_selection;
@@ -30,16 +29,17 @@ mod pipeline;
 mod snapshot_repair;
 mod term_and_vote;
 mod tolerant_file;
+mod truncate_log;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::Serialize;
 
-#[doc(hidden)]
-pub use self::cut::{CUT_GUARDS, Cut, cut_log};
-pub use self::extents::Origin;
+pub use self::entry_ranges::Origin;
 use self::output::SalvageOutput;
+#[doc(hidden)]
+pub use self::truncate_log::{CUT_GUARDS, Cut, cut_log};
 use crate::bolt;
 use crate::durable::{self, Committed, IoError, Recovery};
 pub use crate::raft::Vote;

@@ -1,14 +1,14 @@
 //! Salvages the log, the stable store and the newest snapshot of one server, in that order.
 
 use super::database::CorruptDatabase;
-use super::extents::Extent;
+use super::entry_ranges::Extent;
 use super::last_transaction::LogBounds;
 use super::output::SalvageOutput;
 use super::snapshot_repair::NewestSnapshot;
 use super::tolerant_file::DEFAULT_PAGE_SIZE;
 use super::{
-    Error, Origin, Salvaged, Span, WhichLog, cut, findings, log_selection, log_writer,
-    term_and_vote,
+    Error, Origin, Salvaged, Span, WhichLog, findings, log_selection, log_writer, term_and_vote,
+    truncate_log,
 };
 use crate::raft::{Index, StableState, Term};
 use crate::report::{Finding, Progress, Severity};
@@ -112,7 +112,8 @@ impl Salvaged {
             return Err(Error::NoOlder { path });
         };
         let file = output.create_database(LOG_FILE)?;
-        cut::copy_up_to(&previous.reader, KEEP_ALL, file, progress).map_err(Error::bolt(&path))?;
+        truncate_log::copy_up_to(&previous.reader, KEEP_ALL, file, progress)
+            .map_err(Error::bolt(&path))?;
         self.add_corruption(&database, LOG_FILE);
 
         let previous_bounds = LogBounds::read(Some(previous));

@@ -4,7 +4,7 @@
 //! unreachable.
 
 use super::database::{CorruptDatabase, DatabaseVersion};
-use super::extents::Origin;
+use super::entry_ranges::Origin;
 use super::findings;
 use crate::bolt::{self, ElementView, FoundLeaf};
 use crate::raft::{

@@ -1,9 +1,9 @@
 //! Unit tests of recovery, and the synthetic clusters on which they run.
 
+mod applied_state;
 mod apply_plan;
 mod backup_inputs;
 mod collected_inputs;
-mod descent;
 mod head_choice;
 mod member_changes;
 mod plan_file;
