@@ -1,18 +1,16 @@
 //! Compares the staged state with the current state of the cluster, and runs the safety checks that
 //! need both.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::current_state::{CurrentState, read_peers};
 use super::destination::{Destinations, ServerDestination};
-use super::file_changes::list_file_changes;
 use super::regression::{
-    KnownFrom, Regression, RestoreScope, find_regressions, regression_findings,
+    ComparedWith, Regression, RestoreScope, find_regressions, regression_findings,
 };
 use super::rewrite_members::NewNames;
 use super::stage::StagedState;
-use super::{Error, NodeChange, Rename, RestoreOptions, RestorePlan, safety_checks};
+use super::{Error, NodeChange, Rename, RestoreOptions, safety_checks};
 use crate::backup::{ConfigurationInfo, NodeEntry, NodeInfo};
 use crate::cluster::have_common_member;
 use crate::raft::{Configuration, ConfigurationAt, Index, Term};
@@ -27,6 +25,16 @@ pub(super) struct Comparison<'a> {
     pub(super) destinations: &'a Destinations,
     pub(super) staged: &'a StagedState,
     pub(super) options: &'a RestoreOptions<'a>,
+}
+
+/// The parts of a restore plan that a [`Comparison`] determines.
+pub(super) struct ComparisonOutcome {
+    pub(super) server_changes: Vec<NodeChange>,
+    /// The findings about each server, then about the cluster, and then about the backup.
+    pub(super) findings: Vec<Finding>,
+    /// If the destination holds another cluster, the renaming that would map the backup's members
+    /// to it.
+    pub(super) suggested_rename: Option<Rename>,
 }
 
 /// The facts about the entire cluster that are collected while each server is compared.
@@ -59,39 +67,41 @@ struct ForeignCluster {
 }
 
 impl Comparison<'_> {
-    /// Adds the servers, the files and all findings to `plan`. `written_files` holds the path and
-    /// the length of each file to write.
-    ///
-    /// If the destination holds another cluster, this returns the renaming that would map the
-    /// backup's members to it.
-    pub(super) fn add_to_plan(
-        &self,
-        plan: &mut RestorePlan,
-        written_files: Vec<(PathBuf, u64)>,
-    ) -> Result<Option<Rename>, Error> {
+    /// Reads the current state of the restored servers and their peers, and compares the staged
+    /// state with it.
+    pub(super) fn run(&self) -> Result<ComparisonOutcome, Error> {
         let peers = read_peers(self.options.peer_states, self.destinations)?;
         let mut cluster = self.initial_facts(&peers);
+        let mut server_changes = Vec::new();
+        let mut findings = Vec::new();
+
         for server in &self.destinations.servers {
-            self.add_server(server, &peers, &mut cluster, plan)?;
+            let name = server.directory_name.as_str();
+            let staged = self.staged.server(name);
+            let current = CurrentState::read(
+                self.staged.stage.files.root(),
+                &self.destinations.targets,
+                name,
+            )?;
+            self.add_server_facts(staged, current.node(), &peers, &mut cluster);
+
+            if let Some(reason) = current.unreadable_reason() {
+                findings.push(safety_checks::unreadable_state_finding(name, reason));
+            }
+            findings.extend(self.check_directory_name(server, staged));
+            server_changes.push(self.describe_change(server, staged, &current));
         }
-        plan.findings.extend(self.check_cluster(&cluster, &peers));
-        plan.files = list_file_changes(
-            written_files,
-            &self.destinations.targets,
-            &self.staged.stage,
-        );
+        findings.extend(self.check_cluster(&cluster, &peers));
+        findings.extend(self.check_backup());
 
-        let verify_findings = self.staged.report.findings.as_slice();
-        let backup_findings = [self.staged.checksum_findings.as_slice(), verify_findings].concat();
-        plan.findings
-            .extend(safety_checks::check_backup_valid(&backup_findings));
-        plan.findings
-            .extend(safety_checks::check_log_start_covered(verify_findings));
-        plan.findings.extend(backup_findings);
-
-        Ok(cluster
+        let suggested_rename = cluster
             .foreign_cluster
-            .and_then(|foreign| foreign.suggested_rename))
+            .and_then(|foreign| foreign.suggested_rename);
+        Ok(ComparisonOutcome {
+            server_changes,
+            findings,
+            suggested_rename,
+        })
     }
 
     /// Returns the facts that are known before the current state of any restored server is read.
@@ -116,69 +126,76 @@ impl Comparison<'_> {
         }
     }
 
-    /// Reads the current state of one server, records what it shows in `cluster`, and adds the
-    /// server to `plan`.
-    fn add_server(
+    /// Adds to `cluster` what the `staged` and the `current` state of one server show.
+    fn add_server_facts(
         &self,
-        server: &ServerDestination,
+        staged: Option<&Node>,
+        current: Option<&Node>,
         peers: &[Node],
         cluster: &mut ClusterFacts,
-        plan: &mut RestorePlan,
-    ) -> Result<(), Error> {
-        let name = server.directory_name.as_str();
-        let targets = &self.destinations.targets;
-        let staged = self.staged.report.nodes.iter().find(|node| node.id == name);
-        let current = CurrentState::read(self.staged.stage.files.root(), targets, name)?;
-
-        if let Some(current) = &current.node {
+    ) {
+        cluster.changes_state |=
+            current.is_none() || current.map(NodeInfo::from) != staged.map(NodeInfo::from);
+        if let Some(current) = current {
             cluster.is_used |= current.has_been_used();
             cluster
                 .configurations
                 .extend(self.renamed_configuration(current));
         }
-        if let Some(staged) = staged {
-            cluster.is_used |= staged.has_been_used();
-            if let Some(current) = &current.node {
-                self.compare_with_existing(staged, current, KnownFrom::SameServer, cluster);
-            }
-            for peer in peers {
-                self.compare_with_existing(
-                    staged,
-                    peer,
-                    KnownFrom::Peer {
-                        is_used: peer.has_been_used(),
-                    },
-                    cluster,
-                );
-            }
-        }
-        let current_info = current.node.as_ref().map(NodeInfo::from);
-        let staged_info = staged.map(NodeInfo::from);
-        cluster.changes_state |= current_info.is_none() || current_info != staged_info;
 
-        if let Some(reason) = &current.unreadable_reason {
-            plan.findings
-                .push(safety_checks::unreadable_state_finding(name, reason));
+        let Some(staged) = staged else { return };
+        cluster.is_used |= staged.has_been_used();
+        if let Some(current) = current {
+            self.add_differences(staged, current, ComparedWith::SameServer, cluster);
         }
-        plan.findings
-            .extend(self.check_directory_name(server, staged));
+        for peer in peers {
+            let compared_with = ComparedWith::Peer {
+                is_used: peer.has_been_used(),
+            };
+            self.add_differences(staged, peer, compared_with, cluster);
+        }
+    }
 
-        let directory = targets.dir(name).path().to_owned();
-        plan.nodes.push(NodeChange {
+    /// Describes one server before and after the restore.
+    fn describe_change(
+        &self,
+        server: &ServerDestination,
+        staged: Option<&Node>,
+        current: &CurrentState,
+    ) -> NodeChange {
+        let current_info = match current {
+            CurrentState::Readable(node) => Some(NodeInfo::from(node)),
+            // Partly readable state is not shown, because some of its numbers are only defaults.
+            CurrentState::Missing | CurrentState::Unreadable { .. } => None,
+        };
+        let directory = self
+            .destinations
+            .targets
+            .dir(&server.directory_name)
+            .path()
+            .to_owned();
+        NodeChange {
             id: server.backup_id.clone(),
             folder: directory.clone(),
             directory,
-            // Partly readable state is not shown, because some of its numbers are only defaults.
-            now: if current.unreadable_reason.is_some() {
-                None
-            } else {
-                current_info
-            },
-            now_unreadable: current.unreadable_reason,
-            after: staged_info,
+            now: current_info,
+            now_unreadable: current.unreadable_reason().map(str::to_owned),
+            after: staged.map(NodeInfo::from),
             head: staged.and_then(|node| node.head).map(|stored| stored.head),
-        });
-        Ok(())
+        }
+    }
+
+    /// Returns the safety checks that the backup itself fails, followed by the findings of its
+    /// verification.
+    fn check_backup(&self) -> Vec<Finding> {
+        let verify_findings = self.staged.report.findings.as_slice();
+        let backup_findings = [self.staged.checksum_findings.as_slice(), verify_findings].concat();
+
+        let mut findings = Vec::new();
+        findings.extend(safety_checks::check_backup_valid(&backup_findings));
+        findings.extend(safety_checks::check_log_start_covered(verify_findings));
+        findings.extend(backup_findings);
+        findings
     }
 
     /// Checks that op-conductor would find the restored server in its directory.
@@ -199,24 +216,24 @@ impl Comparison<'_> {
 
     /// Records in `cluster` what the `staged` server lacks compared with an `existing` one, and
     /// whether they belong to different clusters.
-    fn compare_with_existing(
+    fn add_differences(
         &self,
         staged: &Node,
         existing: &Node,
-        known_from: KnownFrom,
+        compared_with: ComparedWith,
         cluster: &mut ClusterFacts,
     ) {
         let cluster_match = self.match_clusters(staged, existing);
         // A term and a vote that were only generated can be discarded safely.
         if cluster_match.shares_history && existing.planned_term().is_none() {
-            let known = self
+            let existing_info = self
                 .options
                 .rename
                 .with_renamed_vote(NodeInfo::from(existing));
             cluster.regressions.extend(find_regressions(
                 &staged.id,
-                &known,
-                known_from,
+                &existing_info,
+                compared_with,
                 &NodeInfo::from(staged),
             ));
         }
@@ -299,8 +316,8 @@ impl Comparison<'_> {
 
         // All members may have moved since the backup. The log then still shows the common history.
         let shares_history = log_contains_head(existing, staged);
-        let matches_rewrite_members = !are_different_clusters(&existing_members, &staged_members);
-        if matches_rewrite_members {
+        let matches_new_names = !are_different_clusters(&existing_members, &staged_members);
+        if matches_new_names {
             return ClusterMatch {
                 shares_history,
                 foreign_cluster: None,

@@ -79,7 +79,7 @@ impl PreparedPath {
         let PreparedPath { plan, stage, .. } = self;
         let prepared = PreparedRestore {
             plan,
-            names: None,
+            suggested_rename: None,
             stage,
             is_lossless_undo: false,
         };

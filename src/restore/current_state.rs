@@ -10,13 +10,15 @@ use crate::report::with_sources;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::{CheckLevel, Node, ReplacementTargets, ServerDirs, StateDir, has_state};
 
-/// The state that a server has before the restore. Both fields are `None` if it has no state.
-#[derive(Default)]
-pub(super) struct CurrentState {
-    /// The state, as far as it can be read.
-    pub(super) node: Option<Node>,
-    /// The reason why the state cannot be read completely.
-    pub(super) unreadable_reason: Option<String>,
+/// The state that a server has before the restore.
+pub(super) enum CurrentState {
+    Missing,
+    Readable(Node),
+    Unreadable {
+        /// The part of the state that can be read, if any.
+        partial: Option<Node>,
+        reason: String,
+    },
 }
 
 impl CurrentState {
@@ -33,10 +35,31 @@ impl CurrentState {
             CurrentState::read_directory(targets.dir_after_recovery(root, name).path())?
         };
         // The directory that was read may have another name than the server.
-        if let Some(node) = &mut current.node {
+        if let CurrentState::Readable(node)
+        | CurrentState::Unreadable {
+            partial: Some(node),
+            ..
+        } = &mut current
+        {
             name.clone_into(&mut node.id);
         }
         Ok(current)
+    }
+
+    /// Returns the state as far as it can be read.
+    pub(super) fn node(&self) -> Option<&Node> {
+        match self {
+            CurrentState::Missing => None,
+            CurrentState::Readable(node) => Some(node),
+            CurrentState::Unreadable { partial, .. } => partial.as_ref(),
+        }
+    }
+
+    pub(super) fn unreadable_reason(&self) -> Option<&str> {
+        match self {
+            CurrentState::Missing | CurrentState::Readable(_) => None,
+            CurrentState::Unreadable { reason, .. } => Some(reason),
+        }
     }
 
     /// Reads a server of which some files are still in the stage of an interrupted replacement. A
@@ -53,28 +76,30 @@ impl CurrentState {
 
     fn read_directory(directory: &Path) -> Result<CurrentState, Error> {
         if !has_state(directory)? {
-            return Ok(CurrentState::default());
+            return Ok(CurrentState::Missing);
         }
-        match Node::load(&StateDir::new(directory), CheckLevel::Content) {
-            Ok(node) => Ok(CurrentState {
-                unreadable_reason: unreadable_reason(&node).map(str::to_owned),
-                node: Some(node),
-            }),
-            Err(error) => Ok(CurrentState {
-                node: None,
-                unreadable_reason: Some(with_sources(&error)),
-            }),
-        }
+        Ok(
+            match Node::load(&StateDir::new(directory), CheckLevel::Content) {
+                Ok(node) if node.is_readable() => CurrentState::Readable(node),
+                Ok(node) => CurrentState::Unreadable {
+                    reason: describe_unreadable(&node).to_owned(),
+                    partial: Some(node),
+                },
+                Err(error) => CurrentState::Unreadable {
+                    partial: None,
+                    reason: with_sources(&error),
+                },
+            },
+        )
     }
 }
 
-fn unreadable_reason(node: &Node) -> Option<&'static str> {
-    if node.is_readable() {
-        None
-    } else if node.log_store.file_len.is_none() || node.stable_store.file_len.is_none() {
-        Some("a database is missing")
+/// Returns why the state of `node` was read only in part.
+fn describe_unreadable(node: &Node) -> &'static str {
+    if node.log_store.file_len.is_none() || node.stable_store.file_len.is_none() {
+        "a database is missing"
     } else {
-        Some("a database cannot be read completely")
+        "a database cannot be read completely"
     }
 }
 

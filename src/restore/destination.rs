@@ -1,6 +1,6 @@
 //! Maps the servers and the files of a backup to their paths in the state directory.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -18,7 +18,7 @@ pub(super) struct Destinations {
     /// peers.
     pub(super) is_cluster_root: bool,
     /// Whether `cluster.json` is restored too.
-    pub(super) has_cluster_file: bool,
+    pub(super) restores_cluster_file: bool,
     pub(super) servers: Vec<ServerDestination>,
 }
 
@@ -60,13 +60,7 @@ impl Destinations {
             Ok(name) if !name.is_empty() => name,
             _ => return Err(inspect_error(ErrorKind::InvalidInput.into()).into()),
         };
-        // A symbolic link, or a directory that cannot be renamed, stays. Only its contents are
-        // replaced.
-        let replaces_contents = state_dir.is_dir()
-            && (state_dir.is_symlink()
-                || !StateDir::new(state_dir)
-                    .can_be_replaced()
-                    .map_err(inspect_error)?);
+        let replaces_contents = must_stay_in_place(state_dir).map_err(inspect_error)?;
         let root = if replaces_contents {
             state_dir.to_owned()
         } else {
@@ -79,7 +73,7 @@ impl Destinations {
                 names: vec![directory_name.clone()],
             },
             is_cluster_root: false,
-            has_cluster_file: false,
+            restores_cluster_file: false,
             servers: vec![ServerDestination {
                 backup_id: server.backup_id.clone(),
                 directory_name,
@@ -103,7 +97,7 @@ impl Destinations {
                 names,
             },
             is_cluster_root: true,
-            has_cluster_file: options.node.is_none(),
+            restores_cluster_file: options.node.is_none(),
             servers,
         }
     }
@@ -126,7 +120,7 @@ impl Destinations {
             },
             is_cluster_root: !is_inside_server,
             // The undo stages cluster.json itself, like any other entry of the record.
-            has_cluster_file: false,
+            restores_cluster_file: false,
             servers,
         }
     }
@@ -176,7 +170,7 @@ impl Destinations {
     /// file is not selected or is not Raft's.
     pub(super) fn file_target(&self, backup_path: &str) -> Option<PathBuf> {
         match backup_path.split_once('/') {
-            None if backup_path == CLUSTER_FILE && self.has_cluster_file => {
+            None if backup_path == CLUSTER_FILE && self.restores_cluster_file => {
                 Some(PathBuf::from(CLUSTER_FILE))
             }
             Some((_, relative_path)) if PathKind::from_path(relative_path).is_file() => {
@@ -206,6 +200,15 @@ impl Destinations {
             Some(target)
         }
     }
+}
+
+/// Returns whether `path` is a symbolic link to a directory, or a directory that cannot be renamed.
+/// Only its contents can then be replaced.
+fn must_stay_in_place(path: &Path) -> io::Result<bool> {
+    if !path.is_dir() {
+        return Ok(false);
+    }
+    Ok(path.is_symlink() || !StateDir::new(path).can_be_replaced()?)
 }
 
 /// Returns whether `directory` has server state or a `cluster.json`.

@@ -38,18 +38,19 @@ pub enum Error {
     /// The destination is one server's directory, but several servers are selected.
     #[error("{} is the directory of a single server, but the backup contains several servers", path.display())]
     OneDirectory { path: PathBuf },
-    /// The backup would be moved away by its own restore.
+    /// The backup is inside a directory that the restore would replace, so it would be moved away
+    /// with the old state.
     #[error("the backup {} is inside a directory that the restore would replace", backup.display())]
     Inside { backup: PathBuf },
-    /// With the new addresses, the other members could not reach this member.
+    /// After the renaming, the other members could not reach the member `id` at `address`.
     #[error("server {id} would be unreachable at the address {address:?}: {reason}")]
     Unreached {
         id: String,
         address: String,
         reason: String,
     },
-    /// Servers are renamed although some members are not restored, and would not know the new
-    /// names.
+    /// A renaming was requested, but the members in `missing` are not restored. They would keep the
+    /// old names.
     #[error("renaming requires restoring all members, but this restore does not include {}", missing.join(", "))]
     RenameAlone { missing: Vec<String> },
     /// An old id or address belongs to no member. `what` is `"id"` or `"address"`.
@@ -74,7 +75,8 @@ pub enum Error {
     /// A directory or a file is mounted inside a directory that would be replaced.
     #[error("{} is a mount point inside a directory that the restore would replace", path.display())]
     MountedInside { path: PathBuf },
-    /// The destination is the backup's directory, or is inside it.
+    /// The destination is the backup's directory or is inside it, so the restore would modify the
+    /// backup.
     #[error("the destination {} is inside the backup", path.display())]
     IntoBackup { path: PathBuf },
     /// Raft would reject the renamed configuration.

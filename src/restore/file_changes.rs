@@ -8,15 +8,30 @@ use crate::raft::{META_FILE, STATE_FILE};
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::{ReplacementTargets, Stage, StateDir};
 
+/// A file that a restore writes.
+pub(super) struct RestoredFile {
+    /// The path relative to the directory whose entries are replaced.
+    pub(super) path: PathBuf,
+    pub(super) len: u64,
+}
+
+/// Returns the number of bytes in all `files`.
+pub(super) fn total_len(files: &[RestoredFile]) -> u64 {
+    files
+        .iter()
+        .map(|file| file.len)
+        .fold(0, u64::saturating_add)
+}
+
 /// Returns a change for each file in `written` and for each other existing Raft file, sorted by
-/// path. `written` holds relative paths and lengths.
+/// path.
 pub(super) fn list_file_changes(
-    written: Vec<(PathBuf, u64)>,
+    written: Vec<RestoredFile>,
     targets: &ReplacementTargets,
     stage: &Stage,
 ) -> Vec<FileChange> {
     let mut changes = Vec::new();
-    for (path, len) in written {
+    for RestoredFile { path, len } in written {
         changes.push(FileChange {
             now: regular_file_len(&targets.root.join(&path)),
             after: Some(len),
@@ -53,6 +68,9 @@ pub(super) fn list_file_changes(
 }
 
 /// Returns the paths of a server's databases and snapshot files, which need not exist.
+///
+/// Snapshots that cannot be listed are omitted. The paths are only shown to the user, and do not
+/// decide what is replaced.
 fn raft_file_paths(dir: &StateDir) -> Vec<PathBuf> {
     let mut paths = vec![dir.log_path(), dir.stable_path()];
     if let Ok(snapshots) = fs::read_dir(dir.path().join(SNAPSHOTS_DIR)) {

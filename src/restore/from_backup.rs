@@ -1,10 +1,11 @@
 //! Prepares the restore of a backup: selects the servers, locks them, stages the files and runs the
 //! safety checks.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::comparison::{Comparison, newest_configuration};
 use super::destination::{Destinations, ServerDestination};
+use super::file_changes::{RestoredFile, list_file_changes, total_len};
 use super::stage::StagedState;
 use super::{Error, PreparedRestore, Rename, RestoreOptions, lock_and_check_space, open_backup};
 use crate::backup::{Backup, NodeEntry};
@@ -25,10 +26,6 @@ pub(super) fn prepare(
     let destinations = Destinations::resolve(options, servers)?;
     refuse_nested_paths(options.backup, &destinations)?;
     let files = files_to_write(&backup, &destinations);
-    let needed_len = files
-        .iter()
-        .map(|(_, len)| *len)
-        .fold(0, u64::saturating_add);
 
     let mut replacement = Replacement::begin(
         destinations.targets.clone(),
@@ -36,7 +33,7 @@ pub(super) fn prepare(
         options.lock_timeout,
     )?;
     check_directories_replaceable(&replacement, &destinations)?;
-    let mut plan = lock_and_check_space(&mut replacement, options, needed_len)?;
+    let mut plan = lock_and_check_space(&mut replacement, options, total_len(&files))?;
     if !plan.refused_by.is_empty() {
         return Ok(PreparedRestore::refused_before_staging(plan));
     }
@@ -50,7 +47,9 @@ pub(super) fn prepare(
         progress,
     )
     .map_err(|error| destinations.refine_mount_point_error(error))?;
-    plan.owner = staged.owner_change;
+    plan.owner = staged
+        .owner_change
+        .map(|change| [change.new, change.recorded]);
     plan.left_out = foreign_files(&backup, &destinations);
 
     let comparison = Comparison {
@@ -59,11 +58,14 @@ pub(super) fn prepare(
         staged: &staged,
         options,
     };
-    let suggested_rename = comparison.add_to_plan(&mut plan, files)?;
+    let outcome = comparison.run()?;
+    plan.nodes = outcome.server_changes;
+    plan.files = list_file_changes(files, &destinations.targets, &staged.stage);
+    plan.findings.extend(outcome.findings);
     plan.apply_overrides(options.allow);
     Ok(PreparedRestore {
         plan,
-        names: suggested_rename,
+        suggested_rename: outcome.suggested_rename,
         stage: Some(staged.stage),
         is_lossless_undo: false,
     })
@@ -171,12 +173,15 @@ fn check_directories_replaceable(
     Ok(())
 }
 
-/// Returns the destination path and the length of each file that is restored.
-fn files_to_write(backup: &Backup, destinations: &Destinations) -> Vec<(PathBuf, u64)> {
+/// Returns the files of the backup that are restored.
+fn files_to_write(backup: &Backup, destinations: &Destinations) -> Vec<RestoredFile> {
     let mut files = Vec::new();
     for file in &backup.manifest().files {
         if let Some(path) = destinations.file_target(&file.path) {
-            files.push((path, file.size));
+            files.push(RestoredFile {
+                path,
+                len: file.size,
+            });
         }
     }
     files

@@ -96,7 +96,7 @@ pub struct PreparedRestore {
     pub plan: RestorePlan,
     /// If the destination holds another cluster, the renaming that would map the backup's members
     /// to it.
-    pub(crate) names: Option<Rename>,
+    pub(crate) suggested_rename: Option<Rename>,
     /// The staged state and its locks, or `None` if the restore was refused before anything was
     /// staged.
     stage: Option<Stage>,
@@ -126,7 +126,7 @@ impl PreparedRestore {
     fn refused_before_staging(plan: RestorePlan) -> PreparedRestore {
         PreparedRestore {
             plan,
-            names: None,
+            suggested_rename: None,
             stage: None,
             is_lossless_undo: false,
         }

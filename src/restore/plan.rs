@@ -30,13 +30,14 @@ pub struct RestorePlan {
     pub findings: Vec<Finding>,
     /// The ids of the safety checks that refuse the restore.
     pub refused_by: Vec<&'static str>,
-    /// If files get another owner than the backup recorded: the new owner, and then the recorded
-    /// one.
+    /// The owners as `[new, recorded]`, if files get another owner than the backup recorded.
     #[serde(skip)]
     pub owner: Option<[Owner; 2]>,
 }
 
 /// A server's state before and after a restore.
+///
+/// At most one of `now` and `now_unreadable` is set. If neither is, the server has no state yet.
 #[derive(Debug, Serialize)]
 pub struct NodeChange {
     /// The server's id in the backup.
@@ -48,11 +49,12 @@ pub struct NodeChange {
     #[doc(hidden)]
     #[serde(serialize_with = "lossy_path")]
     pub folder: PathBuf,
-    /// The current state, or `None` if it is missing or unreadable.
+    /// The state before the restore, or `None` if it is missing or unreadable.
     pub now: Option<NodeInfo>,
-    /// The reason why the current state cannot be read.
+    /// The reason why the state before the restore cannot be read.
     pub now_unreadable: Option<String>,
-    /// The state after the restore.
+    /// The state after the restore, or `None` if the server would have no state or the backup is
+    /// too corrupt to read.
     pub after: Option<NodeInfo>,
     /// The unsafe head after the restore, if it can be read from the backup.
     #[serde(skip)]
@@ -65,7 +67,7 @@ pub struct FileChange {
     /// The file's path, relative to [`RestorePlan::root`].
     #[serde(serialize_with = "lossy_path")]
     pub path: PathBuf,
-    /// The current size in bytes, or `None` if the file does not exist.
+    /// The size in bytes before the restore, or `None` if the file does not exist.
     pub now: Option<u64>,
     /// The size after the restore, or `None` if the file would be removed.
     pub after: Option<u64>,

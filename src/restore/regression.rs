@@ -7,13 +7,15 @@
 use crate::backup::{NodeInfo, Vote};
 use crate::report::{Finding, FindingId};
 
-const DOUBLE_VOTE: &str = "A server could then vote twice in one term, which can elect two leaders";
-const ENTRIES_LOST: &str = "Entries committed since the backup would be lost as soon as servers that lack them elect a leader";
-const CHAIN_AHEAD: &str = "The chain is ahead of the backup, so no server would start sequencing";
+const DOUBLE_VOTE_RISK: &str =
+    "A server could then vote twice in one term, which can elect two leaders";
+const LOST_ENTRIES_RISK: &str = "Entries committed since the backup would be lost as soon as servers that lack them elect a leader";
+const HALTED_CHAIN_RISK: &str =
+    "The chain is ahead of the backup, so no server would start sequencing";
 
 /// The server whose current state is compared with the restored state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum KnownFrom {
+pub(super) enum ComparedWith {
     /// The server that is restored.
     SameServer,
     /// Another server of the cluster. `is_used` is false if its state is freshly generated.
@@ -34,7 +36,7 @@ pub(super) enum RestoreScope {
 pub(super) struct Regression {
     kind: RegressionKind,
     server: String,
-    known: Watermark,
+    current: Watermark,
     restored: Watermark,
 }
 
@@ -60,6 +62,7 @@ impl RegressionKind {
 /// last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Watermark {
+    /// The number of the unsafe head.
     block: Option<u64>,
     last_term: u64,
     last_index: u64,
@@ -82,27 +85,27 @@ impl Watermark {
     }
 }
 
-/// Lists the ways in which the `restored` state of `server` would be behind the `known` state.
+/// Lists the ways in which the `restored` state of `server` would be behind the `current` state.
 pub(super) fn find_regressions(
     server: &str,
-    known: &NodeInfo,
-    known_from: KnownFrom,
+    current: &NodeInfo,
+    compared_with: ComparedWith,
     restored: &NodeInfo,
 ) -> Vec<Regression> {
-    let mut before = Watermark::new(known);
+    let mut before = Watermark::new(current);
     let after = Watermark::new(restored);
     let mut losses = Vec::new();
 
     // A server has seen every term in its own log, even if its stable store has lost that term.
-    if known_from == KnownFrom::SameServer {
-        before.term = before.term.max(known.last_term);
+    if compared_with == ComparedWith::SameServer {
+        before.term = before.term.max(current.last_term);
     }
     if after.term < before.term {
         losses.push((RegressionKind::Term, before));
     }
 
-    if let Some(vote) = &known.vote
-        && loses_vote(vote, known_from, restored)
+    if let Some(vote) = &current.vote
+        && loses_vote(vote, compared_with, restored)
     {
         losses.push((
             RegressionKind::Vote,
@@ -114,7 +117,7 @@ pub(super) fn find_regressions(
     }
 
     // Freshly generated logs differ between servers by design, so an unused peer proves nothing.
-    let is_log_comparable = known_from != KnownFrom::Peer { is_used: false };
+    let is_log_comparable = compared_with != ComparedWith::Peer { is_used: false };
     if is_log_comparable
         && (after.last_term < before.last_term || after.last_index < before.last_index)
     {
@@ -123,17 +126,17 @@ pub(super) fn find_regressions(
 
     losses
         .into_iter()
-        .map(|(kind, known)| Regression {
+        .map(|(kind, current)| Regression {
             kind,
             server: server.to_owned(),
-            known,
+            current,
             restored: after,
         })
         .collect()
 }
 
 /// Returns whether the `restored` server could vote again in the term of `vote`.
-fn loses_vote(vote: &Vote, known_from: KnownFrom, restored: &NodeInfo) -> bool {
+fn loses_vote(vote: &Vote, compared_with: ComparedWith, restored: &NodeInfo) -> bool {
     // A server never votes in a term below its own.
     if vote.term < restored.current_term {
         return false;
@@ -141,7 +144,9 @@ fn loses_vote(vote: &Vote, known_from: KnownFrom, restored: &NodeInfo) -> bool {
     match &restored.vote {
         Some(kept) if kept.term > vote.term => false,
         // Two servers may vote for different candidates in one term, but one server may not.
-        Some(kept) if kept.term == vote.term => known_from == KnownFrom::SameServer && kept != vote,
+        Some(kept) if kept.term == vote.term => {
+            compared_with == ComparedWith::SameServer && kept != vote
+        }
         _ => true,
     }
 }
@@ -165,12 +170,12 @@ pub(super) fn regression_findings(regressions: &[Regression], scope: RestoreScop
     };
     kinds
         .iter()
-        .filter_map(|kind| summarize(*kind, regressions, scope))
+        .filter_map(|kind| merge_into_finding(*kind, regressions, scope))
         .collect()
 }
 
 /// Merges all regressions of one kind into a finding. Returns `None` if there are none.
-fn summarize(
+fn merge_into_finding(
     kind: RegressionKind,
     regressions: &[Regression],
     scope: RestoreScope,
@@ -179,7 +184,7 @@ fn summarize(
         .iter()
         .filter(|regression| regression.kind == kind)
         .collect();
-    let known = matching.iter().map(|regression| regression.known).max()?;
+    let current = matching.iter().map(|regression| regression.current).max()?;
     let restored = matching
         .iter()
         .map(|regression| regression.restored)
@@ -193,7 +198,7 @@ fn summarize(
     let message = format!(
         "{} would {}",
         servers.join(", "),
-        describe_loss(kind, known, restored, scope)
+        describe_loss(kind, current, restored, scope)
     );
     let finding = Finding::error(kind.finding_id(), message);
     match servers.as_slice() {
@@ -205,30 +210,30 @@ fn summarize(
 /// Completes the sentence "the servers would ...", and adds the consequence.
 fn describe_loss(
     kind: RegressionKind,
-    known: Watermark,
+    current: Watermark,
     restored: Watermark,
     scope: RestoreScope,
 ) -> String {
     match kind {
         RegressionKind::Term => format!(
-            "be rolled back from term {} to term {}. {DOUBLE_VOTE}",
-            known.term, restored.term
+            "be rolled back from term {} to term {}. {DOUBLE_VOTE_RISK}",
+            current.term, restored.term
         ),
         RegressionKind::Vote => format!(
-            "lose the record of a vote in term {}. {DOUBLE_VOTE}",
-            known.term
+            "lose the record of a vote in term {}. {DOUBLE_VOTE_RISK}",
+            current.term
         ),
-        RegressionKind::Log => match (known.block, restored.block) {
+        RegressionKind::Log => match (current.block, restored.block) {
             (Some(from), Some(to)) if from > to => {
                 let consequence = match scope {
-                    RestoreScope::AllServers => CHAIN_AHEAD,
-                    RestoreScope::SomeServers => ENTRIES_LOST,
+                    RestoreScope::AllServers => HALTED_CHAIN_RISK,
+                    RestoreScope::SomeServers => LOST_ENTRIES_RISK,
                 };
                 format!("be rolled back from block {from} to block {to}. {consequence}")
             }
             _ => format!(
-                "be rolled back from {} to {}. {ENTRIES_LOST}",
-                known.describe_last_entry(),
+                "be rolled back from {} to {}. {LOST_ENTRIES_RISK}",
+                current.describe_last_entry(),
                 restored.describe_last_entry()
             ),
         },
@@ -273,11 +278,11 @@ mod tests {
     }
 
     fn failed_checks(
-        known: &NodeInfo,
-        known_from: KnownFrom,
+        current: &NodeInfo,
+        compared_with: ComparedWith,
         restored: &NodeInfo,
     ) -> Vec<&'static str> {
-        find_regressions("a", known, known_from, restored)
+        find_regressions("a", current, compared_with, restored)
             .iter()
             .map(|regression| regression.kind.finding_id().code())
             .collect()
@@ -305,7 +310,7 @@ mod tests {
         ];
         for (restored, expected) in cases {
             assert_eq!(
-                failed_checks(&current, KnownFrom::SameServer, &restored),
+                failed_checks(&current, ComparedWith::SameServer, &restored),
                 expected,
                 "{restored:?}"
             );
@@ -317,7 +322,7 @@ mod tests {
         let current = state(0, None, 100, 5);
         let restored = state(4, None, 100, 5);
         assert_eq!(
-            failed_checks(&current, KnownFrom::SameServer, &restored),
+            failed_checks(&current, ComparedWith::SameServer, &restored),
             ["GUARD-002"]
         );
     }
@@ -336,7 +341,7 @@ mod tests {
         ];
         for (restored, expected) in cases {
             assert_eq!(
-                failed_checks(&peer, KnownFrom::Peer { is_used: true }, &restored),
+                failed_checks(&peer, ComparedWith::Peer { is_used: true }, &restored),
                 expected,
                 "{restored:?}"
             );
@@ -348,7 +353,7 @@ mod tests {
         let peer = state(5, Some(5), 100, 5);
         let restored = state(5, Some(5), 99, 5);
         assert_eq!(
-            failed_checks(&peer, KnownFrom::Peer { is_used: false }, &restored),
+            failed_checks(&peer, ComparedWith::Peer { is_used: false }, &restored),
             NO_CHECKS
         );
     }
@@ -358,7 +363,7 @@ mod tests {
         let current = state_at_block(5, 90, 185);
         let restored = state_at_block(4, 61, 157);
         let regressions = ["a", "b"]
-            .map(|id| find_regressions(id, &current, KnownFrom::SameServer, &restored))
+            .map(|id| find_regressions(id, &current, ComparedWith::SameServer, &restored))
             .concat();
 
         let findings = regression_findings(&regressions, RestoreScope::AllServers);
@@ -368,7 +373,7 @@ mod tests {
         assert_eq!(*id, "GUARD-004");
         assert_eq!(numbers_in(message), [185, 157]);
         assert!(
-            message.contains("a, b") && message.contains(CHAIN_AHEAD),
+            message.contains("a, b") && message.contains(HALTED_CHAIN_RISK),
             "{message}"
         );
 
@@ -387,12 +392,16 @@ mod tests {
             size: 1,
         }];
         assert_eq!(
-            failed_checks(&current, KnownFrom::SameServer, &state(5, None, 9, 5)),
+            failed_checks(&current, ComparedWith::SameServer, &state(5, None, 9, 5)),
             NO_CHECKS
         );
 
-        let regressions =
-            find_regressions("a", &current, KnownFrom::SameServer, &state(5, None, 8, 5));
+        let regressions = find_regressions(
+            "a",
+            &current,
+            ComparedWith::SameServer,
+            &state(5, None, 8, 5),
+        );
         let findings = regression_findings(&regressions, RestoreScope::SomeServers);
         assert_eq!(numbers_in(&findings[0].message), [9, 5, 8, 5]);
     }

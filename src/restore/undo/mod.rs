@@ -21,6 +21,7 @@ use stage::StagePlan;
 
 use super::comparison::Comparison;
 use super::destination::Destinations;
+use super::file_changes::list_file_changes;
 use super::stage::{StagedState, verify_stage};
 use super::{Error, PreparedRestore, RestoreOptions, lock_and_check_space};
 use crate::backup::NodeEntry;
@@ -192,10 +193,10 @@ impl Undo {
         };
 
         if !kept.is_inside_server {
-            let has_cluster_file = options.node.is_none();
+            let restores_cluster_file = options.node.is_none();
             kept.entries.retain(|entry| {
                 ids.iter().any(|id| id == entry_server_id(entry))
-                    || (has_cluster_file && entry.name == CLUSTER_FILE)
+                    || (restores_cluster_file && entry.name == CLUSTER_FILE)
             });
         }
         let destinations = Destinations::for_undo(&root, kept.is_inside_server, ids);
@@ -244,13 +245,21 @@ impl Undo {
             staged: &staged,
             options,
         };
-        comparison.add_to_plan(&mut plan, stage_plan.files())?;
+        let outcome = comparison.run()?;
+        plan.nodes = outcome.server_changes;
+        plan.files = list_file_changes(stage_plan.files(), &destinations.targets, &staged.stage);
+        plan.findings.extend(outcome.findings);
         plan.left_out = stage_plan.into_left_out();
-        evidence.adjust_findings(&mut plan);
+        if evidence.is_lossless() {
+            let waived = evidence.waived_checks();
+            plan.findings.retain(|finding| !finding.is_any(&waived));
+        } else {
+            plan.findings.extend(evidence.loss_findings(&plan.nodes));
+        }
         plan.apply_overrides(options.allow);
         Ok(PreparedRestore {
             plan,
-            names: None,
+            suggested_rename: None,
             stage: Some(staged.stage),
             is_lossless_undo: evidence.proves_lossless(),
         })

@@ -7,7 +7,7 @@
 use super::{KeptState, Provenance, ServerStatus, legacy};
 use crate::durable::{Root, list_replaced_dirs};
 use crate::report::{Finding, FindingId};
-use crate::restore::{RestorePlan, safety_checks};
+use crate::restore::{NodeChange, safety_checks};
 use crate::state::fingerprint::StateFingerprint;
 use crate::state::replacement_record::{ReplacementRecord, ServerRecord, is_replaced_by};
 use crate::state::{PathKind, ReplacementTargets};
@@ -32,10 +32,17 @@ const WAIVED_ON_PROOF: [FindingId; 2] = [
 #[derive(Debug)]
 pub(super) struct UndoEvidence {
     /// Every server of the replacement, including those that this undo does not restore.
-    servers: Vec<(String, ServerStatus)>,
+    servers: Vec<ServerEvidence>,
     /// Reasons why the old state cannot be restored exactly.
     defects: Vec<Finding>,
     has_record: bool,
+}
+
+/// What has happened to one server since the replacement.
+#[derive(Debug)]
+struct ServerEvidence {
+    id: String,
+    status: ServerStatus,
 }
 
 impl UndoEvidence {
@@ -72,15 +79,15 @@ impl UndoEvidence {
         root: &Root,
     ) {
         self.has_record = true;
-        let other_operations = recorded_servers_in(root);
+        let all_records = recorded_servers_in(root);
         for server in servers {
             let current = StateFingerprint::read(|part| {
                 root.effective_path(&targets.entry_name(&server.id, part))
             });
-            self.servers.push((
-                server.id.clone(),
-                server_status(server, &current, &other_operations),
-            ));
+            self.servers.push(ServerEvidence {
+                id: server.id.clone(),
+                status: server_status(server, &current, &all_records),
+            });
             if targets.names.contains(&server.id) {
                 self.add_lost_files(&server.id, &lost_files(kept, server, targets, root));
             }
@@ -90,10 +97,10 @@ impl UndoEvidence {
     /// Estimates the status of each server from file times, because there is no record.
     fn add_legacy_servers(&mut self, kept: &KeptState, targets: &ReplacementTargets) {
         for id in &kept.ids {
-            self.servers.push((
-                id.clone(),
-                legacy::server_status(&kept.path, &targets.dir(id)),
-            ));
+            self.servers.push(ServerEvidence {
+                id: id.clone(),
+                status: legacy::server_status(&kept.path, &targets.dir(id)),
+            });
         }
         for id in &targets.names {
             self.add_lost_files(id, &legacy::missing_databases(kept, targets, id));
@@ -105,48 +112,54 @@ impl UndoEvidence {
         self.has_record && self.is_lossless()
     }
 
-    /// Removes the findings that a lossless undo waives. Otherwise all findings stay, and those of
-    /// the evidence are added.
-    pub(super) fn adjust_findings(&self, plan: &mut RestorePlan) {
-        if self.is_lossless() {
-            let mut waived = WAIVED_IF_UNCHANGED.to_vec();
-            if self.has_record {
-                waived.extend(WAIVED_ON_PROOF);
-            }
-            plan.findings.retain(|finding| !finding.is_any(&waived));
-            return;
+    /// Returns the safety checks that do not apply if the undo is lossless.
+    pub(super) fn waived_checks(&self) -> Vec<FindingId> {
+        let mut waived = WAIVED_IF_UNCHANGED.to_vec();
+        if self.has_record {
+            waived.extend(WAIVED_ON_PROOF);
         }
-        let mut changed = Vec::new();
-        for node in &plan.nodes {
-            let status = self
-                .servers
-                .iter()
-                .find(|(id, _)| *id == node.id)
-                .map(|(_, status)| *status);
-            match status {
-                Some(ServerStatus::Unchanged) => {}
-                Some(ServerStatus::Changed) => changed.push(node.id.as_str()),
-                // No other check compares a current state with the absence of one.
-                _ if node.now.is_some() && node.after.is_none() => plan
-                    .findings
-                    .push(safety_checks::state_removed_finding(&node.id)),
-                _ => {}
+        waived
+    }
+
+    /// Returns the findings that refuse an undo which is not lossless.
+    pub(super) fn loss_findings(&self, servers: &[NodeChange]) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        let mut changed_ids = Vec::new();
+        for server in servers {
+            match self.status(&server.id) {
+                ServerStatus::Unchanged => {}
+                ServerStatus::Changed => changed_ids.push(server.id.as_str()),
+                ServerStatus::Unknown => {
+                    // No other check compares a current state with the absence of one.
+                    if server.now.is_some() && server.after.is_none() {
+                        findings.push(safety_checks::state_removed_finding(&server.id));
+                    }
+                }
             }
         }
-        if !changed.is_empty() {
-            plan.findings
-                .push(safety_checks::changed_since_replacement_finding(&changed));
+        if !changed_ids.is_empty() {
+            findings.push(safety_checks::changed_since_replacement_finding(
+                &changed_ids,
+            ));
         }
-        plan.findings.extend(self.defects.iter().cloned());
+        findings.extend(self.defects.iter().cloned());
+        findings
+    }
+
+    fn status(&self, id: &str) -> ServerStatus {
+        self.servers
+            .iter()
+            .find(|server| server.id == id)
+            .map_or(ServerStatus::Unknown, |server| server.status)
     }
 
     /// Returns whether the old state is complete, and no server has changed since the replacement.
-    fn is_lossless(&self) -> bool {
+    pub(super) fn is_lossless(&self) -> bool {
         self.defects.is_empty()
             && self
                 .servers
                 .iter()
-                .all(|(_, status)| *status == ServerStatus::Unchanged)
+                .all(|server| server.status == ServerStatus::Unchanged)
     }
 
     /// Records a defect if any of the server's old files cannot be restored.
@@ -158,12 +171,12 @@ impl UndoEvidence {
     }
 }
 
-/// Classifies the `current` state of a server. `operations` holds the records of all replacements
+/// Classifies the `current` state of a server. `all_records` holds the records of all replacements
 /// in the same directory.
 fn server_status(
     server: &ServerRecord,
     current: &StateFingerprint,
-    operations: &[ServerRecord],
+    all_records: &[ServerRecord],
 ) -> ServerStatus {
     if !current.has_database() || !current.is_complete() {
         return ServerStatus::Unknown;
@@ -174,18 +187,18 @@ fn server_status(
 
     // Follow the replacements that began exactly where an earlier one ended. The server has not run
     // between them.
-    let mut explained = vec![&server.after];
-    let mut remaining: Vec<&ServerRecord> = operations
+    let mut unused_states = vec![&server.after];
+    let mut remaining: Vec<&ServerRecord> = all_records
         .iter()
         .filter(|other| other.id == server.id)
         .collect();
     while let Some(position) = remaining
         .iter()
-        .position(|other| explained.contains(&&other.before))
+        .position(|other| unused_states.contains(&&other.before))
     {
-        explained.push(&remaining.swap_remove(position).after);
+        unused_states.push(&remaining.swap_remove(position).after);
     }
-    if explained.contains(&current) {
+    if unused_states.contains(&current) {
         ServerStatus::Unknown
     } else {
         ServerStatus::Changed

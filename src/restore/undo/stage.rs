@@ -11,12 +11,14 @@ use crate::durable::{IoError, Owner, Root, open_file_no_follow};
 use crate::raft::SNAPSHOTS_DIR;
 use crate::report::Progress;
 use crate::restore::Error;
+use crate::restore::file_changes::{self, RestoredFile};
+use crate::restore::stage::WRITABLE_DIR_MODE;
 use crate::state::dir::DIR_MODE;
 use crate::state::fingerprint::{STATE_PARTS, StateFingerprint};
 use crate::state::replacement_record::{Attributes, OldEntry, is_replaced_by};
 use crate::state::{PathKind, ReplacementTargets, Stage};
 
-/// Number of nested directories that are copied.
+/// Maximum number of components in the path of an entry that is copied.
 const MAX_DEPTH: usize = 32;
 /// Permission bits that a restored file can have. As with a backup, no file becomes set-user-id or
 /// set-group-id.
@@ -26,12 +28,14 @@ const FILE_PERMISSIONS: u32 = 0o777;
 /// are replaced.
 #[derive(Debug, Default)]
 pub(super) struct StagePlan {
+    /// Whether paths are relative to the directory of one server, and so do not begin with its id.
+    is_inside_server: bool,
     /// Server directories that stay, and in which single entries are replaced.
     retained_directories: Vec<String>,
     /// Server directories that have gone missing, and of which only single entries were kept.
     missing_directories: Vec<(String, Attributes)>,
     /// The files, directories and links to create, parents before their children.
-    items: Vec<StagedEntry>,
+    entries: Vec<StagedEntry>,
     /// Entries that did not exist in the old state.
     removals: Vec<String>,
     /// Parts of the old state that were never replaced. They stay, and are verified together with
@@ -60,20 +64,23 @@ enum EntryContent {
 impl StagePlan {
     /// Plans to reverse each entry of the replacement.
     pub(super) fn from_kept_entries(kept: &KeptState) -> Result<StagePlan, IoError> {
-        let mut plan = StagePlan::default();
+        let mut plan = StagePlan {
+            is_inside_server: kept.is_inside_server,
+            ..StagePlan::default()
+        };
         for entry in &kept.entries {
             let path = PathBuf::from(&entry.name);
             match entry.old {
                 OldEntry::Absent => plan.removals.push(entry.name.clone()),
                 OldEntry::EmptyDirectory(attributes) => {
-                    plan.items.push(StagedEntry {
+                    plan.entries.push(StagedEntry {
                         path,
                         content: EntryContent::Directory,
                         attributes,
                     });
                 }
                 OldEntry::Kept => {
-                    match plan.add_tree(&kept.path.join(&path), path, kept.is_inside_server) {
+                    match plan.add_tree(&kept.path.join(&path), path) {
                         // The safety checks report an entry that was deleted from the kept
                         // directory.
                         Err(error) if error.is_not_found() => {
@@ -113,7 +120,7 @@ impl StagePlan {
                 }
                 match kept.server_record(id) {
                     Some(record) if part == SNAPSHOTS_DIR => {
-                        self.add_snapshots(name, &current, &record.before, targets)?;
+                        self.add_snapshots(name, &current, &record.before)?;
                     }
                     _ => self.unchanged.push(name),
                 }
@@ -124,18 +131,18 @@ impl StagePlan {
 
     /// Returns the number of bytes to copy.
     pub(super) fn total_len(&self) -> u64 {
-        self.files()
-            .iter()
-            .map(|(_, len)| *len)
-            .fold(0, u64::saturating_add)
+        file_changes::total_len(&self.files())
     }
 
-    /// Returns the path and the length of each file to copy.
-    pub(super) fn files(&self) -> Vec<(PathBuf, u64)> {
+    /// Returns the files to copy.
+    pub(super) fn files(&self) -> Vec<RestoredFile> {
         let mut files = Vec::new();
-        for item in &self.items {
-            if let EntryContent::File { len, .. } = item.content {
-                files.push((item.path.clone(), len));
+        for entry in &self.entries {
+            if let EntryContent::File { len, .. } = entry.content {
+                files.push(RestoredFile {
+                    path: entry.path.clone(),
+                    len,
+                });
             }
         }
         files
@@ -156,12 +163,12 @@ impl StagePlan {
                 .files
                 .set_attributes(id, attributes.mode, owner_to_set(*attributes))?;
         }
-        for item in &self.items {
-            item.create(stage, progress)?;
+        for entry in &self.entries {
+            entry.create(stage, progress)?;
         }
         // Children come first, because the mode of a directory may forbid changes inside it.
-        for item in self.items.iter().rev() {
-            item.set_attributes(stage)?;
+        for entry in self.entries.iter().rev() {
+            entry.set_attributes(stage)?;
         }
         for name in &self.removals {
             stage.files.remove(name)?;
@@ -174,12 +181,12 @@ impl StagePlan {
 
     /// Plans to create the directory of the server `id`, with the owner of its kept files.
     fn add_missing_directory(&mut self, id: &str) {
-        if let Some(item) = self.items.iter().find(|item| item.path.starts_with(id)) {
+        if let Some(entry) = self.entries.iter().find(|entry| entry.path.starts_with(id)) {
             self.missing_directories.push((
                 id.to_owned(),
                 Attributes {
                     mode: DIR_MODE,
-                    ..item.attributes
+                    ..entry.attributes
                 },
             ));
         }
@@ -194,7 +201,6 @@ impl StagePlan {
         name: String,
         current: &Path,
         before: &StateFingerprint,
-        targets: &ReplacementTargets,
     ) -> Result<(), IoError> {
         let later_snapshots = before.later_snapshots(current);
         if later_snapshots.is_empty() {
@@ -202,29 +208,24 @@ impl StagePlan {
             return Ok(());
         }
         let path = PathBuf::from(name);
-        self.add_tree(current, path.clone(), targets.is_inside_server)?;
-        self.items.retain(|item| {
+        self.add_tree(current, path.clone())?;
+        self.entries.retain(|entry| {
             !later_snapshots
                 .iter()
-                .any(|snapshot| item.path.starts_with(path.join(snapshot)))
+                .any(|snapshot| entry.path.starts_with(path.join(snapshot)))
         });
         Ok(())
     }
 
     /// Plans to copy `source`, with everything below it, to `path`. Symbolic links are copied and
     /// not followed.
-    fn add_tree(
-        &mut self,
-        source: &Path,
-        path: PathBuf,
-        is_inside_server: bool,
-    ) -> Result<(), IoError> {
+    fn add_tree(&mut self, source: &Path, path: PathBuf) -> Result<(), IoError> {
         let read_error = IoError::context("reading", source);
         let metadata = source.symlink_metadata().map_err(&read_error)?;
         let attributes = Attributes::from(&metadata);
         if metadata.is_symlink() {
             let target = source.read_link().map_err(&read_error)?;
-            self.items.push(StagedEntry {
+            self.entries.push(StagedEntry {
                 path,
                 content: EntryContent::Symlink { target },
                 attributes,
@@ -232,7 +233,7 @@ impl StagePlan {
             return Ok(());
         }
 
-        if !can_copy(source, &metadata, &path, is_inside_server) {
+        if self.is_left_out(source, &metadata, &path) {
             self.left_out.push(path.display().to_string());
             return Ok(());
         }
@@ -241,7 +242,7 @@ impl StagePlan {
                 source: source.to_owned(),
                 len: metadata.len(),
             };
-            self.items.push(StagedEntry {
+            self.entries.push(StagedEntry {
                 path,
                 content,
                 attributes,
@@ -249,7 +250,7 @@ impl StagePlan {
             return Ok(());
         }
 
-        self.items.push(StagedEntry {
+        self.entries.push(StagedEntry {
             path: path.clone(),
             content: EntryContent::Directory,
             attributes,
@@ -260,9 +261,32 @@ impl StagePlan {
         }
         names.sort();
         for name in names {
-            self.add_tree(&source.join(&name), path.join(&name), is_inside_server)?;
+            self.add_tree(&source.join(&name), path.join(&name))?;
         }
         Ok(())
+    }
+
+    /// Returns whether the entry at `source`, which would be restored to `path`, is skipped.
+    ///
+    /// Special files and very deep trees are skipped. So is an unreadable entry that is not Raft's,
+    /// whereas unreadable Raft state must fail the undo.
+    fn is_left_out(&self, source: &Path, metadata: &fs::Metadata, path: &Path) -> bool {
+        let is_special = !metadata.is_file() && !metadata.is_dir();
+        if is_special || path.iter().count() > MAX_DEPTH {
+            return true;
+        }
+        !self.is_raft_state(path) && access(source, Access::READ_OK).is_err()
+    }
+
+    /// Returns whether `path` names one of Raft's files, or a directory that holds them.
+    fn is_raft_state(&self, path: &Path) -> bool {
+        let mut path_in_server = path.iter();
+        if !self.is_inside_server {
+            // Skip the name of the server's directory.
+            path_in_server.next();
+        }
+        let kind = PathKind::from_path(path_in_server.as_path());
+        kind.is_file() || kind.is_directory()
     }
 }
 
@@ -270,7 +294,7 @@ impl StagedEntry {
     /// Creates the entry. Its final mode is set later, by [`Self::set_attributes`].
     fn create(&self, stage: &mut Stage, progress: &dyn Progress) -> Result<(), Error> {
         match &self.content {
-            EntryContent::Directory => stage.files.create_dir(&self.path, 0o700)?,
+            EntryContent::Directory => stage.files.create_dir(&self.path, WRITABLE_DIR_MODE)?,
             EntryContent::Symlink { target } => {
                 stage
                     .files
@@ -297,21 +321,6 @@ impl StagedEntry {
             .files
             .set_attributes(&self.path, mode, owner_to_set(self.attributes))?)
     }
-}
-
-/// Returns whether the entry at `source`, which is restored to `path`, is copied.
-///
-/// Special files and very deep trees are left out. So is an unreadable entry that is not Raft's,
-/// whereas an unreadable Raft file must fail the undo.
-fn can_copy(source: &Path, metadata: &fs::Metadata, path: &Path, is_inside_server: bool) -> bool {
-    let is_special = !metadata.is_file() && !metadata.is_dir();
-    if is_special || path.iter().count() > MAX_DEPTH {
-        return false;
-    }
-    let server_components = if is_inside_server { 0 } else { 1 };
-    let path_in_server: PathBuf = path.iter().skip(server_components).collect();
-    let part = PathKind::from_path(path_in_server);
-    part.is_file() || part.is_directory() || access(source, Access::READ_OK).is_ok()
 }
 
 /// Returns the old owner if this process can restore it, which only root can.

@@ -290,7 +290,11 @@ impl Options {
             "refused by {}: nothing was changed",
             plan.refused_by.join(", ")
         );
-        let hint = hints::refusal_hint(plan, prepared.names.as_ref(), self.state_dir.path());
+        let hint = hints::refusal_hint(
+            plan,
+            prepared.suggested_rename.as_ref(),
+            self.state_dir.path(),
+        );
         Err(Failure::refused(error).hint(hint).after_printed_result())
     }
 
