@@ -155,14 +155,19 @@ impl ExpectedState<'_> {
         })
     }
 
-    /// Returns the index of the planned entry at `offset` after the snapshot.
-    fn index_at(&self, offset: u64) -> Index {
+    /// Returns the index S+`offset`.
+    fn index_after_snapshot(&self, offset: u64) -> Index {
         Index(self.snapshot.meta.index.0.saturating_add(offset))
     }
 
-    /// Returns the planned entry S+1 for `position` 0, and S+2 for `position` 1.
-    fn planned_entry(&self, position: usize) -> Option<EntryContent> {
-        self.server.entries.get(position).map(EntryContent::from)
+    /// Returns the planned entry S+1.
+    fn planned_first_entry(&self) -> Option<EntryContent> {
+        self.server.entries.first().map(EntryContent::from)
+    }
+
+    /// Returns the planned entry S+2, if this server has one.
+    fn planned_second_entry(&self) -> Option<EntryContent> {
+        self.server.entries.get(1).map(EntryContent::from)
     }
 
     /// Relates the server's newest snapshot to the planned one. Fails if it cannot descend from the
@@ -205,8 +210,8 @@ impl ExpectedState<'_> {
         node.stable == self.server.stable_state()
             && node.log.count == self.server.entries.len() as u64
             && node.log.dated == 0
-            && log.first == self.planned_entry(0)
-            && log.second == self.planned_entry(1)
+            && log.first == self.planned_first_entry()
+            && log.second == self.planned_second_entry()
     }
 
     /// Returns whether the newest snapshot's state file holds the planned head, byte for byte.
@@ -238,7 +243,8 @@ impl ExpectedState<'_> {
             });
         }
         self.check_vote(node)?;
-        self.check_entries(node, snapshot_kind, log)?;
+        self.check_first_entry(node, snapshot_kind, log)?;
+        self.check_second_entry(node, snapshot_kind, log)?;
         if snapshot_kind == SnapshotKind::Later {
             self.check_later_snapshot(node, log)?;
         }
@@ -274,8 +280,8 @@ impl ExpectedState<'_> {
         Ok(())
     }
 
-    /// Checks the two entries that follow the planned snapshot.
-    fn check_entries(
+    /// Checks that entry S+1 is the planned configuration, or that Raft had a reason to omit it.
+    fn check_first_entry(
         &self,
         node: &Node,
         snapshot_kind: SnapshotKind,
@@ -283,20 +289,31 @@ impl ExpectedState<'_> {
     ) -> Result<(), Difference> {
         let last_index = node.log.last.map(|(index, _)| index);
         let first_matches = match (&log.first, snapshot_kind) {
-            (Some(_), _) => log.first == self.planned_entry(0),
+            (Some(_), _) => log.first == self.planned_first_entry(),
             // Raft removes entries only up to its newest snapshot.
             (None, SnapshotKind::Applied) => false,
             // A server that has just received the snapshot has nothing after it yet.
-            (None, SnapshotKind::Received) => last_index < Some(self.index_at(1)),
+            (None, SnapshotKind::Received) => last_index < Some(self.index_after_snapshot(1)),
             (None, SnapshotKind::Later) => true,
         };
         if !first_matches {
             return Err(Difference::Log {
-                index: self.index_at(1),
+                index: self.index_after_snapshot(1),
                 term: self.snapshot.meta.term,
             });
         }
-        if log.second.is_none() || log.second == self.planned_entry(1) {
+        Ok(())
+    }
+
+    /// Checks that entry S+2, if the log has it, was planned for this server or for the initial
+    /// leader.
+    fn check_second_entry(
+        &self,
+        node: &Node,
+        snapshot_kind: SnapshotKind,
+        log: &LogStart,
+    ) -> Result<(), Difference> {
+        if log.second.is_none() || log.second == self.planned_second_entry() {
             return Ok(());
         }
         // The leader overwrites every other server's second entry with its own.
@@ -315,7 +332,10 @@ impl ExpectedState<'_> {
             .stable
             .vote()
             .is_some_and(|(_, candidate)| candidate == *leader_address);
-        let ends_here = last_index == Some(self.index_at(2));
+        let ends_here = node
+            .log
+            .last
+            .is_some_and(|(index, _)| index == self.index_after_snapshot(2));
         if ends_here && snapshot_kind == SnapshotKind::Applied && !voted_for_leader {
             return Err(Difference::OtherPlan);
         }
@@ -336,7 +356,7 @@ impl ExpectedState<'_> {
         // The planned entries are compacted, so the snapshot's members and the head are the only
         // evidence.
         let has_planned_members = node.snapshots.listed.first().is_some_and(|newest| {
-            newest.configuration_index == self.index_at(1)
+            newest.configuration_index == self.index_after_snapshot(1)
                 && newest.configuration == self.snapshot.meta.configuration
         });
         let has_reached_head = node.head.is_some_and(|stored| {

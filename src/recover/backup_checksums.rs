@@ -1,13 +1,13 @@
-//! Compares servers inside a backup with its manifest, and records each mismatch as damage of that
-//! server.
+//! Compares servers inside a backup with its manifest, and records each mismatch as corruption of
+//! that server.
 
 use std::collections::hash_map::{Entry, HashMap};
 use std::path::{Path, PathBuf};
 
 use super::copy_detection::real_locations;
 use super::error::Error;
-use super::facts::Damage;
-use super::input::{Input, Origin};
+use super::facts::{Damage, ServerFacts};
+use super::input::Input;
 use crate::backup::{Backup, BackupContent};
 use crate::durable::parent;
 use crate::report::{Finding, FindingId, Severity};
@@ -25,17 +25,11 @@ impl BackupChecksums {
     /// manifest.
     pub(super) fn read_servers(&mut self, servers: &ServerDirs) -> Result<Vec<Input>, Error> {
         let mut inputs = Input::read_all(servers)?;
-        for input in inputs
-            .iter_mut()
-            .filter(|input| input.origin == Origin::Backup)
-        {
+        for input in inputs.iter_mut().filter(|input| input.is_copy()) {
             for location in real_locations(&StateDir::new(&input.path)) {
                 let id = location.file_name().unwrap_or_default().to_string_lossy();
                 let findings = self.cached_findings(parent(&location))?;
-                input
-                    .facts
-                    .damage
-                    .splice(0..0, backup_damage(findings, &id));
+                add_checksum_mismatches(&mut input.facts, findings, &id);
             }
         }
         Ok(inputs)
@@ -61,16 +55,18 @@ fn verify_checksums(root: &Path) -> Result<Vec<Finding>, Error> {
     }
 }
 
-/// Returns those of a backup's findings that concern the server `id`.
-pub(super) fn backup_damage(findings: &[Finding], id: &str) -> Vec<Damage> {
-    findings
+/// Records those of a backup's `findings` that concern its server `id` as corruption in `facts`.
+///
+/// They are inserted at the front, because a plan reports only the first corruption of an input.
+pub(super) fn add_checksum_mismatches(facts: &mut ServerFacts, findings: &[Finding], id: &str) {
+    let mismatches = findings
         .iter()
         .filter(|finding| affects_server(finding, id))
         .map(|finding| Damage {
             id: finding.id.to_owned(),
             message: format!("{}: {}", finding.place, finding.message),
-        })
-        .collect()
+        });
+    facts.damage.splice(0..0, mismatches);
 }
 
 /// Returns whether a finding about a backup affects this server: one of its files is changed or

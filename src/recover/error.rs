@@ -75,7 +75,8 @@ pub enum Error {
     /// The members do not form a valid cluster.
     #[error("{0}")]
     Members(SpecErrors),
-    /// No initial leader was named, and no voter has an input.
+    /// No initial leader was named, and no voter has an input. `base` is the id of the source
+    /// server.
     #[error(
         "an initial leader is required, because the source server {base:?} will not be a voter"
     )]
@@ -88,7 +89,7 @@ pub enum Error {
         "the unsafe head is ambiguous: block {last} was stored last, but block {highest} is the highest"
     )]
     UnclearHead { highest: u64, last: u64 },
-    /// The unsafe head is not a valid execution payload envelope.
+    /// The unsafe head is not a valid execution payload envelope. `from` describes its origin.
     #[error("invalid unsafe head from {from}: {source}")]
     Head { from: String, source: EnvelopeError },
     /// The plan contradicts itself.

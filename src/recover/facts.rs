@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::payload::StoredHead;
-use crate::raft::{Configuration, ConfigurationAt, Index, Term, Vote};
+use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, Term, Vote};
 use crate::state::Node;
 use crate::verify::VoteRecord;
 
@@ -34,7 +34,7 @@ pub struct ServerFacts {
     pub head: Option<StoredBlock>,
     /// The block that was stored last, if it differs from `head`.
     pub last_head: Option<StoredBlock>,
-    /// The errors that were found in the state. Warnings are not included.
+    /// The corruption that was found in the state, one item per error. Warnings are not included.
     pub damage: Vec<Damage>,
     /// Whether the server was running when its state was read.
     pub running: bool,
@@ -79,13 +79,28 @@ pub struct StoredBlock {
     pub index: Index,
 }
 
-/// An error that was found in a server's state.
+/// Corruption that was found in a server's state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Damage {
     /// The finding's id, such as `BOLT-002`.
     pub id: String,
     /// The finding's message.
     pub message: String,
+}
+
+impl Position {
+    /// Returns the position of the last entry that a snapshot includes.
+    pub(super) fn from_snapshot(meta: &SnapshotMeta) -> Position {
+        Position {
+            term: meta.term,
+            index: meta.index,
+        }
+    }
+
+    /// Returns the key by which Raft compares the ends of two logs: first the term, then the index.
+    pub(super) fn log_id(self) -> (Term, Index) {
+        (self.term, self.index)
+    }
 }
 
 impl History {
@@ -113,7 +128,7 @@ impl ServerFacts {
     /// Returns the term and the index of the last entry. The greater pair belongs to the more
     /// up-to-date log.
     pub fn last_log_id(&self) -> Option<(Term, Index)> {
-        self.last.map(|last| (last.term, last.index))
+        self.last.map(Position::log_id)
     }
 
     /// Returns the number of the highest stored block.
@@ -124,6 +139,16 @@ impl ServerFacts {
     /// Returns whether no error was found in the state.
     pub(super) fn is_intact(&self) -> bool {
         self.damage.is_empty()
+    }
+
+    /// Returns whether there is evidence that the server once had newer state.
+    pub(super) fn is_rolled_back(&self) -> bool {
+        self.set_back.is_some()
+    }
+
+    /// Returns whether the state has entries that a leader appended.
+    pub(super) fn has_been_used(&self) -> bool {
+        self.history == History::Ran
     }
 
     /// Returns whether the state comes from a cluster that has been used, either directly or
@@ -177,14 +202,10 @@ impl From<StoredHead> for StoredBlock {
 /// Returns the last entry as Raft sees it: a snapshot counts if it is ahead of the log.
 /// (hashicorp/raft state.go getLastEntry)
 pub(super) fn last_entry(node: &Node) -> Option<Position> {
-    let snapshot_end = node
-        .snapshots
-        .listed
-        .first()
-        .map(|meta| (meta.index, meta.term));
-    let (index, term) = snapshot_end
+    let snapshot_end = node.snapshots.listed.first().map(Position::from_snapshot);
+    let log_end = node.log.last.map(|(index, term)| Position { term, index });
+    snapshot_end
         .into_iter()
-        .chain(node.log.last)
-        .max_by_key(|(index, _)| *index)?;
-    Some(Position { term, index })
+        .chain(log_end)
+        .max_by_key(|end| end.index)
 }

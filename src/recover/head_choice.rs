@@ -52,11 +52,11 @@ pub(super) struct ChosenHead {
 
 /// Reads and decodes the block that `choice` selects.
 pub(super) fn choose_head(
-    source: &SourceServer<'_>,
+    source_server: &SourceServer<'_>,
     inputs: &[Input],
     choice: &HeadChoice,
 ) -> Result<ChosenHead, Error> {
-    let source_id = source.id();
+    let source_id = source_server.id();
     match choice {
         HeadChoice::Given {
             bytes,
@@ -65,7 +65,7 @@ pub(super) fn choose_head(
         HeadChoice::Client {
             bytes,
             source: client,
-        } => match read_head_if_child(source, bytes)? {
+        } => match read_head_if_child(source_server, bytes)? {
             Some(child) => {
                 let description = format!(
                     "the highest block of {source_id}, which is the child of the latest block of {client}"
@@ -74,8 +74,8 @@ pub(super) fn choose_head(
             }
             None => ChosenHead::decode(bytes.clone(), client.clone()),
         },
-        HeadChoice::Base(Some(which)) => read_source_head(source, *which),
-        HeadChoice::Base(None) => choose_default_head(source, inputs),
+        HeadChoice::Base(Some(which)) => read_source_head(source_server, *which),
+        HeadChoice::Base(None) => choose_default_head(source_server, inputs),
     }
 }
 
@@ -111,65 +111,84 @@ fn decode_block(bytes: &[u8], description: &str) -> Result<(Head, Envelope), Err
     Ok((head, envelope))
 }
 
-fn invalid_head(description: &str, source: EnvelopeError) -> Error {
+fn invalid_head(description: &str, cause: EnvelopeError) -> Error {
     Error::Head {
         from: description.to_owned(),
-        source,
+        source: cause,
     }
 }
 
 /// Chooses the source server's highest block, unless that server is corrupt and may have lost a
 /// higher one.
-fn choose_default_head(source: &SourceServer<'_>, inputs: &[Input]) -> Result<ChosenHead, Error> {
-    if let Some(higher) = intact_input_above_corrupt_source(source, inputs) {
+fn choose_default_head(
+    source_server: &SourceServer<'_>,
+    inputs: &[Input],
+) -> Result<ChosenHead, Error> {
+    if let Some(higher) = intact_input_above_corrupt_source(source_server, inputs) {
         let description = format!(
             "the highest block of {}, because {} is corrupt and has a lower block",
             higher.facts.id,
-            source.id()
+            source_server.id()
         );
         let bytes = higher.read_head(WhichHead::Highest)?.ok_or(Error::NoHead)?;
         return ChosenHead::decode_and_verify(bytes, description);
     }
-    refuse_ambiguous_head(source.facts())?;
-    read_source_head(source, WhichHead::Highest)
+    refuse_ambiguous_head(source_server.facts())?;
+    read_source_head(source_server, WhichHead::Highest)
 }
 
-fn read_source_head(source: &SourceServer<'_>, which: WhichHead) -> Result<ChosenHead, Error> {
+fn read_source_head(
+    source_server: &SourceServer<'_>,
+    which: WhichHead,
+) -> Result<ChosenHead, Error> {
     let adjective = match which {
         WhichHead::Highest => "highest",
         WhichHead::Last => "last",
     };
-    let bytes = source.input.read_head(which)?.ok_or(Error::NoHead)?;
-    ChosenHead::decode_and_verify(bytes, format!("the {adjective} block of {}", source.id()))
+    let bytes = source_server.input.read_head(which)?.ok_or(Error::NoHead)?;
+    ChosenHead::decode_and_verify(
+        bytes,
+        format!("the {adjective} block of {}", source_server.id()),
+    )
 }
 
 /// Returns the intact input with the highest block, if the source server is corrupt and has a lower
 /// block.
+///
+/// Only block numbers are compared. The input may be rolled back, or have an older term.
 fn intact_input_above_corrupt_source<'a>(
-    source: &SourceServer<'_>,
+    source_server: &SourceServer<'_>,
     inputs: &'a [Input],
 ) -> Option<&'a Input> {
-    if source.facts().is_intact() {
+    if source_server.facts().is_intact() {
         return None;
     }
     inputs
         .iter()
         .filter(|input| input.facts.is_intact())
         .max_by_key(|input| input.facts.head_number())
-        .filter(|highest| highest.facts.head_number() > source.facts().head_number())
+        .filter(|highest| highest.facts.head_number() > source_server.facts().head_number())
 }
 
 /// Returns the source server's highest block if it is the child of the encoded block `parent`.
-fn read_head_if_child(source: &SourceServer<'_>, parent: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+fn read_head_if_child(
+    source_server: &SourceServer<'_>,
+    parent: &[u8],
+) -> Result<Option<Vec<u8>>, Error> {
     let Ok(parent) = Head::peek(parent) else {
         return Ok(None);
     };
-    let Some(bytes) = source.input.read_head(WhichHead::Highest)? else {
+    let Some(bytes) = source_server.input.read_head(WhichHead::Highest)? else {
         return Ok(None);
     };
-    let is_child =
-        Head::peek(&bytes).is_ok_and(|head| head.hash != parent.hash && head.sequences_on(&parent));
+    let is_child = Head::peek(&bytes).is_ok_and(|head| is_child_of(&head, &parent));
     Ok(is_child.then_some(bytes))
+}
+
+fn is_child_of(block: &Head, parent: &Head) -> bool {
+    block.hash != parent.hash
+        && block.parent_hash == parent.hash
+        && parent.number.checked_add(1) == Some(block.number)
 }
 
 /// Fails if the last block is not the highest, because releases of op-conductor then disagree about

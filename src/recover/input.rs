@@ -5,12 +5,11 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::Error;
 use super::content_hash::ContentHash;
-use super::copy_detection::is_copy;
 use super::facts::{Damage, History, Position, ServerFacts, StoredBlock, last_entry};
 use super::replacement_traces::ReplacementTraces;
 use super::stored_heads::{HeadTracker, WhichHead, read_head};
+use super::{Error, copy_detection};
 use crate::durable;
 use crate::payload::Head;
 use crate::raft::{Index, Log, LogType, Term};
@@ -24,8 +23,8 @@ use crate::state::{CheckLevel, Node, ServerDirs, StateDir, lock_shared, snapshot
 pub enum Origin {
     /// The server's own directory.
     Directory,
-    /// A backup, replaced state or salvaged state, or facts collected from one of these. The server
-    /// may have been used since the copy was made.
+    /// Any copy of the state: a backup, replaced state or salvaged state, or facts collected from
+    /// one of these. The server may have been used since the copy was made.
     Backup,
     /// Facts that `recover collect` read from the server's own directory.
     Collected,
@@ -84,7 +83,7 @@ impl Input {
     fn read_with_traces(dir: &StateDir, traces: &ReplacementTraces) -> Result<Input, Error> {
         // The lock is held until this function returns. A running server prevents it.
         let lock = lock_shared(dir)?;
-        let origin = if is_copy(dir) {
+        let origin = if copy_detection::is_copy(dir) {
             Origin::Backup
         } else {
             Origin::Directory
@@ -121,6 +120,11 @@ impl Input {
             last_appended_at: node.log.times.map(|(_, last)| last),
             is_origin_unknown: false,
         })
+    }
+
+    /// Returns whether the input is a copy of any kind, so that the server may have newer state.
+    pub(super) fn is_copy(&self) -> bool {
+        self.origin == Origin::Backup
     }
 
     /// Returns the encoded envelope of the highest or the last block, or `None` if the input has no
@@ -210,13 +214,10 @@ impl FactsBuilder {
             highest_term,
             highest_index,
             configuration: node.members(),
-            snapshot: newest_snapshot.map(|meta| Position {
-                term: meta.term,
-                index: meta.index,
-            }),
+            snapshot: newest_snapshot.map(Position::from_snapshot),
             head: heads.highest.map(StoredBlock::from),
             last_head: heads.last_if_different().map(StoredBlock::from),
-            damage: errors_as_damage(node),
+            damage: list_corruption(node),
             running: false,
             set_back: None,
             sha256: self.hash.finish(node),
@@ -224,7 +225,8 @@ impl FactsBuilder {
     }
 }
 
-fn errors_as_damage(node: &Node) -> Vec<Damage> {
+/// Returns the findings of `node` that are errors.
+fn list_corruption(node: &Node) -> Vec<Damage> {
     node.findings
         .iter()
         .filter(|finding| finding.severity == Severity::Error)

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use super::backup_checksums::{BackupChecksums, backup_damage};
+use super::backup_checksums::{BackupChecksums, add_checksum_mismatches};
 use super::collect::CollectedFile;
 use super::error::{Error, FormatError};
 use super::input::{Input, Origin};
@@ -118,17 +118,13 @@ impl Inputs {
         Ok(())
     }
 
-    /// Adds the servers of a backup. A file that differs from the manifest counts as damage.
+    /// Adds the servers of a backup. A file that differs from the manifest counts as corruption.
     fn add_backup(&mut self, backup: &Backup) -> Result<(), Error> {
         let content = BackupContent::read(backup, "recover", &())?;
         for node in &backup.manifest().nodes {
             let dir = StateDir::new(content.root.join(&node.id));
             let mut input = Input::read_stores(&dir, Origin::Backup, backup.path())?;
-            // Checksum mismatches come first, because only the first damage is reported.
-            input
-                .facts
-                .damage
-                .splice(0..0, backup_damage(&content.findings, &node.id));
+            add_checksum_mismatches(&mut input.facts, &content.findings, &node.id);
             self.list.push(input);
         }
         self._unpacked_archives.extend(content.unpacked);

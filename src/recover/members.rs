@@ -8,7 +8,7 @@ use super::Error;
 use super::input::Input;
 use super::source_server::SourceServer;
 use crate::cluster::{ClusterSpec, SpecError, SpecErrors, check_id, find_member_id};
-use crate::raft::{Configuration, Server, Suffrage, Term};
+use crate::raft::{Configuration, Index, Server, Suffrage, Term};
 
 /// The members of the recovered cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -153,7 +153,7 @@ pub(super) fn build_cluster_spec(
     let spec = ClusterSpec::from_members(members, leader, term).map_err(Error::Members)?;
 
     let old_members = source.facts().members().unwrap_or_default();
-    let errors = validate_rewrite_members(members, &spec, &old_members);
+    let errors = validate_new_ids_and_addresses(members, &spec, &old_members);
     if !errors.is_empty() {
         return Err(Error::Members(SpecErrors(errors)));
     }
@@ -181,22 +181,30 @@ fn choose_leader<'a>(
     })
 }
 
+/// The sort key of candidates for the initial leader. The greatest wins, and earlier fields take
+/// precedence.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct LeaderPreference<'a> {
+    is_intact: bool,
+    last_log_id: Option<(Term, Index)>,
+    /// The tie-breaker, which makes the result independent of the order of the members.
+    lowest_id: Reverse<&'a str>,
+}
+
 /// Returns the best voter that has an input: an intact one if possible, and then the one with the
 /// most up-to-date log.
-///
-/// The lowest id wins a tie, so the result does not depend on the order of the members.
 fn best_surviving_voter<'a>(members: &'a Configuration, inputs: &[Input]) -> Option<&'a str> {
     let mut candidates = Vec::new();
     for voter in members.voters() {
         for input in inputs.iter().filter(|input| input.facts.id == voter.id) {
-            candidates.push((
-                input.facts.is_intact(),
-                input.facts.last_log_id(),
-                Reverse(voter.id.as_str()),
-            ));
+            candidates.push(LeaderPreference {
+                is_intact: input.facts.is_intact(),
+                last_log_id: input.facts.last_log_id(),
+                lowest_id: Reverse(&voter.id),
+            });
         }
     }
-    let (_, _, Reverse(id)) = candidates.into_iter().max()?;
+    let Reverse(id) = candidates.into_iter().max()?.lowest_id;
     Some(id)
 }
 
@@ -205,7 +213,7 @@ fn best_surviving_voter<'a>(members: &'a Configuration, inputs: &[Input]) -> Opt
 ///
 /// An unreachable address that the cluster already had is only a warning, which a safety check
 /// reports.
-fn validate_rewrite_members(
+fn validate_new_ids_and_addresses(
     members: &Configuration,
     spec: &ClusterSpec,
     old_members: &Configuration,

@@ -15,6 +15,15 @@
 //! 4. [`compare_with_plan`] reports whether servers have the planned state or have been used since.
 //!
 //! [`crate::plan::recovered`] explains the state that is written, and why it is safe.
+//!
+//! Some public names are fixed by the stored formats, and differ from the terms used here:
+//!
+//! | Name | Meaning |
+//! |---|---|
+//! | `base` | the source server |
+//! | `damage` | corruption |
+//! | `set_back` | rolled back |
+//! | `Ran`, `GoneOn` | the state has been used |
 
 mod applied_state;
 mod apply;
@@ -45,7 +54,7 @@ mod verify_expect;
 
 #[doc(hidden)]
 pub use applied_state::{AppliedState, applied_state};
-pub(crate) use apply::apply_by_volume;
+pub(crate) use apply::apply_with_details;
 pub use apply::{ApplyOptions, ApplyOutcome, Destination, ServerOutcome, apply};
 pub use collect::{CollectedFile, collect};
 #[allow(deprecated)]

@@ -96,7 +96,10 @@ pub(crate) fn assess(
     });
 
     let replay_from = draft.replay_from;
-    let file = draft.into_file(options.release, overrides(&findings, options.allow))?;
+    let file = draft.into_file(
+        options.release,
+        recorded_overrides(&findings, options.allow),
+    )?;
     Ok(Assessment {
         planned: PlanOutcome {
             file,
@@ -116,7 +119,7 @@ struct DraftPlan<'a> {
     coverage: Coverage,
     snapshot: Position,
     spec: ClusterSpec,
-    chosen: ChosenHead,
+    chosen_head: ChosenHead,
     /// See [`Assessment::replay_from`].
     replay_from: Option<Index>,
 }
@@ -129,8 +132,8 @@ impl<'a> DraftPlan<'a> {
         let snapshot = choose_snapshot_position(inputs, &source)?;
         let members = options.members.resolve(&source)?;
         let spec = build_cluster_spec(&members, options.leader, &source, inputs, snapshot.term)?;
-        let chosen = choose_head(&source, inputs, options.head)?;
-        let replay_from = safety_checks::first_replayable_index(&source, &chosen.head);
+        let chosen_head = choose_head(&source, inputs, options.head)?;
+        let replay_from = safety_checks::first_replayable_index(&source, &chosen_head.head);
         Ok(DraftPlan {
             inputs,
             foreign_inputs,
@@ -138,7 +141,7 @@ impl<'a> DraftPlan<'a> {
             coverage,
             snapshot,
             spec,
-            chosen,
+            chosen_head,
             replay_from,
         })
     }
@@ -152,7 +155,7 @@ impl<'a> DraftPlan<'a> {
             spec,
             ..
         } = self;
-        let head = &self.chosen.head;
+        let head = &self.chosen_head.head;
         let mut findings = Vec::new();
 
         findings.extend(safety_checks::check_quorum(coverage, source));
@@ -183,7 +186,7 @@ impl<'a> DraftPlan<'a> {
         findings.extend(safety_checks::check_inputs_intact(source, inputs));
         findings.extend(safety_checks::check_servers_stopped(inputs));
         findings.extend(safety_checks::check_origins_known(coverage, source, inputs));
-        if let Some(error) = &self.chosen.hash_error {
+        if let Some(error) = &self.chosen_head.hash_error {
             findings.push(safety_checks::corrupt_head_finding(source, error));
         }
         for input in &self.foreign_inputs {
@@ -203,10 +206,11 @@ impl<'a> DraftPlan<'a> {
             coverage,
             snapshot,
             spec,
-            chosen,
+            chosen_head,
             ..
         } = self;
-        let servers = describe_servers(&Plan::recovered(&spec, snapshot.index, &chosen.bytes)?)?;
+        let servers =
+            describe_servers(&Plan::recovered(&spec, snapshot.index, &chosen_head.bytes)?)?;
         Ok(PlanFile {
             format: PlanFile::FORMAT.to_owned(),
             format_version: PlanFile::VERSION,
@@ -225,7 +229,11 @@ impl<'a> DraftPlan<'a> {
             members_before: source.facts().members().unwrap_or_default().servers,
             members: spec.configuration().servers.clone(),
             leader: spec.leader().id.clone(),
-            head: PlannedHead::new(&chosen.head, &chosen.bytes, chosen.description),
+            head: PlannedHead::new(
+                &chosen_head.head,
+                &chosen_head.bytes,
+                chosen_head.description,
+            ),
             index: snapshot.index,
             term: snapshot.term,
             page_size: PlanFile::PAGE_SIZE,
@@ -273,7 +281,7 @@ fn choose_source(inputs: &[Input]) -> Result<SourceServer<'_>, Error> {
 }
 
 /// Returns the findings whose ids are in `allow`, as the plan file records them.
-fn overrides(findings: &[Finding], allow: &[String]) -> Vec<Override> {
+fn recorded_overrides(findings: &[Finding], allow: &[String]) -> Vec<Override> {
     findings
         .iter()
         .filter(|finding| allow.iter().any(|id| id.eq_ignore_ascii_case(finding.id)))

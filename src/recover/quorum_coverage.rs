@@ -11,7 +11,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::facts::History;
-use super::input::{Input, Origin};
+use super::input::Input;
 use super::source_server::SourceServer;
 use crate::raft::{Index, Term};
 use crate::verify::{VoteRecord, VoteTally};
@@ -188,12 +188,14 @@ impl Exclusion {
 
 /// Returns why a voter does not count, or `None` if any of its inputs counts.
 fn voter_exclusion(id: &str, source: &SourceServer<'_>, inputs: &[Input]) -> Option<Exclusion> {
-    let mut reason = Exclusion::Missing;
+    let mut reason = Some(Exclusion::Missing);
     for input in inputs.iter().filter(|input| input.facts.id == id) {
-        // An input without an exclusion returns `None` here.
-        reason = exclusion_reason(input, source, inputs)?;
+        reason = exclusion_reason(input, source, inputs);
+        if reason.is_none() {
+            break;
+        }
     }
-    Some(reason)
+    reason
 }
 
 /// Returns why an input does not count, or `None` if it does.
@@ -203,7 +205,7 @@ pub(super) fn exclusion_reason(
     inputs: &[Input],
 ) -> Option<Exclusion> {
     let facts = &input.facts;
-    if input.origin == Origin::Backup {
+    if input.is_copy() {
         return Some(Exclusion::Copy);
     }
     if facts.running {

@@ -35,8 +35,8 @@ impl ReplacementTraces {
         })
     }
 
-    /// Reports damage if a replacement of `dir` was interrupted, because `dir` may then hold either
-    /// the old or the new state.
+    /// Reports corruption if a replacement of `dir` was interrupted, because `dir` may then hold
+    /// either the old or the new state.
     pub(super) fn check_interrupted(&self, dir: &StateDir) -> Result<Option<Damage>, Error> {
         // An unreadable journal may concern any server. A mounted volume has its journal inside.
         let is_affected = self

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::Error;
-use super::facts::{History, ServerFacts};
+use super::facts::{History, Position, ServerFacts};
 use super::input::{Input, Origin};
 use crate::state::StateDir;
 use crate::verify;
@@ -33,9 +33,9 @@ pub(super) fn mark_rolled_back(inputs: &mut [Input]) -> Result<(), Error> {
     } in rollbacks
     {
         for input in inputs.iter_mut() {
-            if is_final_state(input)
+            if is_restart_state(input)
                 && input.facts.id == server_id
-                && input.facts.set_back.is_none()
+                && !input.facts.is_rolled_back()
             {
                 input.facts.set_back = Some(evidence.clone());
             }
@@ -49,7 +49,7 @@ fn compare_directories(inputs: &[Input]) -> Result<Vec<Rollback>, Error> {
     // If several disks of one server are given, only the newest is compared.
     let mut newest_by_id: BTreeMap<&str, &Input> = BTreeMap::new();
     for input in inputs {
-        if !is_final_state(input) || input.origin != Origin::Directory {
+        if !is_restart_state(input) || input.origin != Origin::Directory {
             continue;
         }
         let newest = newest_by_id.entry(&input.facts.id).or_insert(input);
@@ -80,7 +80,7 @@ fn compare_directories(inputs: &[Input]) -> Result<Vec<Rollback>, Error> {
 /// had its term.
 fn voters_lacking_leader_term(inputs: &[Input]) -> Vec<Rollback> {
     let newest = comparable_facts(inputs)
-        .filter(|facts| facts.history == History::Ran)
+        .filter(|facts| facts.has_been_used())
         .max_by_key(|facts| facts.last_log_id());
     let Some(newest) = newest else {
         return Vec::new();
@@ -99,8 +99,8 @@ fn voters_lacking_leader_term(inputs: &[Input]) -> Vec<Rollback> {
 /// committed entries, so a majority had that entry.
 fn voters_lacking_snapshot_entry(inputs: &[Input]) -> Vec<Rollback> {
     let newest = comparable_facts(inputs)
-        .filter(|facts| facts.history == History::Ran)
-        .max_by_key(|facts| facts.snapshot.map(|end| (end.term, end.index)));
+        .filter(|facts| facts.has_been_used())
+        .max_by_key(|facts| facts.snapshot.map(Position::log_id));
     let Some(newest) = newest else {
         return Vec::new();
     };
@@ -110,7 +110,7 @@ fn voters_lacking_snapshot_entry(inputs: &[Input]) -> Vec<Rollback> {
 
     let description = format!("entry {} of term {}", end.index, end.term);
     voters_contradicting_majority(inputs, newest, &description, |facts| {
-        facts.last_log_id() >= Some((end.term, end.index))
+        facts.last_log_id() >= Some(end.log_id())
     })
 }
 
@@ -151,17 +151,17 @@ fn voters_contradicting_majority(
     lacking
 }
 
-/// Returns the facts of the inputs that are final and intact. An entry that is corrupt is not
-/// missing.
+/// Returns the facts of the intact inputs that their servers would restart from. An entry that is
+/// corrupt is not missing.
 fn comparable_facts(inputs: &[Input]) -> impl Iterator<Item = &ServerFacts> {
     inputs
         .iter()
-        .filter(|input| is_final_state(input) && input.facts.is_intact())
+        .filter(|input| is_restart_state(input) && input.facts.is_intact())
         .map(|input| &input.facts)
 }
 
 /// Returns whether the input is the state that a stopped server would restart from. A copy or a
 /// running server can be behind without being rolled back.
-fn is_final_state(input: &Input) -> bool {
-    input.origin != Origin::Backup && !input.facts.running
+fn is_restart_state(input: &Input) -> bool {
+    !input.is_copy() && !input.facts.running
 }

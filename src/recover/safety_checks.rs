@@ -3,7 +3,7 @@
 
 use super::facts::History;
 use super::head_choice::ExecutionClient;
-use super::input::{Input, Origin};
+use super::input::Input;
 use super::quorum_coverage::{Coverage, Exclusion, exclusion_reason};
 use super::source_server::SourceServer;
 use crate::cluster::{ClusterSpec, unreachable_members};
@@ -91,7 +91,7 @@ pub(super) fn check_split_brain(
     for server in &old_members.servers {
         let has_survived = inputs
             .iter()
-            .any(|input| input.facts.id == server.id && input.origin != Origin::Backup);
+            .any(|input| input.facts.id == server.id && !input.is_copy());
         if !has_survived {
             lost.push(server.id.as_str());
         }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use super::Error;
 use super::facts::{History, ServerFacts};
-use super::input::{Input, Origin};
+use super::input::Input;
 use crate::raft::{ConfigurationAt, Index, Suffrage, Term};
 use crate::state::is_ahead_of_recovery;
 
@@ -29,6 +29,7 @@ struct Preference<'a> {
     last_term: Term,
     last_index: Index,
     is_intact: bool,
+    /// Whether the input is the server's own state, and not a copy.
     is_original: bool,
     is_voter: bool,
     lowest_id: Reverse<&'a str>,
@@ -78,14 +79,17 @@ impl<'a> SourceServer<'a> {
 
     /// Returns whether this server has unused recovered state, and `other` has advanced since that
     /// recovery was planned.
+    ///
+    /// A plan places its snapshot above every index and term that it saw, so the snapshot shows how
+    /// far the servers were at that time.
     pub(super) fn was_overtaken_by(&self, other: &SourceServer<'_>) -> bool {
         if self.facts().history != History::Recovered {
             return false;
         }
-        let Some(snapshot) = self.facts().snapshot else {
+        let Some(planned) = self.facts().snapshot else {
             return false;
         };
-        is_ahead_of_recovery((other.index, other.term), (snapshot.index, snapshot.term))
+        is_ahead_of_recovery((other.index, other.term), (planned.index, planned.term))
     }
 
     fn most_up_to_date(candidates: impl Iterator<Item = &'a Input>) -> Option<SourceServer<'a>> {
@@ -112,7 +116,7 @@ impl<'a> SourceServer<'a> {
             last_term: self.term,
             last_index: self.index,
             is_intact: self.facts().is_intact(),
-            is_original: self.input.origin != Origin::Backup,
+            is_original: !self.input.is_copy(),
             is_voter: member.is_some_and(|member| member.suffrage == Suffrage::Voter),
             lowest_id: Reverse(self.id()),
         }
@@ -121,5 +125,5 @@ impl<'a> SourceServer<'a> {
 
 /// Returns whether the state has been used, and is neither corrupt nor rolled back.
 fn is_healthy(facts: &ServerFacts) -> bool {
-    facts.is_intact() && facts.set_back.is_none() && facts.history == History::Ran
+    facts.is_intact() && !facts.is_rolled_back() && facts.has_been_used()
 }

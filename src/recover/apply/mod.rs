@@ -11,7 +11,7 @@ use target_group::{TargetGroup, TargetServer, is_mount_point};
 
 use super::Error;
 use super::plan_file::PlanFile;
-use crate::durable::{LOCK_TIMEOUT, Owner, Recovery};
+use crate::durable::{Committed, LOCK_TIMEOUT, Owner, Recovery};
 use crate::plan::Plan;
 use crate::state::{Replacement, Stage};
 
@@ -67,10 +67,20 @@ pub struct ApplyOutcome {
     /// The value of `--raft.storage.dir` with which op-conductor finds the state. It is `None` if
     /// the server's directory is not named after its id.
     pub storage_dir: Option<PathBuf>,
-    /// The directory that keeps the replaced state.
+    /// The directory that keeps the replaced state. Each mount point keeps its own, and only the
+    /// first such directory is given here.
     pub replaced: Option<PathBuf>,
-    /// Interrupted replacements of earlier commands, which were finished or rolled back first.
+    /// The crash recovery that preceded the write: interrupted replacements of earlier commands,
+    /// which were finished or rolled back. This is unrelated to the recovery plan.
     pub recovered: Vec<Recovery>,
+}
+
+/// An [`ApplyOutcome`], with the details that the command line reports.
+#[derive(Debug)]
+pub(crate) struct ApplyDetails {
+    pub(crate) outcome: ApplyOutcome,
+    /// All directories that keep replaced state, at most one per volume.
+    pub(crate) replaced_dirs: Vec<PathBuf>,
 }
 
 /// Writes the planned state of the selected servers, for all of them or for none. A plan produces
@@ -84,30 +94,28 @@ pub struct ApplyOutcome {
 /// changes any state, except [`crate::durable::Error::Unfinished`].
 pub fn apply(
     file: &PlanFile,
-    target: Destination<'_>,
+    destination: Destination<'_>,
     options: &ApplyOptions<'_>,
 ) -> Result<ApplyOutcome, Error> {
-    let (outcome, _) = apply_by_volume(file, target, options)?;
-    Ok(outcome)
+    Ok(apply_with_details(file, destination, options)?.outcome)
 }
 
-/// Applies a plan as [`apply()`] does. Also returns the further directories that keep replaced
-/// state, each inside a server's own volume.
-pub(crate) fn apply_by_volume(
+/// Applies a plan as [`apply()`] does, and returns further details.
+pub(crate) fn apply_with_details(
     file: &PlanFile,
     destination: Destination<'_>,
     options: &ApplyOptions<'_>,
-) -> Result<(ApplyOutcome, Vec<PathBuf>), Error> {
+) -> Result<ApplyDetails, Error> {
     apply_with_mount_points(file, destination, options, &is_mount_point)
 }
 
-/// Implements [`apply_by_volume`]. Tests pass their own `is_mount_point` to simulate volumes.
+/// Implements [`apply_with_details`]. Tests pass their own `is_mount_point` to simulate volumes.
 pub(super) fn apply_with_mount_points(
     file: &PlanFile,
     destination: Destination<'_>,
     options: &ApplyOptions<'_>,
     is_mount_point: &dyn Fn(&Path) -> Result<bool, Error>,
-) -> Result<(ApplyOutcome, Vec<PathBuf>), Error> {
+) -> Result<ApplyDetails, Error> {
     let spec = file.cluster()?;
     let head = file.head.bytes()?;
     let plan = Plan::recovered(&spec, file.index, &head)?;
@@ -125,29 +133,28 @@ pub(super) fn apply_with_mount_points(
     }
 
     let mut replaced_dirs = Vec::new();
-    let mut recovered = Vec::new();
+    let mut crash_recoveries = Vec::new();
     for group in prepared {
-        let committed = match group {
-            PreparedGroup::Staged(stage) => stage.commit()?,
-            PreparedGroup::UpToDate(replacement) => replacement.finish_unchanged()?,
-        };
+        let committed = group.commit()?;
         replaced_dirs.extend(committed.replaced);
-        recovered.extend(committed.recovered);
+        crash_recoveries.extend(committed.recovered);
     }
 
     // Splitting by volume changed the order of the servers.
     servers.sort_by_key(|server| selection.ids().iter().position(|id| *id == server.id));
-    let mut replaced_dirs = replaced_dirs.into_iter();
     let outcome = ApplyOutcome {
         servers: servers
             .into_iter()
             .map(|server| (server.id, server.outcome))
             .collect(),
         storage_dir: selection.storage_dir(),
-        replaced: replaced_dirs.next(),
-        recovered,
+        replaced: replaced_dirs.first().cloned(),
+        recovered: crash_recoveries,
     };
-    Ok((outcome, replaced_dirs.collect()))
+    Ok(ApplyDetails {
+        outcome,
+        replaced_dirs,
+    })
 }
 
 /// A locked group of servers that is ready to be committed.
@@ -156,6 +163,15 @@ enum PreparedGroup {
     Staged(Stage),
     /// Nothing needs to be written.
     UpToDate(Replacement),
+}
+
+impl PreparedGroup {
+    fn commit(self) -> Result<Committed, Error> {
+        Ok(match self {
+            PreparedGroup::Staged(stage) => stage.commit()?,
+            PreparedGroup::UpToDate(replacement) => replacement.finish_unchanged()?,
+        })
+    }
 }
 
 /// Locks each group, and decides what to do with each server. Returns one replacement per group,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::*;
 use crate::cluster::CLUSTER_FILE;
 use crate::recover::ServerOutcome::{GoneOn, Unchanged, Written};
-use crate::recover::apply::apply_with_mount_points;
+use crate::recover::apply::{ApplyDetails, apply_with_mount_points};
 use crate::state::dir::{self, SNAPSHOTS_DIR};
 use crate::state::lock;
 use crate::verify::Advice;
@@ -327,7 +327,7 @@ fn apply_with_volumes(
     cluster: &TestCluster,
     file: &PlanFile,
     options: &ApplyOptions<'_>,
-) -> (ApplyOutcome, Vec<PathBuf>) {
+) -> ApplyDetails {
     apply_with_mount_points(
         file,
         Destination::InPlace(cluster.path()),
@@ -346,17 +346,20 @@ fn mount_point_stays_and_its_contents_are_replaced() {
     let (cluster, file) = TestCluster::with_plan();
     let inodes_before = volume_inodes(&cluster);
 
-    let (applied, _) = apply_with_volumes(&cluster, &file, &only_server("b"));
+    let applied = apply_with_volumes(&cluster, &file, &only_server("b")).outcome;
     assert_eq!(applied.servers, [("b".to_owned(), Written)]);
 
-    let (applied, replaced_in_volumes) =
-        apply_with_volumes(&cluster, &file, &ApplyOptions::default());
+    let ApplyDetails {
+        outcome: applied,
+        replaced_dirs,
+    } = apply_with_volumes(&cluster, &file, &ApplyOptions::default());
     assert_eq!(outcomes(&applied), [Written, Unchanged, Written]);
     assert_eq!(volume_inodes(&cluster), inodes_before);
-    assert!(applied.replaced.unwrap().join("a").join(LOG_FILE).exists());
-    let [replaced_in_c] = replaced_in_volumes.as_slice() else {
-        panic!("only the volume of c was written")
+    let [replaced_in_root, replaced_in_c] = replaced_dirs.as_slice() else {
+        panic!("only a and the volume of c were written")
     };
+    assert_eq!(applied.replaced.as_ref(), Some(replaced_in_root));
+    assert!(replaced_in_root.join("a").join(LOG_FILE).exists());
     assert!(replaced_in_c.starts_with(cluster.dir("c")));
     assert!(replaced_in_c.join(LOG_FILE).exists());
 

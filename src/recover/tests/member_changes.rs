@@ -93,7 +93,8 @@ fn best_voter_is_the_leader_if_the_source_is_a_nonvoter() {
     cluster.write_server("b", &log[..2], 2, Some("c"));
     cluster.write_server("c", &log[..3], 2, Some("c"));
 
-    let file = cluster.plan(ABC).file;
+    let survivors = ["a", "b", "c"];
+    let file = cluster.plan(&survivors).file;
     assert_eq!(file.base.id, "a");
     assert_eq!(file.head.number, 101);
     assert_eq!(

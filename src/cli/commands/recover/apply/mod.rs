@@ -121,23 +121,19 @@ impl Options {
             owner: self.owner.get(),
             lock_timeout: self.lock_timeout.get(),
         };
-        let (applied, replaced_on_volumes) = recover::apply_by_volume(&plan, destination, &options)
+        let applied = recover::apply_with_details(&plan, destination, &options)
             .map_err(|error| apply_failure(error, directory))?;
 
         let outcome = ApplyReport {
             plan: &plan,
-            applied: &applied,
+            applied: &applied.outcome,
             directory,
-            replaced: applied
-                .replaced
-                .iter()
-                .chain(&replaced_on_volumes)
-                .collect(),
+            replaced: applied.replaced_dirs.iter().collect(),
         };
         self.print_notices(&outcome);
         self.format.print(
             || text::render(self, &outcome),
-            || ApplyOutput::new(&plan, &applied, directory),
+            || ApplyOutput::new(&plan, &applied.outcome, directory),
         )?;
         // This warning comes last so that it is not overlooked.
         if creates_state_dir {
