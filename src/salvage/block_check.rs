@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 
+use super::EntryId;
 use crate::bolt::{self, Reader};
 use crate::payload::{Block, BlockHasher, Envelope, Head, PayloadChecker};
 use crate::raft::codec::{decode_configuration, decode_log, decode_peers};
@@ -22,7 +23,8 @@ const CHAIN_BREAKS: [FindingId; 3] = [
 /// The result of checking the blocks of a log.
 #[derive(Debug)]
 pub(super) struct BlockReport {
-    /// The index and term of each entry whose content is corrupt.
+    /// The index and term of each entry whose content is corrupt. Entries beyond the limit of
+    /// [`MAX_RECORDED_ENTRIES`] are omitted, so the length is a lower bound.
     pub(super) corrupt_entries: BTreeMap<Index, Term>,
     /// The first finding about a block that does not follow its predecessor.
     pub(super) chain_break: Option<Finding>,
@@ -45,47 +47,51 @@ struct BlockChecker {
     non_blocks: BTreeMap<Index, Term>,
     chain: PayloadChecker,
     /// Blocks that wait to be hashed in one batch.
-    pending_hashes: BlockHasher<(Index, Term)>,
+    pending_hashes: BlockHasher<EntryId>,
 }
 
 impl BlockChecker {
     /// Checks the next encoded entry of the log.
     fn push(&mut self, value: &[u8]) {
         let Ok(log) = decode_log(value) else { return };
+        let id = EntryId {
+            term: log.term,
+            index: log.index,
+        };
         if log.kind == LogType::Command {
             let data = log.data.as_deref().unwrap_or_default();
             self.chain.push(log.index.0, log.term.0, data);
             if let Ok(block) = Block::decode(data) {
-                self.pending_hashes.add((log.index, log.term), block);
+                self.pending_hashes.add(id, block);
                 if self.pending_hashes.is_full() {
                     self.check_pending_hashes();
                 }
                 return;
             }
         }
-        self.record(log.index, log.term, EntryIntegrity::from_log(&log));
+        self.record(id, EntryIntegrity::from_log(&log));
     }
 
     fn check_pending_hashes(&mut self) {
-        for ((index, term), hash_check) in self.pending_hashes.finish_batch() {
+        for (id, hash_check) in self.pending_hashes.finish_batch() {
             let integrity = if hash_check.is_ok() {
                 EntryIntegrity::ValidBlock
             } else {
                 EntryIntegrity::Corrupt
             };
-            self.record(index, term, integrity);
+            self.record(id, integrity);
         }
     }
 
     /// Records the result for one entry, within the limit of [`MAX_RECORDED_ENTRIES`].
-    fn record(&mut self, index: Index, term: Term, integrity: EntryIntegrity) {
+    fn record(&mut self, id: EntryId, integrity: EntryIntegrity) {
         match integrity {
             EntryIntegrity::ValidBlock => self.valid_count += 1,
             EntryIntegrity::Corrupt if self.corrupt.len() < MAX_RECORDED_ENTRIES => {
-                self.corrupt.insert(index, term);
+                self.corrupt.insert(id.index, id.term);
             }
             EntryIntegrity::NotABlock if self.non_blocks.len() < MAX_RECORDED_ENTRIES => {
-                self.non_blocks.insert(index, term);
+                self.non_blocks.insert(id.index, id.term);
             }
             EntryIntegrity::Corrupt | EntryIntegrity::NotABlock | EntryIntegrity::Unverifiable => {}
         }

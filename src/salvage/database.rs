@@ -95,7 +95,8 @@ impl<'p> CorruptDatabase<'p> {
     fn load_versions(&mut self, reader: Reader<TolerantFile>) -> Result<(), bolt::Error> {
         let metas = *reader.metas();
         let current = DatabaseVersion::new(reader, None)?;
-        let other_reader = Reader::open_at(self.file.clone(), 1 - metas.live)?;
+        let other_meta_page = 1 - metas.live;
+        let other_reader = Reader::open_at(self.file.clone(), other_meta_page)?;
         if let Some(reader) = other_reader
             && are_consecutive(&metas)
         {
@@ -128,11 +129,11 @@ impl<'p> CorruptDatabase<'p> {
 
     /// Calls `visit` for every data page in file order, and skips holes in the file.
     pub(super) fn visit_pages(&self, visit: PageVisitor<'_>) -> Result<(), bolt::Error> {
-        let mut leaves = self.leaf_reader()?;
+        let mut leaf_reader = self.leaf_reader()?;
         let page_size = self.page_size() as u64;
         let mut page = FIRST_DATA_PAGE;
         let mut next_hole_check = 0;
-        while page < leaves.page_count() {
+        while page < leaf_reader.page_count() {
             let offset = page * page_size;
             if offset >= next_hole_check {
                 page = page.max(self.file.next_data(offset) / page_size);
@@ -142,7 +143,7 @@ impl<'p> CorruptDatabase<'p> {
                 self.progress.advance(HOLE_CHECK_INTERVAL);
                 continue;
             }
-            visit(&mut leaves, PageId(page), self.origin(PageId(page)))?;
+            visit(&mut leaf_reader, PageId(page), self.origin(PageId(page)))?;
             page += 1;
         }
         Ok(())
@@ -150,15 +151,16 @@ impl<'p> CorruptDatabase<'p> {
 
     /// Calls `visit` for every page on which log entries are found.
     pub(super) fn visit_entries(&self, visit: EntriesVisitor<'_>) -> Result<(), bolt::Error> {
-        // The first page after the leaves that were found so far, including their overflow pages.
-        let mut leaves_end = PageId(0);
-        self.visit_pages(&mut |leaves, page, origin| {
+        // Pages are visited in ascending order, and overflow pages directly follow their leaf. A
+        // page below this bound is therefore inside a leaf that was already read.
+        let mut end_of_last_leaf = PageId(0);
+        self.visit_pages(&mut |leaf_reader, page, origin| {
             let context = PageContext {
-                is_inside_leaf: page < leaves_end,
-                is_unreachable: origin == Origin::LostPages,
+                is_inside_leaf: page < end_of_last_leaf,
+                is_unreachable: !origin.is_reachable(),
             };
-            let found = find_entries(leaves, page, context)?;
-            leaves_end = leaves_end.max(PageId(page.0 + found.page_count));
+            let found = find_entries(leaf_reader, page, context)?;
+            end_of_last_leaf = end_of_last_leaf.max(PageId(page.0 + found.page_count));
             if !found.entries.is_empty() {
                 visit(page, origin, &found.entries);
             }

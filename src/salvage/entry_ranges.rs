@@ -1,9 +1,10 @@
-//! Tracks the best entry for each log index in little memory, as extents of consecutive entries.
+//! Tracks the best entry for each log index in little memory, as ranges of consecutive entries.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::EntryId;
 use crate::bolt::PageId;
 use crate::raft::{Index, Term};
 
@@ -19,6 +20,18 @@ pub enum Origin {
     LastState,
 }
 
+impl Origin {
+    /// Returns whether the page belongs to the current version.
+    pub(super) fn is_current(self) -> bool {
+        self == Origin::LastState
+    }
+
+    /// Returns whether the page belongs to the current or the previous version.
+    pub(super) fn is_reachable(self) -> bool {
+        self != Origin::LostPages
+    }
+}
+
 /// Whether the current version of a database is trusted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CurrentVersion {
@@ -31,9 +44,9 @@ pub(super) enum CurrentVersion {
 
 /// Consecutive entries of one term on one leaf.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Extent {
-    pub(super) first: u64,
-    pub(super) last: u64,
+pub(super) struct EntryRange {
+    pub(super) first: Index,
+    pub(super) last: Index,
     pub(super) term: Term,
     /// The term of the entry before `first`, if the same leaf has that entry.
     pub(super) previous_term: Option<Term>,
@@ -41,19 +54,26 @@ pub(super) struct Extent {
     pub(super) page: PageId,
 }
 
-impl Extent {
-    pub(super) fn contains(&self, index: Index, term: Term) -> bool {
-        term == self.term && (self.first..=self.last).contains(&index.0)
+impl EntryRange {
+    pub(super) fn contains(&self, entry: EntryId) -> bool {
+        entry.term == self.term && (self.first..=self.last).contains(&entry.index)
     }
 
-    /// Returns the part of this extent from index `first` to index `last`.
-    fn slice(&self, first: u64, last: u64) -> Extent {
+    pub(super) fn last_entry(&self) -> EntryId {
+        EntryId {
+            term: self.term,
+            index: self.last,
+        }
+    }
+
+    /// Returns the part of this range from index `first` to index `last`.
+    fn slice(&self, first: Index, last: Index) -> EntryRange {
         let previous_term = if first == self.first {
             self.previous_term
         } else {
             Some(self.term)
         };
-        Extent {
+        EntryRange {
             first,
             last,
             previous_term,
@@ -61,38 +81,53 @@ impl Extent {
         }
     }
 
-    /// Returns whether this extent can directly follow `previous` in one log.
-    fn can_follow(&self, previous: &Extent) -> bool {
-        previous.last.checked_add(1) == Some(self.first)
+    /// Returns whether this range can directly follow `previous` in one log.
+    fn can_follow(&self, previous: &EntryRange) -> bool {
+        are_consecutive(previous.last, self.first)
             && previous.term <= self.term
             && self.previous_term.is_none_or(|term| term == previous.term)
     }
 }
 
-/// Groups the ascending `entries` of one leaf into extents. An entry whose term does not fit
+/// Returns the next index. It cannot overflow, because entries with implausibly high indexes are
+/// never collected.
+pub(super) fn index_after(index: Index) -> Index {
+    Index(index.0 + 1)
+}
+
+/// Returns the previous index. `index` must not be 0.
+pub(super) fn index_before(index: Index) -> Index {
+    Index(index.0 - 1)
+}
+
+fn are_consecutive(first: Index, second: Index) -> bool {
+    first.0.checked_add(1) == Some(second.0)
+}
+
+/// Groups the ascending `entries` of one leaf into ranges. An entry whose term does not fit
 /// between those of its neighbours is corrupt, and is omitted.
-pub(super) fn group_into_extents(
-    entries: &[(Index, Term)],
+pub(super) fn group_into_ranges(
+    entries: &[EntryId],
     origin: Origin,
     page: PageId,
-) -> Vec<Extent> {
-    let mut extents: Vec<Extent> = Vec::new();
-    for (position, &(Index(index), term)) in entries.iter().enumerate() {
-        let previous_term = match extents.last() {
-            Some(extent) if extent.last.checked_add(1) == Some(index) => Some(extent.term),
+) -> Vec<EntryRange> {
+    let mut ranges: Vec<EntryRange> = Vec::new();
+    for (position, &EntryId { term, index }) in entries.iter().enumerate() {
+        let previous_term = match ranges.last() {
+            Some(range) if are_consecutive(range.last, index) => Some(range.term),
             _ => None,
         };
         let next_term = match entries.get(position + 1) {
-            Some(&(Index(next), term)) if index.checked_add(1) == Some(next) => Some(term),
+            Some(next) if are_consecutive(index, next.index) => Some(next.term),
             _ => None,
         };
         if is_outlier(previous_term, term, next_term) {
             continue;
         }
 
-        match extents.last_mut() {
-            Some(extent) if previous_term == Some(term) => extent.last = index,
-            _ => extents.push(Extent {
+        match ranges.last_mut() {
+            Some(range) if previous_term == Some(term) => range.last = index,
+            _ => ranges.push(EntryRange {
                 first: index,
                 last: index,
                 term,
@@ -102,10 +137,10 @@ pub(super) fn group_into_extents(
             }),
         }
     }
-    extents
+    ranges
 }
 
-/// Returns whether `term` is outside the range of two neighbouring terms that are in order.
+/// Returns whether `term` is not between two neighbouring terms that are in order.
 fn is_outlier(previous: Option<Term>, term: Term, next: Option<Term>) -> bool {
     let (Some(previous), Some(next)) = (previous, next) else {
         return false;
@@ -113,36 +148,49 @@ fn is_outlier(previous: Option<Term>, term: Term, next: Option<Term>) -> bool {
     previous <= next && !(previous..=next).contains(&term)
 }
 
-/// Non-overlapping extents that hold the best known entry for each index.
+/// The key by which overlapping ranges are compared. The greater wins, and earlier fields take
+/// precedence.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Priority {
+    /// Whether the entries are reachable, and the current version is trusted.
+    is_trusted: bool,
+    term: Term,
+    origin: Origin,
+}
+
+/// Non-overlapping ranges that hold the best known entry for each index.
 #[derive(Debug)]
-pub(super) struct ExtentMap {
-    by_first_index: BTreeMap<u64, Extent>,
+pub(super) struct EntryRangeMap {
+    by_first_index: BTreeMap<Index, EntryRange>,
     current_version: CurrentVersion,
 }
 
-impl ExtentMap {
-    pub(super) fn new(current_version: CurrentVersion) -> ExtentMap {
-        ExtentMap {
+impl EntryRangeMap {
+    pub(super) fn new(current_version: CurrentVersion) -> EntryRangeMap {
+        EntryRangeMap {
             by_first_index: BTreeMap::new(),
             current_version,
         }
     }
 
-    /// Returns the key by which overlapping extents are compared. The higher key wins.
-    fn priority(&self, extent: &Extent) -> (bool, Term, Origin) {
+    fn priority(&self, range: &EntryRange) -> Priority {
         let is_trusted =
-            self.current_version == CurrentVersion::Trusted && extent.origin != Origin::LostPages;
-        (is_trusted, extent.term, extent.origin)
+            self.current_version == CurrentVersion::Trusted && range.origin.is_reachable();
+        Priority {
+            is_trusted,
+            term: range.term,
+            origin: range.origin,
+        }
     }
 
-    /// Returns the extent that contains `index`.
-    pub(super) fn get(&self, index: u64) -> Option<&Extent> {
-        let (_, extent) = self.by_first_index.range(..=index).next_back()?;
-        (extent.last >= index).then_some(extent)
+    /// Returns the range that contains `index`.
+    pub(super) fn get(&self, index: Index) -> Option<&EntryRange> {
+        let (_, range) = self.by_first_index.range(..=index).next_back()?;
+        (range.last >= index).then_some(range)
     }
 
-    /// Adds the parts of `new` for which no extent of equal or higher priority exists.
-    pub(super) fn merge(&mut self, new: Extent) {
+    /// Adds the parts of `new` for which no range of equal or higher priority exists.
+    pub(super) fn merge(&mut self, new: EntryRange) {
         // The first index of `new` that is not settled yet, or `None` if there is none.
         let mut remaining_from = Some(new.first);
         for old in self.overlapping(&new) {
@@ -153,189 +201,212 @@ impl ExtentMap {
             if let Some(first) = remaining_from
                 && first < old.first
             {
-                self.insert(new.slice(first, old.first - 1));
+                self.insert(new.slice(first, index_before(old.first)));
             }
-            remaining_from = old.last.checked_add(1).filter(|next| *next <= new.last);
+            remaining_from = if old.last < new.last {
+                Some(index_after(old.last))
+            } else {
+                None
+            };
         }
         if let Some(first) = remaining_from {
             self.insert(new.slice(first, new.last));
         }
     }
 
-    /// Returns the stored extents that overlap `new`, in ascending order.
-    fn overlapping(&self, new: &Extent) -> Vec<Extent> {
+    /// Returns the stored ranges that overlap `new`, in ascending order.
+    fn overlapping(&self, new: &EntryRange) -> Vec<EntryRange> {
         let descending = self
             .by_first_index
             .range(..=new.last)
             .rev()
             .map(|(_, old)| *old);
-        let mut extents: Vec<Extent> = descending.take_while(|old| old.last >= new.first).collect();
-        extents.reverse();
-        extents
+        let mut ranges: Vec<EntryRange> =
+            descending.take_while(|old| old.last >= new.first).collect();
+        ranges.reverse();
+        ranges
     }
 
-    /// Removes from the stored extent `old` the indexes that `new` has.
-    fn remove_overlap(&mut self, old: &Extent, new: &Extent) {
+    /// Removes from the stored range `old` the indexes that `new` has.
+    fn remove_overlap(&mut self, old: &EntryRange, new: &EntryRange) {
         self.by_first_index.remove(&old.first);
         if old.first < new.first {
-            self.insert(old.slice(old.first, new.first - 1));
+            self.insert(old.slice(old.first, index_before(new.first)));
         }
         if old.last > new.last {
-            self.insert(old.slice(new.last + 1, old.last));
+            self.insert(old.slice(index_after(new.last), old.last));
         }
     }
 
-    fn insert(&mut self, extent: Extent) {
-        self.by_first_index.insert(extent.first, extent);
+    fn insert(&mut self, range: EntryRange) {
+        self.by_first_index.insert(range.first, range);
     }
 
-    /// Joins the extents into segments, in ascending order.
+    /// Joins the ranges into segments, in ascending order.
     pub(super) fn segments(&self) -> Vec<Segment> {
         let mut segments: Vec<Segment> = Vec::new();
-        let mut previous: Option<&Extent> = None;
-        for extent in self.by_first_index.values() {
-            let is_continuation = previous.is_some_and(|previous| extent.can_follow(previous));
+        let mut previous: Option<&EntryRange> = None;
+        for range in self.by_first_index.values() {
+            let is_continuation = previous.is_some_and(|previous| range.can_follow(previous));
             match segments.last_mut() {
-                Some(segment) if is_continuation => segment.extend(extent),
-                _ => segments.push(Segment::new(extent)),
+                Some(segment) if is_continuation => segment.extend(range),
+                _ => segments.push(Segment::new(range)),
             }
-            previous = Some(extent);
+            previous = Some(range);
         }
         segments
     }
 
-    /// Returns the extents from index `first` to index `last`, clipped to that range.
-    pub(super) fn range(&self, first: u64, last: u64) -> impl Iterator<Item = Extent> {
+    /// Returns the ranges from index `first` to index `last`, clipped to these bounds.
+    pub(super) fn clipped_to(&self, first: Index, last: Index) -> impl Iterator<Item = EntryRange> {
         self.by_first_index
             .range(..=last)
-            .map(|(_, extent)| extent)
-            .filter(move |extent| extent.last >= first)
-            .map(move |extent| extent.slice(extent.first.max(first), extent.last.min(last)))
+            .map(|(_, range)| range)
+            .filter(move |range| range.last >= first)
+            .map(move |range| range.slice(range.first.max(first), range.last.min(last)))
     }
 }
 
-/// A maximal sequence of extents that could be part of one log: no index is missing, and no term
+/// A maximal sequence of ranges that could be part of one log: no index is missing, and no term
 /// decreases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Segment {
-    pub(super) first: u64,
-    pub(super) last: u64,
+    pub(super) first: Index,
+    pub(super) last: Index,
     pub(super) last_term: Term,
-    /// The most trustworthy origin among its extents.
+    /// The most trustworthy origin among its ranges.
     pub(super) best_origin: Origin,
 }
 
 impl Segment {
-    fn new(extent: &Extent) -> Segment {
+    fn new(range: &EntryRange) -> Segment {
         Segment {
-            first: extent.first,
-            last: extent.last,
-            last_term: extent.term,
-            best_origin: extent.origin,
+            first: range.first,
+            last: range.last,
+            last_term: range.term,
+            best_origin: range.origin,
         }
     }
 
-    fn extend(&mut self, extent: &Extent) {
-        self.last = extent.last;
-        self.last_term = extent.term;
-        self.best_origin = self.best_origin.max(extent.origin);
+    fn extend(&mut self, range: &EntryRange) {
+        self.last = range.last;
+        self.last_term = range.term;
+        self.best_origin = self.best_origin.max(range.origin);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::ops::RangeInclusive;
+
     use super::Origin::{LastState, LostPages, StateBefore};
     use super::*;
 
-    fn extent(first: u64, last: u64, term: u64, origin: Origin) -> Extent {
-        Extent {
-            first,
-            last,
-            term: Term(term),
+    fn range(indexes: RangeInclusive<u64>, term: Term, origin: Origin) -> EntryRange {
+        EntryRange {
+            first: Index(*indexes.start()),
+            last: Index(*indexes.end()),
+            term,
             previous_term: None,
             origin,
-            page: PageId(term),
+            page: PageId(term.0),
         }
     }
 
-    fn merge_all(extents: &[Extent]) -> ExtentMap {
-        let mut map = ExtentMap::new(CurrentVersion::Trusted);
-        for extent in extents {
-            map.merge(*extent);
+    fn merge_all(ranges: &[EntryRange]) -> EntryRangeMap {
+        let mut map = EntryRangeMap::new(CurrentVersion::Trusted);
+        for range in ranges {
+            map.merge(*range);
         }
         map
     }
 
-    /// Returns the first index, last index and term of each extent that remains after merging.
-    fn merged(extents: &[Extent]) -> Vec<(u64, u64, u64)> {
-        merge_all(extents)
-            .range(0, u64::MAX)
-            .map(|extent| (extent.first, extent.last, extent.term.0))
+    /// Returns the indexes and the term of each range that remains after merging.
+    fn merged(ranges: &[EntryRange]) -> Vec<(RangeInclusive<u64>, Term)> {
+        merge_all(ranges)
+            .clipped_to(Index(0), Index(u64::MAX))
+            .map(|range| (range.first.0..=range.last.0, range.term))
             .collect()
     }
 
-    /// Returns the first and last index of each segment.
-    fn segments(extents: &[Extent]) -> Vec<(u64, u64)> {
-        merge_all(extents)
+    /// Returns the indexes of each segment.
+    fn segments(ranges: &[EntryRange]) -> Vec<RangeInclusive<u64>> {
+        merge_all(ranges)
             .segments()
             .iter()
-            .map(|segment| (segment.first, segment.last))
+            .map(|segment| segment.first.0..=segment.last.0)
             .collect()
     }
 
     #[test]
-    fn higher_priority_wins_in_any_merge_order() {
-        let current = extent(5, 9, 2, LastState);
-        let unreachable = extent(1, 20, 3, LostPages);
-        let expected = [(1, 4, 3), (5, 9, 2), (10, 20, 3)];
+    fn reachable_entries_win_in_any_merge_order() {
+        let current = range(5..=9, Term(2), LastState);
+        let unreachable = range(1..=20, Term(3), LostPages);
+        let expected = [(1..=4, Term(3)), (5..=9, Term(2)), (10..=20, Term(3))];
         assert_eq!(merged(&[current, unreachable]), expected);
         assert_eq!(merged(&[unreachable, current]), expected);
 
-        let newer = extent(8, 12, 4, LostPages);
+        // Among unreachable entries, the higher term wins.
+        let newer = range(8..=12, Term(4), LostPages);
         assert_eq!(
             merged(&[unreachable, newer, current]),
-            [(1, 4, 3), (5, 9, 2), (10, 12, 4), (13, 20, 3)]
+            [
+                (1..=4, Term(3)),
+                (5..=9, Term(2)),
+                (10..=12, Term(4)),
+                (13..=20, Term(3))
+            ]
         );
+    }
 
+    #[test]
+    fn higher_term_wins_among_reachable_entries_even_in_the_previous_version() {
         // Consecutive versions never have different terms at one index, so the lower term must come
         // from an outdated page.
-        let previous = extent(7, 8, 3, StateBefore);
+        let current = range(5..=9, Term(2), LastState);
+        let previous = range(7..=8, Term(3), StateBefore);
         assert_eq!(
             merged(&[current, previous]),
-            [(5, 6, 2), (7, 8, 3), (9, 9, 2)]
+            [(5..=6, Term(2)), (7..=8, Term(3)), (9..=9, Term(2))]
         );
     }
 
     #[test]
     fn segment_ends_at_a_gap_or_a_term_mismatch() {
-        let start = extent(1, 4, 2, LostPages);
-        assert_eq!(segments(&[start, extent(5, 9, 2, LostPages)]), [(1, 9)]);
+        let start = range(1..=4, Term(2), LostPages);
         assert_eq!(
-            segments(&[start, extent(6, 9, 2, LostPages)]),
-            [(1, 4), (6, 9)]
+            segments(&[start, range(5..=9, Term(2), LostPages)]),
+            [1..=9]
         );
         assert_eq!(
-            segments(&[start, extent(5, 9, 1, LostPages)]),
-            [(1, 4), (5, 9)]
+            segments(&[start, range(6..=9, Term(2), LostPages)]),
+            [1..=4, 6..=9]
+        );
+        assert_eq!(
+            segments(&[start, range(5..=9, Term(1), LostPages)]),
+            [1..=4, 5..=9]
         );
 
-        let from_another_log = Extent {
+        let from_another_log = EntryRange {
             previous_term: Some(Term(3)),
-            ..extent(5, 9, 3, LostPages)
+            ..range(5..=9, Term(3), LostPages)
         };
-        assert_eq!(segments(&[start, from_another_log]), [(1, 4), (5, 9)]);
+        assert_eq!(segments(&[start, from_another_log]), [1..=4, 5..=9]);
     }
 
     #[test]
     fn entry_with_an_outlier_term_is_omitted() {
-        let entries = [(1, 2), (2, 2), (3, 1026), (4, 2), (5, 3), (7, 3)]
-            .map(|(index, term)| (Index(index), Term(term)));
-        let extents: Vec<_> = group_into_extents(&entries, LostPages, PageId(9))
+        let entries =
+            [(1, 2), (2, 2), (3, 1026), (4, 2), (5, 3), (7, 3)].map(|(index, term)| EntryId {
+                index: Index(index),
+                term: Term(term),
+            });
+        let ranges: Vec<_> = group_into_ranges(&entries, LostPages, PageId(9))
             .iter()
-            .map(|extent| (extent.first, extent.last, extent.previous_term))
+            .map(|range| (range.first.0, range.last.0, range.previous_term))
             .collect();
         assert_eq!(
-            extents,
+            ranges,
             [
                 (1, 2, None),
                 (4, 4, None),

@@ -8,6 +8,7 @@
 
 use std::ops::Range;
 
+use super::EntryId;
 use super::block_check::EntryIntegrity;
 use crate::bolt::{self, ElementView, FoundLeaf, LeafReader, PageId, ReadAt};
 use crate::raft::codec::{AFTER_DATA, ENTRY_START, data_end, decode_log, take_log};
@@ -40,6 +41,13 @@ impl FoundEntry {
             end: location.end,
             appended_at: log.appended_at.seconds,
         })
+    }
+
+    pub(super) fn id(&self) -> EntryId {
+        EntryId {
+            term: self.term,
+            index: self.index,
+        }
     }
 
     /// Returns the encoded entry from the `run` in which it was found.
@@ -75,31 +83,31 @@ enum NestedEntries {
     Skip,
 }
 
-/// Reads `page` into the run of `leaves`, and finds its entries.
+/// Reads `page` into the run of `leaf_reader`, and finds its entries.
 pub(super) fn find_entries<R: ReadAt>(
-    leaves: &mut LeafReader<R>,
+    leaf_reader: &mut LeafReader<R>,
     page: PageId,
     context: PageContext,
 ) -> Result<PageEntries, bolt::Error> {
-    let leaf = leaves.leaf(page)?;
-    let page_size = leaves.page_size();
+    let leaf = leaf_reader.leaf(page)?;
+    let page_size = leaf_reader.page_size();
     let mut entries = Vec::new();
     let is_intact_leaf = match leaf {
-        Some(leaf) => collect_leaf_entries(leaves.run(), &leaf, &mut entries),
+        Some(leaf) => collect_leaf_entries(leaf_reader.run(), &leaf, &mut entries),
         None => false,
     };
 
     let mut page_count = 1;
     if is_intact_leaf {
-        if context.is_unreachable && has_overwritten_entry(leaves.run(), page_size, &entries) {
+        if context.is_unreachable && has_overwritten_entry(leaf_reader.run(), page_size, &entries) {
             search_run(
-                leaves,
-                leaves.run().len(),
+                leaf_reader,
+                leaf_reader.run().len(),
                 NestedEntries::Include,
                 &mut entries,
             )?;
         }
-        page_count = (leaves.run().len() as u64)
+        page_count = (leaf_reader.run().len() as u64)
             .div_ceil(page_size as u64)
             .max(1);
     } else if !context.is_inside_leaf {
@@ -108,9 +116,9 @@ pub(super) fn find_entries<R: ReadAt>(
         let search_len = if entries.is_empty() {
             page_size
         } else {
-            leaves.run().len()
+            leaf_reader.run().len()
         };
-        search_run(leaves, search_len, NestedEntries::Skip, &mut entries)?;
+        search_run(leaf_reader, search_len, NestedEntries::Skip, &mut entries)?;
     }
 
     entries.sort_unstable();
@@ -123,13 +131,13 @@ pub(super) fn find_entries<R: ReadAt>(
 
 /// Finds all entries that start on `page`, without using its element table.
 pub(super) fn find_raw_entries<R: ReadAt>(
-    leaves: &mut LeafReader<R>,
+    leaf_reader: &mut LeafReader<R>,
     page: PageId,
 ) -> Result<Vec<FoundEntry>, bolt::Error> {
-    let page_size = leaves.page_size();
-    leaves.leaf(page)?;
+    let page_size = leaf_reader.page_size();
+    leaf_reader.leaf(page)?;
     let mut entries = Vec::new();
-    search_run(leaves, page_size, NestedEntries::Include, &mut entries)?;
+    search_run(leaf_reader, page_size, NestedEntries::Include, &mut entries)?;
     Ok(entries)
 }
 
@@ -178,13 +186,13 @@ fn decode_element(run: &[u8], element: &ElementView, key_index: Index) -> Option
 /// Appends the entries that start within the first `search_len` bytes of the run. Extends the run
 /// as far as these entries reach.
 fn search_run<R: ReadAt>(
-    leaves: &mut LeafReader<R>,
+    leaf_reader: &mut LeafReader<R>,
     search_len: usize,
     nested: NestedEntries,
     entries: &mut Vec<FoundEntry>,
 ) -> Result<(), bolt::Error> {
     let mut position = 0;
-    while let Some(offset) = find_entry_start(&leaves.run()[position..]) {
+    while let Some(offset) = find_entry_start(&leaf_reader.run()[position..]) {
         let start = position + offset;
         if start >= search_len {
             break;
@@ -192,17 +200,17 @@ fn search_run<R: ReadAt>(
         position = start + 1;
 
         // The fields that give the entry's length may continue on the next page.
-        leaves.read_to(start + AFTER_DATA)?;
-        let Some(max_end) =
-            data_end(&leaves.run()[start..]).and_then(|end| end.checked_add(start + AFTER_DATA))
+        leaf_reader.read_to(start + AFTER_DATA)?;
+        let Some(max_end) = data_end(&leaf_reader.run()[start..])
+            .and_then(|end| end.checked_add(start + AFTER_DATA))
         else {
             continue;
         };
-        leaves.read_to(max_end)?;
+        leaf_reader.read_to(max_end)?;
 
-        let mut rest = &leaves.run()[start..];
+        let mut rest = &leaf_reader.run()[start..];
         if let Some(log) = take_log(&mut rest) {
-            let end = leaves.run().len() - rest.len();
+            let end = leaf_reader.run().len() - rest.len();
             entries.extend(FoundEntry::new(&log, start..end));
             if nested == NestedEntries::Skip {
                 position = end;

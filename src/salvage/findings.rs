@@ -1,24 +1,25 @@
 //! The findings of a salvage: the corruption of a database, and the data that may have been lost.
 //! docs/reference/error-codes.md explains each of them.
 
+use super::EntryId;
 use super::block_check::BlockReport;
 use super::last_transaction::LogBounds;
 use super::snapshot_repair::RebuiltFile;
 use crate::bolt::{Check, Problem};
-use crate::raft::{Index, Term};
+use crate::raft::Index;
 use crate::report::{Category, Finding, FindingId, Severity};
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::{corruption_finding, describe_corruption};
 
 /// Number of problems that are shown for each database. Beyond it, only the first of each id is
 /// shown.
-const MAX_SHOWN: usize = 10;
+const MAX_SHOWN_PROBLEMS: usize = 10;
 
 /// Returns the problems of a database as findings. Those that leave its content intact are notes.
 pub(super) fn corruption(check: &Check) -> Vec<Finding> {
     let mut findings: Vec<Finding> = Vec::new();
     for problem in &check.problems {
-        if findings.len() >= MAX_SHOWN
+        if findings.len() >= MAX_SHOWN_PROBLEMS
             && findings
                 .iter()
                 .any(|shown| shown.is(problem.kind.finding_id()))
@@ -108,21 +109,22 @@ pub(super) fn unreachable_entries() -> Finding {
 }
 
 /// Reports entries that were not found on any page.
-pub(super) fn missing_entries(first: u64, last: u64) -> Finding {
+pub(super) fn missing_entries(first: Index, last: Index) -> Finding {
     let message =
         "these entries were not found on any page, so Raft cannot use the entries after them";
-    Finding::error(FindingId::SalvageEntriesMissing, message).at_indexes(first, last)
+    Finding::error(FindingId::SalvageEntriesMissing, message).at_indexes(first.0, last.0)
 }
 
 /// Reports entries that cannot belong to the same log as the selected ones.
-pub(super) fn unused_entries(first: u64, last: u64) -> Finding {
+pub(super) fn unused_entries(first: Index, last: Index) -> Finding {
     let message =
         "these entries were found but not used, because they cannot be joined to the salvaged log";
-    Finding::warning(FindingId::SalvageEntriesOmitted, message).at_indexes(first, last)
+    Finding::warning(FindingId::SalvageEntriesOmitted, message).at_indexes(first.0, last.0)
 }
 
 /// Reports an entry that is newer than all entries of the `current` version.
-pub(super) fn newer_entry(index: Index, term: Term, current: LogBounds) -> Finding {
+pub(super) fn newer_entry(entry: EntryId, current: LogBounds) -> Finding {
+    let EntryId { term, index } = entry;
     let current_end = match current.last_entry() {
         Some(last) => format!("ends at index {} (term {})", last.index, last.term),
         None => "has no entries".to_owned(),
@@ -237,10 +239,10 @@ pub(super) fn salvaged_before() -> Finding {
 }
 
 /// Reports a log that starts at `first`, although no snapshot covers the earlier entries.
-pub(super) fn missing_log_start(first: u64) -> Finding {
+pub(super) fn missing_log_start(first: Index) -> Finding {
     let message = format!(
         "the log starts at index {first}, but no snapshot covers the entries up to index {}, so Raft cannot start",
-        first - 1
+        first.0 - 1
     );
-    Finding::error(FindingId::SalvageLogStartMissing, message).at_index(first)
+    Finding::error(FindingId::SalvageLogStartMissing, message).at_index(first.0)
 }

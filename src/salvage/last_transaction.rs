@@ -3,6 +3,7 @@
 //! bolt has no page checksums. If the disk lost a write and an old page remains in place of a new
 //! one, only its content can reveal that.
 
+use super::EntryId;
 use super::database::{CorruptDatabase, DatabaseVersion};
 use super::entry_scan::FoundEntry;
 use crate::bolt::LeafElement;
@@ -32,11 +33,18 @@ impl BoundaryEntry {
         })
     }
 
+    pub(super) fn id(self) -> EntryId {
+        EntryId {
+            term: self.term,
+            index: self.index,
+        }
+    }
+
     /// Returns whether Raft appended `entry` after this one. An entry that Raft has deleted from
     /// the end of the log has a lower term and an earlier time.
     pub(super) fn is_older_than(&self, entry: &FoundEntry) -> bool {
         let was_appended_later = entry.index > self.index && entry.appended_at > self.appended_at;
-        (entry.term, entry.index) > (self.term, self.index) || was_appended_later
+        entry.id() > self.id() || was_appended_later
     }
 }
 
@@ -124,7 +132,7 @@ impl LastTransaction {
 
     /// Describes the transaction if it is suspicious. A normal transaction appends entries, removes
     /// the oldest ones, or empties a log that the snapshot at `snapshot_index` covers.
-    pub(super) fn find_anomaly(&self, snapshot_index: u64) -> Option<&'static str> {
+    pub(super) fn find_anomaly(&self, snapshot_index: Index) -> Option<&'static str> {
         let LogBounds::Entries {
             first: old_first,
             last: old_last,
@@ -134,7 +142,7 @@ impl LastTransaction {
         };
         match self.after {
             LogBounds::Unknown => None,
-            LogBounds::Empty if old_last.index.0 <= snapshot_index => None,
+            LogBounds::Empty if old_last.index <= snapshot_index => None,
             LogBounds::Empty => Some("the last transaction removed all entries"),
             LogBounds::Entries { first, last } => {
                 let is_append = first == old_first && last.index > old_last.index;

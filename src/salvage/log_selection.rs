@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 
 use super::database::CorruptDatabase;
-use super::entry_ranges::{CurrentVersion, Extent, ExtentMap, Origin, Segment, group_into_extents};
+use super::entry_ranges::{
+    CurrentVersion, EntryRange, EntryRangeMap, Origin, Segment, group_into_ranges, index_after,
+    index_before,
+};
 use super::entry_scan::FoundEntry;
-use super::findings;
 use super::last_transaction::{LastTransaction, LogBounds};
+use super::{EntryId, findings};
 use crate::bolt::{self, PageId};
-use crate::raft::{Index, Term};
+use crate::raft::Index;
 use crate::report::Finding;
 
 /// Maximum size of [`LogScan::premature_copies`].
@@ -17,15 +20,15 @@ const MAX_PREMATURE_COPIES: usize = 10_000;
 /// The entries of the salvaged log.
 #[derive(Debug)]
 pub(super) struct SelectedLog {
-    pub(super) extents: Vec<Extent>,
+    pub(super) ranges: Vec<EntryRange>,
     pub(super) possible_losses: Vec<Finding>,
 }
 
 /// An inclusive range of log indexes.
 #[derive(Debug, Clone, Copy)]
 struct IndexRange {
-    first: u64,
-    last: u64,
+    first: Index,
+    last: Index,
 }
 
 /// A reason not to trust a current version whose pages are valid.
@@ -54,46 +57,46 @@ impl VersionDefect {
 /// and the highest term wins at each index.
 pub(super) fn select_log(
     database: &CorruptDatabase<'_>,
-    snapshot_index: u64,
+    snapshot_index: Index,
 ) -> Result<SelectedLog, bolt::Error> {
     let mut losses = findings::losses_from_corruption(&database.check);
     if losses.is_empty() {
         let scan = LogScan::read(database, snapshot_index, CurrentVersion::Trusted)?;
         match scan.select_current_version(&mut losses) {
-            Ok(range) => return Ok(scan.into_selection(range, losses)),
+            Ok(indexes) => return Ok(scan.into_selection(indexes, losses)),
             Err(defect) => losses.push(defect.to_finding()),
         }
     }
 
     let scan = LogScan::read(database, snapshot_index, CurrentVersion::Untrusted)?;
-    let range = scan.select_best_segment();
-    Ok(scan.into_selection(range, losses))
+    let indexes = scan.select_best_segment();
+    Ok(scan.into_selection(indexes, losses))
 }
 
 /// The entries on all pages of a log store, whether or not they are reachable.
 #[derive(Debug)]
 struct LogScan {
-    extents: ExtentMap,
-    snapshot_index: u64,
+    ranges: EntryRangeMap,
+    snapshot_index: Index,
     current_version: CurrentVersion,
     last_transaction: LastTransaction,
     /// The newest entry outside the current version, if it is newer than that version's last
     /// entry.
-    newer_entry: Option<(Term, Index)>,
+    newer_entry: Option<EntryId>,
     /// Entries on unreachable pages that the last transaction is supposed to have appended. Such a
     /// page predates that transaction, so it should not have them.
-    premature_copies: BTreeSet<(Index, Term)>,
+    premature_copies: BTreeSet<EntryId>,
 }
 
 impl LogScan {
     /// Scans every page of `database`.
     fn read(
         database: &CorruptDatabase<'_>,
-        snapshot_index: u64,
+        snapshot_index: Index,
         current_version: CurrentVersion,
     ) -> Result<LogScan, bolt::Error> {
         let mut scan = LogScan {
-            extents: ExtentMap::new(current_version),
+            ranges: EntryRangeMap::new(current_version),
             snapshot_index,
             current_version,
             last_transaction: LastTransaction::read(database),
@@ -107,17 +110,14 @@ impl LogScan {
 
     /// Merges the `entries` of one page into the scan.
     fn add_page(&mut self, page: PageId, origin: Origin, entries: &[FoundEntry]) {
-        if origin != Origin::LastState {
+        if !origin.is_current() {
             for entry in entries {
                 self.compare_with_current_version(entry, origin);
             }
         }
-        let positions: Vec<_> = entries
-            .iter()
-            .map(|entry| (entry.index, entry.term))
-            .collect();
-        for extent in group_into_extents(&positions, origin, page) {
-            self.extents.merge(extent);
+        let ids: Vec<EntryId> = entries.iter().map(FoundEntry::id).collect();
+        for range in group_into_ranges(&ids, origin, page) {
+            self.ranges.merge(range);
         }
     }
 
@@ -126,18 +126,18 @@ impl LogScan {
     fn compare_with_current_version(&mut self, entry: &FoundEntry, origin: Origin) {
         let current_last = self.last_transaction.after.last_entry();
         if current_last.is_none_or(|last| last.is_older_than(entry)) {
-            self.newer_entry = self.newer_entry.max(Some((entry.term, entry.index)));
+            self.newer_entry = self.newer_entry.max(Some(entry.id()));
         }
         let is_premature =
-            origin == Origin::LostPages && self.last_transaction.has_appended(entry.index);
+            !origin.is_reachable() && self.last_transaction.has_appended(entry.index);
         if is_premature && self.premature_copies.len() < MAX_PREMATURE_COPIES {
-            self.premature_copies.insert((entry.index, entry.term));
+            self.premature_copies.insert(entry.id());
         }
     }
 
     /// Returns whether a log that starts at index `first` leaves no gap after the snapshot.
-    fn joins_snapshot(&self, first: u64) -> bool {
-        first <= self.snapshot_index.saturating_add(1)
+    fn joins_snapshot(&self, first: Index) -> bool {
+        first.0 <= self.snapshot_index.0.saturating_add(1)
     }
 
     /// Selects the current version and the entries that continue it, or `None` if its log is empty.
@@ -146,15 +146,11 @@ impl LogScan {
         &self,
         losses: &mut Vec<Finding>,
     ) -> Result<Option<IndexRange>, VersionDefect> {
-        let range = self.reachable_range()?;
-        if let Some((term, index)) = self.newer_entry
-            && index.0 > self.snapshot_index
+        let indexes = self.reachable_range()?;
+        if let Some(newer) = self.newer_entry
+            && newer.index > self.snapshot_index
         {
-            losses.push(findings::newer_entry(
-                index,
-                term,
-                self.last_transaction.after,
-            ));
+            losses.push(findings::newer_entry(newer, self.last_transaction.after));
         }
 
         if let Some(anomaly) = self.last_transaction.find_anomaly(self.snapshot_index) {
@@ -163,30 +159,30 @@ impl LogScan {
         if self
             .premature_copies
             .iter()
-            .any(|&(index, term)| self.is_in_current_version(index, term))
+            .any(|&entry| self.is_in_current_version(entry))
         {
             return Err(VersionDefect::ImplausibleTransaction(
                 "entries that the last transaction appended also appear on older pages",
             ));
         }
-        Ok(range.map(|range| self.extend_range(range)))
+        Ok(indexes.map(|indexes| self.extend_range(indexes)))
     }
 
-    fn is_in_current_version(&self, index: Index, term: Term) -> bool {
-        self.extents
-            .get(index.0)
-            .is_some_and(|extent| extent.origin == Origin::LastState && extent.term == term)
+    fn is_in_current_version(&self, entry: EntryId) -> bool {
+        self.ranges
+            .get(entry.index)
+            .is_some_and(|range| range.origin.is_current() && range.term == entry.term)
     }
 
     /// Returns the range of the current version that Raft needs, or `None` if its log is empty.
-    /// Fails unless every entry in that range is reachable.
+    /// Fails unless every entry in that range comes from the current version.
     fn reachable_range(&self) -> Result<Option<IndexRange>, VersionDefect> {
         let current = match self.last_transaction.after {
             LogBounds::Unknown => return Err(VersionDefect::UnreachableEntries),
             LogBounds::Empty => return Ok(None),
             LogBounds::Entries { first, last } => IndexRange {
-                first: first.index.0,
-                last: last.index.0,
+                first: first.index,
+                last: last.index,
             },
         };
         let segment = self
@@ -194,13 +190,13 @@ impl LogScan {
             .ok_or(VersionDefect::UnreachableEntries)?;
         let first = segment.first.max(current.first);
 
-        let is_reachable = self
-            .extents
-            .range(first, current.last)
-            .all(|extent| extent.origin == Origin::LastState);
+        let is_all_current = self
+            .ranges
+            .clipped_to(first, current.last)
+            .all(|range| range.origin.is_current());
         // A log may have a gap that the snapshot covers.
         let has_needed_start = first == current.first || self.joins_snapshot(first);
-        if !is_reachable || !has_needed_start {
+        if !is_all_current || !has_needed_start {
             return Err(VersionDefect::UnreachableEntries);
         }
         Ok(Some(IndexRange {
@@ -209,14 +205,14 @@ impl LogScan {
         }))
     }
 
-    /// Extends `range` to the end of its segment, and also to the start of the segment if Raft
+    /// Extends `indexes` to the end of its segment, and also to the start of the segment if Raft
     /// could not start otherwise.
-    fn extend_range(&self, range: IndexRange) -> IndexRange {
-        let Some(segment) = self.segment_containing(range.last) else {
-            return range;
+    fn extend_range(&self, indexes: IndexRange) -> IndexRange {
+        let Some(segment) = self.segment_containing(indexes.last) else {
+            return indexes;
         };
-        let first = if self.joins_snapshot(range.first) {
-            range.first
+        let first = if self.joins_snapshot(indexes.first) {
+            indexes.first
         } else {
             segment.first
         };
@@ -226,8 +222,8 @@ impl LogScan {
         }
     }
 
-    fn segment_containing(&self, index: u64) -> Option<Segment> {
-        self.extents
+    fn segment_containing(&self, index: Index) -> Option<Segment> {
+        self.ranges
             .segments()
             .into_iter()
             .find(|segment| (segment.first..=segment.last).contains(&index))
@@ -236,8 +232,8 @@ impl LogScan {
     /// Selects the best segment. A segment that Raft can start with is preferred, then one with
     /// reachable entries, and then the newest.
     fn select_best_segment(&self) -> Option<IndexRange> {
-        let best = self.extents.segments().into_iter().max_by_key(|segment| {
-            let has_reachable_entries = segment.best_origin != Origin::LostPages;
+        let best = self.ranges.segments().into_iter().max_by_key(|segment| {
+            let has_reachable_entries = segment.best_origin.is_reachable();
             (
                 self.joins_snapshot(segment.first),
                 has_reachable_entries,
@@ -251,18 +247,18 @@ impl LogScan {
         })
     }
 
-    /// Returns the extents of `range`. Extends `losses` with findings about the entries outside of
-    /// it.
-    fn into_selection(self, range: Option<IndexRange>, mut losses: Vec<Finding>) -> SelectedLog {
-        let mut extents = Vec::new();
-        if let Some(range) = range {
-            let segments = self.extents.segments();
-            losses.extend(self.losses_before(range, &segments));
-            losses.extend(self.losses_after(range, &segments));
-            extents.extend(self.extents.range(range.first, range.last));
+    /// Returns the ranges of `indexes`. Extends `losses` with findings about the entries outside of
+    /// them.
+    fn into_selection(self, indexes: Option<IndexRange>, mut losses: Vec<Finding>) -> SelectedLog {
+        let mut ranges = Vec::new();
+        if let Some(indexes) = indexes {
+            let segments = self.ranges.segments();
+            losses.extend(self.losses_before(indexes, &segments));
+            losses.extend(self.losses_after(indexes, &segments));
+            ranges.extend(self.ranges.clipped_to(indexes.first, indexes.last));
         }
         SelectedLog {
-            extents,
+            ranges,
             possible_losses: losses,
         }
     }
@@ -284,7 +280,7 @@ impl LogScan {
 
     /// Reports the unused segments after the `selected` range, and the gaps before them.
     fn losses_after(&self, selected: IndexRange, segments: &[Segment]) -> Vec<Finding> {
-        let last_term = self.extents.get(selected.last).map(|extent| extent.term);
+        let last_term = self.ranges.get(selected.last).map(|range| range.term);
         let mut losses = Vec::new();
         let mut previous_last = selected.last;
         for segment in segments {
@@ -294,10 +290,11 @@ impl LogScan {
             if segment.first <= selected.last || was_deleted {
                 continue;
             }
-            if segment.first > previous_last + 1 {
+            let expected_first = index_after(previous_last);
+            if segment.first > expected_first {
                 losses.push(findings::missing_entries(
-                    previous_last + 1,
-                    segment.first - 1,
+                    expected_first,
+                    index_before(segment.first),
                 ));
             }
             losses.push(findings::unused_entries(segment.first, segment.last));

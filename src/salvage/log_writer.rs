@@ -6,7 +6,7 @@ use std::io;
 
 use super::block_check::{BlockReport, EntryIntegrity, check_blocks};
 use super::database::CorruptDatabase;
-use super::entry_ranges::{Extent, Origin};
+use super::entry_ranges::EntryRange;
 use super::entry_scan::{PageContext, find_entries, find_raw_entries};
 use crate::bolt::{self, BulkWriter, Reader};
 use crate::raft::codec::decode_log;
@@ -18,16 +18,16 @@ const MAX_REPLACEMENTS_LEN: usize = 64 << 20;
 /// Intact copies of corrupt entries, as encoded values by index.
 type Replacements = BTreeMap<Index, Vec<u8>>;
 
-/// Writes the entries of `extents` to the empty `file`, and checks their blocks.
+/// Writes the entries of `ranges` to the empty `file`, and checks their blocks.
 ///
 /// If the database has an intact copy of a corrupt entry on any page, the log is written again with
 /// that copy.
 pub(super) fn write_log(
     database: &CorruptDatabase<'_>,
-    extents: &[Extent],
+    ranges: &[EntryRange],
     file: &File,
 ) -> Result<BlockReport, bolt::Error> {
-    write_entries(database, extents, &Replacements::new(), file)?;
+    write_entries(database, ranges, &Replacements::new(), file)?;
     let report = check_blocks(file)?;
     let replacements = find_intact_copies(database, &report.corrupt_entries)?;
     if replacements.is_empty() {
@@ -35,7 +35,7 @@ pub(super) fn write_log(
     }
 
     file.set_len(0).map_err(write_error)?;
-    write_entries(database, extents, &replacements, file)?;
+    write_entries(database, ranges, &replacements, file)?;
     check_blocks(file)
 }
 
@@ -49,11 +49,11 @@ pub(super) fn find_conflicting_entry(
     let Some(logs) = new_log.bucket(LOGS_BUCKET)? else {
         return Ok(None);
     };
-    let mut leaves = database.leaf_reader()?;
+    let mut leaf_reader = database.leaf_reader()?;
     for page in database.previous_version_leaves() {
-        for entry in find_entries(&mut leaves, page, PageContext::default())?.entries {
+        for entry in find_entries(&mut leaf_reader, page, PageContext::default())?.entries {
             if let Some(written) = logs.get(&entry.index.to_key())?
-                && written != entry.bytes(leaves.run())
+                && written != entry.bytes(leaf_reader.run())
                 && decode_log(&written).is_ok_and(|log| log.term == entry.term)
             {
                 return Ok(Some(entry.index));
@@ -63,30 +63,30 @@ pub(super) fn find_conflicting_entry(
     Ok(None)
 }
 
-/// Writes a log store with the entries of `extents`, and prefers the values in `replacements`.
+/// Writes a log store with the entries of `ranges`, and prefers the values in `replacements`.
 fn write_entries(
     database: &CorruptDatabase<'_>,
-    extents: &[Extent],
+    ranges: &[EntryRange],
     replacements: &Replacements,
     file: &File,
 ) -> Result<(), bolt::Error> {
     let file = file.try_clone().map_err(write_error)?;
     let mut writer = BulkWriter::new(file, database.page_size())?;
     let mut logs = writer.bucket(LOGS_BUCKET, 0)?;
-    let mut leaves = database.leaf_reader()?;
+    let mut leaf_reader = database.leaf_reader()?;
 
-    for extent in extents {
+    for range in ranges {
         let context = PageContext {
             is_inside_leaf: false,
-            is_unreachable: extent.origin == Origin::LostPages,
+            is_unreachable: !range.origin.is_reachable(),
         };
-        for entry in find_entries(&mut leaves, extent.page, context)?.entries {
-            if !extent.contains(entry.index, entry.term) {
+        for entry in find_entries(&mut leaf_reader, range.page, context)?.entries {
+            if !range.contains(entry.id()) {
                 continue;
             }
             let value = match replacements.get(&entry.index) {
                 Some(replacement) => replacement.as_slice(),
-                None => entry.bytes(leaves.run()),
+                None => entry.bytes(leaf_reader.run()),
             };
             database.progress.advance(value.len() as u64);
             logs.push(&entry.index.to_key(), value)?;
@@ -110,11 +110,11 @@ fn find_intact_copies(
     }
 
     let mut total_len = 0;
-    database.visit_pages(&mut |leaves, page, _| {
-        for entry in find_raw_entries(leaves, page)? {
+    database.visit_pages(&mut |leaf_reader, page, _| {
+        for entry in find_raw_entries(leaf_reader, page)? {
             let is_needed = corrupt_entries.get(&entry.index) == Some(&entry.term)
                 && !replacements.contains_key(&entry.index);
-            let value = entry.bytes(leaves.run());
+            let value = entry.bytes(leaf_reader.run());
             if is_needed
                 && total_len + value.len() <= MAX_REPLACEMENTS_LEN
                 && EntryIntegrity::from_value(value) == EntryIntegrity::ValidBlock

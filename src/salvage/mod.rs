@@ -12,8 +12,13 @@
 //!
 //! `pipeline` runs these steps. Memory holds a few numbers for each leaf, but never its entries.
 //!
+//! The *current* version of a database is the one after its last transaction ([`WhichLog::Newest`],
+//! [`Origin::LastState`]). The *previous* version is the one before it ([`WhichLog::Older`],
+//! [`Origin::StateBefore`]). A page that belongs to neither is *unreachable*
+//! ([`Origin::LostPages`]).
+//!
 //! The original files are never modified, and they are replaced only if nothing was lost. A copy
-//! in another directory gets a [`state::SalvageMark`], because a server that has lost a vote or an
+//! in another directory gets a [`SalvageMark`], because a server that has lost a vote or an
 //! entry can help to elect a second leader, or a leader that lacks a committed entry.
 
 mod block_check;
@@ -46,7 +51,7 @@ pub use crate::raft::Vote;
 use crate::raft::{Index, Term};
 use crate::report::{Finding, Progress};
 pub use crate::state::Destination;
-use crate::state::{self, SALVAGE_FILE, are_databases_swapped, dir};
+use crate::state::{self, SALVAGE_FILE, SalvageMark, are_databases_swapped, dir};
 
 /// The result of salvaging a server: the recovered state and the possible losses.
 #[derive(Debug, Default)]
@@ -65,21 +70,40 @@ pub struct Salvaged {
     pub current_term: Term,
     /// The last vote that was found.
     pub vote: Option<Vote>,
-    /// The corruption that was found in the databases.
+    /// The corruption that was found in the databases. By itself, it does not mean that data was
+    /// lost.
     pub damage: Vec<Finding>,
-    /// The possible losses of data.
+    /// The possible losses of entries, terms or votes. If any of them is an error, `nothing_lost`
+    /// is false.
     pub doubts: Vec<Finding>,
-    /// The interrupted replacements of earlier commands that were recovered first.
+    /// The interrupted replacements of earlier commands that were finished or rolled back first.
     pub recovered: Vec<Recovery>,
+}
+
+impl Salvaged {
+    /// Returns the mark that records this salvage in the new directory.
+    fn to_mark(&self) -> SalvageMark {
+        let possible_losses = self
+            .doubts
+            .iter()
+            .map(|finding| format!("{}: {}", finding.place, finding.message))
+            .collect();
+        SalvageMark {
+            format_version: SalvageMark::VERSION,
+            nothing_lost: self.nothing_lost,
+            doubts: possible_losses,
+            is_replaced: false,
+        }
+    }
 }
 
 /// The version of the log that is salvaged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum WhichLog {
-    /// The newest version that can be identified.
+    /// The current version or, if that is corrupt, the newest entries on any page.
     #[default]
     Newest,
-    /// The version before the last transaction, which the older meta page describes.
+    /// The previous version, from before the last transaction.
     Older,
 }
 
@@ -94,28 +118,43 @@ pub struct Span {
     pub origin: Origin,
 }
 
-/// A reason why a salvage or a cut failed.
+/// The term and index that identify a log entry. The greater id ends the more up-to-date log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct EntryId {
+    term: Term,
+    index: Index,
+}
+
+/// A reason why a salvage or a log truncation failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the error messages describe the variants")]
+#[expect(missing_docs, reason = "the messages explain the fields")]
 pub enum Error {
+    /// The server's state cannot be read.
     #[error(transparent)]
     Read(#[from] state::Error),
+    /// The server's directory cannot be used.
     #[error(transparent)]
     State(#[from] dir::Error),
     /// This variant is never returned. [`Error::State`] covers these errors.
     #[error(transparent)]
     Place(dir::Error),
+    /// The new files cannot be staged or committed.
     #[error(transparent)]
     Durable(#[from] durable::Error),
+    /// A file system operation failed.
     #[error(transparent)]
     Io(#[from] IoError),
+    /// A database cannot be read or written.
     #[error("{}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
+    /// [`WhichLog::Older`] was requested, but the log store has no previous version.
     #[error("{} has no valid meta page for the previous transaction", path.display())]
     NoOlder { path: PathBuf },
+    /// The log store and the stable store have each other's file names.
     #[error("the two database files in {} are swapped", path.display())]
     Exchanged { path: PathBuf },
+    /// The directory holds several servers, but only one can be processed at a time.
     #[error("{} contains {count} servers; pass the directory of a single server", path.display())]
     Several { path: PathBuf, count: usize },
 }
@@ -149,25 +188,30 @@ pub fn salvage(
         });
     }
 
-    let mut salvaged = pipeline::stage_salvaged_state(which, &mut output, progress)?;
-    match destination {
+    let salvaged = pipeline::stage_salvaged_state(which, &mut output, progress)?;
+    let directory = match destination {
         Destination::InPlace if !salvaged.nothing_lost => {
-            salvaged.recovered = output.stage.abort();
-            return Ok(salvaged);
+            return Ok(Salvaged {
+                recovered: output.stage.abort(),
+                ..salvaged
+            });
         }
-        Destination::InPlace => salvaged.directory = Some(dir.path().to_owned()),
-        Destination::Directory(directory) => {
+        Destination::InPlace => dir.path().to_owned(),
+        Destination::Directory(parent) => {
             output.copy_snapshots()?;
             output.write_file(SALVAGE_FILE, &salvaged.to_mark().encode())?;
-            salvaged.directory = Some(directory.join(dir.id()));
+            parent.join(dir.id())
         }
-    }
+    };
 
     let Committed {
         replaced,
         recovered,
     } = output.stage.commit()?;
-    salvaged.replaced = replaced;
-    salvaged.recovered = recovered;
-    Ok(salvaged)
+    Ok(Salvaged {
+        directory: Some(directory),
+        replaced,
+        recovered,
+        ..salvaged
+    })
 }

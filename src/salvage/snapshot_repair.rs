@@ -3,6 +3,7 @@
 
 use std::fs::{self, File};
 
+use super::EntryId;
 use super::block_check::EntryIntegrity;
 use crate::bolt::{self, Reader};
 use crate::durable::read_file;
@@ -16,6 +17,9 @@ use crate::state::snapshots::parse_snapshot_name;
 
 /// Maximum length of a snapshot file. state.bin holds a single block.
 const MAX_FILE_LEN: u64 = 64 << 20;
+/// The format version of the snapshots that Raft writes. (hashicorp/raft config.go
+/// SnapshotVersionMax)
+const SNAPSHOT_VERSION: i64 = 1;
 
 /// The newest snapshot of a server according to the directory names. Its files may be missing or
 /// corrupt.
@@ -60,6 +64,14 @@ impl NewestSnapshot {
             meta,
             state,
         })
+    }
+
+    /// Returns the last entry that the snapshot includes.
+    pub(super) fn last_entry(&self) -> EntryId {
+        EntryId {
+            term: self.term,
+            index: self.index,
+        }
     }
 
     /// Returns whether Raft can load the snapshot.
@@ -110,7 +122,7 @@ impl NewestSnapshot {
             size: state.len() as u64,
             crc: checksum(state).to_vec(),
             peers,
-            version: 1,
+            version: SNAPSHOT_VERSION,
         })))
     }
 

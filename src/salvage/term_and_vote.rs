@@ -5,11 +5,10 @@
 
 use super::database::{CorruptDatabase, DatabaseVersion};
 use super::entry_ranges::Origin;
-use super::findings;
+use super::{EntryId, findings};
 use crate::bolt::{self, ElementView, FoundLeaf};
 use crate::raft::{
-    CONF_BUCKET, CURRENT_TERM, Index, LAST_NUMBER, LAST_VOTE_CAND, LAST_VOTE_TERM, StableState,
-    Term,
+    CONF_BUCKET, CURRENT_TERM, LAST_NUMBER, LAST_VOTE_CAND, LAST_VOTE_TERM, StableState, Term,
 };
 use crate::report::Finding;
 
@@ -35,7 +34,7 @@ pub(super) struct SalvagedStable {
 /// `highest_term_entry` is the log entry or snapshot with the highest term.
 pub(super) fn salvage_term_and_vote(
     database: Option<&CorruptDatabase<'_>>,
-    highest_term_entry: Option<(Index, Term)>,
+    highest_term_entry: Option<EntryId>,
 ) -> Result<SalvagedStable, bolt::Error> {
     let mut salvaged = match database {
         Some(database) => salvage_database(database)?,
@@ -47,7 +46,7 @@ pub(super) fn salvage_term_and_vote(
 
     // Raft stores a term before the first entry of that term, so a lower stored term is outdated.
     let stored_term = salvaged.state.term();
-    if let Some((index, term)) = highest_term_entry
+    if let Some(EntryId { term, index }) = highest_term_entry
         && term > stored_term
     {
         let message = format!(
@@ -71,7 +70,7 @@ fn salvage_database(database: &CorruptDatabase<'_>) -> Result<SalvagedStable, bo
     let mut state = merge_pages(&pages);
     let is_in_current_version = pages
         .iter()
-        .any(|page| page.origin == Origin::LastState && page.state == state);
+        .any(|page| page.origin.is_current() && page.state == state);
     if possible_losses.is_empty() && !pages.is_empty() && !is_in_current_version {
         let message =
             "a newer term or vote was found on a page outside the current database version";
@@ -91,10 +90,10 @@ fn salvage_database(database: &CorruptDatabase<'_>) -> Result<SalvagedStable, bo
 /// Returns the term and vote of every leaf that has any.
 fn read_stable_pages(database: &CorruptDatabase<'_>) -> Result<Vec<StablePage>, bolt::Error> {
     let mut pages = Vec::new();
-    database.visit_pages(&mut |leaves, page, origin| {
-        if let Some(leaf) = leaves.leaf(page)?
+    database.visit_pages(&mut |leaf_reader, page, origin| {
+        if let Some(leaf) = leaf_reader.leaf(page)?
             && pages.len() < MAX_STABLE_PAGES
-            && let Some(state) = decode_leaf(leaves.run(), &leaf)
+            && let Some(state) = decode_leaf(leaf_reader.run(), &leaf)
         {
             pages.push(StablePage { origin, state });
         }

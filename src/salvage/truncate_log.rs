@@ -15,7 +15,7 @@ use crate::state::Destination;
 use crate::state::compact::{copy_pairs, index_after, open_for_rewrite, verify_copy};
 use crate::state::dir::LOG_FILE;
 
-/// The ids of the safety checks that can refuse a cut, and that the user can override.
+/// The ids of the safety checks that can refuse a truncation, and that the user can override.
 pub const CUT_GUARDS: [&str; 1] = [FindingId::CutMayLoseEntries.code()];
 
 /// The result of truncating a log.
@@ -28,7 +28,7 @@ pub struct Cut {
     pub refused: Option<Finding>,
     /// The directory in which the old log is kept.
     pub replaced: Option<PathBuf>,
-    /// The interrupted replacements of earlier commands that were recovered first.
+    /// The interrupted replacements of earlier commands that were finished or rolled back first.
     pub recovered: Vec<Recovery>,
 }
 
@@ -36,14 +36,14 @@ pub struct Cut {
 /// kept in `.replaced-<time>`.
 ///
 /// No single disk shows whether an entry was committed. Entries that no snapshot covers are
-/// therefore removed only if `is_allowed` is set.
+/// therefore removed only if `may_remove_committed` is set.
 ///
 /// # Errors
 /// Fails if a page is corrupt, or if entries up to `after` are missing and no snapshot covers them.
 pub fn cut_log(
     state_dir: &Path,
     after: Index,
-    is_allowed: bool,
+    may_remove_committed: bool,
     lock_timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<Cut, Error> {
@@ -62,7 +62,7 @@ pub fn cut_log(
     // A snapshot that Raft cannot load covers nothing.
     let snapshot = NewestSnapshot::read(&output.source).filter(NewestSnapshot::is_intact);
     let snapshot_index = snapshot.map_or(Index(0), |snapshot| snapshot.index);
-    if last > snapshot_index && !is_allowed {
+    if last > snapshot_index && !may_remove_committed {
         let first_uncovered = first.max(Index(snapshot_index.0.saturating_add(1)));
         let refused = Some(may_be_committed(first_uncovered, last));
         return Ok(Cut {
