@@ -11,7 +11,7 @@ use super::entry_scan::FoundEntry;
 use super::last_transaction::{LastTransaction, LogBounds};
 use super::{EntryId, findings};
 use crate::bolt::{self, PageId};
-use crate::raft::Index;
+use crate::raft::{Index, Term};
 use crate::report::Finding;
 
 /// Maximum size of [`LogScan::premature_copies`].
@@ -29,6 +29,16 @@ pub(super) struct SelectedLog {
 struct IndexRange {
     first: Index,
     last: Index,
+}
+
+/// The sort key of the segments that could become the log. The greatest wins, and earlier fields
+/// take precedence.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SegmentPreference {
+    joins_snapshot: bool,
+    has_reachable_entries: bool,
+    last_term: Term,
+    last_index: Index,
 }
 
 /// A reason not to trust a current version whose pages are valid.
@@ -232,23 +242,24 @@ impl LogScan {
     /// Selects the best segment. A segment that Raft can start with is preferred, then one with
     /// reachable entries, and then the newest.
     fn select_best_segment(&self) -> Option<IndexRange> {
-        let best = self.ranges.segments().into_iter().max_by_key(|segment| {
-            let has_reachable_entries = segment.best_origin.is_reachable();
-            (
-                self.joins_snapshot(segment.first),
-                has_reachable_entries,
-                segment.last_term,
-                segment.last,
-            )
-        })?;
+        let best = self
+            .ranges
+            .segments()
+            .into_iter()
+            .max_by_key(|segment| SegmentPreference {
+                joins_snapshot: self.joins_snapshot(segment.first),
+                has_reachable_entries: segment.best_origin.is_reachable(),
+                last_term: segment.last_term,
+                last_index: segment.last,
+            })?;
         Some(IndexRange {
             first: best.first,
             last: best.last,
         })
     }
 
-    /// Returns the ranges of `indexes`. Extends `losses` with findings about the entries outside of
-    /// them.
+    /// Returns the log that consists of the entries at `indexes`. Its possible losses are `losses`,
+    /// followed by those about the entries that were not selected.
     fn into_selection(self, indexes: Option<IndexRange>, mut losses: Vec<Finding>) -> SelectedLog {
         let mut ranges = Vec::new();
         if let Some(indexes) = indexes {

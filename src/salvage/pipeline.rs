@@ -157,8 +157,7 @@ fn stage_newest_log(
 /// Writes a log store without entries. It has the same empty buckets as a stable store without
 /// keys.
 fn write_empty_log_store(file: File) -> Result<(), bolt::Error> {
-    write_stable_store(&StableState::default(), file, DEFAULT_PAGE_SIZE)?;
-    Ok(())
+    write_stable_store(&StableState::default(), file, DEFAULT_PAGE_SIZE)
 }
 
 /// Stages the log as it was before the last transaction.

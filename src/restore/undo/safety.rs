@@ -38,7 +38,7 @@ pub(super) struct UndoEvidence {
     has_record: bool,
 }
 
-/// What has happened to one server since the replacement.
+/// The status of one server, compared with the state that the replacement left.
 #[derive(Debug)]
 struct ServerEvidence {
     id: String,
