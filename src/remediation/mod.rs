@@ -8,10 +8,10 @@
 
 mod action;
 mod addresses;
-mod advice;
 mod condition;
 mod context;
 mod directories;
+mod dispatch;
 mod healthy_state;
 mod host_problems;
 mod leader_guard;
@@ -31,10 +31,10 @@ pub(crate) use action::{
     RecoveryAction, RecoveryProposal, RenamedFields, SequencingAction, ServerDir, StateOrigin,
     StopReason,
 };
-pub(crate) use advice::{Diagnosis, plan_repair};
 pub(crate) use condition::Condition;
 use context::RepairContext;
 pub(crate) use context::{DEFAULT_RPC_PORT, Invocation};
+pub(crate) use dispatch::{Diagnosis, plan_repair};
 pub(crate) use leader_guard::{OtherLeader, find_other_leader};
 pub(crate) use rejoin::plan_for_empty_directory;
 use repair_plan::only_if;

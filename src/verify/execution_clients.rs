@@ -4,7 +4,7 @@ use super::Report;
 use super::advice::faulty_servers;
 use super::forecast::sequencing::{client_ahead_note, log_contains_block};
 use super::forecast::{ClientHead, Lead, Sequence};
-use super::servers::{find_node, is_voter, members_of, most_up_to_date, unsafe_head};
+use super::node_queries::{find_node, is_voter, members_of, most_up_to_date, unsafe_head};
 use crate::raft::Configuration;
 use crate::report::FindingId;
 use crate::state::Node;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::servers::{last_index, newest_snapshot};
+use super::node_queries::{last_index, newest_snapshot};
 use crate::raft::codec::decode_configuration;
 use crate::raft::{Configuration, ConfigurationAt, Index, Log, LogType, Term};
 use crate::state::Node;

@@ -8,33 +8,32 @@
 //! - `forecast` predicts what happens when op-conductor starts on this state.
 //! - `pipeline` runs these three in order.
 //! - `preflight` and `execution_clients` add facts about the host and the chain to a report.
-//! - `causes` and `advice` explain the findings and choose the repair that loses least.
+//! - `benign_causes` and `advice` explain the findings and choose the repair that loses least.
 
 mod advice;
-mod blocks;
-mod causes;
+mod benign_causes;
 mod checks;
 mod compat;
 mod execution_clients;
 mod forecast;
 mod history;
+mod log_reread;
+mod node_queries;
 mod pipeline;
 mod preflight;
-mod recovery_witnesses;
 mod report;
 mod scan;
-mod servers;
 mod term_history;
 #[cfg(test)]
 mod tests;
+mod untrusted_servers;
 mod vote_records;
 
 use std::path::Path;
 
 pub use advice::{Advice, NewestEntry, UncheckedMembers};
 pub(crate) use advice::{Continuation, Prerequisite, RecoveryHead, Remediation, is_named_after};
-pub(crate) use blocks::latest_head;
-pub use causes::Cause;
+pub use benign_causes::Cause;
 #[doc(hidden)]
 pub use checks::expected_members::compare_members;
 pub use checks::permissions::User;
@@ -53,12 +52,13 @@ pub use forecast::{
     UnderReplicatedEntries, UnreachableMember, VotesNeeded,
 };
 pub use history::TermSpan;
+pub(crate) use log_reread::latest_head;
+pub(crate) use node_queries::members_of;
 pub(crate) use preflight::HostProblem;
 pub use preflight::{HostEnvironment, VolumeForecast};
-pub(crate) use recovery_witnesses::check_witnesses;
 pub use report::{Counts, Report};
-pub(crate) use servers::members_of;
 pub use term_history::TermHistory;
+pub(crate) use untrusted_servers::check_witnesses;
 pub(crate) use vote_records::{VoteRecord, VoteTally};
 
 use self::checks::{bootstrap, missing_servers};

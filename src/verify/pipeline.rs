@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 
 use super::Report;
 use super::checks::{
-    cluster_file, files, forks, go_tool, heads, identity, interruptions, layout, leftover_copies,
-    membership, replaced_state, votes,
+    cluster_file, database_files, forks, go_tool, heads, identity, interruptions, layout,
+    leftover_copies, membership, replaced_state, votes,
 };
 use super::forecast::{Lead, PendingChange, Sequence, StartupForecast, reachability, sequencing};
+use super::node_queries::{foreign_ids, has_own_finding, members_of, without_foreign};
 use super::scan::{ClusterScan, StateOrigin, scan_with_retry};
-use super::servers::{foreign_ids, has_own_finding, members_of, without_foreign};
 use super::term_history::term_histories;
 use crate::durable;
 use crate::payload::Release;
@@ -202,7 +202,7 @@ fn check_payloads(report: &mut Report, release: Option<Release>) {
 
 /// Checks the servers' files. A file that is too large to be mapped keeps its server from starting.
 fn check_files(report: &mut Report) {
-    for finding in files::check(&report.nodes) {
+    for finding in database_files::check(&report.nodes) {
         if finding.is(FindingId::FileTooLong) && finding.severity == Severity::Error {
             report
                 .outlook

@@ -3,9 +3,9 @@
 use serde::Serialize;
 
 use super::advice::{self, Advice, Continuation, RecoveryHead, Remediation};
-use super::causes::{self, Cause};
+use super::benign_causes::{self, Cause};
 use super::forecast::StartupForecast;
-use super::servers::{current_configuration, without_foreign};
+use super::node_queries::{current_configuration, without_foreign};
 use super::term_history::TermHistory;
 use crate::payload::Release;
 use crate::raft::ConfigurationAt;
@@ -94,7 +94,7 @@ impl Report {
 
     /// Returns the ids of the lagging servers, if the findings prove that servers were rolled back.
     pub(crate) fn rolled_back_servers(&self) -> impl Iterator<Item = &str> {
-        causes::rolled_back_servers(&self.nodes, &self.findings).into_iter()
+        benign_causes::rolled_back_servers(&self.nodes, &self.findings).into_iter()
     }
 
     /// Returns the operator's next step, given all findings and servers together.
@@ -143,7 +143,7 @@ impl Report {
     /// Returns possible explanations for the findings that are not faults of the servers, such as
     /// an incomplete copy. The most likely one comes first.
     pub fn causes(&self) -> Vec<Cause> {
-        causes::find_causes(&self.nodes, &self.findings)
+        benign_causes::find_causes(&self.nodes, &self.findings)
     }
 
     /// Returns the number of findings of each severity.

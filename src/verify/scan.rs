@@ -4,13 +4,13 @@ use std::collections::HashSet;
 use std::slice;
 
 use super::checks::log_matching::{self, LogDigest, ScannedLogs};
-use super::checks::quorum::QuorumCheck;
+use super::checks::rollbacks::QuorumCheck;
 use super::checks::{
     foreign_servers, forks, heads, identity, leaders, membership, missing_servers, permissions,
     snapshots, unused_state, votes,
 };
 use super::history::LogHistory;
-use super::servers::{databases, foreign_ids};
+use super::node_queries::{databases, foreign_ids};
 use crate::raft::Log;
 use crate::report::{Finding, FindingId, Progress, Severity};
 use crate::state::{CheckLevel, Error, Node, StateDir, Store, is_not_regular_file};

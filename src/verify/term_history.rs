@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::history::{LogHistory, TermSpan, find_server_log, server_logs};
-use super::servers::most_up_to_date;
+use super::node_queries::most_up_to_date;
 use crate::raft::Index;
 use crate::state::Node;
 

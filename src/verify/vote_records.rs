@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::servers::{current_configuration, is_checked, last_term, most_up_to_date};
+use super::node_queries::{current_configuration, is_checked, last_term, most_up_to_date};
 use crate::raft::{Configuration, Term};
 use crate::state::Node;
 

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::findings::{HeadProblem, has_severity, servers_with_finding};
-use super::model::ClusterModel;
+use super::cluster_model::ClusterModel;
+use super::finding_queries::{HeadProblem, has_severity, servers_with_finding};
 use super::recovery::salvageable_servers;
 use super::search::{Remedy, Unchecked};
 use super::{Advice, NewestEntry, UncheckedMembers};
@@ -13,7 +13,7 @@ use crate::raft::Server;
 use crate::report::{FindingId, Severity};
 use crate::state::Node;
 use crate::verify::forecast::Lead;
-use crate::verify::servers::{
+use crate::verify::node_queries::{
     has_known_stores, is_voter, last_index, last_log_id, most_up_to_date, node_ids,
 };
 use crate::verify::vote_records::stored_vote;

@@ -1,7 +1,7 @@
 //! Repairs that cannot lose data. They come first, because other findings may disappear after them.
 
 use super::Advice;
-use super::findings::{has_error, is_state_error, servers_with_finding};
+use super::finding_queries::{has_error, is_state_error, servers_with_finding};
 use crate::durable::parent;
 use crate::report::{Category, FindingId, Severity};
 use crate::state::dir::is_backup;

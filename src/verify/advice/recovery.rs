@@ -1,14 +1,14 @@
 //! Decides whether a group of servers needs a recovery, and what that recovery must be based on.
 
-use super::findings::{HeadProblem, faulty_servers, head_problem, servers_with_state_error};
-use super::model::deposes_leaders;
+use super::cluster_model::deposes_leaders;
+use super::finding_queries::{HeadProblem, faulty_servers, head_problem, servers_with_state_error};
 use crate::raft::Term;
 use crate::report::{Category, FindingId};
 use crate::state::Node;
 use crate::verify::Report;
 use crate::verify::forecast::Capabilities;
 use crate::verify::forecast::reachability::find_unreachable_members;
-use crate::verify::servers::{
+use crate::verify::node_queries::{
     has_own_finding, is_voter, last_log_id, last_term, members_of, node_ids,
 };
 

@@ -1,16 +1,16 @@
 //! Situations that the search does not model, and in which its remedy would be wrong or premature.
 
 use super::Advice;
-use super::findings::{has_error, has_severity, servers_with_finding};
-use super::model::ClusterModel;
+use super::cluster_model::ClusterModel;
+use super::finding_queries::{has_error, has_severity, servers_with_finding};
 use super::recovery::salvageable_servers;
 use super::search::Remedy;
 use crate::report::{FindingId, Severity};
 use crate::state::Node;
-use crate::verify::blocks::latest_head;
 use crate::verify::checks::forks::{renamed_servers, stored_configurations};
 use crate::verify::checks::go_tool;
-use crate::verify::servers::{
+use crate::verify::log_reread::latest_head;
+use crate::verify::node_queries::{
     current_configuration, has_run_since_recovery, is_voter, last_log_id, node_ids,
 };
 

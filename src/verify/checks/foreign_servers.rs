@@ -8,7 +8,7 @@ use crate::raft::{Configuration, ConfigurationAt, Index, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::{Error, Node};
 use crate::verify::history::{LogHistory, ServerLog, find_server_log, server_logs};
-use crate::verify::servers::{is_about_server, last_log_id, newest_snapshot};
+use crate::verify::node_queries::{is_about_server, last_log_id, newest_snapshot};
 
 /// A configuration as one server has stored it.
 #[derive(Clone, Copy)]

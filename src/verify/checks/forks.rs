@@ -11,9 +11,9 @@ use crate::raft::{Configuration, Index, LogType, Server, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::Entries;
-use crate::verify::blocks::{ConsecutiveBlocks, map_entries};
 use crate::verify::history::{LogHistory, ServerLog, server_logs};
-use crate::verify::servers::{
+use crate::verify::log_reread::{ConsecutiveBlocks, map_entries};
+use crate::verify::node_queries::{
     current_term, is_voter, last_index, last_term, members_of, most_up_to_date, newest_snapshot,
     node_ids,
 };

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use super::majority::reference_position;
+use super::reference_server::reference_position;
 use crate::payload::{Hash, Release, Version};
 use crate::raft::{Index, SnapshotMeta, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::verify::servers::{newest_snapshot, unsafe_head};
+use crate::verify::node_queries::{newest_snapshot, unsafe_head};
 
 /// Reports servers that have entries but no unsafe head, and payloads that `release` cannot decode.
 /// op-conductor starts sequencing only on a stored block.

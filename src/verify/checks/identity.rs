@@ -11,7 +11,7 @@ use crate::raft::{Configuration, SnapshotMeta, StableState};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::verify::servers::newest_snapshot;
+use crate::verify::node_queries::newest_snapshot;
 use crate::verify::vote_records::stored_vote;
 
 /// Reports each directory that holds another server's files, or a copy of them. A server that

@@ -7,7 +7,7 @@ use crate::state::Node;
 use crate::state::dir::LOG_FILE;
 use crate::verify::forecast::election::{SplitBrain, find_split_brains};
 use crate::verify::history::{LogHistory, find_server_log, server_logs};
-use crate::verify::servers::{current_term, last_index, last_term, most_up_to_date};
+use crate::verify::node_queries::{current_term, last_index, last_term, most_up_to_date};
 use crate::verify::vote_records::{PastLeader, past_leaders};
 
 /// Reports a leader that has no entry of its own term, although another server has one.

@@ -4,7 +4,7 @@ use crate::durable::parent;
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::verify::history::{LogHistory, ServerLog, find_server_log};
-use crate::verify::servers::{is_checked, last_index, most_up_to_date};
+use crate::verify::node_queries::{is_checked, last_index, most_up_to_date};
 
 /// A sequencer builds a block only after its parent is committed, so a server that is this many
 /// blocks behind lacks a committed one.

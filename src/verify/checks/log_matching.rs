@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 
 use foldhash::quality::RandomState;
 
-use super::majority::reference_position;
+use super::reference_server::reference_position;
 use crate::raft::codec::decode_configuration;
 use crate::raft::{Index, Log, LogType, Term};
 use crate::report::{Finding, FindingId};

@@ -7,7 +7,7 @@ use crate::raft::{Configuration, ConfigurationAt, Server, Suffrage};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::verify::history::{LogHistory, server_logs};
-use crate::verify::servers::{current_configuration, is_voter, newest_snapshot};
+use crate::verify::node_queries::{current_configuration, is_voter, newest_snapshot};
 
 /// Warns about an even number of voters. The last voter raises the quorum, but not the fault
 /// tolerance.

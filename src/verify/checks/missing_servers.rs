@@ -6,7 +6,7 @@ use super::wording::servers_with_verb;
 use crate::raft::ConfigurationAt;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
-use crate::verify::servers::{
+use crate::verify::node_queries::{
     is_voter, last_index, members_of, newest_with_configuration, usable_voters,
 };
 

@@ -5,8 +5,8 @@
 
 pub(super) mod bootstrap;
 pub(super) mod cluster_file;
+pub(super) mod database_files;
 pub(super) mod expected_members;
-pub(super) mod files;
 pub(super) mod foreign_servers;
 pub(super) mod forks;
 pub(super) mod go_tool;
@@ -17,12 +17,12 @@ pub(super) mod layout;
 pub(super) mod leaders;
 pub(super) mod leftover_copies;
 pub(super) mod log_matching;
-mod majority;
 pub(super) mod membership;
 pub(super) mod missing_servers;
 pub(super) mod permissions;
-pub(super) mod quorum;
+mod reference_server;
 pub(super) mod replaced_state;
+pub(super) mod rollbacks;
 pub(super) mod snapshots;
 pub(super) mod text_copies;
 pub(super) mod unused_state;

@@ -8,7 +8,7 @@ use crate::raft::{META_FILE, STATE_FILE};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::verify::servers::newest_snapshot;
+use crate::verify::node_queries::newest_snapshot;
 
 const READ: u32 = 0o4;
 const WRITE: u32 = 0o2;

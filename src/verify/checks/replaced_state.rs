@@ -11,7 +11,7 @@ use crate::raft::Index;
 use crate::report::{Finding, FindingId};
 use crate::state::entries::Entries;
 use crate::state::{Node, ServerDirs, heads_of_snapshots};
-use crate::verify::servers::unsafe_head;
+use crate::verify::node_queries::unsafe_head;
 
 /// The last block is almost always among this many of a log's last entries.
 const SHORT_SEARCH_LEN: u64 = 10;

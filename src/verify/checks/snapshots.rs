@@ -8,9 +8,9 @@ use crate::raft::{Index, SnapshotMeta};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::verify::blocks::read_blocks;
 use crate::verify::history::{LogHistory, ServerLog, server_logs};
-use crate::verify::servers::{has_own_finding, newest_snapshot};
+use crate::verify::log_reread::read_blocks;
+use crate::verify::node_queries::{has_own_finding, newest_snapshot};
 
 /// The clocks of two servers may differ by this much.
 const MAX_CLOCK_SKEW_MS: i64 = 60_000;

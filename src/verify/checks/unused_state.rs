@@ -6,7 +6,7 @@
 
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
-use crate::verify::servers::{
+use crate::verify::node_queries::{
     current_term, has_run_since_recovery, is_checked, last_log_id, members_of, most_up_to_date,
     start_with_same_configuration, usable_voters,
 };

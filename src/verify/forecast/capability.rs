@@ -10,7 +10,7 @@ use super::reachability::UnreachableMember;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
-use crate::verify::servers::has_known_stores;
+use crate::verify::node_queries::has_known_stores;
 
 /// The outcome of starting op-conductor on a server's directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use crate::cluster::canonical_address;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server, Term};
 use crate::state::Node;
 use crate::verify::history::{LogHistory, ServerLog, find_server_log, server_logs};
-use crate::verify::servers::{
+use crate::verify::node_queries::{
     find_node, is_checked, is_voter, last_log_id, members_of, usable_voters,
 };
 use crate::verify::vote_records::{past_leaders, stored_vote};

@@ -5,7 +5,7 @@ use super::election::Lead;
 use crate::raft::{Configuration, Index};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
-use crate::verify::servers::usable_voters;
+use crate::verify::node_queries::usable_voters;
 
 /// How well the cluster tolerates the loss of more servers.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -22,7 +22,7 @@ pub use sequencing::{ClientHead, Sequence};
 use self::capability::ClientPosition;
 use self::election::{InferredLogs, forecast_election, infer_unchecked_logs};
 use super::history::LogHistory;
-use super::servers::{members_of, unsafe_head};
+use super::node_queries::{members_of, unsafe_head};
 use crate::payload::Head;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Severity};

@@ -9,7 +9,7 @@ use crate::raft::{Configuration, ConfigurationAt, Index, Server};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::verify::history::{LogHistory, ServerLog, find_server_log, server_logs};
-use crate::verify::servers::{
+use crate::verify::node_queries::{
     last_index, newest_snapshot, newest_with_configuration, usable_voters,
 };
 

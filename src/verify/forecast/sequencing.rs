@@ -12,8 +12,8 @@ use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::entries::Entries;
-use crate::verify::blocks::{highest_head, read_blocks};
-use crate::verify::servers::{most_up_to_date, unsafe_head};
+use crate::verify::log_reread::{highest_head, read_blocks};
+use crate::verify::node_queries::{most_up_to_date, unsafe_head};
 
 /// Whether the elected leader will produce blocks and, if it will not, the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]

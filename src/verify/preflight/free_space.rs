@@ -9,7 +9,7 @@ use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::verify::forecast::VolumeFault;
-use crate::verify::servers::newest_snapshot;
+use crate::verify::node_queries::newest_snapshot;
 
 /// bbolt grows a file by up to this many bytes at a time. (bbolt db.go DefaultAllocSize)
 const BOLT_ALLOC_LEN: u64 = 16 << 20;

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::history::LogHistory;
-use super::servers::without_foreign;
+use super::node_queries::without_foreign;
 use super::{Report, StartupForecast};
 use crate::durable::IoError;
 use crate::payload::{Hash, Head, StoredHead, Version};

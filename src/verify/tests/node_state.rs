@@ -1,7 +1,7 @@
 //! Tests of the predicates about a single server's state that the checks rely on.
 
 use super::*;
-use crate::verify::servers::has_run_since_recovery;
+use crate::verify::node_queries::has_run_since_recovery;
 
 #[test]
 fn only_generated_state_is_untouched() {

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::findings::{HeadProblem, faulty_servers, head_problem};
+use super::finding_queries::{HeadProblem, faulty_servers, head_problem};
 use crate::payload::Release;
 use crate::raft::{Configuration, Server, Suffrage, Term};
 use crate::state::Node;
 use crate::verify::Report;
 use crate::verify::forecast::{Capabilities, UnreachableMember};
-use crate::verify::servers::{
+use crate::verify::node_queries::{
     current_configuration, current_term, has_known_stores, is_checked, is_voter, node_ids,
     unsafe_head,
 };

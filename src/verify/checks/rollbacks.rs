@@ -16,9 +16,9 @@ use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::Entries;
-use crate::verify::blocks::{ConsecutiveBlocks, LoggedBlock, map_entries};
 use crate::verify::history::{LogHistory, ServerLog, find_server_log, server_logs};
-use crate::verify::servers::{
+use crate::verify::log_reread::{ConsecutiveBlocks, LoggedBlock, map_entries};
+use crate::verify::node_queries::{
     current_configuration, is_voter, last_index, last_log_id, most_up_to_date, newest_snapshot,
     usable_voters,
 };

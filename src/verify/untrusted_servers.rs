@@ -4,8 +4,8 @@
 //! for servers of one cluster that still have everything that they ever stored.
 
 use super::checks::{identity, log_matching};
+use super::node_queries::{is_about_server, lagging_servers};
 use super::scan::{ClusterScan, StateOrigin};
-use super::servers::{is_about_server, lagging_servers};
 use crate::state::{CheckLevel, Error, Node, StateDir};
 
 /// Reasons not to trust servers as witnesses.

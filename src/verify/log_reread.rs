@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use super::servers::unsafe_head;
+use super::node_queries::unsafe_head;
 use crate::payload::Head;
 use crate::raft::{Index, Log, Term};
 use crate::state::Node;

@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::checks::text_copies::is_placeholder_text;
-use super::servers::{
+use super::node_queries::{
     current_term, has_run_since_recovery, is_about_server, lagging_servers, last_index,
     newest_snapshot, node_ids, start_with_same_configuration, without_foreign,
 };

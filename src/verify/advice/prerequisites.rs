@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 
 use super::Advice;
-use super::findings::{HeadProblem, has_error};
+use super::cluster_model::ClusterModel;
+use super::finding_queries::{HeadProblem, has_error};
 use super::lossless::find_lossless_repair;
-use super::model::ClusterModel;
 use crate::report::{Category, Finding, FindingId, Severity};
 use crate::verify::Report;
 

@@ -6,7 +6,7 @@ use crate::report::{Category, Finding, FindingId, Severity};
 use crate::verify::Report;
 use crate::verify::forecast::Sequence;
 use crate::verify::forecast::sequencing::can_catch_up;
-use crate::verify::servers::node_ids;
+use crate::verify::node_queries::node_ids;
 
 /// Returns whether the finding is an error in the Raft state, as opposed to an error of the host,
 /// the release or an expectation. Among payload errors, only a corrupt payload counts.

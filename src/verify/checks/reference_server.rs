@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 use crate::state::Node;
-use crate::verify::servers::{has_errors, last_log_id};
+use crate::verify::node_queries::{has_errors, last_log_id};
 
 /// Returns the position of the claim that the others are compared with.
 ///

@@ -4,7 +4,7 @@
 use super::text_copies;
 use crate::report::{Finding, FindingId};
 use crate::state::{Node, Store, is_corruption};
-use crate::verify::servers::databases;
+use crate::verify::node_queries::databases;
 
 /// bbolt grows a file by at most 16 MiB at a time, so it never leaves this much unused space.
 const MAX_UNUSED_LEN: u64 = 1 << 30;
