@@ -62,16 +62,19 @@ fn compare_directories(inputs: &[Input]) -> Result<Vec<Rollback>, Error> {
         .into_values()
         .map(|input| StateDir::new(&input.path))
         .collect();
-    let suspects = verify::check_witnesses(&dirs)?;
-    if let Some((id, reason)) = suspects.stranger {
-        return Err(Error::TwoClusters { id, reason });
+    let suspects = verify::find_untrusted_servers(&dirs)?;
+    if let Some(foreign) = suspects.foreign {
+        return Err(Error::TwoClusters {
+            id: foreign.id,
+            reason: foreign.evidence,
+        });
     }
     Ok(suspects
-        .set_back
+        .rolled_back
         .into_iter()
-        .map(|(server_id, evidence)| Rollback {
-            server_id,
-            evidence,
+        .map(|suspect| Rollback {
+            server_id: suspect.id,
+            evidence: suspect.evidence,
         })
         .collect())
 }

@@ -55,7 +55,7 @@ pub(super) fn plan_addresses_by_recovery(
 fn identify_shared_addresses(members: &[UnreachableMember]) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     for member in members {
-        if let Some(other_id) = &member.twin {
+        if let Some(other_id) = member.shares_address_with() {
             steps.push(RepairStep::new(Inspection::IdentifyServerAtAddress {
                 id: member.id.clone(),
                 other_id: other_id.clone(),
@@ -74,7 +74,7 @@ fn recover_with_new_addresses(
 ) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     for member in members {
-        if let Some(other_id) = &member.twin {
+        if let Some(other_id) = member.shares_address_with() {
             steps.push(RepairStep::new(RecoveryAction::ChooseServerToMove {
                 id: member.id.clone(),
                 other_id: other_id.clone(),

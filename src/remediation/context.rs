@@ -112,8 +112,12 @@ impl<'a> RepairContext<'a> {
 
     /// Returns the new address for a member whose address is unreachable, or was never reached.
     pub(super) fn replacement_address(&self, id: &str) -> Option<MemberAddress> {
-        let forecast = &self.report.outlook;
-        if let Some(member) = forecast.reach.iter().find(|member| member.id == id) {
+        let forecast = self.report.forecast();
+        if let Some(member) = forecast
+            .unreachable_members()
+            .iter()
+            .find(|member| member.id == id)
+        {
             return Some(
                 member
                     .meant

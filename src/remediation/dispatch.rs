@@ -9,11 +9,11 @@ use super::{
     unsafe_head,
 };
 use crate::report::FindingId;
-use crate::verify::{Advice, Cause, Prerequisite, Remediation, Report, VolumeFault};
+use crate::verify::{Advice, Cause, Prerequisite, Recommendation, Report, VolumeFault};
 
 /// The repair that `verify` advises, and the harmless explanations to rule out before it.
 pub(crate) struct Diagnosis {
-    remediation: Remediation,
+    recommendation: Recommendation,
     /// Reasons why the servers themselves may be healthy, such as an incomplete copy.
     causes: Vec<Cause>,
 }
@@ -21,20 +21,20 @@ pub(crate) struct Diagnosis {
 impl Diagnosis {
     /// Diagnoses a report. This reads the servers' directories, so their paths must still be valid.
     pub(crate) fn new(report: &Report) -> Diagnosis {
-        let remediation = report.remediation();
-        let causes = if discards_state(&remediation.advice) {
+        let recommendation = report.recommendation();
+        let causes = if discards_state(&recommendation.advice) {
             report.causes()
         } else {
             Vec::new()
         };
         Diagnosis {
-            remediation,
+            recommendation,
             causes,
         }
     }
 
     pub(crate) fn advice(&self) -> &Advice {
-        &self.remediation.advice
+        &self.recommendation.advice
     }
 }
 
@@ -70,12 +70,12 @@ pub(crate) fn plan_repair(
         nodes: &report.nodes,
         members: &members,
     };
-    let remediation = &diagnosis.remediation;
-    let state_repair = plan_state_repair(&remediation.advice, &context);
+    let recommendation = &diagnosis.recommendation;
+    let state_repair = plan_state_repair(&recommendation.advice, &context);
 
     let mut steps = Vec::new();
     let is_volume_full = report
-        .outlook
+        .forecast()
         .has_volume_fault(FindingId::CopyNotWritable, VolumeFault::Full);
     if is_volume_full {
         steps.push(RepairStep::new(HostAction::FreeSpace).only_if(Condition::RunsOnThisVolume));
@@ -83,13 +83,13 @@ pub(crate) fn plan_repair(
     for cause in &diagnosis.causes {
         steps.push(RepairStep::new(Inspection::RuleOutCause(cause.clone())));
     }
-    for prerequisite in &remediation.prerequisites {
+    for prerequisite in &recommendation.prerequisites {
         steps.extend(prerequisite_steps(prerequisite, &context));
     }
     steps.extend(state_repair.steps);
-    if !remediation.unresolved.is_empty() {
+    if !recommendation.unresolved.is_empty() {
         steps.push(RepairStep::new(Inspection::VerifyUnresolved {
-            codes: remediation.unresolved.clone(),
+            codes: recommendation.unresolved.clone(),
         }));
     }
     RepairPlan {

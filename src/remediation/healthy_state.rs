@@ -28,7 +28,7 @@ pub(super) fn plan_without_findings(
 ) -> RepairPlan {
     let mut steps = rejoin_unchecked_if_lost(unchecked, &[], context);
     let Some(newest) = newest else {
-        if let Some(leader) = unchecked_initial_leader(&context.report.outlook) {
+        if let Some(leader) = unchecked_initial_leader(context.report.forecast()) {
             let start = ProcessAction::StartUncheckedInitialLeader { id: leader.clone() };
             return RepairPlan::new(
                 Situation::InitialLeaderNotChecked {
@@ -53,8 +53,8 @@ pub(super) fn plan_without_findings(
 
 /// Returns the initial leader, if several servers were checked and none of them can be elected.
 fn unchecked_initial_leader(forecast: &StartupForecast) -> Option<&String> {
-    match &forecast.lead {
-        Lead::Elsewhere(candidates) if !forecast.is_of_one => {
+    match forecast.election() {
+        Lead::Elsewhere(candidates) if !forecast.is_single_server() => {
             forecast.one_lost.first.as_ref().or(candidates.first())
         }
         _ => None,
@@ -120,7 +120,7 @@ pub(super) fn plan_for_warnings(
     steps.extend(restore_fault_tolerance(context));
     steps.extend(fix_storage_warnings(context));
     steps.extend(start_in_order(warnings, context));
-    if !context.report.nodes.is_empty() && context.report.outlook.sequence == Sequence::NoHead {
+    if !context.report.nodes.is_empty() && context.report.forecast().sequence == Sequence::NoHead {
         steps.push(RepairStep::new(SequencingAction::BeginSequencing));
     }
     if steps.is_empty() {
@@ -191,7 +191,7 @@ pub(super) fn plan_for_single_server(
 
     let awaited_leader = context
         .report
-        .outlook
+        .forecast()
         .one_lost
         .first
         .as_ref()
@@ -325,7 +325,7 @@ fn restore_replaced_state(node: &Node, context: &RepairContext<'_>) -> Option<Re
 
 /// Returns the steps for servers that start, but cannot append entries or cannot sequence.
 fn restore_fault_tolerance(context: &RepairContext<'_>) -> Vec<RepairStep> {
-    let forecast = &context.report.outlook;
+    let forecast = context.report.forecast();
     let mut steps = Vec::new();
     for node in context.nodes {
         if forecast.capabilities.cannot_append(&node.id) {
@@ -346,7 +346,7 @@ fn restore_fault_tolerance(context: &RepairContext<'_>) -> Vec<RepairStep> {
             .collect();
         steps.push(RepairStep::new(Inspection::CheckClientLogs {
             servers,
-            fault_tolerance: forecast.one_lost.spare,
+            fault_tolerance: forecast.fault_tolerance(),
         }));
     }
     steps

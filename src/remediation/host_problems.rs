@@ -19,7 +19,7 @@ pub(super) fn plan_start_fixes(mut fixes: Vec<RepairStep>) -> RepairPlan {
 
 /// Returns the steps for volumes on which op-conductor cannot write.
 pub(super) fn fix_volumes(context: &RepairContext<'_>) -> Vec<RepairStep> {
-    let forecast = &context.report.outlook;
+    let forecast = context.report.forecast();
     let is_read_only =
         forecast.has_volume_fault(FindingId::VolumeFullOrReadOnly, VolumeFault::ReadOnly);
     let is_full = forecast.has_volume_fault(FindingId::VolumeFullOrReadOnly, VolumeFault::Full);

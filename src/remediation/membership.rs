@@ -74,7 +74,7 @@ pub(super) fn change_address(
     member: &UnreachableMember,
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {
-    let Some(other_id) = &member.twin else {
+    let Some(other_id) = member.shares_address_with() else {
         let address = member
             .meant
             .clone()
@@ -118,7 +118,7 @@ pub(super) fn leader_rpc(changed_id: &str, context: &RepairContext<'_>) -> Leade
         return LeaderRpc::Known(address.clone());
     }
 
-    let unreachable = &context.report.outlook.reach;
+    let unreachable = context.report.forecast().unreachable_members();
     let mut candidates = Vec::new();
     for voter in context.members.voters() {
         if voter.id == changed_id || unreachable.iter().any(|member| member.id == voter.id) {

@@ -16,7 +16,7 @@ use crate::durable::parent;
 use crate::raft::Configuration;
 use crate::state::dir::is_backup;
 use crate::state::{Node, SalvageMark};
-use crate::verify::{Lead, RecoveryHead};
+use crate::verify::RecoveryHead;
 
 /// The servers of a cluster in which no checked quorum is intact, by their condition.
 pub(super) struct QuorumLoss<'a> {
@@ -49,7 +49,7 @@ pub(super) fn plan_quorum_recovery(
         return RepairPlan::new(Situation::QuorumNotChecked { newest }, steps);
     }
 
-    let can_elect_leader = matches!(context.report.outlook.lead, Lead::One(_));
+    let can_elect_leader = context.report.forecast().election().elects_checked_server();
     RepairPlan::new(
         Situation::QuorumLost {
             newest,

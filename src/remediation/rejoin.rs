@@ -183,7 +183,7 @@ fn rejoin_steps(
         steps.extend(start_and_add(server.id, server.recorded_address, context));
     }
 
-    for unreachable in &context.report.outlook.reach {
+    for unreachable in context.report.forecast().unreachable_members() {
         // A re-added server already has its new address.
         if servers.iter().all(|server| server.id != unreachable.id) {
             steps.extend(change_address(unreachable, context));

@@ -2,7 +2,7 @@
 
 use super::Report;
 use super::advice::faulty_servers;
-use super::forecast::sequencing::{client_ahead_note, log_contains_block};
+use super::forecast::sequencing::{BlockLookup, client_ahead_note, find_block_in_log};
 use super::forecast::{ClientHead, Lead, Sequence};
 use super::node_queries::{find_node, is_voter, members_of, most_up_to_date, unsafe_head};
 use crate::raft::Configuration;
@@ -14,7 +14,8 @@ impl Report {
     /// the forecast.
     pub fn compare_clients(&mut self, clients: &[ClientHead]) {
         let members = members_of(self.cluster_nodes());
-        let sees_part_of_cluster = self.outlook.is_of_one && members.voters().count() > 1;
+        let sees_part_of_cluster =
+            self.forecast().is_single_server() && members.voters().count() > 1;
 
         let mut findings = Vec::new();
         let mut compared = Vec::new();
@@ -53,7 +54,7 @@ impl Report {
 
     /// Returns whether the server is a forecast winner or, if the winners are unknown, a voter.
     fn can_be_elected(&self, id: &String, members: &Configuration) -> bool {
-        match &self.outlook.lead {
+        match self.forecast().election() {
             Lead::One(winners) => winners.contains(id),
             _ => is_voter(members, id),
         }
@@ -105,7 +106,7 @@ impl Report {
             .min_by_key(|latest| latest.number)?;
         let faulty = faulty_servers(self);
         let source = most_up_to_date(self.nodes.iter().filter(|node| !faulty.contains(&node.id)))?;
-        if log_contains_block(std::slice::from_ref(source), &lowest) != Some(true) {
+        if find_block_in_log(std::slice::from_ref(source), &lowest) != BlockLookup::Found {
             return None;
         }
         Some((source, lowest.number.saturating_add(1)))

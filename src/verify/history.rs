@@ -123,24 +123,34 @@ pub(crate) struct ServerLog<'a> {
     pub history: &'a LogHistory,
 }
 
-/// Pairs each of `nodes` with the history at the same position.
-pub(super) fn server_logs<'a>(
+/// The checked servers, each with the summary of its log.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ServerLogs<'a> {
     nodes: &'a [Node],
     histories: &'a [LogHistory],
-) -> impl Iterator<Item = ServerLog<'a>> {
-    nodes
-        .iter()
-        .zip(histories)
-        .map(|(node, history)| ServerLog { node, history })
 }
 
-/// Returns the log of the server `id`, if that server was checked.
-pub(super) fn find_server_log<'a>(
-    nodes: &'a [Node],
-    histories: &'a [LogHistory],
-    id: &str,
-) -> Option<ServerLog<'a>> {
-    server_logs(nodes, histories).find(|log| log.id() == id)
+impl<'a> ServerLogs<'a> {
+    /// Pairs each of `nodes` with the history at the same position.
+    pub(super) fn new(nodes: &'a [Node], histories: &'a [LogHistory]) -> ServerLogs<'a> {
+        ServerLogs { nodes, histories }
+    }
+
+    pub(super) fn nodes(self) -> &'a [Node] {
+        self.nodes
+    }
+
+    pub(super) fn iter(self) -> impl Iterator<Item = ServerLog<'a>> {
+        self.nodes
+            .iter()
+            .zip(self.histories)
+            .map(|(node, history)| ServerLog { node, history })
+    }
+
+    /// Returns the log of the server `id`, if that server was checked.
+    pub(super) fn find(self, id: &str) -> Option<ServerLog<'a>> {
+        self.iter().find(|log| log.id() == id)
+    }
 }
 
 impl<'a> ServerLog<'a> {
@@ -275,11 +285,11 @@ mod tests {
     use crate::raft::AppendedAt;
     use crate::raft::codec::encode_configuration;
 
-    /// Returns the history of a log that starts at index 3 and has a configuration at each even
+    /// Returns the history of a log that starts at `first` and has a configuration at each even
     /// index.
-    fn history_with_terms(terms: &[u64]) -> LogHistory {
+    fn history_with_terms(first: Index, terms: &[u64]) -> LogHistory {
         let mut history = LogHistory::default();
-        for (index, &term) in (3_u64..).zip(terms) {
+        for (index, &term) in (first.0..).zip(terms) {
             let mut entry = Log::new(Index(index), Term(term), LogType::Noop, None);
             entry.appended_at = AppendedAt::from_unix(1, 0);
             if index.is_multiple_of(2) {
@@ -295,30 +305,20 @@ mod tests {
 
     #[test]
     fn term_is_known_only_for_indexes_in_the_log() {
-        let history = history_with_terms(&[1, 1, 4, 4, 4, 6]);
-        let terms: Vec<_> = (2..10)
-            .map(|index| history.term_at(Index(index)).map(|term| term.0))
-            .collect();
-        assert_eq!(
-            terms,
-            [
-                None,
-                Some(1),
-                Some(1),
-                Some(4),
-                Some(4),
-                Some(4),
-                Some(6),
-                None
-            ]
-        );
+        let history = history_with_terms(Index(3), &[1, 1, 4, 4, 4, 6]);
+
+        assert_eq!(history.term_at(Index(2)), None);
+        for (index, term) in [(3, 1), (4, 1), (5, 4), (6, 4), (7, 4), (8, 6)] {
+            assert_eq!(history.term_at(Index(index)), Some(Term(term)));
+        }
+        assert_eq!(history.term_at(Index(9)), None);
         assert_eq!(history.last_leader_start(), Some((Index(8), Term(6))));
     }
 
     #[test]
     fn oldest_configurations_are_dropped_beyond_the_limit() {
         let terms = vec![1; 2 * MAX_CONFIGURATIONS + 4];
-        let history = history_with_terms(&terms);
+        let history = history_with_terms(Index(3), &terms);
         assert_eq!(history.configurations().len(), MAX_CONFIGURATIONS);
         assert_eq!(
             history.configurations()[0].index,

@@ -1,30 +1,11 @@
-//! Reads entries and blocks from a log again after the scan, and compares the servers' unsafe
-//! heads.
+//! Reads entries and blocks from a log again, for the checks that need more than the scan keeps.
 
 use std::path::Path;
 
-use super::node_queries::unsafe_head;
 use crate::payload::Head;
 use crate::raft::{Index, Log, Term};
 use crate::state::Node;
 use crate::state::entries::{Entries, block_head};
-
-/// Returns the unsafe head with the highest block number.
-pub(super) fn highest_head<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Head> {
-    nodes
-        .into_iter()
-        .filter_map(unsafe_head)
-        .max_by_key(|head| head.number)
-}
-
-/// Returns the unsafe head with the latest timestamp. If the servers belong to two chains, that is
-/// the head of the chain that ran last.
-pub(crate) fn latest_head<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Head> {
-    nodes
-        .into_iter()
-        .filter_map(unsafe_head)
-        .max_by_key(|head| (head.timestamp, head.number))
-}
 
 /// Applies `extract` to each entry, and stops at the first entry that cannot be read.
 pub(super) fn map_entries<T>(

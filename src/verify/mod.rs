@@ -9,6 +9,9 @@
 //! - `pipeline` runs these three in order.
 //! - `preflight` and `execution_clients` add facts about the host and the chain to a report.
 //! - `benign_causes` and `advice` explain the findings and choose the repair that loses least.
+//!
+//! A *server* is a Raft server, whether or not its directory was found. A *node* is the state that
+//! was read from one server's directory, as a [`Node`](crate::state::Node).
 
 mod advice;
 mod benign_causes;
@@ -32,7 +35,7 @@ mod vote_records;
 use std::path::Path;
 
 pub use advice::{Advice, NewestEntry, UncheckedMembers};
-pub(crate) use advice::{Continuation, Prerequisite, RecoveryHead, Remediation, is_named_after};
+pub(crate) use advice::{Continuation, Prerequisite, Recommendation, RecoveryHead, is_named_after};
 pub use benign_causes::Cause;
 #[doc(hidden)]
 pub use checks::expected_members::compare_members;
@@ -52,13 +55,12 @@ pub use forecast::{
     UnderReplicatedEntries, UnreachableMember, VotesNeeded,
 };
 pub use history::TermSpan;
-pub(crate) use log_reread::latest_head;
-pub(crate) use node_queries::members_of;
+pub(crate) use node_queries::{latest_head, members_of};
 pub(crate) use preflight::HostProblem;
 pub use preflight::{HostEnvironment, VolumeForecast};
 pub use report::{Counts, Report};
 pub use term_history::TermHistory;
-pub(crate) use untrusted_servers::check_witnesses;
+pub(crate) use untrusted_servers::find_untrusted_servers;
 pub(crate) use vote_records::{VoteRecord, VoteTally};
 
 use self::checks::{bootstrap, missing_servers};
@@ -102,7 +104,8 @@ pub fn verify_all(
     )?;
 
     // Leftover copies do not count as servers, so the host has a single server in that case too.
-    let is_single_server = report.outlook.is_of_one || report.has_finding(FindingId::LeftoverCopy);
+    let is_single_server =
+        report.forecast().is_single_server() || report.has_finding(FindingId::LeftoverCopy);
     report.add(missing_servers::check_quorum_present(
         &report.cluster_nodes(),
         is_single_server,

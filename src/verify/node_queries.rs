@@ -40,6 +40,23 @@ pub(super) fn unsafe_head(node: &Node) -> Option<Head> {
     node.head.map(|stored| stored.head)
 }
 
+/// Returns the unsafe head with the highest block number.
+pub(super) fn highest_head<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Head> {
+    nodes
+        .into_iter()
+        .filter_map(unsafe_head)
+        .max_by_key(|head| head.number)
+}
+
+/// Returns the unsafe head with the latest timestamp. If the servers belong to two chains, that is
+/// the head of the chain that ran last.
+pub(crate) fn latest_head<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Head> {
+    nodes
+        .into_iter()
+        .filter_map(unsafe_head)
+        .max_by_key(|head| (head.timestamp, head.number))
+}
+
 /// Returns the server's two databases, each with its file name.
 pub(super) fn databases(node: &Node) -> [(&'static str, &Store); 2] {
     [

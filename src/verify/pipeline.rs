@@ -6,16 +6,17 @@ use std::path::{Path, PathBuf};
 use super::Report;
 use super::checks::{
     cluster_file, database_files, forks, go_tool, heads, identity, interruptions, layout,
-    leftover_copies, membership, replaced_state, votes,
+    leftover_copies, membership, peers_file, replaced_state, votes,
 };
-use super::forecast::{Lead, PendingChange, Sequence, StartupForecast, reachability, sequencing};
+use super::forecast::{Lead, PendingChange, StartupForecast, reachability, sequencing};
+use super::history::ServerLogs;
 use super::node_queries::{foreign_ids, has_own_finding, members_of, without_foreign};
 use super::scan::{ClusterScan, StateOrigin, scan_with_retry};
 use super::term_history::term_histories;
 use crate::durable;
 use crate::payload::Release;
 use crate::raft::Configuration;
-use crate::report::{Finding, FindingId, Progress, Severity};
+use crate::report::{Finding, FindingId, Progress};
 use crate::state::dir::is_backup;
 use crate::state::{CheckLevel, Error, Node, ServerDirs, StateDir};
 
@@ -50,29 +51,86 @@ pub(super) fn verify_inputs(
                 .map_or(0, |metadata| metadata.len()),
         );
     }
-    let is_copied = origin == StateOrigin::Copied
-        || dirs
-            .iter()
-            .any(|dir| is_backup(durable::parent(dir.path())));
-    let origin = if is_copied {
+    let is_in_backup = dirs
+        .iter()
+        .any(|dir| is_backup(durable::parent(dir.path())));
+    let origin = if is_in_backup {
         StateOrigin::Copied
     } else {
-        StateOrigin::InPlace
+        origin
     };
+    let (scan, comparison_findings) = scan_with_retry(&dirs, depth, origin, progress)?;
+    build_report(scan, comparison_findings, inputs, release)
+}
 
-    let (scan, cluster_findings) = scan_with_retry(&dirs, depth, origin, progress)?;
-    let mut report = check_cluster(scan, cluster_findings, inputs);
-    check_payloads(&mut report, release);
-    check_files(&mut report);
-    for input in inputs {
-        check_surroundings(&mut report, input)?;
+/// Runs the remaining checks on a scan, and makes the forecast. `comparison_findings` are the
+/// results of comparing the servers.
+///
+/// Findings of the same severity are reported in the order in which they are gathered here.
+fn build_report(
+    scan: ClusterScan,
+    comparison_findings: Vec<Finding>,
+    inputs: &[InputPath],
+    release: Option<Release>,
+) -> Result<Report, Error> {
+    let nodes = &scan.nodes;
+    let cluster_nodes = without_foreign(nodes, &comparison_findings);
+    let members = members_of(cluster_nodes.iter().copied());
+
+    // The first forecast rests on the Raft state alone. The checks of the election use that one, so
+    // that a server which merely cannot start yet is not reported a second time.
+    let cluster_findings = check_cluster(&scan, comparison_findings, inputs, &members);
+    let mut forecast = StartupForecast::new(&cluster_nodes, scan.logs(), &cluster_findings);
+    let winners_by_state = possible_winners(nodes, &forecast);
+
+    let mut findings = scan.permission_findings.clone();
+    findings.extend(nodes.iter().flat_map(|node| node.findings.iter().cloned()));
+    findings.extend(check_members(&members, nodes, &cluster_nodes));
+    if scan.origin == StateOrigin::InPlace {
+        findings.extend(check_start_in_place(scan.logs(), &forecast));
     }
-
-    let mut findings = std::mem::take(&mut report.findings);
+    findings.extend(check_electable(nodes, forecast.election()));
+    findings.extend(cluster_findings);
+    findings.extend(heads::check_payloads(nodes, release));
+    findings.extend(sequencing::check_snapshot_crash(nodes));
+    forecast.set_release(release);
+    findings.extend(forecast.sequence.reorg_finding());
+    for node in nodes {
+        findings.extend(database_files::check(node));
+        findings.extend(peers_file::check(node));
+    }
+    for input in inputs {
+        findings.extend(check_surroundings(
+            input,
+            nodes,
+            winners_by_state.as_deref(),
+        )?);
+    }
     deduplicate(&mut findings);
-    report.update_election();
+
+    // The final forecast leaves out the servers that these findings keep from starting.
+    for finding in &findings {
+        if heads::is_undecodable_snapshot(finding) || database_files::is_unmappable_file(finding) {
+            forecast.block_start(finding.place.node.as_slice(), finding);
+        }
+    }
+    forecast.update_election(nodes);
+
+    let mut report = Report {
+        winners: possible_winners(nodes, &forecast),
+        courses: term_histories(scan.logs(), &cluster_nodes),
+        nodes: scan.nodes,
+        findings: Vec::new(),
+        release,
+        outlook: forecast,
+    };
     report.add(findings);
     Ok(report)
+}
+
+/// Returns the value of [`Report::winners`].
+fn possible_winners(nodes: &[Node], forecast: &StartupForecast) -> Option<Vec<String>> {
+    (nodes.len() > 1).then(|| forecast.election().candidates())
 }
 
 /// Returns the directories of all servers, sorted by id.
@@ -92,72 +150,50 @@ fn server_dirs(inputs: &[InputPath]) -> Result<Vec<StateDir>, Error> {
     Ok(dirs)
 }
 
-/// Runs the checks that need the members or the log histories, and makes the forecast.
-///
-/// `cluster_findings` are the results of comparing the servers. The findings of the returned
-/// report are not sorted yet.
+/// Completes the `findings` of comparing the servers with those about volumes and snapshots.
 fn check_cluster(
-    scan: ClusterScan,
-    mut cluster_findings: Vec<Finding>,
+    scan: &ClusterScan,
+    mut findings: Vec<Finding>,
     inputs: &[InputPath],
-) -> Report {
-    let snapshot_findings = scan.check_snapshots(&foreign_ids(&cluster_findings));
-    let ClusterScan {
-        nodes,
-        histories,
-        mut findings,
-        origin,
-        ..
-    } = scan;
-    findings.extend(nodes.iter().flat_map(|node| node.findings.iter().cloned()));
-
-    let cluster_nodes = without_foreign(&nodes, &cluster_findings);
-    let members = members_of(cluster_nodes.iter().copied());
+    members: &Configuration,
+) -> Vec<Finding> {
+    let snapshot_findings = scan.check_snapshots(&foreign_ids(&findings));
     for input in inputs {
-        layout::check_unmounted_volumes(&input.servers, &nodes, &members, &mut cluster_findings);
+        for error in layout::check_unmounted_volumes(&input.servers, &scan.nodes, members) {
+            // The error replaces the note that this member was not checked.
+            findings.retain(|finding| {
+                !finding.is(FindingId::MembersNotChecked) || finding.place.node != error.place.node
+            });
+            findings.push(error);
+        }
     }
-    check_members(&members, &nodes, &cluster_nodes, &mut findings);
-    cluster_findings.extend(snapshot_findings);
-
-    let outlook = StartupForecast::new(&cluster_nodes, &nodes, &histories, &cluster_findings);
-    // These checks are about starting the servers where they are, which is not done with a backup.
-    if origin == StateOrigin::InPlace {
-        findings.extend(
-            outlook
-                .pending_change
-                .as_ref()
-                .map(PendingChange::to_finding),
-        );
-        findings.extend(leftover_copies::check(&nodes, &histories));
-        findings.extend(nodes.iter().filter_map(go_tool::check));
-    }
-    findings.extend(check_electable(&nodes, &outlook.lead));
-    findings.extend(cluster_findings);
-
-    let courses = term_histories(&nodes, &histories, &cluster_nodes);
-    let winners = (nodes.len() > 1).then(|| outlook.lead.candidates());
-    Report {
-        nodes,
-        findings,
-        winners,
-        courses,
-        release: None,
-        outlook,
-    }
+    findings.extend(snapshot_findings);
+    findings
 }
 
 /// Checks the number, ids and addresses of the members.
-fn check_members(
-    members: &Configuration,
-    nodes: &[Node],
-    cluster_nodes: &[&Node],
-    findings: &mut Vec<Finding>,
-) {
+fn check_members(members: &Configuration, nodes: &[Node], cluster_nodes: &[&Node]) -> Vec<Finding> {
+    let mut findings = Vec::new();
     findings.extend(membership::check_voter_count(members));
     findings.extend(forks::check_shared_addresses(nodes, cluster_nodes));
-    identity::check_server_ids(nodes, members, findings);
-    reachability::check_addresses(members, cluster_nodes, findings);
-    votes::check_local_address_votes(nodes, members, findings);
+    findings.extend(identity::check_server_ids(nodes, members));
+    findings.extend(reachability::check_addresses(members, cluster_nodes));
+    findings.extend(votes::check_local_address_votes(nodes, members));
+    findings
+}
+
+/// Runs the checks about starting the servers where they are, which is not done with a backup.
+fn check_start_in_place(logs: ServerLogs<'_>, forecast: &StartupForecast) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    findings.extend(
+        forecast
+            .pending_change
+            .as_ref()
+            .map(PendingChange::to_finding),
+    );
+    findings.extend(leftover_copies::check(logs));
+    findings.extend(logs.nodes().iter().filter_map(go_tool::check));
+    findings
 }
 
 /// Reports a cluster of several checked servers in which no server can win an election.
@@ -174,58 +210,19 @@ fn check_electable(nodes: &[Node], outcome: &Lead) -> Option<Finding> {
     Some(Finding::error(FindingId::NoElectableServer, message))
 }
 
-/// Checks that there is an unsafe head to sequence on, and that `release` can decode it.
-fn check_payloads(report: &mut Report, release: Option<Release>) {
-    report.release = release;
-    let Report {
-        nodes,
-        findings,
-        outlook,
-        ..
-    } = report;
-
-    heads::check_payloads(nodes, release, findings);
-    for finding in findings.iter() {
-        // Only a finding about a snapshot names a file, and only a snapshot is decoded at startup.
-        if finding.is(FindingId::PayloadUnreadableByRelease) && finding.place.file.is_some() {
-            outlook.block_start(finding.place.node.as_slice(), finding);
-        }
-    }
-    if let Some(head) = outlook.sequence.head()
-        && release.is_some_and(|release| !release.can_read(head.version))
-    {
-        outlook.sequence = Sequence::Unread { head };
-    }
-    sequencing::check_snapshot_crash(nodes, findings);
-    findings.extend(outlook.sequence.reorg_finding());
-}
-
-/// Checks the servers' files. A file that is too large to be mapped keeps its server from starting.
-fn check_files(report: &mut Report) {
-    for finding in database_files::check(&report.nodes) {
-        if finding.is(FindingId::FileTooLong) && finding.severity == Severity::Error {
-            report
-                .outlook
-                .block_start(finding.place.node.as_slice(), &finding);
-        }
-        report.findings.push(finding);
-    }
-}
-
-/// Checks the files and directories around the servers' directories.
-fn check_surroundings(report: &mut Report, input: &InputPath) -> Result<(), Error> {
+/// Checks the files and directories around the servers' directories. `winners` are the servers that
+/// can win the next election.
+fn check_surroundings(
+    input: &InputPath,
+    nodes: &[Node],
+    winners: Option<&[String]>,
+) -> Result<Vec<Finding>, Error> {
     let InputPath { path, servers } = input;
-    let Report {
-        nodes,
-        findings,
-        winners,
-        ..
-    } = report;
-
-    findings.extend(interruptions::check(path, servers));
-    layout::check_misplaced_state(path, servers, findings);
-    replaced_state::check(servers, nodes, findings);
-    cluster_file::check(path, servers, nodes, winners.as_deref(), findings)
+    let mut findings = interruptions::check(path, servers);
+    findings.extend(layout::check_misplaced_state(path, servers));
+    findings.extend(replaced_state::check(servers, nodes));
+    findings.extend(cluster_file::check(path, servers, nodes, winners)?);
+    Ok(findings)
 }
 
 /// Removes repeated cluster-wide findings. Findings that name a server are all kept.

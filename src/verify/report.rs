@@ -2,9 +2,10 @@
 
 use serde::Serialize;
 
-use super::advice::{self, Advice, Continuation, RecoveryHead, Remediation};
+use super::advice::{self, Advice, Continuation, Recommendation, RecoveryHead};
 use super::benign_causes::{self, Cause};
 use super::forecast::StartupForecast;
+use super::history::ServerLogs;
 use super::node_queries::{current_configuration, without_foreign};
 use super::term_history::TermHistory;
 use crate::payload::Release;
@@ -43,15 +44,20 @@ pub struct Counts {
 impl Report {
     /// Returns a report that has `findings` but no checked server.
     pub(crate) fn from_findings(findings: Vec<Finding>) -> Report {
-        let outlook = StartupForecast::new(&[], &[], &[], &findings);
+        let forecast = StartupForecast::new(&[], ServerLogs::default(), &findings);
         Report {
             nodes: Vec::new(),
             findings,
             winners: None,
             courses: Vec::new(),
             release: None,
-            outlook,
+            outlook: forecast,
         }
+    }
+
+    /// Returns the predicted behavior of op-conductor when it starts on this state.
+    pub(crate) fn forecast(&self) -> &StartupForecast {
+        &self.outlook
     }
 
     /// Adds findings, and keeps the list sorted by severity.
@@ -99,12 +105,12 @@ impl Report {
 
     /// Returns the operator's next step, given all findings and servers together.
     pub fn advice(&self) -> Advice {
-        self.remediation().advice
+        self.recommendation().advice
     }
 
     /// Returns the advice, with the repairs that it depends on and the errors that it leaves.
-    pub(crate) fn remediation(&self) -> Remediation {
-        advice::remediate(self)
+    pub(crate) fn recommendation(&self) -> Recommendation {
+        advice::recommend(self)
     }
 
     /// Returns where a recovery from `nodes` must take its unsafe head from.

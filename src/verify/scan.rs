@@ -4,12 +4,12 @@ use std::collections::HashSet;
 use std::slice;
 
 use super::checks::log_matching::{self, LogDigest, ScannedLogs};
-use super::checks::rollbacks::QuorumCheck;
+use super::checks::rollbacks::RollbackCheck;
 use super::checks::{
     foreign_servers, forks, heads, identity, leaders, membership, missing_servers, permissions,
     snapshots, unused_state, votes,
 };
-use super::history::LogHistory;
+use super::history::{LogHistory, ServerLogs};
 use super::node_queries::{databases, foreign_ids};
 use crate::raft::Log;
 use crate::report::{Finding, FindingId, Progress, Severity};
@@ -30,8 +30,7 @@ pub(super) struct ClusterScan {
     pub histories: Vec<LogHistory>,
     /// A digest is empty if there is no second server to compare with.
     digests: Vec<LogDigest>,
-    /// Findings about file permissions.
-    pub findings: Vec<Finding>,
+    pub permission_findings: Vec<Finding>,
     pub origin: StateOrigin,
 }
 
@@ -99,7 +98,7 @@ impl ClusterScan {
             nodes: Vec::new(),
             histories: Vec::new(),
             digests: Vec::new(),
-            findings: Vec::new(),
+            permission_findings: Vec::new(),
             origin,
         }
     }
@@ -127,7 +126,7 @@ impl ClusterScan {
             };
             match result {
                 Ok(node) => {
-                    scan.findings
+                    scan.permission_findings
                         .extend(permissions::check_as_directory_owner(&node));
                     scan.push(node, collector.history, collector.digest);
                 }
@@ -156,7 +155,11 @@ impl ClusterScan {
         self.digests.push(digest);
     }
 
-    pub(super) fn logs(&self) -> ScannedLogs<'_> {
+    pub(super) fn logs(&self) -> ServerLogs<'_> {
+        ServerLogs::new(&self.nodes, &self.histories)
+    }
+
+    pub(super) fn logs_with_digests(&self) -> ScannedLogs<'_> {
         ScannedLogs {
             nodes: &self.nodes,
             histories: &self.histories,
@@ -164,10 +167,9 @@ impl ClusterScan {
         }
     }
 
-    pub(super) fn quorum_check(&self) -> QuorumCheck<'_> {
-        QuorumCheck {
-            nodes: &self.nodes,
-            histories: &self.histories,
+    pub(super) fn rollback_check(&self) -> RollbackCheck<'_> {
+        RollbackCheck {
+            logs: self.logs(),
             are_copies: self.origin == StateOrigin::Copied,
         }
     }
@@ -179,8 +181,12 @@ impl ClusterScan {
     fn compare_servers(&self) -> Result<Vec<Finding>, Error> {
         if self.nodes.len() < 2 {
             let mut findings = Vec::new();
-            findings.extend(self.quorum_check().run().map(|violation| violation.finding));
-            identity::check_copied_directories(&self.nodes, &mut findings);
+            findings.extend(
+                self.rollback_check()
+                    .run()
+                    .map(|violation| violation.finding),
+            );
+            findings.extend(identity::check_copied_directories(&self.nodes));
             return Ok(findings);
         }
 
@@ -193,14 +199,14 @@ impl ClusterScan {
                 .unwrap_or(self)
                 .compare_within_cluster(&checked_ids)?,
         );
-        identity::check_copied_directories(&self.nodes, &mut findings);
+        findings.extend(identity::check_copied_directories(&self.nodes));
 
         // A rollback can also allow two leaders, and its own error is the more precise one.
         if findings
             .iter()
             .all(|finding| finding.severity < Severity::Error)
         {
-            leaders::check_split_brain(&self.nodes, &mut findings);
+            findings.extend(leaders::check_split_brain(&self.nodes));
         }
         Ok(findings)
     }
@@ -208,37 +214,35 @@ impl ClusterScan {
     /// Compares servers that all belong to one cluster. `checked_ids` also has the ids of the
     /// checked servers of other clusters.
     fn compare_within_cluster(&self, checked_ids: &HashSet<&str>) -> Result<Vec<Finding>, Error> {
-        let ClusterScan {
-            nodes, histories, ..
-        } = self;
+        let nodes = &self.nodes;
+        let logs = self.logs();
         let mut findings = Vec::new();
-        log_matching::check(self.logs(), &mut findings)?;
-        unused_state::check(nodes, &mut findings);
-        votes::check_lost_candidacies(nodes, histories, &mut findings);
-        missing_servers::check_unchecked_members(nodes, checked_ids, &mut findings);
-        membership::check_outdated(nodes, histories, &mut findings);
-        leaders::check_unrepairable_logs(nodes, histories, &mut findings);
-        leaders::check_leader_entries(nodes, &mut findings);
-        heads::check_conflicting_heads(nodes, &mut findings);
-        heads::check_conflicting_snapshots(nodes, &mut findings);
-        findings.extend(self.quorum_check().run().map(|violation| violation.finding));
+        findings.extend(log_matching::check(self.logs_with_digests())?);
+        findings.extend(unused_state::check(nodes));
+        findings.extend(votes::check_lost_candidacies(logs));
+        findings.extend(missing_servers::check_unchecked_members(nodes, checked_ids));
+        findings.extend(membership::check_outdated(logs));
+        findings.extend(leaders::check_unrepairable_logs(logs));
+        findings.extend(leaders::check_leader_entries(nodes));
+        findings.extend(heads::check_conflicting_heads(nodes));
+        findings.extend(heads::check_conflicting_snapshots(nodes));
+        findings.extend(
+            self.rollback_check()
+                .run()
+                .map(|violation| violation.finding),
+        );
         Ok(findings)
     }
 
     /// Reports the servers that belong to another cluster than the majority. Three kinds of
     /// evidence are tried, and the first that finds a server is used.
     pub(super) fn check_foreign_servers(&self) -> Result<Vec<Finding>, Error> {
-        let mut findings = Vec::new();
-        foreign_servers::check_committed_configurations(
-            &self.nodes,
-            &self.histories,
-            &mut findings,
-        );
+        let mut findings = foreign_servers::check_committed_configurations(self.logs());
         if findings.is_empty() {
-            foreign_servers::check_disjoint_members(self.logs(), &mut findings)?;
+            findings = foreign_servers::check_disjoint_members(self.logs_with_digests())?;
         }
         if findings.is_empty() {
-            forks::check_forked_logs(&self.nodes, &self.histories, &mut findings);
+            findings = forks::check_forked_logs(self.logs());
         }
         Ok(findings)
     }
@@ -246,19 +250,13 @@ impl ClusterScan {
     /// Compares snapshots with logs. The snapshot of a `foreign` server is compared only with that
     /// server's own log.
     pub(super) fn check_snapshots(&self, foreign: &HashSet<&str>) -> Vec<Finding> {
-        let mut findings = Vec::new();
         let filtered = self.without_servers(foreign);
         let cluster = filtered.as_ref().unwrap_or(self);
-        snapshots::check(&cluster.nodes, &cluster.histories, &mut findings);
+        let mut findings = snapshots::check(cluster.logs());
 
-        for (node, history) in self.nodes.iter().zip(&self.histories) {
-            if foreign.contains(node.id.as_str()) {
-                snapshots::check(
-                    slice::from_ref(node),
-                    slice::from_ref(history),
-                    &mut findings,
-                );
-            }
+        for log in self.logs().iter().filter(|log| foreign.contains(log.id())) {
+            let own_log = ServerLogs::new(slice::from_ref(log.node), slice::from_ref(log.history));
+            findings.extend(snapshots::check(own_log));
         }
         findings
     }

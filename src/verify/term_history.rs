@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use super::history::{LogHistory, TermSpan, find_server_log, server_logs};
+use super::history::{ServerLogs, TermSpan};
 use super::node_queries::most_up_to_date;
 use crate::raft::Index;
 use crate::state::Node;
@@ -21,27 +21,28 @@ pub struct TermHistory {
     pub shared: Option<Index>,
 }
 
-/// Returns the term history of each of `nodes`. `cluster_nodes` excludes other clusters' servers.
-pub(super) fn term_histories(
-    nodes: &[Node],
-    histories: &[LogHistory],
-    cluster_nodes: &[&Node],
-) -> Vec<TermHistory> {
+/// Returns the term history of each server in `logs`. Only the `cluster_nodes` are compared with
+/// the most up-to-date log, because the logs of other clusters have nothing in common with it.
+pub(super) fn term_histories(logs: ServerLogs<'_>, cluster_nodes: &[&Node]) -> Vec<TermHistory> {
     let cluster_ids: HashSet<&str> = cluster_nodes.iter().map(|node| node.id.as_str()).collect();
-    let newest = most_up_to_date(cluster_nodes.iter().copied())
-        .and_then(|node| find_server_log(nodes, histories, &node.id));
+    let newest =
+        most_up_to_date(cluster_nodes.iter().copied()).and_then(|node| logs.find(&node.id));
 
-    let mut term_histories = Vec::new();
-    for log in server_logs(nodes, histories) {
-        let spans = log.history.spans();
-        let shared = match newest {
+    let mut histories = Vec::new();
+    for log in logs.iter() {
+        let last_shared_index = match newest {
             Some(newest) if cluster_ids.contains(log.id()) => Some(newest.last_shared_index(log)),
             _ => None,
         };
-        term_histories.push(TermHistory {
-            terms: spans[spans.len().saturating_sub(MAX_TERMS)..].to_vec(),
-            shared,
+        histories.push(TermHistory {
+            terms: last_terms(log.history.spans()),
+            shared: last_shared_index,
         });
     }
-    term_histories
+    histories
+}
+
+/// Returns the last [`MAX_TERMS`] of `spans`.
+fn last_terms(spans: &[TermSpan]) -> Vec<TermSpan> {
+    spans[spans.len().saturating_sub(MAX_TERMS)..].to_vec()
 }

@@ -8,63 +8,76 @@ use super::node_queries::{is_about_server, lagging_servers};
 use super::scan::{ClusterScan, StateOrigin};
 use crate::state::{CheckLevel, Error, Node, StateDir};
 
-/// Reasons not to trust servers as witnesses.
-#[derive(Debug, Default)]
-pub(crate) struct WitnessDoubts {
-    /// The id of the first server that belongs to another cluster, and the evidence for that.
-    pub stranger: Option<(String, String)>,
-    /// The ids of the servers that may have lost entries or votes, each with the evidence.
-    pub set_back: Vec<(String, String)>,
+/// A server that cannot be trusted, and the evidence against it.
+#[derive(Debug)]
+pub(crate) struct Suspect {
+    pub id: String,
+    pub evidence: String,
 }
 
-impl WitnessDoubts {
-    fn add_rolled_back<'a>(&mut self, nodes: impl IntoIterator<Item = &'a Node>, reason: &str) {
+/// The servers that cannot be trusted as witnesses.
+#[derive(Debug, Default)]
+pub(crate) struct UntrustedServers {
+    /// The first server that belongs to another cluster. If there is one, no others are searched
+    /// for.
+    pub foreign: Option<Suspect>,
+    /// The servers that may have lost entries or votes.
+    pub rolled_back: Vec<Suspect>,
+}
+
+impl UntrustedServers {
+    fn add_rolled_back<'a>(&mut self, nodes: impl IntoIterator<Item = &'a Node>, evidence: &str) {
         for node in nodes {
-            self.set_back.push((node.id.clone(), reason.to_owned()));
+            self.rolled_back.push(Suspect {
+                id: node.id.clone(),
+                evidence: evidence.to_owned(),
+            });
         }
     }
 }
 
 /// Compares the servers in `dirs`, and returns those that the others show to be unreliable.
-pub(crate) fn check_witnesses(dirs: &[StateDir]) -> Result<WitnessDoubts, Error> {
+pub(crate) fn find_untrusted_servers(dirs: &[StateDir]) -> Result<UntrustedServers, Error> {
     let scan = ClusterScan::read(dirs, CheckLevel::Content, StateOrigin::InPlace, &())?;
-    let mut doubts = WitnessDoubts::default();
+    let mut untrusted = UntrustedServers::default();
     if let Some(finding) = scan.check_foreign_servers()?.into_iter().next() {
-        doubts.stranger = finding.place.node.map(|id| (id, finding.message));
-        return Ok(doubts);
+        untrusted.foreign = finding.place.node.map(|id| Suspect {
+            id,
+            evidence: finding.message,
+        });
+        return Ok(untrusted);
     }
 
     let nodes = &scan.nodes;
-    for mismatch in log_matching::find_mismatches(scan.logs())? {
+    for mismatch in log_matching::find_mismatches(scan.logs_with_digests())? {
         // Without a majority for one version of the entry, any server may be the wrong one.
         let suspects = if mismatch.is_outvoted {
             std::slice::from_ref(&nodes[mismatch.server])
         } else {
             nodes.as_slice()
         };
-        doubts.add_rolled_back(suspects, "the servers' logs conflict (CLUSTER-001)");
+        untrusted.add_rolled_back(suspects, "the servers' logs conflict (CLUSTER-001)");
     }
 
-    let mut copy_findings = Vec::new();
-    identity::check_copied_directories(nodes, &mut copy_findings);
+    let copy_findings = identity::check_copied_directories(nodes);
     let copies = nodes.iter().filter(|node| {
         copy_findings
             .iter()
             .any(|finding| is_about_server(finding, &node.id))
     });
-    doubts.add_rolled_back(
+    untrusted.add_rolled_back(
         copies,
         "its directory appears to be a copy of another server's (CLUSTER-019)",
     );
 
-    if let Some(violation) = scan.quorum_check().run()
+    if let Some(violation) = scan.rollback_check().run()
         && violation.suggests_rollback
     {
         let reason = format!(
             "it lacks entries or a term that a majority may have had ({})",
             violation.finding.id
         );
-        doubts.add_rolled_back(lagging_servers(nodes), &reason);
+        untrusted.add_rolled_back(lagging_servers(nodes), &reason);
     }
-    Ok(doubts)
+    Ok(untrusted)
 }

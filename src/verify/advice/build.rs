@@ -40,13 +40,18 @@ impl ClusterModel<'_> {
                 has_head: self.report.nodes.iter().any(|node| node.head.is_some()),
             },
             Remedy::ChangeAddresses => Advice::GiveAddresses {
-                members: self.report.outlook.reach.clone(),
+                members: self.report.forecast().unreachable_members().to_vec(),
                 servers: self.members.servers.clone(),
                 by_leader: self.can_commit(Unchecked::Running),
                 absent: self.unchecked_voter_ids(),
             },
             Remedy::AlignHead => Advice::GiveHead {
-                stored: self.report.outlook.sequence.head().map(|head| head.number),
+                stored: self
+                    .report
+                    .forecast()
+                    .sequence
+                    .head()
+                    .map(|head| head.number),
                 may_catch_up: self.head_problem == Some(HeadProblem::ClientsLag),
                 absent: self.unchecked_voter_ids(),
             },
@@ -119,7 +124,7 @@ impl ClusterModel<'_> {
                 },
             });
         }
-        if lacks_quorum && self.report.outlook.is_of_one {
+        if lacks_quorum && self.report.forecast().is_single_server() {
             return Some(Advice::Alone {
                 server: self
                     .report
@@ -141,7 +146,7 @@ impl ClusterModel<'_> {
 
     fn election_needs_unchecked_voters(&self) -> bool {
         matches!(
-            self.report.outlook.lead,
+            self.report.forecast().election(),
             Lead::Votes(_) | Lead::Elsewhere(_)
         )
     }
@@ -156,7 +161,12 @@ impl ClusterModel<'_> {
         Some(NewestEntry {
             index: last_index(most_up_to_date(nodes.iter().copied())?),
             appended_at: append_times.map(|(_, last)| last).max(),
-            block: self.report.outlook.sequence.head().map(|head| head.number),
+            block: self
+                .report
+                .forecast()
+                .sequence
+                .head()
+                .map(|head| head.number),
         })
     }
 
@@ -272,16 +282,15 @@ impl ClusterModel<'_> {
     fn with_reachable_address(&self, member: &Arc<Server>) -> Arc<Server> {
         let unreachable = self
             .report
-            .outlook
-            .reach
+            .forecast()
+            .unreachable_members()
             .iter()
             .find(|unreachable| unreachable.ids().any(|id| id == member.id));
         let Some(unreachable) = unreachable else {
             return Arc::clone(member);
         };
         let address = unreachable
-            .meant
-            .as_deref()
+            .intended_address()
             .unwrap_or("HOST:PORT")
             .to_owned();
         Arc::new(Server {

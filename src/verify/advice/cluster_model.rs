@@ -37,7 +37,11 @@ impl ClusterModel<'_> {
         let faulty = faulty_servers(report);
         // The forecast's capabilities include faults of the host, which must not lead to a
         // recovery.
-        let capabilities = Capabilities::new(nodes, &report.outlook.reach, &report.findings);
+        let capabilities = Capabilities::new(
+            nodes,
+            report.forecast().unreachable_members(),
+            &report.findings,
+        );
         let generated_terms: BTreeSet<Term> = nodes
             .iter()
             .filter(|node| node.is_freshly_generated())
@@ -113,7 +117,7 @@ impl ClusterModel<'_> {
 
     pub(super) fn reachable_unchecked_voter_ids(&self) -> Vec<String> {
         let mut ids = self.unchecked_voter_ids();
-        ids.retain(|id| self.report.outlook.capabilities.is_reachable(id));
+        ids.retain(|id| self.report.forecast().capabilities.is_reachable(id));
         ids
     }
 
@@ -169,5 +173,5 @@ fn most_reliable_members(intact: &[&Node], report: &Report) -> Arc<Configuration
 
 /// Returns whether a leader would reach itself at some member's address, and step down.
 pub(super) fn deposes_leaders(unreachable: &[UnreachableMember]) -> bool {
-    unreachable.iter().any(|member| member.is_own)
+    unreachable.iter().any(|member| member.is_loopback())
 }

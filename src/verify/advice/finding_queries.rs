@@ -73,7 +73,7 @@ pub(super) enum HeadProblem {
 }
 
 pub(super) fn head_problem(report: &Report) -> Option<HeadProblem> {
-    match &report.outlook.sequence {
+    match &report.forecast().sequence {
         Sequence::Apart { head, clients }
             if clients
                 .iter()

@@ -1,4 +1,4 @@
-//! Combines the advice with everything else that has to be done for the cluster to work.
+//! Finds the repairs that an advice depends on, and the errors that it leaves unresolved.
 //!
 //! An [`Advice`] repairs the Raft state, and assumes that the hosts, the release and the execution
 //! clients are in order. The prerequisites make that true.
@@ -8,20 +8,7 @@ use std::collections::BTreeSet;
 use super::Advice;
 use super::cluster_model::ClusterModel;
 use super::finding_queries::{HeadProblem, has_error};
-use super::lossless::find_lossless_repair;
 use crate::report::{Category, Finding, FindingId, Severity};
-use crate::verify::Report;
-
-/// An advice, with what has to be done before and after it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Remediation {
-    /// Repairs outside the Raft state that the advice depends on.
-    pub prerequisites: Vec<Prerequisite>,
-    /// The repair of the Raft state.
-    pub advice: Advice,
-    /// Codes of the errors that neither of them addresses.
-    pub unresolved: Vec<&'static str>,
-}
 
 /// A repair outside the members' Raft state. None of them loses data.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,30 +26,9 @@ pub(crate) enum Prerequisite {
     CatchUpClients { head: u64 },
 }
 
-/// Returns what has to be done about all findings together.
-pub(crate) fn remediate(report: &Report) -> Remediation {
-    if let Some(advice) = find_lossless_repair(report) {
-        return Remediation {
-            prerequisites: Vec::new(),
-            advice,
-            unresolved: Vec::new(),
-        };
-    }
-    let cluster = ClusterModel::new(report);
-    let remedy = cluster.choose_remedy();
-    let advice = cluster
-        .special_case_advice(remedy)
-        .unwrap_or_else(|| cluster.build_advice(remedy));
-    Remediation {
-        prerequisites: cluster.prerequisites(&advice),
-        unresolved: cluster.unresolved_errors(&advice),
-        advice,
-    }
-}
-
 impl ClusterModel<'_> {
     /// Returns the repairs outside the Raft state that `advice` depends on.
-    fn prerequisites(&self, advice: &Advice) -> Vec<Prerequisite> {
+    pub(super) fn prerequisites(&self, advice: &Advice) -> Vec<Prerequisite> {
         let mut prerequisites = Vec::new();
         if has_error(self.report, FindingId::VolumeFullOrReadOnly) {
             prerequisites.push(Prerequisite::FixVolume);
@@ -75,7 +41,7 @@ impl ClusterModel<'_> {
         {
             prerequisites.push(Prerequisite::ChangeRelease { readers });
         }
-        if let Some(head) = self.report.outlook.sequence.head()
+        if let Some(head) = self.report.forecast().sequence.head()
             && self.head_problem == Some(HeadProblem::ClientsLag)
             && !matches!(advice, Advice::GiveHead { .. })
         {
@@ -97,7 +63,7 @@ impl ClusterModel<'_> {
     }
 
     /// Returns the sorted codes of the errors that remain if `advice` re-adds the faulty servers.
-    fn unresolved_errors(&self, advice: &Advice) -> Vec<&'static str> {
+    pub(super) fn unresolved_errors(&self, advice: &Advice) -> Vec<&'static str> {
         if !matches!(
             advice,
             Advice::AddAgain { .. }

@@ -233,7 +233,7 @@ impl ClusterModel<'_> {
 
     /// Returns the advice for a membership change that cost the quorum, if nothing else is wrong.
     fn resolve_pending_change(&self, remedy: Remedy) -> Option<Advice> {
-        let forecast = &self.report.outlook;
+        let forecast = self.report.forecast();
         let change = forecast.pending_change.as_ref()?;
         let changed_id = &change.server.id;
         let mut awaited = self.reachable_unchecked_voter_ids();
@@ -242,7 +242,10 @@ impl ClusterModel<'_> {
             // With another voter that may be running, the leader can correct the address instead.
             Remedy::ChangeAddresses => {
                 awaited.is_empty()
-                    && forecast.reach.iter().all(|member| member.id == *changed_id)
+                    && forecast
+                        .unreachable_members()
+                        .iter()
+                        .all(|member| member.id == *changed_id)
                     && !has_error(self.report, FindingId::QuorumNotPresent)
             }
             Remedy::Regenerate | Remedy::AlignHead | Remedy::Rejoin | Remedy::Recover => false,

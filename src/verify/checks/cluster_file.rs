@@ -14,12 +14,12 @@ pub(crate) fn check(
     servers: &ServerDirs,
     nodes: &[Node],
     winners: Option<&[String]>,
-    findings: &mut Vec<Finding>,
-) -> Result<(), Error> {
+) -> Result<Vec<Finding>, Error> {
     let mut parsed = read_cluster_file(&path.join(CLUSTER_FILE))?;
     if parsed.is_none() && servers.is_single_server() {
         parsed = read_cluster_file(&servers.root().join(CLUSTER_FILE))?;
     }
+    let mut findings = Vec::new();
     match parsed {
         None => {}
         Some(Err(reason)) => {
@@ -39,12 +39,12 @@ pub(crate) fn check(
             );
         }
         Some(Ok(file)) => {
-            check_initial_members(&file, nodes, findings);
+            findings.extend(check_initial_members(&file, nodes));
             findings
                 .extend(winners.and_then(|winners| check_initial_leader(&file, nodes, winners)));
         }
     }
-    Ok(())
+    Ok(findings)
 }
 
 /// Returns whether a server comes from a recovery that `file` does not describe. Each recovery
@@ -62,11 +62,12 @@ fn predates_recovery(file: &ClusterFile, nodes: &[Node]) -> bool {
 
 /// Reports servers whose first configuration differs from the members in `file`. One command wrote
 /// both, and a committed entry never changes.
-fn check_initial_members(file: &ClusterFile, nodes: &[Node], findings: &mut Vec<Finding>) {
+fn check_initial_members(file: &ClusterFile, nodes: &[Node]) -> Vec<Finding> {
     let expected = Configuration {
         servers: file.servers.clone(),
     };
     let first_index = file.first_index();
+    let mut findings = Vec::new();
     for node in nodes {
         if let Some(entry) = &node.log.first_configuration
             && entry.index == first_index
@@ -85,6 +86,7 @@ fn check_initial_members(file: &ClusterFile, nodes: &[Node], findings: &mut Vec<
             );
         }
     }
+    findings
 }
 
 /// Reports unused state on which a server other than the initial leader can win the first election.

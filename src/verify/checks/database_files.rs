@@ -1,8 +1,7 @@
-//! Checks the files in a server's directory: oversized databases, databases that were copied as
-//! text, and an unused `peers.json`.
+//! Checks for database files that are oversized, or that were copied as text.
 
 use super::text_copies;
-use crate::report::{Finding, FindingId};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::{Node, Store, is_corruption};
 use crate::verify::node_queries::databases;
 
@@ -10,21 +9,21 @@ use crate::verify::node_queries::databases;
 const MAX_UNUSED_LEN: u64 = 1 << 30;
 /// From this length on, Linux or bbolt refuses to map a file. (bbolt internal/common maxMapSize)
 const UNMAPPABLE_LEN: u64 = 90 << 40;
-/// The file with which other users of hashicorp/raft recover a cluster.
-const PEERS_FILE: &str = "peers.json";
 
-/// Returns the findings about the files of all `nodes`.
-pub(crate) fn check(nodes: &[Node]) -> Vec<Finding> {
+/// Returns the findings about the server's two database files.
+pub(crate) fn check(node: &Node) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for node in nodes {
-        for (name, store) in databases(node) {
-            if let Some(finding) = check_database(node, name, store) {
-                findings.push(finding.in_node(&node.id).in_file(name));
-            }
+    for (name, store) in databases(node) {
+        if let Some(finding) = check_database(node, name, store) {
+            findings.push(finding.in_node(&node.id).in_file(name));
         }
-        findings.extend(check_peers_file(node));
     }
     findings
+}
+
+/// Returns whether `finding` reports a file that bbolt cannot map, so that its server cannot start.
+pub(crate) fn is_unmappable_file(finding: &Finding) -> bool {
+    finding.is(FindingId::FileTooLong) && finding.severity == Severity::Error
 }
 
 /// Reports a database that is oversized, or that is corrupt because it was treated as text.
@@ -40,21 +39,6 @@ fn check_database(node: &Node, name: &str, store: &Store) -> Option<Finding> {
         return None;
     }
     text_copies::check(&node.path.join(name))
-}
-
-fn check_peers_file(node: &Node) -> Option<Finding> {
-    if !node.path.join(PEERS_FILE).is_file() {
-        return None;
-    }
-    let message = "unlike Consul, Nomad and Vault, op-conductor ignores this file, so it does not change the cluster's \
-         members";
-    let hint = "delete the file. To recover from a lost quorum, use `recover plan`";
-    Some(
-        Finding::note(FindingId::UnusedPeersFile, message)
-            .in_file(PEERS_FILE)
-            .hint(hint)
-            .in_node(&node.id),
-    )
 }
 
 /// Reports a file that is too large to be mapped, or much larger than the database in it.
@@ -89,7 +73,6 @@ fn check_file_len(store: &Store) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::Severity;
 
     /// Returns the severity of the finding about a 64 KiB database in a file of `file_len` bytes.
     fn severity_for_len(file_len: u64) -> Option<Severity> {

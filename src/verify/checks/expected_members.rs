@@ -55,7 +55,7 @@ fn find_differences(actual: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<F
     for server in expected {
         let Server { id, address, .. } = server.as_ref();
         if let Some(member) = members_by_id.get(id.as_str()) {
-            compare_member(member, server, &mut findings);
+            findings.extend(compare_member(member, server));
         } else {
             let message = format!(
                 "server {id} ({address}) is an expected member, but is missing from the configuration at index {}",
@@ -81,12 +81,13 @@ fn find_differences(actual: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<F
 }
 
 /// Reports a member whose address or suffrage is not the expected one.
-fn compare_member(actual: &Server, expected: &Server, findings: &mut Vec<Finding>) {
+fn compare_member(actual: &Server, expected: &Server) -> Vec<Finding> {
     let Server {
         id,
         address,
         suffrage,
     } = expected;
+    let mut findings = Vec::new();
     if actual.address != *address
         && canonical_address(&actual.address) != canonical_address(address)
     {
@@ -103,6 +104,7 @@ fn compare_member(actual: &Server, expected: &Server, findings: &mut Vec<Finding
         );
         findings.push(mismatch_error(FindingId::UnexpectedSuffrage, message));
     }
+    findings
 }
 
 fn mismatch_error(id: FindingId, message: String) -> Finding {

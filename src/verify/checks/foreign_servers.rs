@@ -7,7 +7,7 @@ use crate::cluster::have_common_member;
 use crate::raft::{Configuration, ConfigurationAt, Index, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::{Error, Node};
-use crate::verify::history::{LogHistory, ServerLog, find_server_log, server_logs};
+use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::node_queries::{is_about_server, last_log_id, newest_snapshot};
 
 /// A configuration as one server has stored it.
@@ -55,14 +55,9 @@ struct MemberGroup<'a> {
 ///
 /// All servers of a cluster start with the same first entry, and a committed entry never changes.
 /// Running `raft.RecoverCluster` with a different peers.json on two servers also violates this.
-pub(crate) fn check_committed_configurations(
-    nodes: &[Node],
-    histories: &[LogHistory],
-    findings: &mut Vec<Finding>,
-) {
-    let mut stored: Vec<StoredConfiguration<'_>> = server_logs(nodes, histories)
-        .flat_map(committed_configurations)
-        .collect();
+pub(crate) fn check_committed_configurations(logs: ServerLogs<'_>) -> Vec<Finding> {
+    let mut stored: Vec<StoredConfiguration<'_>> =
+        logs.iter().flat_map(committed_configurations).collect();
     stored.sort_by_key(|configuration| configuration.index);
     // A server counts once, even if it has the configuration in both its log and its snapshot.
     stored.dedup_by(|left, right| {
@@ -71,9 +66,11 @@ pub(crate) fn check_committed_configurations(
             && have_same_members(left.members, right.members)
     });
 
+    let mut findings = Vec::new();
     for same_index in stored.chunk_by(|left, right| left.index == right.index) {
-        findings.extend(compare_at_same_index(same_index, nodes, histories));
+        findings.extend(compare_at_same_index(same_index, logs));
     }
+    findings
 }
 
 /// Returns the configurations of a server that cannot be overwritten: that of its newest snapshot,
@@ -103,15 +100,11 @@ fn committed_configurations(log: ServerLog<'_>) -> Vec<StoredConfiguration<'_>> 
 }
 
 /// Returns one error for each server whose configuration in `stored` differs from the majority's.
-fn compare_at_same_index(
-    stored: &[StoredConfiguration<'_>],
-    nodes: &[Node],
-    histories: &[LogHistory],
-) -> Vec<Finding> {
+fn compare_at_same_index(stored: &[StoredConfiguration<'_>], logs: ServerLogs<'_>) -> Vec<Finding> {
     let Some(reference) = majority_configuration(&group_by_members(stored)) else {
         return Vec::new();
     };
-    let reference_log = find_server_log(nodes, histories, &reference.node.id);
+    let reference_log = logs.find(&reference.node.id);
 
     let mut findings: Vec<Finding> = Vec::new();
     for own in stored
@@ -124,7 +117,8 @@ fn compare_at_same_index(
             continue;
         }
         // The difference is harmless if one server joined the other's cluster afterwards.
-        let join_index = find_server_log(nodes, histories, id)
+        let join_index = logs
+            .find(id)
             .zip(reference_log)
             .and_then(|(log, other)| log.join_index(other));
         if join_index > Some(own.index) {
@@ -152,10 +146,7 @@ fn compare_at_same_index(
 ///
 /// All members can legitimately be replaced while a server is down, or by a recovery. Recovered
 /// servers are therefore exempt, and so are servers whose log is consistent with the majority's.
-pub(crate) fn check_disjoint_members(
-    logs: ScannedLogs<'_>,
-    findings: &mut Vec<Finding>,
-) -> Result<(), Error> {
+pub(crate) fn check_disjoint_members(logs: ScannedLogs<'_>) -> Result<Vec<Finding>, Error> {
     let entries: Vec<(&Node, ConfigurationAt)> = logs
         .nodes
         .iter()
@@ -169,9 +160,10 @@ pub(crate) fn check_disjoint_members(
         .collect();
     let groups = group_by_members(&stored);
     let Some(reference) = majority_configuration(&groups) else {
-        return Ok(());
+        return Ok(Vec::new());
     };
 
+    let mut findings = Vec::new();
     for MemberGroup { representative, .. } in groups {
         if have_common_member(representative.members, reference.members)
             || is_one_log_prefix_of_other(representative.node, reference.node, logs)?
@@ -197,7 +189,7 @@ pub(crate) fn check_disjoint_members(
             );
         }
     }
-    Ok(())
+    Ok(findings)
 }
 
 /// Returns whether the newer log has the last entry of the older one, and no entries conflict.

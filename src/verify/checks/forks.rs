@@ -11,7 +11,7 @@ use crate::raft::{Configuration, Index, LogType, Server, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::Entries;
-use crate::verify::history::{LogHistory, ServerLog, server_logs};
+use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::log_reread::{ConsecutiveBlocks, map_entries};
 use crate::verify::node_queries::{
     current_term, is_voter, last_index, last_term, members_of, most_up_to_date, newest_snapshot,
@@ -26,16 +26,13 @@ const LAST_BLOCK_SEARCH_LEN: u64 = 1000;
 /// By the Leader Completeness property, every later leader has each committed entry, so no leader
 /// of this cluster can have sent that state. (Raft paper, section 5.4.3) A server that was merely
 /// rolled back is not reported, because all that it has is also in the newer logs.
-pub(crate) fn check_forked_logs(
-    nodes: &[Node],
-    histories: &[LogHistory],
-    findings: &mut Vec<Finding>,
-) {
-    let logs: Vec<ServerLog<'_>> = server_logs(nodes, histories).collect();
+pub(crate) fn check_forked_logs(logs: ServerLogs<'_>) -> Vec<Finding> {
+    let logs: Vec<ServerLog<'_>> = logs.iter().collect();
     let Some(committed) = CommittedEntry::find_latest(&logs) else {
-        return;
+        return Vec::new();
     };
     let CommittedEntry { index, term, .. } = committed;
+    let mut findings = Vec::new();
     for log in logs {
         // A snapshot that covers the entry counts even if the log before it is gone.
         if !log.node.has_been_used()
@@ -60,6 +57,7 @@ pub(crate) fn check_forked_logs(
                 .at_index(index.0),
         );
     }
+    findings
 }
 
 /// An entry that a quorum stored during the term in which it was appended, which commits it.

@@ -13,15 +13,12 @@ use crate::verify::node_queries::{newest_snapshot, unsafe_head};
 
 /// Reports servers that have entries but no unsafe head, and payloads that `release` cannot decode.
 /// op-conductor starts sequencing only on a stored block.
-pub(crate) fn check_payloads(
-    nodes: &[Node],
-    release: Option<Release>,
-    findings: &mut Vec<Finding>,
-) {
+pub(crate) fn check_payloads(nodes: &[Node], release: Option<Release>) -> Vec<Finding> {
     let headless: Vec<&Node> = nodes
         .iter()
         .filter(|node| node.known_log().is_some_and(|log| log.count > 0) && node.head.is_none())
         .collect();
+    let mut findings = Vec::new();
     if headless.len() == nodes.len() && !headless.is_empty() {
         findings.push(no_unsafe_head_warning(&headless, nodes));
     } else {
@@ -32,14 +29,16 @@ pub(crate) fn check_payloads(
 
     if let Some(release) = release {
         for node in nodes {
-            check_payload_versions(node, release, findings);
+            findings.extend(check_payload_versions(node, release));
         }
     }
+    findings
 }
 
 /// Reports the payload versions in the log and in the newest snapshot that `release` cannot decode.
-fn check_payload_versions(node: &Node, release: Release, findings: &mut Vec<Finding>) {
+fn check_payload_versions(node: &Node, release: Release) -> Vec<Finding> {
     let tag = release.name;
+    let mut findings = Vec::new();
     for &version in &node.payload_versions {
         if !release.can_read(version) {
             let message = format!(
@@ -57,6 +56,14 @@ fn check_payload_versions(node: &Node, release: Release, findings: &mut Vec<Find
         );
         findings.push(unsupported_version_error(node, version, message).in_file(SNAPSHOTS_DIR));
     }
+    findings
+}
+
+/// Returns whether `finding` reports a snapshot that the release cannot decode. Unlike a payload in
+/// the log, a snapshot is decoded at startup, so its server cannot start.
+pub(crate) fn is_undecodable_snapshot(finding: &Finding) -> bool {
+    finding.is(FindingId::PayloadUnreadableByRelease)
+        && finding.place.file.as_deref() == Some(SNAPSHOTS_DIR)
 }
 
 fn unsupported_version_error(node: &Node, version: Version, message: String) -> Finding {
@@ -96,7 +103,7 @@ fn no_unsafe_head_warning(headless: &[&Node], nodes: &[Node]) -> Finding {
 
 /// Reports servers whose unsafe head has the same number as another server's, but another hash.
 /// A chain has one block at each height, so at most one of the two was committed.
-pub(crate) fn check_conflicting_heads(nodes: &[Node], findings: &mut Vec<Finding>) {
+pub(crate) fn check_conflicting_heads(nodes: &[Node]) -> Vec<Finding> {
     let mut by_number: BTreeMap<u64, Vec<(&Node, [u8; 32])>> = BTreeMap::new();
     for node in nodes {
         if let Some(head) = unsafe_head(node) {
@@ -106,6 +113,7 @@ pub(crate) fn check_conflicting_heads(nodes: &[Node], findings: &mut Vec<Finding
                 .push((node, head.hash.0));
         }
     }
+    let mut findings = Vec::new();
     for (number, hashes) in by_number {
         let Some(position) = reference_position(&hashes) else {
             continue;
@@ -122,11 +130,12 @@ pub(crate) fn check_conflicting_heads(nodes: &[Node], findings: &mut Vec<Finding
             findings.push(Finding::warning(FindingId::HeadsConflict, message).in_node(&node.id));
         }
     }
+    findings
 }
 
 /// Reports snapshots that differ from other servers' snapshots of the same entry. All servers apply
 /// the same entries in the same order, so their states at one index must be equal.
-pub(crate) fn check_conflicting_snapshots(nodes: &[Node], findings: &mut Vec<Finding>) {
+pub(crate) fn check_conflicting_snapshots(nodes: &[Node]) -> Vec<Finding> {
     let mut by_entry: BTreeMap<(Index, Term), Vec<(&Node, &SnapshotMeta)>> = BTreeMap::new();
     for node in nodes {
         for snapshot in &node.snapshots.listed {
@@ -136,6 +145,7 @@ pub(crate) fn check_conflicting_snapshots(nodes: &[Node], findings: &mut Vec<Fin
                 .push((node, snapshot));
         }
     }
+    let mut findings = Vec::new();
     for ((index, term), snapshots) in by_entry {
         let checksums: Vec<(&Node, &[u8])> = snapshots
             .iter()
@@ -164,4 +174,5 @@ pub(crate) fn check_conflicting_snapshots(nodes: &[Node], findings: &mut Vec<Fin
             );
         }
     }
+    findings
 }

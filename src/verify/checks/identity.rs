@@ -16,8 +16,9 @@ use crate::verify::vote_records::stored_vote;
 
 /// Reports each directory that holds another server's files, or a copy of them. A server that
 /// starts on such a directory has lost its own votes.
-pub(crate) fn check_copied_directories(nodes: &[Node], findings: &mut Vec<Finding>) {
+pub(crate) fn check_copied_directories(nodes: &[Node]) -> Vec<Finding> {
     let mut earlier: Vec<Fingerprint<'_>> = Vec::new();
+    let mut findings = Vec::new();
     for node in nodes {
         if let Some(id) = generated_for_other_server(node) {
             let message =
@@ -35,6 +36,7 @@ pub(crate) fn check_copied_directories(nodes: &[Node], findings: &mut Vec<Findin
         }
         earlier.push(fingerprint);
     }
+    findings
 }
 
 /// Returns the id of the voter that a plan wrote this state for, if the directory is named after
@@ -153,11 +155,7 @@ impl<'a> Fingerprint<'a> {
 ///
 /// Such a directory is named after no member. Either its name resembles a member's id, or the only
 /// other directory is a member's.
-pub(crate) fn check_server_ids(
-    nodes: &[Node],
-    members: &Configuration,
-    findings: &mut Vec<Finding>,
-) {
+pub(crate) fn check_server_ids(nodes: &[Node], members: &Configuration) -> Vec<Finding> {
     let members_with_state: Vec<&Node> = nodes
         .iter()
         .filter(|node| members.server(&node.id).is_some() && !node.is_empty())
@@ -166,6 +164,7 @@ pub(crate) fn check_server_ids(
         [only] if nodes.len() == 2 => Some(only),
         _ => None,
     };
+    let mut findings = Vec::new();
     for node in nodes
         .iter()
         .filter(|node| members.server(&node.id).is_none() && node.is_empty())
@@ -192,6 +191,7 @@ pub(crate) fn check_server_ids(
                 .hint(hint),
         );
     }
+    findings
 }
 
 /// Returns `id` in lower case, without punctuation and spaces.

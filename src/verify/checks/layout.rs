@@ -13,15 +13,12 @@ use crate::report::{Finding, FindingId};
 use crate::state::{Node, ServerDirs, has_state, is_empty_dir};
 
 /// Reports Raft files that are one level too high or too low for op-conductor to find them.
-pub(crate) fn check_misplaced_state(
-    path: &Path,
-    servers: &ServerDirs,
-    findings: &mut Vec<Finding>,
-) {
-    findings.extend(stray_files_warning(&servers.stray_files()));
+pub(crate) fn check_misplaced_state(path: &Path, servers: &ServerDirs) -> Vec<Finding> {
+    let mut findings = Vec::from_iter(stray_files_warning(&servers.stray_files()));
     for id in nested_server_ids(path, servers) {
         findings.push(nested_directory_warning(&id));
     }
+    findings
 }
 
 /// Returns the ids of the servers that have state in a nested directory such as `n1/n1`.
@@ -101,37 +98,27 @@ fn visible_names(path: &Path) -> Vec<String> {
 }
 
 /// Reports members whose path exists beside `servers` but has no state, as when a volume is not
-/// mounted. The error replaces the note in `findings` that the member was not checked.
+/// mounted.
 ///
 /// Non-members are not reported, because a new server is empty until the leader sends it the log.
 pub(crate) fn check_unmounted_volumes(
     servers: &ServerDirs,
     nodes: &[Node],
     members: &Configuration,
-    findings: &mut Vec<Finding>,
-) {
+) -> Vec<Finding> {
     if servers.is_single_server() {
-        return;
+        return Vec::new();
     }
     let checked_ids: HashSet<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
     let mut errors = Vec::new();
-    for member in members
-        .servers
-        .iter()
-        .filter(|member| !checked_ids.contains(member.id.as_str()))
-    {
-        if let Some(error) = missing_state_error(&servers.root().join(&member.id)) {
+    for member in &members.servers {
+        if !checked_ids.contains(member.id.as_str())
+            && let Some(error) = missing_state_error(&servers.root().join(&member.id))
+        {
             errors.push(error.in_node(&member.id));
         }
     }
-
-    findings.retain(|finding| {
-        !finding.is(FindingId::MembersNotChecked)
-            || errors
-                .iter()
-                .all(|error| error.place.node != finding.place.node)
-    });
-    findings.extend(errors);
+    errors
 }
 
 /// Describes what is at a member's `path` in place of its state. Returns `None` if nothing is

@@ -6,7 +6,7 @@ use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::LOG_FILE;
 use crate::verify::forecast::election::{SplitBrain, find_split_brains};
-use crate::verify::history::{LogHistory, find_server_log, server_logs};
+use crate::verify::history::ServerLogs;
 use crate::verify::node_queries::{current_term, last_index, last_term, most_up_to_date};
 use crate::verify::vote_records::{PastLeader, past_leaders};
 
@@ -14,7 +14,8 @@ use crate::verify::vote_records::{PastLeader, past_leaders};
 ///
 /// A leader stores an entry before it replicates it, and its log cannot be truncated until it has
 /// seen a later term. (hashicorp/raft raft.go dispatchLogs)
-pub(crate) fn check_leader_entries(nodes: &[Node], findings: &mut Vec<Finding>) {
+pub(crate) fn check_leader_entries(nodes: &[Node]) -> Vec<Finding> {
+    let mut findings = Vec::new();
     for PastLeader {
         id,
         term,
@@ -46,13 +47,15 @@ pub(crate) fn check_leader_entries(nodes: &[Node], findings: &mut Vec<Finding>) 
                 .hint(hint),
         );
     }
+    findings
 }
 
 /// Reports servers that can be elected at the same time as the most up-to-date candidate.
 ///
 /// Raft changes one member at a time, so the quorums of any two candidates overlap. If they do not,
 /// the configurations were changed outside Raft.
-pub(crate) fn check_split_brain(nodes: &[Node], findings: &mut Vec<Finding>) {
+pub(crate) fn check_split_brain(nodes: &[Node]) -> Vec<Finding> {
+    let mut findings = Vec::new();
     for SplitBrain { rival, newest } in find_split_brains(nodes) {
         let message = format!(
             "the servers form two clusters that can each elect a leader. This server can win with the votes of {} \
@@ -69,6 +72,7 @@ pub(crate) fn check_split_brain(nodes: &[Node], findings: &mut Vec<Finding>) {
                 .at_index(rival.configuration_index.0),
         );
     }
+    findings
 }
 
 /// Reports servers whose compacted log diverges from the most up-to-date log at its first entry.
@@ -77,20 +81,15 @@ pub(crate) fn check_split_brain(nodes: &[Node], findings: &mut Vec<Finding>) {
 /// its log and not in its snapshot, so it rejects every attempt. The leader would send a snapshot
 /// only if it had compacted that entry too. (hashicorp/raft raft.go appendEntries, replication.go
 /// setupAppendEntries)
-pub(crate) fn check_unrepairable_logs(
-    nodes: &[Node],
-    histories: &[LogHistory],
-    findings: &mut Vec<Finding>,
-) {
-    let Some(newest) =
-        most_up_to_date(nodes).and_then(|node| find_server_log(nodes, histories, &node.id))
-    else {
-        return;
+pub(crate) fn check_unrepairable_logs(logs: ServerLogs<'_>) -> Vec<Finding> {
+    let Some(newest) = most_up_to_date(logs.nodes()).and_then(|node| logs.find(&node.id)) else {
+        return Vec::new();
     };
     let Some(newest_start) = first_index(newest.node) else {
-        return;
+        return Vec::new();
     };
-    for log in server_logs(nodes, histories).filter(|log| log.id() != newest.id()) {
+    let mut findings = Vec::new();
+    for log in logs.iter().filter(|log| log.id() != newest.id()) {
         let Some(start) = first_index(log.node) else {
             continue;
         };
@@ -110,6 +109,7 @@ pub(crate) fn check_unrepairable_logs(
             );
         }
     }
+    findings
 }
 
 /// Returns the index of the first entry, if the log is readable and not empty.

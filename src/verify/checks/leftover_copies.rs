@@ -3,7 +3,7 @@
 use crate::durable::parent;
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
-use crate::verify::history::{LogHistory, ServerLog, find_server_log};
+use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::node_queries::{is_checked, last_index, most_up_to_date};
 
 /// A sequencer builds a block only after its parent is committed, so a server that is this many
@@ -13,12 +13,12 @@ const MIN_BLOCKS_BEHIND: u64 = 2;
 /// Reports the directories beside the newest server, if all of them look like leftovers of a clone.
 ///
 /// The storage directory then holds one live server, and the others run on their own hosts.
-/// `histories` has one element for each of `nodes`.
-pub(crate) fn check(nodes: &[Node], histories: &[LogHistory]) -> Vec<Finding> {
+pub(crate) fn check(logs: ServerLogs<'_>) -> Vec<Finding> {
+    let nodes = logs.nodes();
     let Some(newest) = most_up_to_date(nodes) else {
         return Vec::new();
     };
-    let Some(newest_log) = find_server_log(nodes, histories, &newest.id) else {
+    let Some(newest_log) = logs.find(&newest.id) else {
         return Vec::new();
     };
     let members = newest

@@ -101,7 +101,8 @@ pub(crate) struct LogMismatch {
 }
 
 /// Reports each violation of the Log Matching property.
-pub(crate) fn check(logs: ScannedLogs<'_>, findings: &mut Vec<Finding>) -> Result<(), Error> {
+pub(crate) fn check(logs: ScannedLogs<'_>) -> Result<Vec<Finding>, Error> {
+    let mut findings = Vec::new();
     for mismatch in find_mismatches(logs)? {
         let message = format!(
             "the log diverges from the log of server {} at this entry of term {}, or at the entry before it. Raft will not detect \
@@ -115,7 +116,7 @@ pub(crate) fn check(logs: ScannedLogs<'_>, findings: &mut Vec<Finding>) -> Resul
                 .at_index(mismatch.index.0),
         );
     }
-    Ok(())
+    Ok(findings)
 }
 
 /// Returns the violations of the Log Matching property, at most one for each server and entry.

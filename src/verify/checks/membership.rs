@@ -6,7 +6,7 @@ use super::wording::describe_member_difference;
 use crate::raft::{Configuration, ConfigurationAt, Server, Suffrage};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
-use crate::verify::history::{LogHistory, server_logs};
+use crate::verify::history::ServerLogs;
 use crate::verify::node_queries::{current_configuration, is_voter, newest_snapshot};
 
 /// Warns about an even number of voters. The last voter raises the quorum, but not the fault
@@ -26,19 +26,19 @@ pub(crate) fn check_voter_count(members: &Configuration) -> Option<Finding> {
 /// Reports servers that missed a membership change that removed, demoted or moved them.
 ///
 /// A server acts on the last configuration in its own log, whatever the cluster has decided since.
-pub(crate) fn check_outdated(
-    nodes: &[Node],
-    histories: &[LogHistory],
-    findings: &mut Vec<Finding>,
-) {
-    let readable = nodes.iter().filter(|node| node.known_log().is_some());
+pub(crate) fn check_outdated(logs: ServerLogs<'_>) -> Vec<Finding> {
+    let readable = logs
+        .nodes()
+        .iter()
+        .filter(|node| node.known_log().is_some());
     // The most up-to-date log decides, not the highest configuration index. A partitioned leader
     // may have appended a configuration that the next leader has overwritten.
     let Some(current) = current_configuration(readable.clone()) else {
-        return;
+        return Vec::new();
     };
-    let is_committed = is_on_quorum(&current, nodes, histories);
+    let is_committed = is_on_quorum(&current, logs);
 
+    let mut findings = Vec::new();
     for node in readable.filter(|node| !node.is_recovered()) {
         let Some(own) = node.latest_configuration() else {
             continue;
@@ -67,6 +67,7 @@ pub(crate) fn check_outdated(
             findings.push(finding.in_node(&node.id).at_index(current.index.0));
         }
     }
+    findings
 }
 
 /// Returns the error for a snapshot that covers the `current` configuration's index, but has the
@@ -109,9 +110,9 @@ fn sorted_members(members: &Configuration) -> Vec<Arc<Server>> {
 }
 
 /// Returns whether a quorum of the configuration's own voters has stored it.
-fn is_on_quorum(entry: &ConfigurationAt, nodes: &[Node], histories: &[LogHistory]) -> bool {
+fn is_on_quorum(entry: &ConfigurationAt, logs: ServerLogs<'_>) -> bool {
     let members = &entry.configuration;
-    let holders = server_logs(nodes, histories).filter(|log| {
+    let holders = logs.iter().filter(|log| {
         log.has_entry(entry.index, entry.term)
             || log
                 .node

@@ -14,29 +14,27 @@ use crate::verify::node_queries::{
 const MAX_NAMED_MEMBERS: usize = 100;
 
 /// Adds a note for each member that is not among `checked_ids`.
-pub(crate) fn check_unchecked_members(
-    nodes: &[Node],
-    checked_ids: &HashSet<&str>,
-    findings: &mut Vec<Finding>,
-) {
+pub(crate) fn check_unchecked_members(nodes: &[Node], checked_ids: &HashSet<&str>) -> Vec<Finding> {
     let members = members_of(nodes);
     let mut unchecked = members
         .servers
         .iter()
         .filter(|server| !checked_ids.contains(server.id.as_str()));
+    let mut findings = Vec::new();
     for server in unchecked.by_ref().take(MAX_NAMED_MEMBERS) {
         let message = "this member was not checked because its directory was not found";
         findings.push(Finding::note(FindingId::MembersNotChecked, message).in_node(&server.id));
     }
 
     let message = match unchecked.count() {
-        0 => return,
+        0 => return findings,
         1 => "1 more member was not checked because its directory was not found".to_owned(),
         count => format!(
             "{count} more members were not checked because their directories were not found"
         ),
     };
     findings.push(Finding::note(FindingId::MembersNotChecked, message));
+    findings
 }
 
 /// Reports that usable state was found for fewer than a quorum of the voters.

@@ -19,6 +19,7 @@ pub(super) mod leftover_copies;
 pub(super) mod log_matching;
 pub(super) mod membership;
 pub(super) mod missing_servers;
+pub(super) mod peers_file;
 pub(super) mod permissions;
 mod reference_server;
 pub(super) mod replaced_state;

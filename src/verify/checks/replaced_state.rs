@@ -19,12 +19,14 @@ const SHORT_SEARCH_LEN: u64 = 10;
 const LONG_SEARCH_LEN: u64 = 1_000;
 
 /// Reports those of `servers` whose unsafe head is missing, or older than in their replaced state.
-pub(crate) fn check(servers: &ServerDirs, nodes: &[Node], findings: &mut Vec<Finding>) {
+pub(crate) fn check(servers: &ServerDirs, nodes: &[Node]) -> Vec<Finding> {
+    let mut findings = Vec::new();
     for dir in servers.dirs() {
         if let Some(node) = nodes.iter().find(|node| node.path == dir.path()) {
             findings.extend(check_server(node));
         }
     }
+    findings
 }
 
 fn check_server(node: &Node) -> Option<Finding> {

@@ -16,7 +16,7 @@ use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::Entries;
-use crate::verify::history::{LogHistory, ServerLog, find_server_log, server_logs};
+use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::log_reread::{ConsecutiveBlocks, LoggedBlock, map_entries};
 use crate::verify::node_queries::{
     current_configuration, is_voter, last_index, last_log_id, most_up_to_date, newest_snapshot,
@@ -27,10 +27,9 @@ use crate::verify::node_queries::{
 /// hears from no quorum for that long. If it kept appending for longer, a quorum was running.
 const MAX_LEADER_LEASE: Duration = Duration::from_secs(10);
 
-/// The input of the check. `nodes` and `histories` are parallel.
-pub(crate) struct QuorumCheck<'a> {
-    pub nodes: &'a [Node],
-    pub histories: &'a [LogHistory],
+/// The servers that are checked for a rollback.
+pub(crate) struct RollbackCheck<'a> {
+    pub logs: ServerLogs<'a>,
     /// Whether the directories are copies, which may have been taken at different times.
     pub are_copies: bool,
 }
@@ -56,13 +55,13 @@ struct UnderReplicatedTail<'a> {
     lagging_voters: Vec<&'a str>,
 }
 
-impl<'a> QuorumCheck<'a> {
+impl<'a> RollbackCheck<'a> {
     /// Returns the first proof of a rollback or, if there is none, a warning about entries that
     /// fewer than a quorum have.
     pub(crate) fn run(&self) -> Option<QuorumViolation> {
-        let current = current_configuration(self.nodes)?;
+        let current = current_configuration(self.logs.nodes())?;
         let members = &current.configuration;
-        if !self.nodes.iter().any(Node::has_been_used) {
+        if !self.logs.nodes().iter().any(Node::has_been_used) {
             return None;
         }
 
@@ -82,14 +81,10 @@ impl<'a> QuorumCheck<'a> {
             });
         }
 
-        if usable_voters(self.nodes, members).len() < members.quorum() {
+        if usable_voters(self.logs.nodes(), members).len() < members.quorum() {
             return None;
         }
         self.check_log_tail(members)
-    }
-
-    fn logs(&self) -> impl Iterator<Item = ServerLog<'a>> {
-        server_logs(self.nodes, self.histories)
     }
 
     /// Checks that a majority has reached the term of the latest leader.
@@ -98,7 +93,8 @@ impl<'a> QuorumCheck<'a> {
     /// before it votes. (hashicorp/raft raft.go runCandidate, requestVote)
     fn check_election_term(&self) -> Option<Finding> {
         let (holder, (first_index, term)) = self
-            .logs()
+            .logs
+            .iter()
             .filter(|log| log.is_known())
             .filter_map(|log| Some((log, log.history.last_leader_start()?)))
             .max_by_key(|(_, (_, term))| *term)?;
@@ -132,7 +128,8 @@ impl<'a> QuorumCheck<'a> {
     /// (hashicorp/raft api.go RecoverCluster)
     fn check_snapshot_entry(&self) -> Option<Finding> {
         let (holder, snapshot) = self
-            .logs()
+            .logs
+            .iter()
             .filter(|log| !log.node.is_recovered())
             .filter_map(|log| Some((log, newest_snapshot(log.node)?)))
             .max_by_key(|(_, snapshot)| (snapshot.term, snapshot.index))?;
@@ -160,7 +157,8 @@ impl<'a> QuorumCheck<'a> {
     /// starts a change only after the previous configuration is committed.
     fn check_committed_configuration(&self) -> Option<Finding> {
         let (holder, change) = self
-            .logs()
+            .logs
+            .iter()
             .filter_map(|log| Some((log, log.last_membership_change()?)))
             .max_by_key(|(_, change)| change.latest.term)?;
         let ConfigurationAt {
@@ -182,7 +180,7 @@ impl<'a> QuorumCheck<'a> {
     /// before it replicates it. (hashicorp/raft raft.go dispatchLogs)
     fn check_nonvoter_entry(&self, current: &ConfigurationAt) -> Option<Finding> {
         let members = &current.configuration;
-        let holder = self.logs().max_by_key(|log| last_log_id(log.node))?;
+        let holder = self.logs.iter().max_by_key(|log| last_log_id(log.node))?;
         // A former voter may have been the leader, and may have appended more than it replicated.
         let was_ever_voter = is_voter(members, holder.id())
             || holder
@@ -211,7 +209,7 @@ impl<'a> QuorumCheck<'a> {
     /// Checks that a majority has the parent of the newest block. A sequencer builds a block only
     /// after its parent is committed.
     fn check_committed_blocks(&self, members: &Configuration) -> Option<Finding> {
-        let holder = self.logs().max_by_key(|log| last_log_id(log.node))?;
+        let holder = self.logs.iter().max_by_key(|log| last_log_id(log.node))?;
         let tail = self.under_replicated_tail(members, holder.node)?;
         // A short tail may consist of the blocks that were built while running servers were being
         // copied, even if those copies have been restored since.
@@ -251,7 +249,12 @@ impl<'a> QuorumCheck<'a> {
     /// (hashicorp/raft raft.go appendEntries, checkLeaderLease)
     fn check_log_tail(&self, members: &Configuration) -> Option<QuorumViolation> {
         // Entries that only nonvoters have were never committed, and nonvoters cannot be elected.
-        let holder = most_up_to_date(self.nodes.iter().filter(|node| is_voter(members, &node.id)))?;
+        let holder = most_up_to_date(
+            self.logs
+                .nodes()
+                .iter()
+                .filter(|node| is_voter(members, &node.id)),
+        )?;
         holder.known_log()?;
         let UnderReplicatedTail {
             first_index: first,
@@ -297,15 +300,13 @@ impl<'a> QuorumCheck<'a> {
         members: &Configuration,
         holder: &Node,
     ) -> Option<UnderReplicatedTail<'a>> {
-        let holder_log = find_server_log(self.nodes, self.histories, &holder.id)?;
+        let holder_log = self.logs.find(&holder.id)?;
         let last = last_index(holder);
 
         let mut match_indexes = Vec::new();
         let mut lagging_voters = Vec::new();
         for voter in members.voters() {
-            let Some(log) =
-                find_server_log(self.nodes, self.histories, &voter.id).filter(|log| log.is_known())
-            else {
+            let Some(log) = self.logs.find(&voter.id).filter(|log| log.is_known()) else {
                 match_indexes.push(Index(0));
                 continue;
             };
@@ -348,7 +349,8 @@ impl<'a> QuorumCheck<'a> {
         predicate: impl Fn(ServerLog<'_>) -> bool,
     ) -> Vec<&'a str> {
         let voters: BTreeSet<&str> = members.voters().map(|voter| voter.id.as_str()).collect();
-        self.logs()
+        self.logs
+            .iter()
             .filter(|log| voters.contains(log.id()) && predicate(*log))
             .map(ServerLog::id)
             .collect()

@@ -8,7 +8,7 @@ use crate::raft::{Index, SnapshotMeta};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::verify::history::{LogHistory, ServerLog, server_logs};
+use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::log_reread::read_blocks;
 use crate::verify::node_queries::{has_own_finding, newest_snapshot};
 
@@ -20,8 +20,9 @@ const MIN_SNAPSHOT_TIME_MS: i64 = 1_000_000_000_000;
 const MAX_COMPARED_LOGS: usize = 5;
 
 /// Compares each server's newest snapshot with its own log and with the other servers' logs.
-pub(crate) fn check(nodes: &[Node], histories: &[LogHistory], findings: &mut Vec<Finding>) {
-    let logs: Vec<ServerLog<'_>> = server_logs(nodes, histories).collect();
+pub(crate) fn check(logs: ServerLogs<'_>) -> Vec<Finding> {
+    let logs: Vec<ServerLog<'_>> = logs.iter().collect();
+    let mut findings = Vec::new();
     for &log in &logs {
         let Some(snapshot) = newest_snapshot(log.node) else {
             continue;
@@ -46,6 +47,7 @@ pub(crate) fn check(nodes: &[Node], histories: &[LogHistory], findings: &mut Vec
             );
         }
     }
+    findings
 }
 
 /// Returns the Unix time at which a server took the snapshot, or `None` if a plan wrote it.

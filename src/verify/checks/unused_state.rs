@@ -13,13 +13,14 @@ use crate::verify::node_queries::{
 use crate::verify::vote_records::cast_vote;
 
 /// Reports each server with unused state that the rest of the cluster has left behind.
-pub(crate) fn check(nodes: &[Node], findings: &mut Vec<Finding>) {
+pub(crate) fn check(nodes: &[Node]) -> Vec<Finding> {
     let Some(used) = nodes
         .iter()
         .find(|node| node.has_been_used() || node.is_recovered())
     else {
-        return;
+        return Vec::new();
     };
+    let mut findings = Vec::new();
     for generated in nodes.iter().filter(|node| node.is_freshly_generated()) {
         findings.extend(unused_state_finding(generated, used, nodes));
     }
@@ -28,6 +29,7 @@ pub(crate) fn check(nodes: &[Node], findings: &mut Vec<Finding>) {
             findings.extend(unused_state_finding(recovered, used, nodes));
         }
     }
+    findings
 }
 
 /// Returns the finding about `node`, whose state has never been used, given that `used` has run.

@@ -5,24 +5,22 @@ use crate::raft::{Configuration, StableState, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::dir::STABLE_FILE;
 use crate::state::{Node, read_stable_state};
-use crate::verify::history::LogHistory;
+use crate::verify::history::ServerLogs;
 use crate::verify::vote_records::{VoteRecord, VoteTally};
 
 /// Reports servers whose `CurrentTerm` is below a term in which they received votes.
 ///
 /// A candidate stores the term before it requests votes, so such a server was rolled back.
-pub(crate) fn check_lost_candidacies(
-    nodes: &[Node],
-    histories: &[LogHistory],
-    findings: &mut Vec<Finding>,
-) {
+pub(crate) fn check_lost_candidacies(logs: ServerLogs<'_>) -> Vec<Finding> {
+    let nodes = logs.nodes();
     let records: Vec<VoteRecord<'_>> = nodes.iter().filter_map(VoteRecord::from_node).collect();
     let tally = VoteTally::new(&records);
+    let mut findings = Vec::new();
     for record in &records {
         let Some((lost_term, voters)) = tally.lost_candidacy(record.id, record.term) else {
             continue;
         };
-        if was_removed_since(histories, record.id, lost_term)
+        if was_removed_since(logs, record.id, lost_term)
             || has_reached_term_since_scan(nodes, record.id, lost_term)
         {
             continue;
@@ -39,14 +37,14 @@ pub(crate) fn check_lost_candidacies(
                 .in_file(STABLE_FILE),
         );
     }
+    findings
 }
 
 /// Returns whether the server was removed in `term` or later. A re-added server starts empty, so
 /// its lower term is legitimate.
-fn was_removed_since(histories: &[LogHistory], id: &str, term: Term) -> bool {
-    histories
-        .iter()
-        .flat_map(LogHistory::configurations)
+fn was_removed_since(logs: ServerLogs<'_>, id: &str, term: Term) -> bool {
+    logs.iter()
+        .flat_map(|log| log.history.configurations())
         .any(|entry| entry.term >= term && entry.configuration.server(id).is_none())
 }
 
@@ -64,14 +62,11 @@ fn has_reached_term_since_scan(nodes: &[Node], id: &str, term: Term) -> bool {
 ///
 /// A voter identifies a candidate by its address. It treats two candidates with the same address
 /// as one, and grants both its vote. (hashicorp/raft raft.go requestVote)
-pub(crate) fn check_local_address_votes(
-    nodes: &[Node],
-    members: &Configuration,
-    findings: &mut Vec<Finding>,
-) {
+pub(crate) fn check_local_address_votes(nodes: &[Node], members: &Configuration) -> Vec<Finding> {
     if members.voters().count() < 2 {
-        return;
+        return Vec::new();
     }
+    let mut findings = Vec::new();
     for node in nodes {
         let Some((term, address)) = node.known_stable().and_then(StableState::vote) else {
             continue;
@@ -96,4 +91,5 @@ pub(crate) fn check_local_address_votes(
                 .hint(hint),
         );
     }
+    findings
 }

@@ -12,7 +12,7 @@ use super::reachability::UnreachableMember;
 use crate::cluster::canonical_address;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server, Term};
 use crate::state::Node;
-use crate::verify::history::{LogHistory, ServerLog, find_server_log, server_logs};
+use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::node_queries::{
     find_node, is_checked, is_voter, last_log_id, members_of, usable_voters,
 };
@@ -51,6 +51,19 @@ pub struct VotesNeeded {
 }
 
 impl Lead {
+    /// Returns whether the checked servers can elect a leader on their own.
+    pub(crate) fn elects_checked_server(&self) -> bool {
+        matches!(self, Lead::One(_))
+    }
+
+    /// Returns the id of the winner, if the checked servers elect a leader and only one can win.
+    pub(super) fn sole_winner(&self) -> Option<&str> {
+        match self {
+            Lead::One(winners) if let [winner] = winners.as_slice() => Some(winner),
+            _ => None,
+        }
+    }
+
     /// Returns the ids of the checked servers that can win, with or without unchecked servers.
     pub fn candidates(&self) -> Vec<String> {
         match self {
@@ -203,6 +216,15 @@ pub(super) fn forecast_election(
     inferred_logs: &InferredLogs,
     capabilities: &Capabilities,
 ) -> Lead {
+    let loopback_members: Vec<String> = unreachable
+        .iter()
+        .filter(|member| member.is_loopback())
+        .map(|member| member.id.clone())
+        .collect();
+    if !loopback_members.is_empty() {
+        return Lead::Turns(loopback_members);
+    }
+
     let configurations: Vec<_> = nodes.iter().map(Node::latest_configuration).collect();
     let participants = participants(nodes, &configurations, capabilities);
     let members = members_of(nodes);
@@ -224,27 +246,11 @@ pub(super) fn forecast_election(
         capabilities,
     };
 
-    let mut candidates: Vec<VotesNeeded> = participants
+    let candidates = participants
         .iter()
         .filter_map(|candidate| election.votes_needed(candidate))
         .collect();
-    if candidates.iter().all(|needed| needed.count > 0) {
-        // The output names the first candidate, so current voters and newer logs come first.
-        candidates.sort_by_cached_key(|needed| {
-            let last_entry = find_node(nodes, &needed.candidate).map(last_log_id);
-            (!is_voter(&members, &needed.candidate), Reverse(last_entry))
-        });
-    }
-    let loopback_members = unreachable
-        .iter()
-        .filter(|member| member.is_own)
-        .map(|member| member.id.clone())
-        .collect();
-    classify_outcome(
-        candidates,
-        loopback_members,
-        election.unchecked_winners(nodes),
-    )
+    election.outcome(candidates, nodes)
 }
 
 /// The facts that decide the next election.
@@ -259,6 +265,39 @@ struct Election<'a> {
 }
 
 impl Election<'_> {
+    /// Turns the vote counts of the checked `candidates` into an outcome.
+    fn outcome(&self, mut candidates: Vec<VotesNeeded>, nodes: &[Node]) -> Lead {
+        let has_winner_among_checked = candidates.iter().any(|needed| needed.count == 0);
+        if has_winner_among_checked {
+            return Lead::One(
+                candidates
+                    .into_iter()
+                    .map(|needed| needed.candidate)
+                    .collect(),
+            );
+        }
+
+        candidates.retain(|needed| needed.voters.len() >= needed.count);
+        if !candidates.is_empty() {
+            // The output names the first candidate, so current voters and newer logs come first.
+            candidates.sort_by_cached_key(|needed| {
+                let last_entry = find_node(nodes, &needed.candidate).map(last_log_id);
+                (
+                    !is_voter(self.members, &needed.candidate),
+                    Reverse(last_entry),
+                )
+            });
+            return Lead::Votes(candidates);
+        }
+
+        let unchecked_winners = self.unchecked_winners(nodes);
+        if unchecked_winners.is_empty() {
+            Lead::Nobody
+        } else {
+            Lead::Elsewhere(unchecked_winners)
+        }
+    }
+
     /// Counts the votes for `candidate`. Returns `None` if it cannot win even with unchecked
     /// voters.
     fn votes_needed(&self, candidate: &Participant<'_>) -> Option<VotesNeeded> {
@@ -354,36 +393,6 @@ fn initial_leader(nodes: &[Node]) -> Option<String> {
         .map(|vote| vote.candidate)
 }
 
-/// Turns the vote counts of the checked `candidates` into an outcome.
-///
-/// `loopback_members` are the members at whose address each server reaches itself, and
-/// `unchecked_winners` are the unchecked voters that can win.
-fn classify_outcome(
-    mut candidates: Vec<VotesNeeded>,
-    loopback_members: Vec<String>,
-    unchecked_winners: Vec<String>,
-) -> Lead {
-    if !loopback_members.is_empty() {
-        return Lead::Turns(loopback_members);
-    }
-    if candidates.iter().any(|needed| needed.count == 0) {
-        return Lead::One(
-            candidates
-                .into_iter()
-                .map(|needed| needed.candidate)
-                .collect(),
-        );
-    }
-    candidates.retain(|needed| needed.voters.len() >= needed.count);
-    if !candidates.is_empty() {
-        Lead::Votes(candidates)
-    } else if !unchecked_winners.is_empty() {
-        Lead::Elsewhere(unchecked_winners)
-    } else {
-        Lead::Nobody
-    }
-}
-
 /// For unchecked voters, by id, the term and index of the last entry that they are known to have.
 pub(super) type InferredLogs = HashMap<String, (Term, Index)>;
 
@@ -391,7 +400,8 @@ pub(super) type InferredLogs = HashMap<String, (Term, Index)>;
 ///
 /// A past leader has all entries of its term. A voter also has a committed configuration if no
 /// quorum can have committed it without that voter.
-pub(super) fn infer_unchecked_logs(nodes: &[Node], histories: &[LogHistory]) -> InferredLogs {
+pub(super) fn infer_unchecked_logs(logs: ServerLogs<'_>) -> InferredLogs {
+    let nodes = logs.nodes();
     let mut inferred = InferredLogs::new();
     // If a server was the leader twice, its later term comes last and overwrites the earlier one.
     for leader in past_leaders(nodes) {
@@ -400,7 +410,8 @@ pub(super) fn infer_unchecked_logs(nodes: &[Node], histories: &[LogHistory]) -> 
         }
     }
 
-    let committed = server_logs(nodes, histories)
+    let committed = logs
+        .iter()
         .filter_map(ServerLog::last_membership_change)
         .map(|change| change.committed)
         .max_by_key(|entry| (entry.term, entry.index));
@@ -415,7 +426,7 @@ pub(super) fn infer_unchecked_logs(nodes: &[Node], histories: &[LogHistory]) -> 
     let possible_holders: Vec<&Server> = members
         .voters()
         .filter(|voter| {
-            find_server_log(nodes, histories, &voter.id)
+            logs.find(&voter.id)
                 .is_none_or(|log| !log.lacks_entry(*index, *term))
         })
         .collect();

@@ -36,6 +36,21 @@ pub struct UnderReplicatedEntries {
     pub last: Index,
 }
 
+impl UnderReplicatedEntries {
+    /// Returns the entries that `finding` reports, if it is about an under-replicated end of a log.
+    pub(crate) fn from_finding(finding: &Finding) -> Option<UnderReplicatedEntries> {
+        if !finding.is(FindingId::LogEndUnderReplicated) {
+            return None;
+        }
+        let place = &finding.place;
+        Some(UnderReplicatedEntries {
+            id: place.node.clone()?,
+            first: Index(place.first_index?),
+            last: Index(place.last_index?),
+        })
+    }
+}
+
 /// Returns how many voters can be lost while the rest are a quorum with an electable server.
 pub(super) fn quorum_tolerance(members: &Configuration, capabilities: &Capabilities) -> usize {
     let spare_voters = capabilities
@@ -76,15 +91,10 @@ pub(super) fn entries_on_one_voter(
     members: &Configuration,
     findings: &[Finding],
 ) -> Option<UnderReplicatedEntries> {
-    let place = &findings
+    let finding = findings
         .iter()
-        .find(|finding| finding.is(FindingId::LogEndUnderReplicated))?
-        .place;
-    let entries = UnderReplicatedEntries {
-        id: place.node.clone()?,
-        first: Index(place.first_index?),
-        last: Index(place.last_index?),
-    };
+        .find(|finding| finding.is(FindingId::LogEndUnderReplicated))?;
+    let entries = UnderReplicatedEntries::from_finding(finding)?;
 
     // Logs that end with the same entry are equal, so a second such voter has the entries too.
     let last_entry = nodes

@@ -21,9 +21,9 @@ pub use sequencing::{ClientHead, Sequence};
 
 use self::capability::ClientPosition;
 use self::election::{InferredLogs, forecast_election, infer_unchecked_logs};
-use super::history::LogHistory;
+use super::history::ServerLogs;
 use super::node_queries::{members_of, unsafe_head};
-use crate::payload::Head;
+use crate::payload::{Head, Release};
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
@@ -97,43 +97,41 @@ fn describe_obstacle(finding: &Finding) -> String {
 impl StartupForecast {
     /// Returns the forecast for `cluster_nodes`, the servers of one cluster.
     ///
-    /// `all_nodes` also has the servers of other clusters, because they take part in elections.
-    /// `histories` is parallel to `all_nodes`.
+    /// `logs` also has the servers of other clusters, because they take part in elections.
     pub(super) fn new(
         cluster_nodes: &[&Node],
-        all_nodes: &[Node],
-        histories: &[LogHistory],
+        logs: ServerLogs<'_>,
         findings: &[Finding],
     ) -> StartupForecast {
+        let all_nodes = logs.nodes();
         let members = members_of(cluster_nodes.iter().copied());
-        let reach = reachability::find_unreachable_members(&members, cluster_nodes);
-        let capabilities = Capabilities::new(all_nodes, &reach, findings);
-        let inferred_logs = infer_unchecked_logs(all_nodes, histories);
-        let lead = forecast_election(all_nodes, &reach, &inferred_logs, &capabilities);
+        let unreachable = reachability::find_unreachable_members(&members, cluster_nodes);
+        let capabilities = Capabilities::new(all_nodes, &unreachable, findings);
+        let inferred_logs = infer_unchecked_logs(logs);
+        let election = forecast_election(all_nodes, &unreachable, &inferred_logs, &capabilities);
 
         let mut is_winner_required = all_nodes.iter().all(Node::is_planned);
-        if let Lead::One(winners) = &lead
-            && let [winner] = winners.as_slice()
-        {
+        if let Some(winner) = election.sole_winner() {
             let others: Vec<Node> = all_nodes
                 .iter()
-                .filter(|node| node.id != *winner)
+                .filter(|node| node.id != winner)
                 .cloned()
                 .collect();
-            let without_winner = forecast_election(&others, &reach, &inferred_logs, &capabilities);
-            is_winner_required |= !matches!(without_winner, Lead::One(_));
+            let without_winner =
+                forecast_election(&others, &unreachable, &inferred_logs, &capabilities);
+            is_winner_required |= !without_winner.elects_checked_server();
         }
-        let one_lost = FaultTolerance {
+        let tolerance = FaultTolerance {
             // `update_fault_tolerance` computes this below.
             spare: 0,
             quorum: members.quorum(),
             voters: members.voters().count(),
-            first: fault_tolerance::required_first_leader(&members, &lead, is_winner_required),
+            first: fault_tolerance::required_first_leader(&members, &election, is_winner_required),
             only_on: fault_tolerance::entries_on_one_voter(cluster_nodes, &members, findings),
         };
 
-        let leaders = possible_leaders(cluster_nodes, &lead);
-        let lowest = if matches!(lead, Lead::One(_)) {
+        let leaders = possible_leaders(cluster_nodes, &election);
+        let lowest_head = if election.elects_checked_server() {
             lowest_differing_head(&leaders)
         } else {
             None
@@ -142,15 +140,15 @@ impl StartupForecast {
         let mut forecast = StartupForecast {
             is_of_one: all_nodes.len() == 1,
             start: all_nodes.iter().map(ServerStart::new).collect(),
-            one_lost,
-            lead,
+            one_lost: tolerance,
+            lead: election,
             sequence: Sequence::forecast(&leaders),
-            lowest,
-            reach,
+            lowest: lowest_head,
+            reach: unreachable,
             has_errors: findings
                 .iter()
                 .any(|finding| finding.severity == Severity::Error),
-            pending_change: PendingChange::find(all_nodes, histories, &capabilities),
+            pending_change: PendingChange::find(logs, &capabilities),
             capabilities,
             volume_faults: Vec::new(),
             configurations: [members].into_iter().chain(previous_members).collect(),
@@ -158,6 +156,41 @@ impl StartupForecast {
         };
         forecast.update_fault_tolerance();
         forecast
+    }
+
+    /// Returns whether only one server was checked. The others may run on other hosts.
+    pub(crate) fn is_single_server(&self) -> bool {
+        self.is_of_one
+    }
+
+    /// Returns the members that the other members cannot reach.
+    pub(crate) fn unreachable_members(&self) -> &[UnreachableMember] {
+        &self.reach
+    }
+
+    /// Returns the outcome of the first election.
+    pub(crate) fn election(&self) -> &Lead {
+        &self.lead
+    }
+
+    /// Returns the id of the server that must win the first election, because no other server can.
+    pub(crate) fn required_first_leader(&self) -> Option<&str> {
+        self.one_lost.first.as_deref()
+    }
+
+    /// Returns how many more voters can fail while the cluster still produces blocks.
+    pub(crate) fn fault_tolerance(&self) -> usize {
+        self.one_lost.spare
+    }
+
+    /// Records the op-conductor release, which produces no blocks if it cannot decode the unsafe
+    /// head.
+    pub(super) fn set_release(&mut self, release: Option<Release>) {
+        if let Some(head) = self.sequence.head()
+            && release.is_some_and(|release| !release.can_read(head.version))
+        {
+            self.sequence = Sequence::Unread { head };
+        }
     }
 
     /// Records that the servers `ids` cannot start for a reason outside their state.
@@ -211,7 +244,7 @@ impl StartupForecast {
             .map(|members| fault_tolerance::quorum_tolerance(members, &self.capabilities));
         tolerances
             .min()
-            .is_some_and(|tolerance| self.one_lost.spare < tolerance)
+            .is_some_and(|tolerance| self.fault_tolerance() < tolerance)
     }
 
     /// Returns whether a finding with this id reports a volume that has this fault.
@@ -233,8 +266,8 @@ impl StartupForecast {
         let elects_leader = match &self.lead {
             Lead::One(_) => true,
             // The initial leader's directory may already have been moved to its own host.
-            Lead::Elsewhere(_) => self.is_of_one || self.one_lost.first.is_some(),
-            Lead::Votes(_) => self.is_of_one,
+            Lead::Elsewhere(_) => self.is_single_server() || self.required_first_leader().is_some(),
+            Lead::Votes(_) => self.is_single_server(),
             Lead::Turns(_) | Lead::Nobody => false,
         };
         let all_servers_work = self.start.iter().all(|server| {
@@ -243,7 +276,7 @@ impl StartupForecast {
         elects_leader
             && all_servers_work
             && !self.is_limited_by_clients()
-            && self.reach.is_empty()
+            && self.unreachable_members().is_empty()
             && matches!(self.sequence, Sequence::On { .. })
             && self.one_lost.only_on.is_none()
     }

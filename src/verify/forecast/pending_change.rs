@@ -8,7 +8,7 @@ use super::capability::Capabilities;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
-use crate::verify::history::{LogHistory, ServerLog, find_server_log, server_logs};
+use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::node_queries::{
     last_index, newest_snapshot, newest_with_configuration, usable_voters,
 };
@@ -28,14 +28,11 @@ pub(crate) struct PendingChange {
 }
 
 impl PendingChange {
-    /// Looks for such a change in the newest log. `histories` has one element for each of `nodes`.
-    pub(super) fn find(
-        nodes: &[Node],
-        histories: &[LogHistory],
-        capabilities: &Capabilities,
-    ) -> Option<PendingChange> {
+    /// Looks for such a change in the newest log.
+    pub(super) fn find(logs: ServerLogs<'_>, capabilities: &Capabilities) -> Option<PendingChange> {
+        let nodes = logs.nodes();
         let newest = newest_with_configuration(nodes).filter(|node| node.has_been_used())?;
-        let newest_log = find_server_log(nodes, histories, &newest.id)?;
+        let newest_log = logs.find(&newest.id)?;
         let (previous, change) = uncommitted_change(newest_log)?;
         let members = &change.configuration;
         // Raft changes one server at a time.
@@ -45,7 +42,7 @@ impl PendingChange {
 
         let mut holders = Vec::new();
         let mut was_reached = false;
-        for log in server_logs(nodes, histories) {
+        for log in logs.iter() {
             let node = log.node;
             let has_change = log.has_entry(change.index, change.term);
             if has_change {

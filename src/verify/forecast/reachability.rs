@@ -41,6 +41,21 @@ impl UnreachableMember {
         self.twin.as_deref().into_iter().chain([self.id.as_str()])
     }
 
+    /// Returns whether a server that dials this address reaches itself, as at a loopback address.
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.is_own
+    }
+
+    /// Returns the id of another member that has the same address.
+    pub(crate) fn shares_address_with(&self) -> Option<&String> {
+        self.twin.as_ref()
+    }
+
+    /// Returns the address that was probably intended.
+    pub(crate) fn intended_address(&self) -> Option<&str> {
+        self.meant.as_deref()
+    }
+
     /// Describes a member whose address cannot work, whichever hosts exist.
     fn with_invalid_address(member: &Server, problem: &Unreachable<'_>) -> UnreachableMember {
         let twin = match problem {
@@ -141,11 +156,8 @@ fn sole_voter_id(members: &Configuration) -> Option<&str> {
 }
 
 /// Reports unreachable members as errors, and suspicious addresses as warnings.
-pub(crate) fn check_addresses(
-    members: &Configuration,
-    nodes: &[&Node],
-    findings: &mut Vec<Finding>,
-) {
+pub(crate) fn check_addresses(members: &Configuration, nodes: &[&Node]) -> Vec<Finding> {
+    let mut findings = Vec::new();
     for member in find_unreachable_members(members, nodes) {
         findings.push(member.to_finding(members));
     }
@@ -182,6 +194,7 @@ pub(crate) fn check_addresses(
         let hint = "check that each member's address has the port of its --consensus.port (50050 by default)";
         findings.push(Finding::warning(FindingId::PortsOfOtherServers, message).hint(hint));
     }
+    findings
 }
 
 #[cfg(test)]
@@ -205,9 +218,7 @@ mod tests {
             .zip(addresses)
             .map(|(id, address)| voter(id, address))
             .collect();
-        let mut findings = Vec::new();
-        check_addresses(&members, &[], &mut findings);
-        findings
+        check_addresses(&members, &[])
     }
 
     fn ids_and_servers(findings: &[Finding]) -> Vec<(&str, Option<&str>)> {
@@ -283,8 +294,7 @@ mod tests {
         let members: Configuration = [voter("a", "localhost:50050"), nonvoter]
             .into_iter()
             .collect();
-        let mut findings = Vec::new();
-        check_addresses(&members, &[], &mut findings);
+        let findings = check_addresses(&members, &[]);
         assert_eq!(find_unreachable_members(&members, &[]), []);
         assert_eq!(findings.len(), 1);
         assert_eq!(findings[0].severity, Severity::Warning);

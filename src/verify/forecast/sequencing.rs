@@ -12,8 +12,8 @@ use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::entries::Entries;
-use crate::verify::log_reread::{highest_head, read_blocks};
-use crate::verify::node_queries::{most_up_to_date, unsafe_head};
+use crate::verify::log_reread::read_blocks;
+use crate::verify::node_queries::{highest_head, most_up_to_date, unsafe_head};
 
 /// Whether the elected leader will produce blocks and, if it will not, the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -219,21 +219,32 @@ fn attach_server(finding: Finding, client: &ClientHead) -> Finding {
 
 /// Returns whether a client at `block` is behind `head`, and is not known to be on another branch.
 pub(crate) fn can_catch_up(block: &Head, head: &Head, nodes: &[Node]) -> bool {
-    block.number < head.number && log_contains_block(nodes, block) != Some(false)
+    block.number < head.number && find_block_in_log(nodes, block) != BlockLookup::OtherBranch
 }
 
-/// Returns whether the most up-to-date log has `block`, or `None` if that log has no block with the
-/// same number.
-pub(crate) fn log_contains_block(nodes: &[Node], block: &Head) -> Option<bool> {
-    let newest = most_up_to_date(nodes)?;
-    let mut result = None;
+/// The result of searching a log for a block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BlockLookup {
+    Found,
+    /// The log has only other blocks with the same number.
+    OtherBranch,
+    /// The log has no block with that number.
+    NumberNotLogged,
+}
+
+/// Searches the most up-to-date log of `nodes` for `block`.
+pub(crate) fn find_block_in_log(nodes: &[Node], block: &Head) -> BlockLookup {
+    let Some(newest) = most_up_to_date(nodes) else {
+        return BlockLookup::NumberNotLogged;
+    };
+    let mut result = BlockLookup::NumberNotLogged;
     for logged in
         read_blocks(&newest.path, Index(0)).filter(|logged| logged.head.number == block.number)
     {
         if logged.head.hash == block.hash {
-            return Some(true);
+            return BlockLookup::Found;
         }
-        result = Some(false);
+        result = BlockLookup::OtherBranch;
     }
     result
 }
@@ -258,10 +269,11 @@ fn detect_reorg(node: &Node) -> Option<Sequence> {
 ///
 /// op-conductor panics when Raft requests a snapshot before it has a block, and leaves the
 /// incomplete snapshot behind. (optimism #13363)
-pub(crate) fn check_snapshot_crash(nodes: &[Node], findings: &mut Vec<Finding>) {
+pub(crate) fn check_snapshot_crash(nodes: &[Node]) -> Vec<Finding> {
     if nodes.iter().any(|node| node.head.is_some()) {
-        return;
+        return Vec::new();
     }
+    let mut findings = Vec::new();
     for node in nodes {
         let Some(name) = crashed_snapshot_name(node) else {
             continue;
@@ -278,6 +290,7 @@ pub(crate) fn check_snapshot_crash(nodes: &[Node], findings: &mut Vec<Finding>) 
                 .hint(hint),
         );
     }
+    findings
 }
 
 /// Returns the name of a temporary snapshot with an empty state file, if the server has run without

@@ -15,7 +15,7 @@ use crate::verify::checks::{
     unused_state, votes,
 };
 use crate::verify::compare_members;
-use crate::verify::history::ServerLog;
+use crate::verify::history::{ServerLog, ServerLogs};
 
 fn ids_and_severities(findings: &[Finding]) -> Vec<(&'static str, Severity)> {
     findings
@@ -26,17 +26,17 @@ fn ids_and_severities(findings: &[Finding]) -> Vec<(&'static str, Severity)> {
 
 /// Runs the checks for unused state, lost candidacies and unchecked members.
 fn check_for_lost_state(nodes: &[Node]) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    unused_state::check(nodes, &mut findings);
-    votes::check_lost_candidacies(nodes, &[], &mut findings);
-    missing_servers::check_unchecked_members(nodes, &HashSet::from(["a", "b", "c"]), &mut findings);
+    let mut findings = unused_state::check(nodes);
+    findings.extend(votes::check_lost_candidacies(ServerLogs::new(nodes, &[])));
+    findings.extend(missing_servers::check_unchecked_members(
+        nodes,
+        &HashSet::from(["a", "b", "c"]),
+    ));
     findings
 }
 
 fn check_for_copies(nodes: &[Node]) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    identity::check_copied_directories(nodes, &mut findings);
-    findings
+    identity::check_copied_directories(nodes)
 }
 
 /// Returns the history of a log that starts at `first_index` and has a leader's Noop in each of
@@ -77,12 +77,7 @@ fn undecodable_payload_is_located_in_log_or_snapshot() {
     nodes[1].path = directory.path().to_owned();
     nodes[1].snapshots.listed = vec![snapshot("2-9-1")];
 
-    let mut findings = Vec::new();
-    heads::check_payloads(
-        &nodes,
-        Some(Release::find("v0.1.0-rc.1").unwrap()),
-        &mut findings,
-    );
+    let mut findings = heads::check_payloads(&nodes, Some(Release::find("v0.1.0-rc.1").unwrap()));
     findings.retain(|finding| finding.id == "PAY-005");
     let places: Vec<_> = findings
         .iter()
@@ -183,8 +178,7 @@ fn diverging_log_is_unrepairable_only_if_it_is_compacted() {
             history_with_terms(first_index, terms),
         ];
 
-        let mut findings = Vec::new();
-        leaders::check_unrepairable_logs(&nodes, &histories, &mut findings);
+        let findings = leaders::check_unrepairable_logs(ServerLogs::new(&nodes, &histories));
         let found: Vec<_> = findings
             .iter()
             .map(|finding| (finding.id, finding.place.first_index))
@@ -302,9 +296,8 @@ fn candidate_that_reached_the_term_after_the_scan_is_not_reported() {
 }
 
 fn check_heads(nodes: &[Node]) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    heads::check_payloads(nodes, None, &mut findings);
-    heads::check_conflicting_heads(nodes, &mut findings);
+    let mut findings = heads::check_payloads(nodes, None);
+    findings.extend(heads::check_conflicting_heads(nodes));
     findings
 }
 
@@ -357,8 +350,8 @@ fn each_foreign_server_is_reported_once() {
         foreign_node("e", &["e", "y"]),
     ];
     let histories = vec![LogHistory::default(); nodes.len()];
-    let mut findings = Vec::new();
-    foreign_servers::check_committed_configurations(&nodes, &histories, &mut findings);
+    let findings =
+        foreign_servers::check_committed_configurations(ServerLogs::new(&nodes, &histories));
     assert_eq!(
         ids_and_servers(&findings),
         [("CLUSTER-002", Some("d")), ("CLUSTER-002", Some("e"))]
@@ -418,7 +411,9 @@ fn generated_server_that_was_removed_is_only_reported_as_removed() {
     let histories = vec![LogHistory::default(); nodes.len()];
 
     let mut findings = check_for_lost_state(&nodes);
-    membership::check_outdated(&nodes, &histories, &mut findings);
+    findings.extend(membership::check_outdated(ServerLogs::new(
+        &nodes, &histories,
+    )));
     assert_eq!(
         ids_and_severities(&findings),
         [("CLUSTER-016", Severity::Warning)]

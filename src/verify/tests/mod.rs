@@ -139,8 +139,7 @@ fn report_with(nodes: Vec<Node>, findings: Vec<Finding>) -> Report {
     let histories = vec![LogHistory::default(); nodes.len()];
     let outlook = StartupForecast::new(
         &without_foreign(&nodes, &findings),
-        &nodes,
-        &histories,
+        super::history::ServerLogs::new(&nodes, &histories),
         &findings,
     );
     Report {
