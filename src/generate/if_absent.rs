@@ -3,7 +3,7 @@
 //! An init container runs that command at every start of its pod, so the server usually has state
 //! that has been used. Nothing here changes that state or creates files next to it.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -136,25 +136,29 @@ pub(crate) fn read_sibling_servers(id: &str, root: &Path) -> Result<Vec<Node>, E
 /// Refuses if `root`, which contains only the state of `sibling`, is that server's own volume.
 fn check_volume_is_shared(id: &str, root: &Path, sibling: &Node) -> Result<(), Error> {
     let observation = format!("{} contains the state of {}", root.display(), sibling.id);
-    match sibling.members().map(|entry| entry.configuration) {
-        Some(members) if members.server(id).is_none() => {
-            // In a shared directory, the sibling's fellow members would have directories too.
-            if members.servers.len() > 1 {
-                return Err(Error::refusal(
-                    format!(
-                        "{observation}, and server {id} is not a member of that server's cluster"
-                    ),
-                    "mount this server's own volume. If the server was renamed, use its old id, because the cluster knows it by that id. If the server is new, give it a separate volume",
-                ));
-            }
-            Ok(())
+    if let Some(members) = sibling.members().map(|entry| entry.configuration)
+        && members.server(id).is_none()
+    {
+        // A cluster of one server is being extended. In a larger cluster that shares a directory,
+        // the other members would have directories too.
+        if members.servers.len() <= 1 {
+            return Ok(());
         }
-        _ if sibling.is_planned() => Ok(()),
-        _ => Err(Error::refusal(
-            format!("{observation}, which has already run, but no state for server {id}"),
-            OWN_VOLUME_HINT,
-        )),
+        return Err(Error::refusal(
+            format!("{observation}, and server {id} is not a member of that server's cluster"),
+            "mount this server's own volume. If the server was renamed, use its old id, because the cluster knows it by that id. If the server is new, give it a separate volume",
+        ));
     }
+
+    // The servers of a new cluster may be generated into a shared directory one at a time.
+    let is_sibling_unused = sibling.is_planned();
+    if is_sibling_unused {
+        return Ok(());
+    }
+    Err(Error::refusal(
+        format!("{observation}, which has already run, but no state for server {id}"),
+        OWN_VOLUME_HINT,
+    ))
 }
 
 /// Returns whether a command was interrupted while it created the directory of server `id`. Nothing
@@ -348,18 +352,23 @@ fn matches_spec(spec: &ClusterSpec, node: &Node, members: &Configuration) -> boo
     has_same_leader && member_set(members) == member_set(spec.configuration())
 }
 
-/// Returns the id, the canonical address and the suffrage of each member, for comparison in any
-/// order.
-fn member_set(members: &Configuration) -> BTreeSet<(&str, String, String)> {
+/// A member in a form that is equal for all spellings of its address.
+#[derive(PartialEq, Eq, Hash)]
+struct CanonicalMember<'a> {
+    id: &'a str,
+    address: String,
+    suffrage: Suffrage,
+}
+
+/// Returns the members as a set, for comparison in any order.
+fn member_set(members: &Configuration) -> HashSet<CanonicalMember<'_>> {
     members
         .servers
         .iter()
-        .map(|server| {
-            (
-                server.id.as_str(),
-                canonical_address(&server.address),
-                server.suffrage.to_string(),
-            )
+        .map(|server| CanonicalMember {
+            id: &server.id,
+            address: canonical_address(&server.address),
+            suffrage: server.suffrage,
         })
         .collect()
 }

@@ -67,8 +67,24 @@ pub(crate) struct PeerEvidence {
     pub nodes: Vec<Node>,
 }
 
-/// The decision that a server starts on an empty directory, and joins a cluster that has already
-/// run.
+/// What is known about the cluster's past, apart from the evidence of the other servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ClusterHistory {
+    /// The operator has confirmed that the cluster has never run, or it has no other server.
+    FirstStart,
+    MayHaveRun,
+}
+
+/// How a server without state starts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum StartDecision {
+    /// The cluster has never run, so the server's state is generated.
+    Generate,
+    /// The server starts on an empty directory, and joins a cluster that has already run.
+    Join(Join),
+}
+
+/// The cluster that a server joins, and the server's place in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Join {
     /// The id of the leader, if it is known.
@@ -130,11 +146,8 @@ impl PeerEvidence {
         })
     }
 
-    /// Decides how server `id`, which has no state, starts. Returns `None` if its state is to be
-    /// generated.
-    ///
-    /// `flag_members` are the members in the flags. `is_first_start` means that the operator has
-    /// confirmed that the cluster has never run, or that the cluster has no other server.
+    /// Decides how server `id`, which has no state, starts. `flag_members` are the members in the
+    /// flags.
     ///
     /// # Errors
     /// Refuses if neither joining nor generating is safe yet.
@@ -142,12 +155,12 @@ impl PeerEvidence {
         &self,
         id: &str,
         flag_members: &Configuration,
-        is_first_start: bool,
-    ) -> Result<Option<Join>, Error> {
+        history: ClusterHistory,
+    ) -> Result<StartDecision, Error> {
         self.check_same_cluster(id, flag_members)?;
 
         if let Some((report, leader_id)) = self.find_leader() {
-            return join_leader(id, flag_members, report, leader_id).map(Some);
+            return join_leader(id, flag_members, report, leader_id).map(StartDecision::Join);
         }
         if let Some((report, reason)) = self.find_failed_leader_query() {
             return Err(must_wait(
@@ -160,7 +173,7 @@ impl PeerEvidence {
             ));
         }
         if let Some(node) = self.find_state_without_member(id) {
-            return Ok(Some(Join {
+            return Ok(StartDecision::Join(Join {
                 leader: None,
                 source: node.path.display().to_string(),
                 is_member: false,
@@ -173,9 +186,9 @@ impl PeerEvidence {
             .nodes
             .iter()
             .find(|node| node.has_been_used() || node.is_recovered() || !node.is_readable());
-        if is_first_start && used_state.is_none() {
+        if history == ClusterHistory::FirstStart && used_state.is_none() {
             self.check_all_reachable(id)?;
-            return Ok(None);
+            return Ok(StartDecision::Generate);
         }
         Err(self.no_leader_error(id, used_state))
     }
@@ -341,6 +354,7 @@ fn query_peer(endpoint: &Endpoint) -> Result<PeerReport, PeerError> {
 
 #[cfg(test)]
 mod tests {
+    use super::ClusterHistory::{FirstStart, MayHaveRun};
     use super::*;
     use crate::raft::{Server, Suffrage};
 
@@ -382,14 +396,19 @@ mod tests {
 
     /// Returns how server `id` joins the cluster when `c` is the leader.
     fn join_as(id: &str, flag_members: &Configuration) -> Join {
-        evidence_with_leader(Some("c"))
-            .decide(id, flag_members, false)
-            .unwrap()
-            .unwrap()
+        expect_join(evidence_with_leader(Some("c")).decide(id, flag_members, MayHaveRun))
     }
 
     #[track_caller]
-    fn assert_refused(decision: Result<Option<Join>, Error>, expected_text: &str) {
+    fn expect_join(decision: Result<StartDecision, Error>) -> Join {
+        match decision.unwrap() {
+            StartDecision::Join(join) => join,
+            StartDecision::Generate => panic!("expected the server to join"),
+        }
+    }
+
+    #[track_caller]
+    fn assert_refused(decision: Result<StartDecision, Error>, expected_text: &str) {
         let error = decision.unwrap_err();
         assert!(
             error.is_refusal() && error.to_string().contains(expected_text),
@@ -401,23 +420,21 @@ mod tests {
     fn empty_server_waits_until_another_server_is_the_leader() {
         let flag_members = cluster_members();
         let leaderless = evidence_with_leader(None);
-        assert_refused(leaderless.decide("a", &flag_members, false), PEER_URL);
+        assert_refused(leaderless.decide("a", &flag_members, MayHaveRun), PEER_URL);
         assert_eq!(
-            leaderless.decide("a", &flag_members, true).unwrap(),
-            None,
+            leaderless.decide("a", &flag_members, FirstStart).unwrap(),
+            StartDecision::Generate,
             "this server may be the initial leader"
         );
 
-        for is_first_start in [false, true] {
+        for history in [MayHaveRun, FirstStart] {
             assert_refused(
-                evidence_with_leader(Some("a")).decide("a", &flag_members, is_first_start),
+                evidence_with_leader(Some("a")).decide("a", &flag_members, history),
                 PEER_URL,
             );
 
-            let join = evidence_with_leader(Some("c"))
-                .decide("a", &flag_members, is_first_start)
-                .unwrap()
-                .unwrap();
+            let join =
+                expect_join(evidence_with_leader(Some("c")).decide("a", &flag_members, history));
             assert_eq!(join.leader.as_deref(), Some("c"));
             assert!(join.is_member);
             assert_eq!(join.other_address, None);
@@ -452,9 +469,13 @@ mod tests {
 
     #[test]
     fn peer_of_another_cluster_is_refused() {
-        for (leader_id, is_first_start) in [(Some("b"), false), (Some("a"), true), (None, true)] {
+        for (leader_id, history) in [
+            (Some("b"), MayHaveRun),
+            (Some("a"), FirstStart),
+            (None, FirstStart),
+        ] {
             let decision =
-                evidence_with_leader(leader_id).decide("x", &members(&["x", "y"]), is_first_start);
+                evidence_with_leader(leader_id).decide("x", &members(&["x", "y"]), history);
             assert_refused(decision, "c.example:1");
         }
     }
@@ -470,9 +491,9 @@ mod tests {
         evidence.reports[0].leader = ReportedLeader::Unknown {
             reason: "no complete response".to_owned(),
         };
-        for is_first_start in [false, true] {
+        for history in [MayHaveRun, FirstStart] {
             assert_refused(
-                evidence.decide("a", &cluster_members(), is_first_start),
+                evidence.decide("a", &cluster_members(), history),
                 "no complete response",
             );
         }
@@ -484,16 +505,24 @@ mod tests {
             unreachable: vec!["a firewall".to_owned()],
             ..PeerEvidence::default()
         };
-        assert_refused(evidence.decide("a", &cluster_members(), true), "a firewall");
+        assert_refused(
+            evidence.decide("a", &cluster_members(), FirstStart),
+            "a firewall",
+        );
 
         // The unreachable peer may be the leader, even if another peer knows of none.
         evidence.reports = evidence_with_leader(None).reports;
-        assert_refused(evidence.decide("a", &cluster_members(), true), "a firewall");
+        assert_refused(
+            evidence.decide("a", &cluster_members(), FirstStart),
+            "a firewall",
+        );
 
         evidence.unreachable.clear();
         assert_eq!(
-            evidence.decide("a", &cluster_members(), true).unwrap(),
-            None
+            evidence
+                .decide("a", &cluster_members(), FirstStart)
+                .unwrap(),
+            StartDecision::Generate
         );
     }
 }

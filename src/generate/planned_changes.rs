@@ -15,7 +15,7 @@ use crate::state::{StateDir, has_state, is_raft_storage, refuse_inside_server, u
 
 /// The changes that writing a plan would make to the output directory.
 #[derive(Debug)]
-pub(super) struct WritePlan {
+pub(super) struct PlannedChanges {
     /// The change for each server, in the order of the plan.
     pub(super) servers: Vec<Change>,
     pub(super) cluster_file: Change,
@@ -32,7 +32,7 @@ struct Conflicts {
     used_state: Vec<UsedState>,
 }
 
-impl WritePlan {
+impl PlannedChanges {
     /// Compares `plan` with the content of `root`. Nothing is changed.
     ///
     /// # Errors
@@ -42,7 +42,7 @@ impl WritePlan {
         plan: &Plan<'_>,
         root: &Root,
         options: &WriteOptions<'_>,
-    ) -> Result<WritePlan, Error> {
+    ) -> Result<PlannedChanges, Error> {
         check_server_in_plan(plan, options.only)?;
         // All server directories have the same parent, so checking one of them is enough.
         let first_id = plan.roles().next().map(|(server, _)| server.id.as_str());
@@ -81,7 +81,7 @@ impl WritePlan {
             }
             check_new_cluster(plan)?;
         }
-        Ok(WritePlan {
+        Ok(PlannedChanges {
             servers,
             cluster_file,
             used_state: conflicts.used_state,

@@ -24,6 +24,8 @@ pub(crate) fn stored_role(node: &Node) -> StoredRole {
     if node.known_log().is_none() {
         return StoredRole::Unknown;
     }
+    // In unused state, these two differ: `members` are the real members, whereas `latest` is the
+    // temporary configuration in which a follower is demoted so that it starts no election.
     let (Some(members), Some(latest)) = (node.members(), node.latest_configuration()) else {
         return StoredRole::NotMember;
     };
@@ -35,11 +37,11 @@ pub(crate) fn stored_role(node: &Node) -> StoredRole {
     }
 
     let voted_for = voted_for(node, &members.configuration);
-    if !latest
+    let is_demoted = !latest
         .configuration
         .voters()
-        .any(|voter| voter.id == node.id)
-    {
+        .any(|voter| voter.id == node.id);
+    if is_demoted {
         return StoredRole::Follower {
             initial_leader: voted_for,
         };
@@ -51,11 +53,9 @@ pub(crate) fn stored_role(node: &Node) -> StoredRole {
         .log
         .first
         .zip(node.log.last)
-        .is_some_and(|((_, first), (_, last))| last > first);
-    if node.is_planned()
-        && demotes_no_server
-        && ends_in_later_term
-        && voted_for.as_ref() == Some(&node.id)
+        .is_some_and(|((_, first_term), (_, last_term))| last_term > first_term);
+    let is_unused = node.is_planned();
+    if is_unused && demotes_no_server && ends_in_later_term && voted_for.as_ref() == Some(&node.id)
     {
         return StoredRole::InitialLeader;
     }

@@ -167,11 +167,16 @@ fn single_server_is_generated_like_an_initial_leader() {
         .nodes()
         .map(|node| describe(&node))
         .collect();
-    let stable = ["CurrentTerm 1002", "LastVoteTerm 1002", "LastVoteCand a:1"];
-    assert_eq!(
-        nodes,
-        [[&["1/1 Configuration", "2/4 Configuration"], &stable[..]].concat()]
-    );
+    // With the initial term 1 and one server, the last entry has the minimum term of 1 + 3, and the
+    // stored term is 1 + 1 + 1000. See the table in the documentation of `plan`.
+    let expected = [
+        "1/1 Configuration",
+        "2/4 Configuration",
+        "CurrentTerm 1002",
+        "LastVoteTerm 1002",
+        "LastVoteCand a:1",
+    ];
+    assert_eq!(nodes, [expected]);
 }
 
 #[test]

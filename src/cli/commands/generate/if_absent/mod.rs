@@ -183,7 +183,15 @@ impl Options {
         let is_only_server = members.servers.len() < 2
             && options.peer_rpc.is_empty()
             && options.peer_state.is_empty();
-        let join = peers.decide(id, members, is_only_server || options.first_start)?;
+        let history = if is_only_server || options.first_start {
+            generate::ClusterHistory::FirstStart
+        } else {
+            generate::ClusterHistory::MayHaveRun
+        };
+        let join = match peers.decide(id, members, history)? {
+            generate::StartDecision::Join(join) => Some(join),
+            generate::StartDecision::Generate => None,
+        };
 
         // A misspelled directory would look like a first start, so missing state is reported.
         if join.is_none() {
