@@ -91,16 +91,34 @@ fn recover_with_new_addresses(
     steps
 }
 
-/// Plans the two ways out of a membership change that may have cost the quorum: start one of the
-/// `awaited` voters, or revert the entry at `index`, which added or moved `server`.
+/// A membership change that may never have been committed, and may have cost the quorum.
+pub(super) struct UncommittedChange<'a> {
+    /// The voter that the change added or moved.
+    pub server: &'a Server,
+    /// The ids of the reachable voters that would complete a quorum once started.
+    pub awaited_voters: &'a [String],
+    pub revert: Revert<'a>,
+}
+
+/// How an uncommitted membership change can be reverted.
+pub(super) enum Revert<'a> {
+    /// The change is the last entry, at `index`, and is cut from the logs of its `holders`.
+    CutLogs { index: Index, holders: &'a [String] },
+    /// A block follows the change, so only a recovery can revert the change without losing that
+    /// block.
+    Recover,
+}
+
+/// Plans the two ways out of an uncommitted change: start an awaited voter, or revert the change.
 pub(super) fn plan_uncommitted_change(
-    index: Index,
-    server: &Server,
-    awaited: &[String],
-    cut_from: &[String],
+    change: &UncommittedChange<'_>,
     context: &RepairContext<'_>,
 ) -> RepairPlan {
-    let revert = revert_membership_change(index, cut_from, context);
+    let server = change.server;
+    let awaited = change.awaited_voters;
+    let revert = revert_membership_change(&change.revert, context);
+
+    // If no voter can complete the quorum, reverting is the only way.
     if awaited.is_empty() {
         let situation = Situation::UncommittedMembershipChange {
             server: server.clone(),
@@ -130,30 +148,26 @@ pub(super) fn plan_uncommitted_change(
     RepairPlan::new(situation, steps)
 }
 
-/// Returns the steps that remove the configuration entry at `index` from the logs of `cut_from`.
-///
-/// That list is empty if a block follows the entry. Then only a recovery can revert the change.
-fn revert_membership_change(
-    index: Index,
-    cut_from: &[String],
-    context: &RepairContext<'_>,
-) -> Vec<RepairStep> {
+/// Returns the steps that stop the checked servers and revert the change.
+fn revert_membership_change(revert: &Revert<'_>, context: &RepairContext<'_>) -> Vec<RepairStep> {
     let mut steps = vec![RepairStep::new(ProcessAction::Stop {
         servers: context.checked_ids(),
     })];
-    if cut_from.is_empty() {
-        steps.extend(recovery_steps(&[], context.recovery_head(), context).unwrap_or_default());
-        return steps;
+    match *revert {
+        Revert::CutLogs { index, holders } => {
+            for id in holders {
+                steps.push(RepairStep::new(DirectoryAction::CutLog {
+                    dir: context.server_dir(id),
+                    index,
+                }));
+            }
+            steps.push(RepairStep::new(ProcessAction::StartAfterCut {
+                servers: context.checked_ids(),
+            }));
+        }
+        Revert::Recover => {
+            steps.extend(recovery_steps(&[], context.recovery_head(), context).unwrap_or_default());
+        }
     }
-
-    for id in cut_from {
-        steps.push(RepairStep::new(DirectoryAction::CutLog {
-            dir: context.server_dir(id),
-            index,
-        }));
-    }
-    steps.push(RepairStep::new(ProcessAction::StartAfterCut {
-        servers: context.checked_ids(),
-    }));
     steps
 }

@@ -7,7 +7,7 @@ use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::is_backup;
-use crate::verify::{RecoveryHead, Report, User};
+use crate::verify::{RecoveryHead, Report, UnreachableMember, User};
 
 /// The presumed port of op-conductor's RPC server. The state does not record `--rpc.port`.
 pub(crate) const DEFAULT_RPC_PORT: u16 = 8547;
@@ -118,12 +118,7 @@ impl<'a> RepairContext<'a> {
             .iter()
             .find(|member| member.id == id)
         {
-            return Some(
-                member
-                    .meant
-                    .clone()
-                    .map_or(MemberAddress::NeedsReplacement, MemberAddress::Known),
-            );
+            return Some(new_address(member));
         }
         match &forecast.pending_change {
             Some(change) if change.server.id == id => Some(MemberAddress::NeedsReplacement),
@@ -179,6 +174,14 @@ impl<'a> RepairContext<'a> {
         steps.extend(only_if(&available, if_available));
         steps.extend(self.if_lost(unchecked, plan_if_lost));
         steps
+    }
+}
+
+/// Returns the address to give an unreachable member: the intended one, if that can be guessed.
+pub(super) fn new_address(member: &UnreachableMember) -> MemberAddress {
+    match member.intended_address() {
+        Some(address) => MemberAddress::Known(address.to_owned()),
+        None => MemberAddress::NeedsReplacement,
     }
 }
 

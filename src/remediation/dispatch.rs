@@ -1,7 +1,9 @@
 //! The entry point, which dispatches each kind of [`Advice`] to the function that plans its steps.
 
+use super::addresses::{Revert, UncommittedChange};
 use super::healthy_state::ClusterWarnings;
 use super::recovery::QuorumLoss;
+use super::rejoin::PartlyCheckedCluster;
 use super::{
     Action, Condition, DirectoryAction, HostAction, Inspection, Invocation, MoveReason,
     RecoveryAction, RepairContext, RepairPlan, RepairStep, Situation, addresses, directories,
@@ -211,13 +213,29 @@ fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan
             servers,
             absent,
             damaged,
-        } => rejoin::plan_rejoin_with_unchecked(servers, absent, &[], damaged, context),
+        } => {
+            let cluster = PartlyCheckedCluster {
+                broken: servers,
+                unchecked: absent,
+                intact: &[],
+                corrupt: damaged,
+            };
+            rejoin::plan_rejoin_with_unchecked(&cluster, context)
+        }
         Advice::AddAgainWith {
             servers,
             absent,
             sound: intact,
             damaged,
-        } => rejoin::plan_rejoin_with_unchecked(servers, absent, intact, damaged, context),
+        } => {
+            let cluster = PartlyCheckedCluster {
+                broken: servers,
+                unchecked: absent,
+                intact,
+                corrupt: damaged,
+            };
+            rejoin::plan_rejoin_with_unchecked(&cluster, context)
+        }
         Advice::AddOrSave {
             servers,
             damaged,
@@ -256,7 +274,22 @@ fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan
             server,
             awaited,
             cut_from,
-        } => addresses::plan_uncommitted_change(*index, server, awaited, cut_from, context),
+        } => {
+            let revert = if cut_from.is_empty() {
+                Revert::Recover
+            } else {
+                Revert::CutLogs {
+                    index: *index,
+                    holders: cut_from,
+                }
+            };
+            let change = UncommittedChange {
+                server,
+                awaited_voters: awaited,
+                revert,
+            };
+            addresses::plan_uncommitted_change(&change, context)
+        }
         Advice::GiveHead {
             stored,
             may_catch_up,
@@ -288,7 +321,7 @@ fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan
             unfinished_recovery::plan_finish_recovery(recovered, others, context)
         }
         Advice::ApplyPlan { servers, outside } => {
-            unfinished_recovery::plan_apply_expected(servers, outside, context)
+            unfinished_recovery::plan_expected_recovery(servers, outside, context)
         }
         Advice::DropPlan { servers } => single_step_plan(
             Situation::PlanOutdated {

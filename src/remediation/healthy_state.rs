@@ -1,7 +1,7 @@
 //! Plans the steps for state without errors: precautions, the start order, and fixes for warnings.
 
 use super::directories::{handle_non_member, likely_unchecked_owner, move_aside};
-use super::recovery::{create_plan_if_lost, recovery_steps};
+use super::recovery::{propose_recovery_if_lost, recovery_steps};
 use super::rejoin::rejoin_if_disk_lost;
 use super::{
     Condition, DirectoryAction, Inspection, MembershipAction, MoveReason, ProcessAction,
@@ -29,10 +29,12 @@ pub(super) fn plan_without_findings(
     let mut steps = rejoin_unchecked_if_lost(unchecked, &[], context);
     let Some(newest) = newest else {
         if let Some(leader) = unchecked_initial_leader(context.report.forecast()) {
-            let start = ProcessAction::StartUncheckedInitialLeader { id: leader.clone() };
+            let start = ProcessAction::StartUncheckedInitialLeader {
+                id: leader.to_owned(),
+            };
             return RepairPlan::new(
                 Situation::InitialLeaderNotChecked {
-                    leader: leader.clone(),
+                    leader: leader.to_owned(),
                 },
                 vec![RepairStep::new(start)],
             );
@@ -52,11 +54,11 @@ pub(super) fn plan_without_findings(
 }
 
 /// Returns the initial leader, if several servers were checked and none of them can be elected.
-fn unchecked_initial_leader(forecast: &StartupForecast) -> Option<&String> {
+fn unchecked_initial_leader(forecast: &StartupForecast) -> Option<&str> {
     match forecast.election() {
-        Lead::Elsewhere(candidates) if !forecast.is_single_server() => {
-            forecast.one_lost.first.as_ref().or(candidates.first())
-        }
+        Lead::Elsewhere(candidates) if !forecast.is_single_server() => forecast
+            .required_first_leader()
+            .or(candidates.first().map(String::as_str)),
         _ => None,
     }
 }
@@ -192,46 +194,57 @@ pub(super) fn plan_for_single_server(
     let awaited_leader = context
         .report
         .forecast()
-        .one_lost
-        .first
-        .as_ref()
+        .required_first_leader()
         .filter(|leader| *leader != id);
     if let Some(leader) = awaited_leader {
         steps.push(
-            RepairStep::new(ProcessAction::StartInitialLeader { id: leader.clone() }).optional(),
+            RepairStep::new(ProcessAction::StartInitialLeader {
+                id: leader.to_owned(),
+            })
+            .optional(),
         );
     }
 
     let mut recovery = Vec::new();
     if let Some(unused) = context.nodes.iter().find(|node| node.is_planned()) {
         // Unused entries have higher terms than those of a running cluster, and would replace them.
-        let origin = StateOrigin::from_unused_node(unused);
-        steps.push(
-            RepairStep::new(ProcessAction::StartOnlyWithSameOrigin {
-                id: id.to_owned(),
-                origin,
-            })
-            .optional(),
-        );
+        let start = ProcessAction::StartOnlyWithSameOrigin {
+            id: id.to_owned(),
+            origin: StateOrigin::from_unused_node(unused),
+        };
+        steps.push(RepairStep::new(start).optional());
     } else if !peers.is_empty() {
-        recovery = create_plan_if_lost(peers, context);
+        recovery = propose_recovery_if_lost(peers, context);
     }
+
+    // A server without warnings gets one suggestion: the recovery if there is one, and otherwise
+    // the comparison with its execution client. A server with warnings gets both.
     if has_warnings || recovery.is_empty() {
         steps.push(RepairStep::new(Inspection::CompareServerWithClient).optional());
     }
     steps.extend(recovery.into_iter().map(RepairStep::optional));
 
-    let situation = if context.has_finding(id, FindingId::NewerStateReplaced) {
-        Situation::ServerReplacedNewerState { id: id.to_owned() }
+    RepairPlan::new(single_server_situation(id, awaited_leader, context), steps)
+}
+
+/// Describes the only checked server, `id`. `awaited_leader` is another server that must win the
+/// first election.
+fn single_server_situation(
+    id: &str,
+    awaited_leader: Option<&str>,
+    context: &RepairContext<'_>,
+) -> Situation {
+    let id = id.to_owned();
+    if context.has_finding(&id, FindingId::NewerStateReplaced) {
+        Situation::ServerReplacedNewerState { id }
     } else if let Some(leader) = awaited_leader {
         Situation::ServerAwaitsInitialLeader {
-            id: id.to_owned(),
-            leader: leader.clone(),
+            id,
+            leader: leader.to_owned(),
         }
     } else {
-        Situation::ServerValid { id: id.to_owned() }
-    };
-    RepairPlan::new(situation, steps)
+        Situation::ServerValid { id }
+    }
 }
 
 /// Plans to check the `unchecked` servers too, because the checked ones are fewer than a quorum.
@@ -242,7 +255,7 @@ pub(super) fn plan_check_remaining_servers(
     let mut steps = vec![RepairStep::new(Inspection::VerifyAllServers {
         unchecked: unchecked.to_vec(),
     })];
-    steps.extend(create_plan_if_lost(unchecked, context));
+    steps.extend(propose_recovery_if_lost(unchecked, context));
     RepairPlan::new(Situation::NoErrorsBelowQuorum, steps)
 }
 

@@ -1,6 +1,6 @@
 //! The steps that remove and add single members, from which larger repairs are built.
 
-use super::context::host_of;
+use super::context::{host_of, new_address};
 use super::{
     AddPurpose, Condition, DEFAULT_RPC_PORT, LeaderRpc, MemberAddress, MembershipAction,
     ProcessAction, RepairContext, RepairStep,
@@ -75,10 +75,7 @@ pub(super) fn change_address(
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {
     let Some(other_id) = member.shares_address_with() else {
-        let address = member
-            .meant
-            .clone()
-            .map_or(MemberAddress::NeedsReplacement, MemberAddress::Known);
+        let address = new_address(member);
         return vec![add_server(
             &member.id,
             address,

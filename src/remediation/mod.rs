@@ -4,10 +4,15 @@
 //! out that repair, on which servers, in which order, and under which conditions. It changes
 //! nothing, and produces neither prose nor shell syntax: `cli::render::actions` does that.
 //!
-//! Start at [`plan_repair`], which returns a [`RepairPlan`].
+//! Start at [`plan_repair`], which returns a [`RepairPlan`]. Each `plan_*` function returns such a
+//! list of steps. A *recovery plan* is something else: the file that `recover plan` writes.
+//!
+//! Some steps need facts that the report lacks, so planning them reads files: `recovery_dry_run`
+//! reads the servers' state again, and `cluster_file` reads cluster.json.
 
 mod action;
 mod addresses;
+mod cluster_file;
 mod condition;
 mod context;
 mod directories;

@@ -2,9 +2,11 @@
 
 use std::path::Path;
 
+use super::cluster_file::find_cluster_file;
 use super::membership::add_empty_server;
 use super::recovery_dry_run::{
-    DryRunOutcome, changed_members, dry_run_recovery, find_cluster_file, members_to_remove,
+    DryRunOutcome, PlannerResult, changed_members, dry_run_recovery, members_to_remove,
+    required_plan_flags,
 };
 use super::{
     ApplyScope, DirectoryAction, GenerateTarget, Inspection, MoveReason, NewestLogs, PlanFlags,
@@ -138,7 +140,6 @@ pub(super) fn recovery_steps(
     context: &RepairContext<'_>,
 ) -> Option<Vec<RepairStep>> {
     let dry_run = dry_run_recovery(head_source, context)?;
-    let uses_salvaged_state = !corrupt.is_empty();
 
     let mut steps = Vec::new();
     for id in corrupt {
@@ -146,32 +147,47 @@ pub(super) fn recovery_steps(
             dir: context.server_dir(id),
         }));
     }
-    steps.push(RepairStep::new(RecoveryAction::CreatePlan(
-        RecoveryProposal {
-            inputs: context.input_dirs.to_vec(),
-            uses_salvaged_state,
-            partly_salvaged: partly_salvaged_servers(context),
-            flags: dry_run.flags.clone(),
-            is_head_outdated: head_source == RecoveryHead::NewerThanSnapshot,
-            removes_members: !dry_run.removed.is_empty(),
-            dry_run_error: dry_run.error.clone(),
-            may_need_more_flags: uses_salvaged_state || dry_run.is_incomplete,
-        },
-    )));
-    steps.push(apply_plan(&dry_run, context));
+    steps.push(create_plan_step(&dry_run, head_source, corrupt, context));
+    steps.push(apply_plan_step(dry_run.result.servers(), context));
 
     // Salvaged state may turn out to have the newest log, which would change the initial leader.
-    let initial_leader = if uses_salvaged_state {
-        None
-    } else {
-        dry_run.initial_leader
+    let initial_leader = match &dry_run.result {
+        PlannerResult::Planned { initial_leader, .. } if corrupt.is_empty() => {
+            Some(initial_leader.clone())
+        }
+        _ => None,
     };
     steps.push(RepairStep::new(ProcessAction::StartRecovered {
-        servers: dry_run.servers,
+        servers: dry_run.result.servers().to_vec(),
         initial_leader,
     }));
     steps.extend(readd_removed_members(&dry_run.removed, context));
     Some(steps)
+}
+
+/// Returns the step that runs `recover plan`, after the `corrupt` servers have been salvaged.
+fn create_plan_step(
+    dry_run: &DryRunOutcome,
+    head_source: RecoveryHead,
+    corrupt: &[String],
+    context: &RepairContext<'_>,
+) -> RepairStep {
+    let uses_salvaged_state = !corrupt.is_empty();
+    let stopped_early = matches!(dry_run.result, PlannerResult::NeedsExecutionClient { .. });
+    let dry_run_error = match &dry_run.result {
+        PlannerResult::Failed { error } => Some(error.clone()),
+        _ => None,
+    };
+    RepairStep::new(RecoveryAction::CreatePlan(RecoveryProposal {
+        inputs: context.input_dirs.to_vec(),
+        uses_salvaged_state,
+        partly_salvaged: partly_salvaged_servers(context),
+        flags: dry_run.flags.clone(),
+        is_head_outdated: head_source == RecoveryHead::NewerThanSnapshot,
+        removes_members: !dry_run.removed.is_empty(),
+        dry_run_error,
+        may_need_more_flags: uses_salvaged_state || stopped_early,
+    }))
 }
 
 /// Returns the ids of the checked servers that `salvage` wrote, and for which it reported losses.
@@ -187,9 +203,9 @@ fn partly_salvaged_servers(context: &RepairContext<'_>) -> Vec<String> {
     ids
 }
 
-/// Returns the step that applies the plan. A server's own directory can take only its own state.
-fn apply_plan(dry_run: &DryRunOutcome, context: &RepairContext<'_>) -> RepairStep {
-    let planned = dry_run.servers.as_slice();
+/// Returns the step that applies the plan to the `planned` servers. A server's own directory can
+/// take only its own state.
+fn apply_plan_step(planned: &[String], context: &RepairContext<'_>) -> RepairStep {
     let scope = match context.directly_named_node().map(|node| node.id.clone()) {
         None => ApplyScope::AllServers,
         Some(id) if planned == [id.as_str()] => ApplyScope::OnlyServer { id },
@@ -231,7 +247,7 @@ fn readd_removed_members(removed: &[String], context: &RepairContext<'_>) -> Vec
 }
 
 /// Returns the step that plans a recovery from the checked servers, if the `unchecked` are lost.
-pub(super) fn create_plan_if_lost(
+pub(super) fn propose_recovery_if_lost(
     unchecked: &[String],
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {
@@ -283,10 +299,9 @@ fn flags_without_risks(context: &RepairContext<'_>) -> PlanFlags {
         };
     }
 
-    let dry_run = dry_run_recovery(context.recovery_head(), context).unwrap_or_default();
     PlanFlags {
         allowed_risks: Vec::new(),
-        ..dry_run.flags
+        ..required_plan_flags(context)
     }
 }
 

@@ -1,40 +1,59 @@
 //! Runs the recovery planner without writing anything, to find the flags that a real plan needs.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::cluster_file::find_cluster_file;
 use super::{MemberAddress, PlanFlags, PlanMembers, RepairContext};
-use crate::cluster::{CLUSTER_FILE, MembersFile, check_address};
-use crate::durable::{parent, read_file};
+use crate::cluster::check_address;
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::recover::{
     self, Error, HeadChoice, Input, MemberChanges, Members, PlanOptions, PlanOutcome, WhichHead,
 };
-use crate::report::{FindingId, decode_text, with_sources};
+use crate::report::{FindingId, with_sources};
 use crate::verify::RecoveryHead;
 
-/// Maximum number of times that the planner is run. Each failure reveals one missing flag.
-const MAX_ATTEMPTS: usize = 5;
-/// Maximum size of a cluster.json that is read.
-const MAX_CLUSTER_FILE_LEN: u64 = 16 << 20;
-
 /// The flags that a recovery plan needs, and what the plan would do.
-#[derive(Default)]
 pub(super) struct DryRunOutcome {
     pub flags: PlanFlags,
-    /// The server that wins the first election, if it is known.
-    pub initial_leader: Option<String>,
-    /// The ids of the servers whose state the plan writes.
-    pub servers: Vec<String>,
     /// The ids of the members that the plan removes.
     pub removed: Vec<String>,
-    /// The planner's error, if no flag resolves it.
-    pub error: Option<String>,
-    /// Whether the planner stopped early, because it needs a block from an execution client.
-    pub is_incomplete: bool,
+    pub result: PlannerResult,
 }
 
-/// Plans a recovery of the checked servers. Returns `None` if they have nothing to recover.
+/// How far the planner got with all the flags that a dry run can supply.
+pub(super) enum PlannerResult {
+    /// The plan writes the state of `servers`, and `initial_leader` wins the first election.
+    Planned {
+        servers: Vec<String>,
+        initial_leader: String,
+    },
+    /// The planner needs a block from an execution client, which a dry run does not query. The plan
+    /// would write the state of `servers`.
+    NeedsExecutionClient { servers: Vec<String> },
+    /// No flag resolves the planner's `error`.
+    Failed { error: String },
+}
+
+impl PlannerResult {
+    /// Returns the ids of the servers whose state the plan writes, as far as they are known.
+    pub(super) fn servers(&self) -> &[String] {
+        match self {
+            PlannerResult::Planned { servers, .. }
+            | PlannerResult::NeedsExecutionClient { servers } => servers,
+            PlannerResult::Failed { .. } => &[],
+        }
+    }
+}
+
+/// Returns the flags that a recovery of the checked servers needs. This reads their state again.
+pub(super) fn required_plan_flags(context: &RepairContext<'_>) -> PlanFlags {
+    dry_run_recovery(context.recovery_head(), context)
+        .map(|outcome| outcome.flags)
+        .unwrap_or_default()
+}
+
+/// Reads the checked servers again, and plans their recovery. Returns `None` if they have nothing
+/// to recover.
 pub(super) fn dry_run_recovery(
     head_source: RecoveryHead,
     context: &RepairContext<'_>,
@@ -43,8 +62,11 @@ pub(super) fn dry_run_recovery(
         Ok(inputs) => inputs.list,
         Err(error) => {
             return Some(DryRunOutcome {
-                error: Some(with_sources(&error)),
-                ..DryRunOutcome::default()
+                flags: PlanFlags::default(),
+                removed: Vec::new(),
+                result: PlannerResult::Failed {
+                    error: with_sources(&error),
+                },
             });
         }
     };
@@ -52,20 +74,21 @@ pub(super) fn dry_run_recovery(
         context,
         head_source,
         inputs,
+        removed: Vec::new(),
         explicit_members: None,
         chosen_leader: None,
         chosen_head: None,
-        outcome: DryRunOutcome::default(),
+        flags: PlanFlags::default(),
     };
 
-    for _ in 0..MAX_ATTEMPTS {
+    // Each retry sets one of the four options that was not set before, so the loop ends.
+    loop {
         match dry_run.attempt() {
             Attempt::Retry => {}
-            Attempt::Finished => break,
+            Attempt::Finished(result) => return Some(dry_run.into_outcome(result)),
             Attempt::NothingToRecover => return None,
         }
     }
-    Some(dry_run.into_outcome())
 }
 
 /// A dry run in progress, with the options that earlier attempts have shown to be necessary.
@@ -73,11 +96,14 @@ struct DryRun<'a> {
     context: &'a RepairContext<'a>,
     head_source: RecoveryHead,
     inputs: Vec<Input>,
+    /// The ids of the members to remove from the recorded ones.
+    removed: Vec<String>,
     /// The members to use instead of the recorded ones.
     explicit_members: Option<ExplicitMembers>,
     chosen_leader: Option<String>,
     chosen_head: Option<WhichHead>,
-    outcome: DryRunOutcome,
+    /// The flags for the operator, except those about the members.
+    flags: PlanFlags,
 }
 
 /// A complete list of members, and the way in which the operator passes it to `recover plan`.
@@ -90,38 +116,30 @@ struct ExplicitMembers {
 enum Attempt {
     /// An option was added, so the planner must run again.
     Retry,
-    Finished,
+    Finished(PlannerResult),
     NothingToRecover,
 }
 
 impl DryRun<'_> {
     /// Runs the planner once, and records the option that it lacked or the plan that it made.
     fn attempt(&mut self) -> Attempt {
-        let result = self.run_planner();
-        let Some(members) = self.planned_members(&result) else {
-            return Attempt::NothingToRecover;
-        };
-
-        if self.explicit_members.is_none() && self.outcome.removed.is_empty() {
-            self.outcome.removed = members_to_remove(&members, self.context);
-            if result.is_ok() && !self.outcome.removed.is_empty() {
-                return Attempt::Retry;
-            }
-        }
-
-        match result {
+        match self.run_planner() {
             Ok(planned) => {
-                self.record_plan(&planned);
-                Attempt::Finished
+                let lost = self.members_left_to_remove(&planned.file.members);
+                if lost.is_empty() {
+                    return self.finish_with_plan(&planned);
+                }
+                self.removed = lost;
+                Attempt::Retry
             }
-            Err(error) => self.resolve_error(&error, &members),
+            Err(error) => self.resolve_error(&error),
         }
     }
 
     fn run_planner(&self) -> Result<PlanOutcome, Error> {
         let members = match &self.explicit_members {
             Some(explicit) => Members::List(explicit.configuration.clone()),
-            None => Members::Changed(planner_changes(&self.outcome.removed, self.context)),
+            None => Members::Changed(planner_changes(&self.removed, self.context)),
         };
         let head = HeadChoice::Base(self.chosen_head);
         let mut options = PlanOptions::new(&members, &head);
@@ -129,23 +147,19 @@ impl DryRun<'_> {
         recover::plan(self.inputs.clone(), &options)
     }
 
-    /// Returns the members that the plan has, or would have if it had an unsafe head.
-    ///
-    /// The list is empty if the planner failed for another reason, and `None` if there is no input.
-    fn planned_members(&self, result: &Result<PlanOutcome, Error>) -> Option<Vec<Arc<Server>>> {
-        match result {
-            Ok(planned) => Some(planned.file.members.clone()),
-            Err(Error::NoHead | Error::Head { .. }) => {
-                let newest = newest_input(&self.inputs)?;
-                Some(newest.facts.members().unwrap_or_default().servers.clone())
-            }
-            Err(_) => Some(Vec::new()),
+    /// Returns the ids of the `members` that the plan must remove, unless its members are already
+    /// chosen.
+    fn members_left_to_remove(&self, members: &[Arc<Server>]) -> Vec<String> {
+        if self.explicit_members.is_some() || !self.removed.is_empty() {
+            return Vec::new();
         }
+        members_to_remove(members, self.context)
     }
 
-    /// Records the servers of a successful plan, and the risks that the operator must accept.
-    fn record_plan(&mut self, planned: &PlanOutcome) {
-        let flags = &mut self.outcome.flags;
+    /// Ends the dry run with a successful plan, and records the risks that the operator must
+    /// accept.
+    fn finish_with_plan(&mut self, planned: &PlanOutcome) -> Attempt {
+        let flags = &mut self.flags;
         flags.needs_execution_client = self.head_source != RecoveryHead::Stored;
         if self.head_source == RecoveryHead::ExecutionClient {
             flags
@@ -156,21 +170,24 @@ impl DryRun<'_> {
             .allowed_risks
             .extend(recover::suggested_overrides(&planned.refused_by));
 
-        self.outcome.initial_leader = Some(planned.file.leader.clone());
-        self.outcome.servers = planned.file.ids();
+        Attempt::Finished(PlannerResult::Planned {
+            servers: planned.file.ids(),
+            initial_leader: planned.file.leader.clone(),
+        })
     }
 
     /// Adds the option that resolves `error`. If there is none, ends the dry run.
-    fn resolve_error(&mut self, error: &Error, members: &[Arc<Server>]) -> Attempt {
+    fn resolve_error(&mut self, error: &Error) -> Attempt {
         match error {
             Error::UnclearHead { .. } if self.chosen_head.is_none() => {
                 self.chosen_head = Some(WhichHead::Highest);
                 // With a head from an execution client, the real plan does not face this choice.
-                self.outcome.flags.uses_highest_block = self.head_source == RecoveryHead::Stored;
+                self.flags.uses_highest_block = self.head_source == RecoveryHead::Stored;
                 Attempt::Retry
             }
             Error::NoConfiguration
-                if let Some(file) = find_cluster_file(self.context.input_dirs) =>
+                if self.explicit_members.is_none()
+                    && let Some(file) = find_cluster_file(self.context.input_dirs) =>
             {
                 self.explicit_members = Some(ExplicitMembers {
                     configuration: file.members,
@@ -179,15 +196,11 @@ impl DryRun<'_> {
                 Attempt::Retry
             }
             Error::NoLeader { .. } if self.chosen_leader.is_none() => self.promote_survivors(),
-            Error::NoHead | Error::Head { .. } => {
-                self.record_missing_head(members);
-                Attempt::Finished
-            }
+            Error::NoHead | Error::Head { .. } => self.finish_without_head(),
             Error::NoEntries => Attempt::NothingToRecover,
-            _ => {
-                self.outcome.error = Some(with_sources(error));
-                Attempt::Finished
-            }
+            _ => Attempt::Finished(PlannerResult::Failed {
+                error: with_sources(error),
+            }),
         }
     }
 
@@ -208,28 +221,42 @@ impl DryRun<'_> {
         Attempt::Retry
     }
 
-    /// Records that the plan needs an execution client, which a dry run does not query.
-    fn record_missing_head(&mut self, recorded_members: &[Arc<Server>]) {
+    /// Ends the dry run, because the plan needs a block from an execution client. The members are
+    /// then taken from the newest input.
+    fn finish_without_head(&mut self) -> Attempt {
+        let Some(newest) = newest_input(&self.inputs) else {
+            return Attempt::NothingToRecover;
+        };
+        let recorded = newest.facts.members().unwrap_or_default().servers.clone();
+        let lost = self.members_left_to_remove(&recorded);
+        self.removed.extend(lost);
+        self.flags.needs_execution_client = true;
+
         let members = match &self.explicit_members {
             Some(explicit) => &explicit.configuration.servers,
-            None => recorded_members,
+            None => &recorded,
         };
-        let outcome = &mut self.outcome;
-        outcome.flags.needs_execution_client = true;
-        outcome.is_incomplete = true;
-        outcome.servers = members
+        let servers = members
             .iter()
             .map(|server| server.id.clone())
-            .filter(|id| !outcome.removed.contains(id))
+            .filter(|id| !self.removed.contains(id))
             .collect();
+        Attempt::Finished(PlannerResult::NeedsExecutionClient { servers })
     }
 
-    fn into_outcome(mut self) -> DryRunOutcome {
-        self.outcome.flags.members = match self.explicit_members {
+    fn into_outcome(self, result: PlannerResult) -> DryRunOutcome {
+        let members = match self.explicit_members {
             Some(explicit) => explicit.argument,
-            None => changed_members(&self.outcome.removed, self.context),
+            None => changed_members(&self.removed, self.context),
         };
-        self.outcome
+        DryRunOutcome {
+            flags: PlanFlags {
+                members,
+                ..self.flags
+            },
+            removed: self.removed,
+            result,
+        }
     }
 }
 
@@ -338,27 +365,4 @@ fn surviving_members(inputs: &[Input]) -> Option<(Configuration, String)> {
         .id
         .clone();
     Some((members, leader))
-}
-
-/// A cluster.json, and the members that it lists.
-pub(super) struct LocatedClusterFile {
-    pub path: PathBuf,
-    pub members: Configuration,
-}
-
-/// Reads the first cluster.json that is in or beside one of the `dirs`.
-pub(super) fn find_cluster_file(dirs: &[PathBuf]) -> Option<LocatedClusterFile> {
-    let path = dirs
-        .iter()
-        .flat_map(|dir| [dir, parent(dir)])
-        .map(|dir| dir.join(CLUSTER_FILE))
-        .find(|path| path.exists())?;
-
-    let bytes = read_file(&path, MAX_CLUSTER_FILE_LEN).ok()?;
-    let file = MembersFile::parse(&decode_text(&bytes).ok()?).ok()?;
-    let servers = file.list_of_network(None).ok()?.servers.clone();
-    Some(LocatedClusterFile {
-        path,
-        members: Configuration { servers },
-    })
 }

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use super::cluster_file::{LocatedClusterFile, find_cluster_file};
 use super::membership::{change_address, ensure_running, leader_rpc, remove_server, start_and_add};
 use super::recovery::{generate_from_client, recovery_steps, stop_all};
-use super::recovery_dry_run::{LocatedClusterFile, find_cluster_file};
 use super::{
     Condition, DirectoryAction, Inspection, Invocation, MembershipAction, RecoveryAction,
     RepairContext, RepairPlan, RepairStep, Situation, StopReason, only_if,
@@ -62,17 +62,32 @@ pub(super) fn plan_rejoin(
     )
 }
 
-/// Plans to re-add the `broken` servers to a quorum that depends on `unchecked` servers.
+/// The servers of a cluster whose quorum depends on unchecked servers, by their condition.
+pub(super) struct PartlyCheckedCluster<'a> {
+    /// The members whose state cannot be used.
+    pub broken: &'a [Arc<Server>],
+    /// The ids of the voters that were not checked.
+    pub unchecked: &'a [String],
+    /// The ids of the healthy voters.
+    pub intact: &'a [String],
+    /// The ids of the servers with a corrupt database, of which `salvage` may read more.
+    pub corrupt: &'a [String],
+}
+
+/// Plans to re-add the broken servers to a quorum that depends on unchecked servers.
 ///
 /// An unchecked server is not necessarily lost, so a recovery is only the alternative. It salvages
-/// the `corrupt` servers first.
+/// the corrupt servers first.
 pub(super) fn plan_rejoin_with_unchecked(
-    broken: &[Arc<Server>],
-    unchecked: &[String],
-    intact: &[String],
-    corrupt: &[String],
+    cluster: &PartlyCheckedCluster<'_>,
     context: &RepairContext<'_>,
 ) -> RepairPlan {
+    let PartlyCheckedCluster {
+        broken,
+        unchecked,
+        intact,
+        corrupt,
+    } = *cluster;
     let peers = [intact, unchecked].concat();
     let rejoin = rejoin_steps(&RejoiningServer::from_members(broken, &[]), &peers, context);
     let steps = context

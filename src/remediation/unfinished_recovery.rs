@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::recovery_dry_run::dry_run_recovery;
+use super::recovery_dry_run::required_plan_flags;
 use super::{
     Condition, DirectoryAction, MoveReason, RecoveryAction, RepairContext, RepairPlan, RepairStep,
     Situation,
@@ -20,10 +20,10 @@ pub(super) fn plan_finish_recovery(
         state_dir: context.writable_state_dir(),
         servers: others.to_vec(),
     };
-    let dry_run = dry_run_recovery(context.recovery_head(), context).unwrap_or_default();
+
     let replace = RecoveryAction::ReplacePlan {
         inputs: context.input_dirs.to_vec(),
-        flags: dry_run.flags,
+        flags: required_plan_flags(context),
     };
 
     RepairPlan::new(
@@ -40,7 +40,7 @@ pub(super) fn plan_finish_recovery(
 
 /// Plans to apply the plan given to `--expect` to the `pending` servers, and to retire the servers
 /// that the plan has `excluded`.
-pub(super) fn plan_apply_expected(
+pub(super) fn plan_expected_recovery(
     pending: &[String],
     excluded: &[String],
     context: &RepairContext<'_>,

@@ -1,0 +1,37 @@
+//! Finds the cluster.json that lists the members if the servers' own state does not.
+
+use std::path::PathBuf;
+
+use crate::cluster::{CLUSTER_FILE, MembersFile};
+use crate::durable::{parent, read_file};
+use crate::raft::Configuration;
+use crate::report::decode_text;
+
+/// Maximum size of a cluster.json that is read.
+const MAX_CLUSTER_FILE_LEN: u64 = 16 << 20;
+
+/// A cluster.json, and the members that it lists.
+pub(super) struct LocatedClusterFile {
+    pub path: PathBuf,
+    pub members: Configuration,
+}
+
+/// Reads the first cluster.json that is in or beside one of the `dirs`.
+///
+/// Returns `None` if there is no such file, or if the first one is invalid. Later ones are not
+/// tried.
+pub(super) fn find_cluster_file(dirs: &[PathBuf]) -> Option<LocatedClusterFile> {
+    let path = dirs
+        .iter()
+        .flat_map(|dir| [dir, parent(dir)])
+        .map(|dir| dir.join(CLUSTER_FILE))
+        .find(|path| path.exists())?;
+
+    let bytes = read_file(&path, MAX_CLUSTER_FILE_LEN).ok()?;
+    let file = MembersFile::parse(&decode_text(&bytes).ok()?).ok()?;
+    let servers = file.list_of_network(None).ok()?.servers.clone();
+    Some(LocatedClusterFile {
+        path,
+        members: Configuration { servers },
+    })
+}
