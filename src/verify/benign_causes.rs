@@ -28,6 +28,9 @@ const INCOMPLETE_COPY_FINDINGS: [FindingId; 4] = [
 const OUTDATED_COPY_FINDINGS: [FindingId; 2] =
     [FindingId::CandidacyLost, FindingId::LeaderEntryMissing];
 
+/// The length of a bbolt page header.
+const PAGE_HEADER_LEN: usize = 16;
+
 /// A possible explanation for findings that lies outside the servers themselves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -119,14 +122,10 @@ pub(super) fn find_causes(nodes: &[Node], findings: &[Finding]) -> Vec<Cause> {
     } else {
         BTreeSet::new()
     };
-    // Some server took the snapshot, so at least one log must reach the snapshot's index.
-    let all_logs_are_older = nodes.iter().all(Node::log_ends_below_snapshot);
-    let overwritten = node_ids(
-        nodes
-            .iter()
-            .filter(|node| all_logs_are_older && rolled_back.contains(node.id.as_str())),
-    );
+    let overwritten = servers_overwritten_by_old_copy(nodes, &rolled_back);
 
+    // A copy of running servers can explain almost anything, so it is offered only as a last
+    // resort.
     let explained = [
         &copied_as_text,
         &placeholders,
@@ -172,6 +171,19 @@ pub(super) fn find_causes(nodes: &[Node], findings: &[Finding]) -> Vec<Cause> {
     ];
     causes.retain(|cause| !cause.servers().is_empty());
     causes
+}
+
+/// Returns the `rolled_back` servers, if every log ends before its own snapshot. Some server took
+/// the snapshot, so at least one log must once have reached the snapshot's index.
+fn servers_overwritten_by_old_copy(nodes: &[Node], rolled_back: &BTreeSet<&str>) -> Vec<String> {
+    if !nodes.iter().all(Node::log_ends_below_snapshot) {
+        return Vec::new();
+    }
+    node_ids(
+        nodes
+            .iter()
+            .filter(|node| rolled_back.contains(node.id.as_str())),
+    )
 }
 
 /// Returns whether `findings` has an error about `node` with one of the `ids`.
@@ -311,7 +323,7 @@ fn has_page_of_other_transaction(node: &Node) -> bool {
 fn read_page_header(path: &Path, page: u64, store: &Store) -> Option<PageHeader> {
     let offset = page.checked_mul(store.page_size as u64)?;
     let file = File::open(path).ok()?;
-    let mut bytes = [0; 16];
+    let mut bytes = [0; PAGE_HEADER_LEN];
     file.read_exact_at(&mut bytes, offset).ok()?;
     PageHeader::decode(&bytes)
 }

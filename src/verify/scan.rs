@@ -181,11 +181,7 @@ impl ClusterScan {
     fn compare_servers(&self) -> Result<Vec<Finding>, Error> {
         if self.nodes.len() < 2 {
             let mut findings = Vec::new();
-            findings.extend(
-                self.rollback_check()
-                    .run()
-                    .map(|violation| violation.finding),
-            );
+            findings.extend(self.rollback_check().finding());
             findings.extend(identity::check_copied_directories(&self.nodes));
             return Ok(findings);
         }
@@ -226,11 +222,7 @@ impl ClusterScan {
         findings.extend(leaders::check_leader_entries(nodes));
         findings.extend(heads::check_conflicting_heads(nodes));
         findings.extend(heads::check_conflicting_snapshots(nodes));
-        findings.extend(
-            self.rollback_check()
-                .run()
-                .map(|violation| violation.finding),
-        );
+        findings.extend(self.rollback_check().finding());
         Ok(findings)
     }
 

@@ -91,16 +91,16 @@ impl ClusterModel<'_> {
         } else {
             self.unchecked.clone()
         };
-        let unseen = UncheckedMembers {
+        let unchecked = UncheckedMembers {
             servers,
             others: self.healthy.clone(),
         };
         if has_severity(self.report, Severity::Warning) {
-            self.warnings_advice(unseen)
+            self.warnings_advice(unchecked)
         } else {
             Advice::Nothing {
                 newest: self.newest_entry(),
-                unseen,
+                unseen: unchecked,
             }
         }
     }
@@ -171,7 +171,7 @@ impl ClusterModel<'_> {
     }
 
     /// Returns the advice for a cluster that works, but has warnings.
-    fn warnings_advice(&self, unseen: UncheckedMembers) -> Advice {
+    fn warnings_advice(&self, unchecked: UncheckedMembers) -> Advice {
         // A server that was only demoted needs no action, because the leader will contact it.
         let mut removed = servers_with_finding(self.report, FindingId::MembershipOutdated);
         removed.retain(|id| !self.is_member(id));
@@ -195,7 +195,7 @@ impl ClusterModel<'_> {
             removed,
             strangers: non_members,
             copied,
-            unseen,
+            unseen: unchecked,
         }
     }
 
@@ -322,20 +322,20 @@ impl ClusterModel<'_> {
             };
         }
 
-        let absent = self.unchecked_voter_ids();
-        let damaged = salvageable_servers(&self.report.nodes);
+        let unchecked_voters = self.unchecked_voter_ids();
+        let salvageable = salvageable_servers(&self.report.nodes);
         if self.healthy.is_empty() {
             Advice::AddAgainElsewhere {
                 servers,
-                absent,
-                damaged,
+                absent: unchecked_voters,
+                damaged: salvageable,
             }
         } else {
             Advice::AddAgainWith {
                 servers,
-                absent,
+                absent: unchecked_voters,
                 sound: self.healthy.clone(),
-                damaged,
+                damaged: salvageable,
             }
         }
     }

@@ -25,9 +25,11 @@ fn finish_interrupted_command(report: &Report) -> Option<Advice> {
     // A command for all servers does not see a staging directory inside one server's directory.
     let is_inside_server =
         !servers_with_finding(report, FindingId::ReplacementInterrupted).is_empty();
-    let by_any =
+    let any_command_completes_it =
         !report.nodes.is_empty() && report.nodes.iter().all(Node::is_readable) && !is_inside_server;
-    Some(Advice::Settle { by_any })
+    Some(Advice::Settle {
+        by_any: any_command_completes_it,
+    })
 }
 
 /// Returns the advice for nested directories whose outer directory has no entries to overwrite.

@@ -9,9 +9,8 @@ use crate::report::{FindingId, Severity};
 use crate::state::Node;
 use crate::verify::checks::forks::{renamed_servers, stored_configurations};
 use crate::verify::checks::go_tool;
-use crate::verify::log_reread::latest_head;
 use crate::verify::node_queries::{
-    current_configuration, has_run_since_recovery, is_voter, last_log_id, node_ids,
+    current_configuration, has_run_since_recovery, is_voter, last_log_id, latest_head, node_ids,
 };
 
 impl ClusterModel<'_> {

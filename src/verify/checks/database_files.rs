@@ -5,10 +5,13 @@ use crate::report::{Finding, FindingId, Severity};
 use crate::state::{Node, Store, is_corruption};
 use crate::verify::node_queries::databases;
 
+const GIB: u64 = 1 << 30;
+const TIB: u64 = 1 << 40;
+
 /// bbolt grows a file by at most 16 MiB at a time, so it never leaves this much unused space.
-const MAX_UNUSED_LEN: u64 = 1 << 30;
+const MAX_UNUSED_LEN: u64 = GIB;
 /// From this length on, Linux or bbolt refuses to map a file. (bbolt internal/common maxMapSize)
-const UNMAPPABLE_LEN: u64 = 90 << 40;
+const UNMAPPABLE_LEN: u64 = 90 * TIB;
 
 /// Returns the findings about the server's two database files.
 pub(crate) fn check(node: &Node) -> Vec<Finding> {
@@ -45,7 +48,7 @@ fn check_database(node: &Node, name: &str, store: &Store) -> Option<Finding> {
 fn check_file_len(store: &Store) -> Option<Finding> {
     let file_len = store.file_len?;
     let used_len = store.page_count.saturating_mul(store.page_size as u64);
-    let tebibytes = file_len >> 40;
+    let tebibytes = file_len / TIB;
     let hint = "stop the server, and run `compact --in-place` to shrink the file";
 
     if file_len >= UNMAPPABLE_LEN {
@@ -61,7 +64,7 @@ fn check_file_len(store: &Store) -> Option<Finding> {
     let size = if tebibytes > 0 {
         format!("{tebibytes} TiB")
     } else {
-        format!("{} GiB", file_len >> 30)
+        format!("{} GiB", file_len / GIB)
     };
     let message = format!(
         "the file's size is {size}, but the database uses only {used_len} bytes. The file is sparse, or another program \

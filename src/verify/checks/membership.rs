@@ -5,7 +5,6 @@ use std::sync::Arc;
 use super::wording::describe_member_difference;
 use crate::raft::{Configuration, ConfigurationAt, Server, Suffrage};
 use crate::report::{Finding, FindingId};
-use crate::state::Node;
 use crate::verify::history::ServerLogs;
 use crate::verify::node_queries::{current_configuration, is_voter, newest_snapshot};
 

@@ -13,7 +13,7 @@ use crate::verify::node_queries::{
 /// At most this many unchecked members get a finding of their own. The rest are counted.
 const MAX_NAMED_MEMBERS: usize = 100;
 
-/// Adds a note for each member that is not among `checked_ids`.
+/// Returns a note for each member that is not among `checked_ids`.
 pub(crate) fn check_unchecked_members(nodes: &[Node], checked_ids: &HashSet<&str>) -> Vec<Finding> {
     let members = members_of(nodes);
     let mut unchecked = members

@@ -15,6 +15,10 @@ const WRITE: u32 = 0o2;
 /// The permission to enter a directory.
 const SEARCH: u32 = 0o1;
 
+/// The positions of the owner's and the group's permission bits in a file mode.
+const OWNER_SHIFT: u32 = 6;
+const GROUP_SHIFT: u32 = 3;
+
 const ROOT_UID: u32 = 0;
 
 /// The user and the groups that op-conductor runs as.
@@ -39,9 +43,9 @@ impl User {
     fn has_access(&self, required: u32, metadata: &Metadata) -> bool {
         let mode = metadata.mode();
         let granted = if self.uid == metadata.uid() {
-            mode >> 6
+            mode >> OWNER_SHIFT
         } else if self.gids.contains(&metadata.gid()) {
-            mode >> 3
+            mode >> GROUP_SHIFT
         } else {
             mode
         };

@@ -87,6 +87,11 @@ impl<'a> RollbackCheck<'a> {
         self.check_log_tail(members)
     }
 
+    /// Returns only the finding of [`RollbackCheck::run`].
+    pub(crate) fn finding(&self) -> Option<Finding> {
+        self.run().map(|violation| violation.finding)
+    }
+
     /// Checks that a majority has reached the term of the latest leader.
     ///
     /// A leader appends entries only after a majority has voted for it, and a voter stores the term

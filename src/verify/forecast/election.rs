@@ -216,15 +216,6 @@ pub(super) fn forecast_election(
     inferred_logs: &InferredLogs,
     capabilities: &Capabilities,
 ) -> Lead {
-    let loopback_members: Vec<String> = unreachable
-        .iter()
-        .filter(|member| member.is_loopback())
-        .map(|member| member.id.clone())
-        .collect();
-    if !loopback_members.is_empty() {
-        return Lead::Turns(loopback_members);
-    }
-
     let configurations: Vec<_> = nodes.iter().map(Node::latest_configuration).collect();
     let participants = participants(nodes, &configurations, capabilities);
     let members = members_of(nodes);
@@ -250,7 +241,25 @@ pub(super) fn forecast_election(
         .iter()
         .filter_map(|candidate| election.votes_needed(candidate))
         .collect();
-    election.outcome(candidates, nodes)
+    let loopback_members = unreachable
+        .iter()
+        .filter(|member| member.is_loopback())
+        .map(|member| member.id.clone())
+        .collect();
+    let mut outcome = classify_outcome(
+        candidates,
+        loopback_members,
+        election.unchecked_winners(nodes),
+    );
+
+    // The output names the first candidate, so current voters and newer logs come first.
+    if let Lead::Votes(candidates) = &mut outcome {
+        candidates.sort_by_cached_key(|needed| {
+            let last_entry = find_node(nodes, &needed.candidate).map(last_log_id);
+            (!is_voter(&members, &needed.candidate), Reverse(last_entry))
+        });
+    }
+    outcome
 }
 
 /// The facts that decide the next election.
@@ -265,39 +274,6 @@ struct Election<'a> {
 }
 
 impl Election<'_> {
-    /// Turns the vote counts of the checked `candidates` into an outcome.
-    fn outcome(&self, mut candidates: Vec<VotesNeeded>, nodes: &[Node]) -> Lead {
-        let has_winner_among_checked = candidates.iter().any(|needed| needed.count == 0);
-        if has_winner_among_checked {
-            return Lead::One(
-                candidates
-                    .into_iter()
-                    .map(|needed| needed.candidate)
-                    .collect(),
-            );
-        }
-
-        candidates.retain(|needed| needed.voters.len() >= needed.count);
-        if !candidates.is_empty() {
-            // The output names the first candidate, so current voters and newer logs come first.
-            candidates.sort_by_cached_key(|needed| {
-                let last_entry = find_node(nodes, &needed.candidate).map(last_log_id);
-                (
-                    !is_voter(self.members, &needed.candidate),
-                    Reverse(last_entry),
-                )
-            });
-            return Lead::Votes(candidates);
-        }
-
-        let unchecked_winners = self.unchecked_winners(nodes);
-        if unchecked_winners.is_empty() {
-            Lead::Nobody
-        } else {
-            Lead::Elsewhere(unchecked_winners)
-        }
-    }
-
     /// Counts the votes for `candidate`. Returns `None` if it cannot win even with unchecked
     /// voters.
     fn votes_needed(&self, candidate: &Participant<'_>) -> Option<VotesNeeded> {
@@ -391,6 +367,37 @@ fn initial_leader(nodes: &[Node]) -> Option<String> {
         .iter()
         .find_map(stored_vote)
         .map(|vote| vote.candidate)
+}
+
+/// Turns the vote counts of the checked `candidates` into an outcome.
+///
+/// `loopback_members` are the members at whose address each server reaches itself, and
+/// `unchecked_winners` are the unchecked voters that can win.
+fn classify_outcome(
+    mut candidates: Vec<VotesNeeded>,
+    loopback_members: Vec<String>,
+    unchecked_winners: Vec<String>,
+) -> Lead {
+    if !loopback_members.is_empty() {
+        return Lead::Turns(loopback_members);
+    }
+    let has_winner_among_checked = candidates.iter().any(|needed| needed.count == 0);
+    if has_winner_among_checked {
+        return Lead::One(
+            candidates
+                .into_iter()
+                .map(|needed| needed.candidate)
+                .collect(),
+        );
+    }
+    candidates.retain(|needed| needed.voters.len() >= needed.count);
+    if !candidates.is_empty() {
+        Lead::Votes(candidates)
+    } else if !unchecked_winners.is_empty() {
+        Lead::Elsewhere(unchecked_winners)
+    } else {
+        Lead::Nobody
+    }
 }
 
 /// For unchecked voters, by id, the term and index of the last entry that they are known to have.

@@ -7,7 +7,6 @@
 use super::capability::Capabilities;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server};
 use crate::report::{Finding, FindingId};
-use crate::state::Node;
 use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::node_queries::{
     last_index, newest_snapshot, newest_with_configuration, usable_voters,
