@@ -1,5 +1,5 @@
-//! `salvage` on logs that real bbolt wrote by raft's own calls: entries appended, conflicting ones replaced, old ones removed
-//! after a snapshot. Real raft starts on what it makes of them.
+//! `salvage` on logs that real bbolt wrote by raft's own calls: entries appended, conflicting ones
+//! replaced, old ones removed after a snapshot. Real raft starts on what it makes of them.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,7 +13,7 @@ use crate::common::salvage::{
 };
 use crate::common::state::snapshot;
 use crate::common::{SplitMix, ask, hex, number};
-use crate::differential::judge::Judge;
+use crate::differential::validators::Judge;
 
 /// A log's calls, and what it had after them.
 struct Calls {

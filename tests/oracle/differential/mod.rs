@@ -1,21 +1,23 @@
-//! Valid directories are changed in many ways; then Go and `verify` judge them. Nothing that makes Go fail may pass.
+//! Valid directories are changed in many ways; then Go and `verify` judge them. Nothing that makes
+//! Go fail may pass.
 //!
-//! Go is the oracle's `judge`: raft-boltdb's reads, a start of raft, a few writes, and bbolt 1.4.3's check, each on a copy, in
-//! a child process. DIFFERENTIAL_COUNT and DIFFERENTIAL_SEED in the environment run more, or others; DIFFERENTIAL_ONLY=N makes
-//! one, judges it and leaves it; docs/development/differential-testing.md has the table of a long run and says what it means.
+//! Go is the oracle's `judge`: raft-boltdb's reads, a start of raft, a few writes, and bbolt
+//! 1.4.3's check, each on a copy, in a child process. DIFFERENTIAL_COUNT and DIFFERENTIAL_SEED in
+//! the environment run more, or others; DIFFERENTIAL_ONLY=N makes one, judges it and leaves it;
+//! docs/development/differential-testing.md has the table of a long run and says what it means.
 
 mod directory;
-pub(crate) mod judge;
 mod mutations;
-mod table;
+mod results;
+pub(crate) mod validators;
 
 use std::fs;
 use std::path::Path;
 
 use self::directory::{Directory, directories, with_sent_snapshot};
-use self::judge::{Judge, errors};
 use self::mutations::MUTATIONS;
-use self::table::Table;
+use self::results::Table;
+use self::validators::{Judge, errors};
 use crate::common::{SplitMix, number};
 
 /// Directory `number` as it is changed, and what that is.

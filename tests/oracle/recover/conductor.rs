@@ -1,4 +1,5 @@
-//! Recovery of clusters of unmodified op-conductor: the named leader leads first and sequences on the planned head.
+//! Recovery of clusters of unmodified op-conductor: the named leader leads first and sequences on
+//! the planned head.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -19,7 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::apply;
 use crate::common::nothing_left;
-use crate::conductor::until;
+use crate::conductor_sequencing::until;
 
 /// Clusters at a time.
 static SLOTS: Semaphore = Semaphore::const_new(2);
@@ -111,7 +112,8 @@ impl Booted {
         }
     }
 
-    /// Stops all and starts them again, with execution clients at `block`: somebody leads, and sequences on it.
+    /// Stops all and starts them again, with execution clients at `block`: somebody leads, and
+    /// sequences on it.
     async fn restart_all(&mut self, what: &str, ids: &[String], block: &[u8]) -> String {
         self.conductors.stop_all().await.unwrap();
         let stub = Image::stub(&|_| ()).await.unwrap();

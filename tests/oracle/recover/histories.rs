@@ -11,9 +11,9 @@ use op_conductor_init::payload::{Envelope, Head};
 use op_conductor_init::recover::{Error, PlanFile};
 use tempfile::TempDir;
 
-use super::loopback::{ACKNOWLEDGED, Node, PATIENCE, wait_for};
+use super::loopback_node::{ACKNOWLEDGED, Node, PATIENCE, wait_for};
 use super::plan;
-use super::recovered::Recovered;
+use super::recovered_cluster::Recovered;
 use crate::common::{SplitMix, number};
 
 const BLOCK_100: &[u8] = include_bytes!("../../vectors/payload/v3.ssz");
@@ -35,7 +35,8 @@ pub(super) struct History {
     version: &'static str,
     dir: TempDir,
     nodes: Vec<Node>,
-    /// Each block that was made: its hash, and the hash of the one that was acknowledged last before.
+    /// Each block that was made: its hash, and the hash of the one that was acknowledged last
+    /// before.
     after: HashMap<String, String>,
     /// The block that was made last.
     made: Vec<u8>,
@@ -115,8 +116,8 @@ impl History {
         })
     }
 
-    /// A block above all that were made. What isn't acknowledged may be committed all the same, and op-conductor ignores
-    /// a second block of its number.
+    /// A block above all that were made. What isn't acknowledged may be committed all the same, and
+    /// op-conductor ignores a second block of its number.
     fn block(&mut self) -> Vec<u8> {
         self.made = Envelope::decode(&self.made)
             .unwrap()
@@ -295,7 +296,8 @@ impl History {
             let chosen: Vec<&Path> = chosen.map(|(_, path)| path.as_path()).collect();
             let file = match plan(&chosen, None) {
                 Ok(planned) => planned.file,
-                // A base that was removed doesn't lead; a node that was just added may have nothing.
+                // A base that was removed doesn't lead; a node that was just added may have
+                // nothing.
                 Err(Error::NoLeader { .. }) => match self.with_another_leader(&chosen) {
                     Some(file) => file,
                     None => continue,
@@ -326,7 +328,8 @@ impl History {
             .map(|planned| planned.file)
     }
 
-    /// Boots a plan: the named leader leads first, the cluster goes on, and a restart of all keeps everything.
+    /// Boots a plan: the named leader leads first, the cluster goes on, and a restart of all keeps
+    /// everything.
     fn boots(&mut self, seed: u64, file: &PlanFile, version: &'static str) {
         // One member may start from its old directory: it is behind, and gets the snapshot.
         let forgotten = self.random.index(3) == 0;

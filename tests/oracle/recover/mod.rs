@@ -1,15 +1,16 @@
-//! Recovery against real raft: what the plan says can't be lost is never lost, and what `apply` writes elects the named
-//! leader, on every release of raft.
+//! Recovery against real raft: what the plan says can't be lost is never lost, and what `apply`
+//! writes elects the named leader, on every release of raft.
 //!
-//! A history is a cluster of oracle nodes on loopback to which things happen: nodes die and come back, leaders are cut off
-//! with entries that nobody else has, snapshots are taken, members come and go. In the end all are killed, and every
-//! subset of their directories is planned from. Each block that a leader acknowledged is known.
+//! A history is a cluster of oracle nodes on loopback to which things happen: nodes die and come
+//! back, leaders are cut off with entries that nobody else has, snapshots are taken, members come
+//! and go. In the end all are killed, and every subset of their directories is planned from. Each
+//! block that a leader acknowledged is known.
 
 pub(crate) mod conductor;
 mod histories;
-mod loopback;
-mod recovered;
-mod running;
+mod loopback_node;
+mod recovered_cluster;
+mod verify_expect;
 
 use std::path::Path;
 

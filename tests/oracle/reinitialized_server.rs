@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 use crate::cluster_histories::{Oracle, chain};
 use crate::common::state::{V3, V3_FILE, run as run_command};
 use crate::common::{SLOTS, ask, nothing_left, temp_dir};
-use crate::conductor::until;
+use crate::conductor_sequencing::until;
 
 /// Who wrote a server's state.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -1,4 +1,5 @@
-//! What docs/reference/error-codes.md says that op-conductor does, beside the lines of its source that do it.
+//! What docs/reference/error-codes.md says that op-conductor does, beside the lines of its source
+//! that do it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,18 +1,19 @@
-//! Random clusters: our files are those that raft-boltdb writes by the same calls, bbolt 1.4.3 finds nothing wrong with
-//! them, and every version of raft-boltdb reads from them what was planned.
+//! Random clusters: our files are those that raft-boltdb writes by the same calls, bbolt 1.4.3
+//! finds nothing wrong with them, and every version of raft-boltdb reads from them what was
+//! planned.
 //!
 //! SPECS_COUNT and SPECS_SEED in the environment run more, or others.
 
-use std::fs;
 use std::path::Path;
-use std::thread;
+use std::{fs, thread};
 
-use crate::common::{SplitMix, ask, hex, number};
 use op_conductor_init::cluster::{ClusterSpec, Election, SpecText};
 use op_conductor_init::plan::{NodePlan, Plan};
 use op_conductor_init::raft::LogType;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Value, json};
+
+use crate::common::{SplitMix, ask, hex, number};
 
 /// A cluster, and how its files are made.
 struct Cluster {
@@ -100,7 +101,8 @@ fn write_ours(node: &NodePlan<'_>, page_size: usize, dir: &Path) {
     fs::write(dir.join(STABLE_FILE), files.stable).unwrap();
 }
 
-/// Whether the files of a random cluster are those that Go writes, and bbolt finds nothing wrong with them.
+/// Whether the files of a random cluster are those that Go writes, and bbolt finds nothing wrong
+/// with them.
 fn check_files(seed: u64) {
     let cluster = Cluster::random(seed);
     let (ours, theirs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());

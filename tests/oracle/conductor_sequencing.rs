@@ -1,11 +1,10 @@
-//! Unmodified op-conductor, in containers, on state that our binary wrote: the named node leads first and starts its
-//! sequencer on the seeded block.
+//! Unmodified op-conductor, in containers, on state that our binary wrote: the named node leads
+//! first and starts its sequencer on the seeded block.
 
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::common::{SLOTS, SplitMix, nothing_left};
 use op_conductor_init::gate::testing::{ChainHead, ConductorImage, Conductors, Site};
 use op_conductor_init::gate::{Image, Target, docker_answers};
 use op_conductor_init::payload::{Envelope, Head};
@@ -16,6 +15,8 @@ use op_conductor_init::verify::verify;
 use tempfile::TempDir;
 use tokio::sync::SemaphorePermit;
 use tokio::time::sleep;
+
+use crate::common::{SLOTS, SplitMix, nothing_left};
 
 const PATIENCE: Duration = Duration::from_secs(40);
 
@@ -314,8 +315,9 @@ async fn five_nodes_with_a_late_leader_and_one_absent_sequence() {
     running.end().await;
 }
 
-/// Waits until what server `id` has on its disk is as it should be, while it runs. A quorum commits an entry sooner than all
-/// have it, and raft tries a follower that was away again after up to ten seconds (`backoff` in hashicorp/raft's util.go).
+/// Waits until what server `id` has on its disk is as it should be, while it runs. A quorum commits
+/// an entry sooner than all have it, and raft tries a follower that was away again after up to ten
+/// seconds (`backoff` in hashicorp/raft's util.go).
 pub(crate) async fn until(conductors: &Conductors, id: &str, holds: impl Fn(&Node) -> bool) {
     // None for a copy that was torn because the server wrote.
     let look = async || {
@@ -379,7 +381,8 @@ async fn state_that_has_run_passes_verify() {
     running.end().await;
 }
 
-/// Fifty blocks later, with snapshots taken and the log cut, the state is still sound, and the cluster goes on with it.
+/// Fifty blocks later, with snapshots taken and the log cut, the state is still sound, and the
+/// cluster goes on with it.
 async fn goes_on_after_fifty_blocks_and_a_snapshot(release: &'static str) {
     let flags = &[
         "--raft.snapshot-interval=1s",

@@ -4,9 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use serde_json::Value;
+
 use crate::common::command::shown;
 use crate::common::state::{cluster, run, snapshot};
-use serde_json::Value;
 
 fn restored(dir: &Path, archive: bool, names: &[&str]) -> PathBuf {
     let state = cluster(dir);

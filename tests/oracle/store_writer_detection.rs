@@ -1,4 +1,5 @@
-//! What wrote a store, by its bytes: raft-boltdb v1 and v2 over three versions of bolt, and this tool.
+//! What wrote a store, by its bytes: raft-boltdb v1 and v2 over three versions of bolt, and this
+//! tool.
 
 use std::fs::{self, File};
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Files of the bulk writer, in the hands of real raft-boltdb and bbolt: they read it, find nothing wrong, append to it
-//! and delete from it.
+//! Files of the bulk writer, in the hands of real raft-boltdb and bbolt: they read it, find nothing
+//! wrong, append to it and delete from it.
 
 #[path = "../../examples/make-log.rs"]
 #[allow(
@@ -13,13 +13,14 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
 
-use crate::common::{SplitMix, number, oracle};
 use clap::Parser;
 use op_conductor_init::bolt::{BulkWriter, check};
 use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, Index, LOGS_BUCKET, Log, LogType, Term};
 use op_conductor_init::state::entries::Entries;
 use serde_json::Value;
+
+use crate::common::{SplitMix, number, oracle};
 
 /// Writes both stores of a server; the log has entries of these lengths, from index 1 on.
 fn write(

@@ -1,5 +1,6 @@
-//! When the power fails, what was not synced can be gone though its name is there: whatever a command writes is on the disk before
-//! it takes its place, and so are the new names when the command ends.
+//! When the power fails, what was not synced can be gone though its name is there: whatever a
+//! command writes is on the disk before it takes its place, and so are the new names when the
+//! command ends.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fs;
@@ -59,7 +60,8 @@ impl Disk {
         }
     }
 
-    /// Whether a path has a name that no other program looks at, or is in a directory of such a name.
+    /// Whether a path has a name that no other program looks at, or is in a directory of such a
+    /// name.
     fn is_staged(&self, path: &Path) -> bool {
         let is_hidden = |name: &str| name.starts_with('.') && !name.starts_with(".replaced-");
         path.strip_prefix(&self.root)
@@ -91,7 +93,8 @@ impl Disk {
     }
 }
 
-/// The files and directories that a call is about: a name is within the directory before it, and a descriptor has its path.
+/// The files and directories that a call is about: a name is within the directory before it, and a
+/// descriptor has its path.
 fn paths(arguments: &str) -> Vec<PathBuf> {
     let mut found: Vec<PathBuf> = Vec::new();
     let mut is_directory = false;

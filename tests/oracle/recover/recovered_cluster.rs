@@ -1,4 +1,5 @@
-//! A recovered cluster of real raft: it starts as planned, goes on, and keeps everything when all are stopped and started.
+//! A recovered cluster of real raft: it starts as planned, goes on, and keeps everything when all
+//! are stopped and started.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -8,7 +9,7 @@ use op_conductor_init::payload::Envelope;
 use op_conductor_init::recover::PlanFile;
 
 use super::apply;
-use super::loopback::{ACKNOWLEDGED, Node, PATIENCE, wait_for};
+use super::loopback_node::{ACKNOWLEDGED, Node, PATIENCE, wait_for};
 use crate::common::hex;
 
 /// The members of a plan, as they run.
@@ -25,7 +26,8 @@ pub(super) struct Recovered<'a> {
 }
 
 impl<'a> Recovered<'a> {
-    /// Applies a plan in `place`, and starts its members; that of `old` on the directory that it had.
+    /// Applies a plan in `place`, and starts its members; that of `old` on the directory that it
+    /// had.
     pub(super) fn start(
         what: String,
         file: &'a PlanFile,

@@ -1,11 +1,13 @@
-//! Random sequences of puts give the bytes that bbolt 1.3.6 (op-conductor v0.9.4) gives for the same calls.
+//! Random sequences of puts give the bytes that bbolt 1.3.6 (op-conductor v0.9.4) gives for the
+//! same calls.
 //!
 //! PUTS_COUNT and PUTS_SEED in the environment run more, or others.
 
-use crate::common::puts::Sequence;
-use crate::common::{ask, hex, number};
 use op_conductor_init::bolt::check;
 use ring::digest::{SHA256, digest};
+
+use crate::common::puts::Sequence;
+use crate::common::{ask, hex, number};
 
 #[test]
 fn random_puts_give_the_bytes_of_bbolt() {

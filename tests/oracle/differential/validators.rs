@@ -4,10 +4,11 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-use crate::common::oracle;
 use op_conductor_init::report::Severity;
 use op_conductor_init::verify::verify;
 use serde_json::Value;
+
+use crate::common::oracle;
 
 /// The oracle, asked directory by directory.
 pub(crate) struct Judge {

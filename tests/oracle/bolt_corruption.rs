@@ -1,12 +1,14 @@
-//! bbolt's own check on every damage: where it finds a problem, fails or crashes, we have an error, or raft-boltdb mends it.
+//! bbolt's own check on every damage: where it finds a problem, fails or crashes, we have an error,
+//! or raft-boltdb mends it.
 
 use std::fs;
 use std::process::Command;
 
-use crate::common::damage::{CASES, damaged, problems};
-use crate::common::{ask, oracle};
 use op_conductor_init::state::dir::STABLE_FILE;
 use serde_json::{Value, json};
+
+use crate::common::damage::{CASES, damaged, problems};
+use crate::common::{ask, oracle};
 
 #[test]
 fn bbolt_finds_nothing_that_we_call_harmless() {
@@ -45,7 +47,8 @@ fn bbolt_finds_nothing_that_we_call_harmless() {
     );
 }
 
-/// Whether raft-boltdb works with such a stable store, and bbolt's check finds nothing after it has set two values.
+/// Whether raft-boltdb works with such a stable store, and bbolt's check finds nothing after it has
+/// set two values.
 fn is_mended_by_two_commits(bytes: &[u8]) -> bool {
     let directory = tempfile::tempdir().unwrap();
     let store = directory.path().join(STABLE_FILE);

@@ -1,4 +1,5 @@
-//! The one word of `gate`, for every kind of state: what it says, its exit status and all its reports agree.
+//! The one word of `gate`, for every kind of state: what it says, its exit status and all its
+//! reports agree.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -6,13 +7,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::Mutex;
 
-use crate::common::command::shown;
-use crate::common::damage::{CASES, damaged, store};
-use crate::common::{image_of_the_oracle, nothing_left, number};
 use op_conductor_init::report::Severity;
 use rustix::fs::{FlockOperation, flock};
 use serde_json::Value;
 use tempfile::TempDir;
+
+use crate::common::command::shown;
+use crate::common::damage::{CASES, damaged, store};
+use crate::common::{image_of_the_oracle, nothing_left, number};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 
@@ -26,8 +28,8 @@ enum Word {
 
 use Word::{Accepts, NotTried, Refuses};
 
-/// Each state, and what is said with a release that reads its blocks, one that doesn't, and one that nothing here builds; and words
-/// that the first verdict has.
+/// Each state, and what is said with a release that reads its blocks, one that doesn't, and one
+/// that nothing here builds; and words that the first verdict has.
 const TABLE: [(&str, [Word; 3], &str); 7] = [
     (
         "never-run",
@@ -290,7 +292,8 @@ fn the_word_the_status_and_all_reports_agree_for_every_state() {
     judge_all(dir.path(), calls);
 }
 
-/// Two at a time are booted, the longest first; meanwhile the others are judged, which at most wait for a lock.
+/// Two at a time are booted, the longest first; meanwhile the others are judged, which at most wait
+/// for a lock.
 fn judge_all(dir: &Path, mut calls: Vec<((&str, &str, &str), Word, &str)>) {
     calls.sort_by_key(|((_, stack, _), _, _)| *stack == "real");
     let (booted, others): (Vec<_>, Vec<_>) = calls
@@ -316,8 +319,9 @@ fn judge_all(dir: &Path, mut calls: Vec<((&str, &str, &str), Word, &str)>) {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// One damage for each finding, or with ALL_DAMAGE each one, in a server's stable store. What `verify` calls an error is refused with
-/// its id; op-conductor is booted on the others, three in a state.
+/// One damage for each finding, or with ALL_DAMAGE each one, in a server's stable store. What
+/// `verify` calls an error is refused with its id; op-conductor is booted on the others, three in a
+/// state.
 #[test]
 fn damage_is_refused_unless_op_conductor_runs_on_it() {
     let dir = crate::common::temp_dir();
@@ -394,7 +398,8 @@ fn a_missing_server_is_not_called_by_its_name() {
             break network.to_owned();
         }
     };
-    // One has the server's name, and the other the one of the copy: that hears what the first must not.
+    // One has the server's name, and the other the one of the copy: that hears what the first must
+    // not.
     let label = format!("op-conductor-init.cluster={network}");
     let listen = |alias: &str| {
         let on = [

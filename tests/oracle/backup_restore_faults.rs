@@ -1,4 +1,5 @@
-//! A backup or a restore that is killed, or runs out of disk: old or new after the next command, and nothing half.
+//! A backup or a restore that is killed, or runs out of disk: old or new after the next command,
+//! and nothing half.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -6,9 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::common::state::{cluster, run, snapshot, tree};
 use op_conductor_init::durable;
 use serde_json::Value;
+
+use crate::common::state::{cluster, run, snapshot, tree};
 
 fn backup(state: &Path, backups: &Path) -> PathBuf {
     let flags = [
@@ -40,14 +42,16 @@ fn copy(from: &Path, to: &Path) {
     assert!(copied.success());
 }
 
-/// strace among processes of its own. The command opens files of each process that it sees, and calls are counted.
+/// strace among processes of its own. The command opens files of each process that it sees, and
+/// calls are counted.
 fn strace() -> Command {
     let mut command = Command::new("unshare");
     command.args(["--pid", "--fork", "--mount-proc", "strace"]);
     command
 }
 
-/// Runs the built command under strace, which kills it at its `number`th call of one of these. False when it ended before.
+/// Runs the built command under strace, which kills it at its `number`th call of one of these.
+/// False when it ended before.
 fn killed(args: &[&str], calls: &str, number: u32) -> bool {
     let inject = format!("inject={calls}:signal=SIGKILL:when={number}");
     let status = strace()
@@ -116,7 +120,8 @@ fn a_restore_that_is_killed_at_any_change_leaves_old_or_new() {
                 break;
             }
             kills += 1;
-            // Any command that writes there settles it first; this one changes nothing else that counts.
+            // Any command that writes there settles it first; this one changes nothing else that
+            // counts.
             let other = state.join("other");
             let settle = [
                 "log",
@@ -153,7 +158,8 @@ fn a_restore_that_is_killed_at_any_change_leaves_old_or_new() {
     );
 }
 
-/// Runs the built command under strace, which lets its `number`th call of one of these fail. None when it made fewer.
+/// Runs the built command under strace, which lets its `number`th call of one of these fail. None
+/// when it made fewer.
 fn failing(args: &[&str], calls: &str, error: &str, number: u32, trace: &Path) -> Option<Output> {
     let inject = format!("inject={calls}:error={error}:when={number}");
     let mut strace = strace();
@@ -179,7 +185,8 @@ fn failing(args: &[&str], calls: &str, error: &str, number: u32, trace: &Path) -
         .then_some(output)
 }
 
-/// Returns whether `stderr` has the message of [`durable::Error::Unfinished`], for any staging directory.
+/// Returns whether `stderr` has the message of [`durable::Error::Unfinished`], for any staging
+/// directory.
 fn reports_unfinished_replacement(stderr: &str) -> bool {
     let cause = Box::new(durable::Error::Changed {
         path: PathBuf::new(),

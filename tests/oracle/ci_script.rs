@@ -1,4 +1,5 @@
-//! The script that CI jobs run (docs/ci/check.sh), in a clean environment: what a job shows when something is missing.
+//! The script that CI jobs run (docs/ci/check.sh), in a clean environment: what a job shows when
+//! something is missing.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};

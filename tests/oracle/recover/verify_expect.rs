@@ -1,9 +1,10 @@
-//! `verify --expect PLAN` on running nodes: fine for those that have gone on from the plan, and for no others.
+//! `verify --expect PLAN` on running nodes: fine for those that have gone on from the plan, and for
+//! no others.
 
 use super::histories::History;
-use super::loopback::ACKNOWLEDGED;
+use super::loopback_node::ACKNOWLEDGED;
 use super::plan;
-use super::recovered::{Recovered, verify};
+use super::recovered_cluster::{Recovered, verify};
 
 #[test]
 fn verify_tells_a_recovered_cluster_from_the_old_one_while_both_run() {

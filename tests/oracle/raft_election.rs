@@ -1,13 +1,14 @@
-//! Real hashicorp/raft, in containers, on state that our binary wrote: the named leader leads first.
+//! Real hashicorp/raft, in containers, on state that our binary wrote: the named leader leads
+//! first.
 //!
-//! Each test boots clusters of its own on a network of its own, and sees that nothing of them is left.
+//! Each test boots clusters of its own on a network of its own, and sees that nothing of them is
+//! left.
 
 use std::future::Future;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::common::{SLOTS, SplitMix, hex, nothing_left};
 use op_conductor_init::gate::testing::{Cluster, Event, Site, What};
 use op_conductor_init::gate::{Image, Target, docker_answers};
 use op_conductor_init::raft::{Server, Suffrage};
@@ -15,6 +16,8 @@ use ring::digest::{SHA256, digest};
 use tempfile::TempDir;
 use tokio::sync::SemaphorePermit;
 use tokio::time::sleep;
+
+use crate::common::{SLOTS, SplitMix, hex, nothing_left};
 
 /// raft's own timeouts are 1 to 2 s each; a machine under load gets more.
 const ELECTION: Duration = Duration::from_secs(30);
@@ -162,7 +165,8 @@ impl Running {
         self.wait_for("a leader", ELECTION, leader).await
     }
 
-    /// The claim: the named leader is the first leader, and nobody else led or even asked for votes before.
+    /// The claim: the named leader is the first leader, and nobody else led or even asked for votes
+    /// before.
     async fn named_leads_first(&self) {
         let leader = self.case.leader_id();
         let first = self.first_leader().await;
@@ -184,7 +188,8 @@ impl Running {
         }
     }
 
-    /// Every one of `ids` takes the same members for the latest configuration: all Voters, but the nonvoters.
+    /// Every one of `ids` takes the same members for the latest configuration: all Voters, but the
+    /// nonvoters.
     async fn all_agree(&self, ids: &[String]) {
         let server = |(number, id): (usize, &String)| Server {
             suffrage: if number < self.case.n {
@@ -447,7 +452,8 @@ async fn all_nodes_may_be_stopped_and_started_again() {
     running.end().await;
 }
 
-/// The negative control: with one configuration on all nodes chance decides, and these tests see it.
+/// The negative control: with one configuration on all nodes chance decides, and these tests see
+/// it.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_election_elects_somebody_and_not_always_the_named() {
     let mut others = 0;

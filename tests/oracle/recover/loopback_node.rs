@@ -43,7 +43,8 @@ pub(super) struct Node {
     events: PathBuf,
 }
 
-/// An address on loopback that no other node has. The system's own choice could be given twice, or to a connection.
+/// An address on loopback that no other node has. The system's own choice could be given twice, or
+/// to a connection.
 fn free_address() -> String {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     loop {
