@@ -1,8 +1,9 @@
-//! A backup or a restore that is killed, or runs out of disk: old or new after the next command,
-//! and nothing half.
+//! Tests `backup` and `restore` under faults: SIGKILL, failing system calls, full disks, read-only
+//! file systems and mount points. After the next command, the state must be entirely old or
+//! entirely new.
 
-use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -10,72 +11,13 @@ use std::time::{Duration, Instant};
 use op_conductor_init::durable;
 use serde_json::Value;
 
-use crate::common::state::{cluster, run, snapshot, tree};
+use crate::common::state::{Tree, cluster, run, snapshot, tree};
+use crate::history_oracle::copy_tree;
 
-fn backup(state: &Path, backups: &Path) -> PathBuf {
-    let flags = [
-        "backup",
-        "--format",
-        "json",
-        "--state-dir",
-        state.to_str().unwrap(),
-        "--backup-dir",
-    ];
-    let (code, stdout, stderr) = run(&[&flags[..], &[backups.to_str().unwrap()]].concat());
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    let made: Value = serde_json::from_str(&stdout).unwrap();
-    PathBuf::from(made["backup"].as_str().unwrap())
-}
+const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 
-/// The servers' directories, without what restores keep.
-fn servers(state: &Path) -> BTreeMap<String, Vec<u8>> {
-    let mut found = tree(state);
-    found.retain(|path, _| !path.starts_with('.'));
-    found
-}
-
-fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp")
-        .args(["-a", from.to_str().unwrap(), to.to_str().unwrap()])
-        .status()
-        .unwrap();
-    assert!(copied.success());
-}
-
-/// strace among processes of its own. The command opens files of each process that it sees, and
-/// calls are counted.
-fn strace() -> Command {
-    let mut command = Command::new("unshare");
-    command.args(["--pid", "--fork", "--mount-proc", "strace"]);
-    command
-}
-
-/// Runs the built command under strace, which kills it at its `number`th call of one of these.
-/// False when it ended before.
-fn killed(args: &[&str], calls: &str, number: u32) -> bool {
-    let inject = format!("inject={calls}:signal=SIGKILL:when={number}");
-    let status = strace()
-        .args([
-            "-f",
-            "-qq",
-            "-e",
-            &format!("trace={calls}"),
-            "-e",
-            &inject,
-            "-o",
-            "/dev/null",
-        ])
-        .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
-        .args(args)
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status()
-        .unwrap();
-    !status.success()
-}
-
-/// Calls that change what is on the disk. strace counts each kind for itself.
-const CHANGES: [&str; 8] = [
+/// The system calls that change the disk. strace counts each call separately.
+const MODIFYING_SYSCALLS: [&str; 8] = [
     "write",
     "mkdir,mkdirat",
     "renameat2",
@@ -86,103 +28,175 @@ const CHANGES: [&str; 8] = [
     "fdatasync",
 ];
 
-#[test]
-fn a_restore_that_is_killed_at_any_change_leaves_old_or_new() {
-    let dir = tempfile::tempdir_in("/dev/shm").unwrap();
-    let state = cluster(dir.path());
-    for id in ["a", "b", "c"] {
-        snapshot(&state.join(id), 2, 1);
-    }
-    let backup = backup(&state, &dir.path().join("backups"));
-    let new = servers(&state);
-    for id in ["a", "b", "c"] {
-        fs::remove_dir_all(state.join(id).join("snapshots")).unwrap();
-    }
-    let old = servers(&state);
-    let pristine = dir.path().join("pristine");
-    copy(&state, &pristine);
-    let lines = dir.path().join("lines");
-    fs::write(&lines, "{\"index\":1,\"term\":1,\"type\":1}\n").unwrap();
-    let args = [
+fn backup_args<'a>(state: &'a Path, backups: &'a Path) -> [&'a str; 5] {
+    [
+        "backup",
+        "--state-dir",
+        state.to_str().unwrap(),
+        "--backup-dir",
+        backups.to_str().unwrap(),
+    ]
+}
+
+fn restore_args<'a>(backup: &'a Path, state: &'a Path) -> [&'a str; 6] {
+    [
         "restore",
         "--force",
         "--backup-dir",
         backup.to_str().unwrap(),
         "--state-dir",
         state.to_str().unwrap(),
-    ];
-    let (mut kills, mut news) = (0, 0);
-    for calls in CHANGES {
-        // All of the few, some of the many.
-        for number in (1..60).chain((60..2000).step_by(37)) {
-            let was_killed = killed(&args, calls, number);
-            if !was_killed {
-                break;
-            }
-            kills += 1;
-            // Any command that writes there settles it first; this one changes nothing else that
-            // counts.
-            let other = state.join("other");
-            let settle = [
-                "log",
-                "import",
-                "--state-dir",
-                other.to_str().unwrap(),
-                lines.to_str().unwrap(),
-            ];
-            let (code, _, stderr) = run(&settle);
-            assert_eq!(code, 0, "{stderr}");
-            fs::remove_dir_all(other).unwrap();
-            let found = servers(&state);
-            news += u32::from(found == new);
-            assert!(found == old || found == new, "{calls} {number}");
-            let stages = fs::read_dir(&state).unwrap().filter(|entry| {
-                entry
-                    .as_ref()
-                    .unwrap()
-                    .file_name()
-                    .to_str()
-                    .unwrap()
-                    .starts_with(".op-conductor-init")
-            });
-            assert_eq!(stages.count(), 0, "{calls} {number}: nothing is left over");
-            fs::remove_dir_all(&state).unwrap();
-            copy(&pristine, &state);
-        }
-        fs::remove_dir_all(&state).unwrap();
-        copy(&pristine, &state);
-    }
-    assert!(
-        kills > 60 && news > 0 && news < kills,
-        "{kills} kills, {news} of them after the decision"
-    );
+    ]
 }
 
-/// Runs the built command under strace, which lets its `number`th call of one of these fail. None
-/// when it made fewer.
-fn failing(args: &[&str], calls: &str, error: &str, number: u32, trace: &Path) -> Option<Output> {
-    let inject = format!("inject={calls}:error={error}:when={number}");
-    let mut strace = strace();
-    strace
-        .args([
-            "-f",
-            "-qq",
-            "-e",
-            &format!("trace={calls}"),
-            "-e",
-            &inject,
-            "-o",
-        ])
-        .arg(trace);
-    let output = strace
-        .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
+/// Runs the program, asserts that it succeeds, and returns its stdout.
+fn run_successfully(args: &[&str]) -> String {
+    let (code, stdout, stderr) = run(args);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    stdout
+}
+
+/// Backs up `state` into the directory `backups`, and returns the path of the new backup.
+fn create_backup(state: &Path, backups: &Path) -> PathBuf {
+    let stdout =
+        run_successfully(&[&backup_args(state, backups)[..], &["--format", "json"]].concat());
+    let report: Value = serde_json::from_str(&stdout).unwrap();
+    PathBuf::from(report["backup"].as_str().unwrap())
+}
+
+/// Returns the files below `state`, without the hidden directories in which `restore` stages and
+/// keeps state.
+fn visible_files(state: &Path) -> Tree {
+    let mut files = tree(state);
+    files.retain(|path, _| !path.starts_with('.'));
+    files
+}
+
+/// Returns the names in `dir`, or nothing if the directory does not exist.
+fn entry_names(dir: &Path) -> Vec<String> {
+    let Ok(entries) = fs::read_dir(dir) else {
+        return Vec::new();
+    };
+    entries
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+        .collect()
+}
+
+/// Replaces `state` with a copy of `pristine`.
+fn reset_state(state: &Path, pristine: &Path) {
+    fs::remove_dir_all(state).unwrap();
+    copy_tree(pristine, state);
+}
+
+/// Returns a command that runs the program under strace, which injects `fault` into call number
+/// `nth` of `syscalls`.
+///
+/// The command has its own PID namespace. The program opens files of every process that it can see,
+/// which would otherwise make the count unpredictable.
+fn command_with_fault(syscalls: &str, fault: &str, nth: u32, trace_path: &Path) -> Command {
+    let mut command = Command::new("unshare");
+    command
+        .args(["--pid", "--fork", "--mount-proc", "strace", "-f", "-qq"])
+        .args(["-e", &format!("trace={syscalls}")])
+        .args(["-e", &format!("inject={syscalls}:{fault}:when={nth}")])
+        .arg("-o")
+        .arg(trace_path)
+        .arg(PROGRAM);
+    command
+}
+
+/// Runs the program, and kills it at call number `nth` of `syscalls`. Returns `false` if the
+/// program finished before that call.
+fn kill_at_syscall(args: &[&str], syscalls: &str, nth: u32) -> bool {
+    let status = command_with_fault(syscalls, "signal=SIGKILL", nth, Path::new("/dev/null"))
+        .args(args)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .status()
+        .unwrap();
+    !status.success()
+}
+
+/// Runs the program, and makes call number `nth` of `syscalls` fail with `errno`. Returns `None` if
+/// the program made fewer calls.
+fn fail_at_syscall(
+    args: &[&str],
+    syscalls: &str,
+    errno: &str,
+    nth: u32,
+    trace_path: &Path,
+) -> Option<Output> {
+    let output = command_with_fault(syscalls, &format!("error={errno}"), nth, trace_path)
         .args(args)
         .output()
         .unwrap();
-    fs::read_to_string(trace)
-        .unwrap()
-        .contains("INJECTED")
-        .then_some(output)
+    let was_injected = fs::read_to_string(trace_path).unwrap().contains("INJECTED");
+    was_injected.then_some(output)
+}
+
+/// Completes or rolls back an interrupted replacement in `state`. Every command that writes there
+/// does so first, so this imports `import_file` as an extra server and removes that server again.
+fn settle_interrupted_replacement(state: &Path, import_file: &Path) {
+    let extra_server = state.join("other");
+    run_successfully(&[
+        "log",
+        "import",
+        "--state-dir",
+        extra_server.to_str().unwrap(),
+        import_file.to_str().unwrap(),
+    ]);
+    fs::remove_dir_all(extra_server).unwrap();
+}
+
+#[test]
+fn restore_killed_at_any_syscall_leaves_old_or_new_state() {
+    // The backup has snapshots, and the state that it replaces has none.
+    let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+    let state = cluster(dir.path());
+    for id in ["a", "b", "c"] {
+        snapshot(&state.join(id), 2, 1);
+    }
+    let backup = create_backup(&state, &dir.path().join("backups"));
+    let new_files = visible_files(&state);
+    for id in ["a", "b", "c"] {
+        fs::remove_dir_all(state.join(id).join("snapshots")).unwrap();
+    }
+    let old_files = visible_files(&state);
+    let pristine = dir.path().join("pristine");
+    copy_tree(&state, &pristine);
+    let import_file = dir.path().join("lines");
+    fs::write(&import_file, "{\"index\":1,\"term\":1,\"type\":1}\n").unwrap();
+
+    let args = restore_args(&backup, &state);
+    let mut kill_count = 0;
+    let mut completed_count = 0;
+    for syscalls in MODIFYING_SYSCALLS {
+        // Try each of the first calls, and a sample of the later ones.
+        for nth in (1..60).chain((60..2000).step_by(37)) {
+            if !kill_at_syscall(&args, syscalls, nth) {
+                break;
+            }
+            kill_count += 1;
+            settle_interrupted_replacement(&state, &import_file);
+
+            let files = visible_files(&state);
+            completed_count += u32::from(files == new_files);
+            assert!(files == old_files || files == new_files, "{syscalls} {nth}");
+            let has_staging_dir = entry_names(&state)
+                .iter()
+                .any(|name| name.starts_with(".op-conductor-init"));
+            assert!(
+                !has_staging_dir,
+                "{syscalls} {nth}: a staging directory is left"
+            );
+            reset_state(&state, &pristine);
+        }
+        reset_state(&state, &pristine);
+    }
+    assert!(
+        kill_count > 60 && completed_count > 0 && completed_count < kill_count,
+        "{kill_count} kills, {completed_count} of them after the commit point"
+    );
 }
 
 /// Returns whether `stderr` has the message of [`durable::Error::Unfinished`], for any staging
@@ -199,326 +213,301 @@ fn reports_unfinished_replacement(stderr: &str) -> bool {
     message.split("STAGE").all(|part| stderr.contains(part))
 }
 
-/// `just attack` does this at each call, and for all verbs.
+/// This test samples the calls of `restore`. `just attack` covers every call of every subcommand.
 #[test]
-fn a_restore_whose_calls_fail_leaves_old_or_new_and_says_which() {
+fn restore_with_a_failing_syscall_leaves_old_or_new_state_or_reports_it() {
+    // The state that the backup replaces has no stable stores.
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let state = cluster(dir.path());
-    let backup = backup(&state, &dir.path().join("backups"));
-    let new = servers(&state);
-    ["a", "b", "c"]
-        .iter()
-        .for_each(|id| fs::remove_file(state.join(id).join("raft-stable.db")).unwrap());
-    let (old, pristine, trace) = (
-        servers(&state),
-        dir.path().join("pristine"),
-        dir.path().join("trace"),
-    );
-    copy(&state, &pristine);
-    let (backup, state_dir) = (backup.to_str().unwrap(), state.to_str().unwrap());
+    let backup = create_backup(&state, &dir.path().join("backups"));
+    let new_files = visible_files(&state);
+    for id in ["a", "b", "c"] {
+        fs::remove_file(state.join(id).join("raft-stable.db")).unwrap();
+    }
+    let old_files = visible_files(&state);
+    let pristine = dir.path().join("pristine");
+    copy_tree(&state, &pristine);
+
+    let trace_path = dir.path().join("trace");
     let args = [
-        "restore",
-        "--force",
-        "--allow",
-        "GUARD-010",
-        "--backup-dir",
-        backup,
-        "--state-dir",
-        state_dir,
-    ];
+        &restore_args(&backup, &state)[..],
+        &["--allow", "GUARD-010"],
+    ]
+    .concat();
     let faults = [
         ("openat", "EMFILE"),
         ("write,mkdirat", "ENOSPC"),
         ("renameat2,fsync", "EIO"),
         ("unlinkat", "EACCES"),
     ];
-    let mut failed = 0;
-    for (calls, error) in faults {
-        for number in (1..400).step_by(3) {
-            let Some(output) = failing(&args, calls, error, number, &trace) else {
+    let mut failure_count = 0;
+    for (syscalls, errno) in faults {
+        for nth in (1..400).step_by(3) {
+            let Some(output) = fail_at_syscall(&args, syscalls, errno, nth, &trace_path) else {
                 break;
             };
-            let (found, stderr) = (servers(&state), String::from_utf8_lossy(&output.stderr));
-            let case = format!("{calls} {number} {error}: {stderr}");
-            assert!(output.status.code().is_some_and(|code| code <= 2), "{case}");
-            assert!(!output.status.success() || found == new, "{case}");
+            let files = visible_files(&state);
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            let label = format!("{syscalls} {nth} {errno}: {stderr}");
             assert!(
-                found == old || found == new || reports_unfinished_replacement(&stderr),
-                "{case}"
+                output.status.code().is_some_and(|code| code <= 2),
+                "{label}"
             );
-            failed += u32::from(!output.status.success());
-            let (code, _, stderr) = run(&args);
-            assert_eq!(code, 0, "{stderr}");
-            assert!(servers(&state) == new, "{case}");
-            fs::remove_dir_all(&state).unwrap();
-            copy(&pristine, &state);
+            if output.status.success() {
+                assert!(files == new_files, "{label}");
+            } else {
+                assert!(
+                    files == old_files
+                        || files == new_files
+                        || reports_unfinished_replacement(&stderr),
+                    "{label}"
+                );
+                failure_count += 1;
+            }
+
+            // A second attempt always succeeds.
+            run_successfully(&args);
+            assert!(visible_files(&state) == new_files, "{label}");
+            reset_state(&state, &pristine);
         }
     }
-    assert!(failed > 20, "{failed} runs failed");
+    assert!(failure_count > 20, "{failure_count} runs failed");
+}
+
+/// Asserts that every visible entry in `backups` is a valid backup.
+fn assert_visible_backups_are_valid(backups: &Path, label: &str) {
+    for name in entry_names(backups) {
+        if !name.starts_with('.') {
+            let (code, stdout, _) =
+                run(&["backups", "verify", backups.join(name).to_str().unwrap()]);
+            assert_eq!(code, 0, "{label}: {stdout}");
+        }
+    }
 }
 
 #[test]
-fn a_backup_that_is_killed_at_any_change_is_whole_or_not_there() {
+fn backup_killed_at_any_syscall_is_complete_or_absent() {
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let state = cluster(dir.path());
-    let before = tree(&state);
-    let mut kills = 0;
-    for form in [&[][..], &["--archive"]] {
-        for calls in CHANGES {
-            for number in (1..40).chain((40..2000).step_by(61)) {
-                let backups = dir.path().join("backups");
-                let flags = [
-                    "backup",
-                    "--state-dir",
-                    state.to_str().unwrap(),
-                    "--backup-dir",
-                    backups.to_str().unwrap(),
-                ];
-                if !killed(&[&flags[..], form].concat(), calls, number) {
+    let original_files = tree(&state);
+    let backups = dir.path().join("backups");
+
+    let mut kill_count = 0;
+    for format_flags in [&[][..], &["--archive"]] {
+        let args = [&backup_args(&state, &backups)[..], format_flags].concat();
+        for syscalls in MODIFYING_SYSCALLS {
+            for nth in (1..40).chain((40..2000).step_by(61)) {
+                if !kill_at_syscall(&args, syscalls, nth) {
                     fs::remove_dir_all(&backups).unwrap();
                     break;
                 }
-                kills += 1;
-                let names = |path: &Path| -> Vec<String> {
-                    fs::read_dir(path)
-                        .into_iter()
-                        .flatten()
-                        .map(|it| it.unwrap().file_name().into_string().unwrap())
-                        .collect()
-                };
-                for name in names(&backups).iter().filter(|name| !name.starts_with('.')) {
-                    let (code, stdout, _) =
-                        run(&["backups", "verify", backups.join(name).to_str().unwrap()]);
-                    assert_eq!(code, 0, "{calls} {number}: {stdout}");
-                }
-                backup(&state, &backups);
+                kill_count += 1;
+                assert_visible_backups_are_valid(&backups, &format!("{syscalls} {nth}"));
+
+                // The next backup removes the partial one.
+                create_backup(&state, &backups);
                 assert!(
-                    names(&backups).iter().all(|name| !name.starts_with('.')),
-                    "{calls} {number}: left over"
+                    entry_names(&backups)
+                        .iter()
+                        .all(|name| !name.starts_with('.')),
+                    "{syscalls} {nth}: a partial backup is left"
                 );
                 fs::remove_dir_all(&backups).unwrap();
             }
         }
     }
-    assert!(kills > 60, "{kills} kills");
-    assert!(tree(&state) == before, "the source is never changed");
+    assert!(kill_count > 60, "{kill_count} kills");
+    assert!(
+        tree(&state) == original_files,
+        "a backup must not change its source"
+    );
 }
 
-/// A tmpfs, until it is dropped. Needs root, as Docker's own tests do.
-struct Mount(PathBuf);
+/// A tmpfs that is unmounted on drop. Mounting requires root.
+struct Tmpfs {
+    path: PathBuf,
+}
 
-impl Mount {
-    fn new(path: PathBuf, size: &str) -> Mount {
+impl Tmpfs {
+    fn mount(path: PathBuf, size: &str) -> Tmpfs {
         fs::create_dir_all(&path).unwrap();
         let options = format!("size={size},mode=755");
-        let mounted = Command::new("mount")
-            .args([
-                "-t",
-                "tmpfs",
-                "-o",
-                &options,
-                "tmpfs",
-                path.to_str().unwrap(),
-            ])
-            .status();
-        assert!(mounted.unwrap().success(), "mounting needs root");
-        Mount(path)
+        let status = Command::new("mount")
+            .args(["-t", "tmpfs", "-o", &options, "tmpfs"])
+            .arg(&path)
+            .status()
+            .unwrap();
+        assert!(status.success(), "mounting needs root");
+        Tmpfs { path }
     }
 
-    fn read_only(&self) {
-        let again = Command::new("mount")
-            .args(["-o", "remount,ro", self.0.to_str().unwrap()])
-            .status();
-        assert!(again.unwrap().success());
+    fn remount_read_only(&self) {
+        let status = Command::new("mount")
+            .args(["-o", "remount,ro"])
+            .arg(&self.path)
+            .status()
+            .unwrap();
+        assert!(status.success());
     }
 }
 
-impl Drop for Mount {
+impl Drop for Tmpfs {
     fn drop(&mut self) {
-        let _ = Command::new("umount").arg(&self.0).status();
+        let _ = Command::new("umount").arg(&self.path).status();
     }
 }
 
 #[test]
-fn a_full_disk_is_told_first_and_changes_nothing() {
+fn full_disk_is_reported_in_advance_and_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let state = cluster(dir.path());
-    let (code, _, stderr) = {
-        let small = Mount::new(dir.path().join("small"), "100k");
-        let out = run(&[
-            "backup",
-            "--state-dir",
-            state.to_str().unwrap(),
-            "--backup-dir",
-            small.0.join("b").to_str().unwrap(),
-        ]);
-        assert_eq!(fs::read_dir(&small.0).unwrap().count(), 0);
-        out
-    };
+
+    // A backup that does not fit writes nothing.
+    let backup_volume = Tmpfs::mount(dir.path().join("small"), "100k");
+    let (code, _, stderr) = run(&backup_args(&state, &backup_volume.path.join("b")));
+    assert_eq!(fs::read_dir(&backup_volume.path).unwrap().count(), 0);
+    drop(backup_volume);
     assert_eq!(code, 2);
     assert!(stderr.contains("backups prune"), "{stderr}");
-    let made = backup(&state, &dir.path().join("backups"));
-    let small = Mount::new(dir.path().join("target"), "300k");
-    copy(&state.join("a"), &small.0.join("a"));
-    copy(&state.join("b"), &small.0.join("b"));
-    let before = tree(&small.0);
-    let flags = [
-        "restore",
-        "--force",
-        "--backup-dir",
-        made.to_str().unwrap(),
-        "--state-dir",
-        small.0.to_str().unwrap(),
-    ];
-    let (code, stdout, stderr) = run(&flags);
+
+    // A restore that does not fit is refused.
+    let backup = create_backup(&state, &dir.path().join("backups"));
+    let target = Tmpfs::mount(dir.path().join("target"), "300k");
+    copy_tree(&state.join("a"), &target.path.join("a"));
+    copy_tree(&state.join("b"), &target.path.join("b"));
+    let original_files = tree(&target.path);
+    let args = restore_args(&backup, &target.path);
+    let (code, stdout, stderr) = run(&args);
     assert_eq!(code, 1, "{stderr}");
     assert!(stdout.contains("GUARD-009"), "{stdout}");
-    let (code, _, stderr) = run(&[&flags[..], &["--allow", "GUARD-009"]].concat());
-    assert_eq!(code, 2, "it can't, all the same: {stderr}");
-    assert!(tree(&small.0) == before, "what didn't fit is gone again");
+
+    // If the safety check is overridden, the restore fails and cleans up.
+    let (code, _, stderr) = run(&[&args[..], &["--allow", "GUARD-009"]].concat());
+    assert_eq!(code, 2, "the restore must run out of space: {stderr}");
+    assert!(
+        tree(&target.path) == original_files,
+        "the partial files must be removed"
+    );
 }
 
 #[test]
-fn a_target_that_is_read_only_is_an_error_and_a_source_that_is_can_be_backed_up() {
+fn read_only_state_can_be_backed_up_but_not_restored_over() {
     let dir = tempfile::tempdir().unwrap();
-    let source = Mount::new(dir.path().join("source"), "4m");
-    let state = cluster(&source.0);
-    source.read_only();
-    let made = backup(&state, &dir.path().join("backups"));
-    let before = tree(&state);
-    let (code, _, stderr) = run(&[
-        "restore",
-        "--force",
-        "--backup-dir",
-        made.to_str().unwrap(),
-        "--state-dir",
-        state.to_str().unwrap(),
-    ]);
+    let volume = Tmpfs::mount(dir.path().join("source"), "4m");
+    let state = cluster(&volume.path);
+    volume.remount_read_only();
+
+    let backup = create_backup(&state, &dir.path().join("backups"));
+
+    let original_files = tree(&state);
+    let (code, _, stderr) = run(&restore_args(&backup, &state));
     assert_eq!(code, 2, "{stderr}");
-    assert!(tree(&state) == before);
+    assert!(tree(&state) == original_files);
 }
 
 #[test]
-fn a_target_on_its_own_mount_is_restored_within_it() {
+fn restore_succeeds_if_the_target_is_the_root_of_a_volume() {
     let dir = tempfile::tempdir().unwrap();
     let state = cluster(dir.path());
-    let made = backup(&state, &dir.path().join("backups"));
-    let volume = Mount::new(dir.path().join("volume"), "8m");
-    fs::create_dir(volume.0.join("lost+found")).unwrap();
-    let restore = |state: &Path, more: &[&str]| {
-        let flags = [
-            "restore",
-            "--force",
-            "--backup-dir",
-            made.to_str().unwrap(),
-            "--state-dir",
-            state.to_str().unwrap(),
-        ];
-        let (code, stdout, stderr) = run(&[&flags[..], more].concat());
-        assert_eq!(code, 0, "{stdout}{stderr}");
-    };
-    // The volume holds the servers' directories.
-    restore(&volume.0, &[]);
-    restore(&volume.0, &[]);
-    let mut found = servers(&volume.0);
-    assert!(found.remove("lost+found/").is_some());
-    assert!(found == tree(&state));
-    // The volume is one server's directory.
-    let own = Mount::new(dir.path().join("own/a"), "8m");
-    fs::create_dir(own.0.join("lost+found")).unwrap();
-    copy(&volume.0.join("b/raft-log.db"), &own.0.join("raft-log.db"));
-    fs::create_dir_all(own.0.join("snapshots/1-9-1")).unwrap();
-    let allow = [
-        "--node",
-        "a",
-        "--allow",
-        "GUARD-002",
-        "--allow",
-        "GUARD-004",
-        "--allow",
-        "GUARD-005",
-        "--allow",
-        "GUARD-010",
-    ];
-    restore(&own.0, &allow);
-    let found = servers(&own.0);
-    assert_eq!(found["raft-log.db"], tree(&state.join("a"))["raft-log.db"]);
+    let backup = create_backup(&state, &dir.path().join("backups"));
+
+    // The volume holds the directories of all servers. The second restore replaces existing state.
+    let cluster_volume = Tmpfs::mount(dir.path().join("volume"), "8m");
+    fs::create_dir(cluster_volume.path.join("lost+found")).unwrap();
+    run_successfully(&restore_args(&backup, &cluster_volume.path));
+    run_successfully(&restore_args(&backup, &cluster_volume.path));
+    let mut files = visible_files(&cluster_volume.path);
+    assert!(files.remove("lost+found/").is_some());
+    assert!(files == tree(&state));
+
+    // The volume is the directory of one server, and holds unrelated state.
+    let server_volume = Tmpfs::mount(dir.path().join("own/a"), "8m");
+    let server_dir = &server_volume.path;
+    fs::create_dir(server_dir.join("lost+found")).unwrap();
+    copy_tree(
+        &cluster_volume.path.join("b/raft-log.db"),
+        &server_dir.join("raft-log.db"),
+    );
+    fs::create_dir_all(server_dir.join("snapshots/1-9-1")).unwrap();
+    let mut args = restore_args(&backup, server_dir).to_vec();
+    args.extend(["--node", "a"]);
+    for id in ["GUARD-002", "GUARD-004", "GUARD-005", "GUARD-010"] {
+        args.extend(["--allow", id]);
+    }
+    run_successfully(&args);
+    let files = visible_files(server_dir);
+    assert_eq!(files["raft-log.db"], tree(&state.join("a"))["raft-log.db"]);
     assert_eq!(
-        found.keys().collect::<Vec<_>>(),
+        files.keys().collect::<Vec<_>>(),
         ["lost+found/", "raft-log.db", "raft-stable.db", "snapshots/"]
     );
 }
 
 #[test]
-fn a_long_copy_can_be_killed_at_any_time() {
+fn restore_killed_after_any_delay_can_be_repeated() {
     let dir = tempfile::tempdir().unwrap();
     let state = cluster(dir.path());
-    let made = backup(&state, &dir.path().join("backups"));
-    let new = servers(&state);
-    let args = [
-        "restore",
-        "--force",
-        "--backup-dir",
-        made.to_str().unwrap(),
-        "--state-dir",
-        state.to_str().unwrap(),
-    ];
-    for at in 0..20 {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+    let backup = create_backup(&state, &dir.path().join("backups"));
+    let expected_files = visible_files(&state);
+    let args = restore_args(&backup, &state);
+
+    for round in 0..20 {
+        let mut child = Command::new(PROGRAM)
             .args(args)
             .stdout(Stdio::null())
             .spawn()
             .unwrap();
-        let end = Instant::now() + Duration::from_millis(3 * at);
-        while Instant::now() < end {
+        let deadline = Instant::now() + Duration::from_millis(3 * round);
+        while Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(1));
         }
         let _ = child.kill();
         child.wait().unwrap();
-        let (code, _, stderr) = run(&args);
-        assert_eq!(code, 0, "{stderr}");
-        assert!(servers(&state) == new);
+
+        run_successfully(&args);
+        assert!(visible_files(&state) == expected_files);
     }
 }
 
-/// So is one with a mount point in it, as when snapshots are on another disk.
+/// Returns the inode number and the change time of `path`. They reveal a rename even if it was
+/// undone.
+fn inode_and_ctime(path: &Path) -> (u64, i64, i64) {
+    let metadata = fs::metadata(path).unwrap();
+    (metadata.ino(), metadata.ctime(), metadata.ctime_nsec())
+}
+
+/// A server directory that contains a mount point, for example for its snapshots, is refused too.
 #[test]
-fn a_servers_directory_that_is_a_mount_point_is_refused_before_anything_changes() {
-    use std::os::unix::fs::MetadataExt;
-    for mounted in ["b", "b/snapshots"] {
+fn server_directory_that_is_a_mount_point_is_refused_before_any_change() {
+    for mount_point in ["b", "b/snapshots"] {
         let dir = tempfile::tempdir().unwrap();
         let state = cluster(dir.path());
-        let volume = Mount::new(state.join(mounted), "4m");
-        fs::write(volume.0.join("mine"), "mine").unwrap();
-        // A swap that was undone would show here.
-        let changed = || {
-            fs::metadata(state.join("a"))
-                .map(|it| (it.ino(), it.ctime(), it.ctime_nsec()))
-                .unwrap()
-        };
-        let before = (changed(), tree(&state));
-        let nodes = "a.example:50050,b.example:50050,c.example:50050";
-        let cluster = [
+        let volume = Tmpfs::mount(state.join(mount_point), "4m");
+        fs::write(volume.path.join("mine"), "mine").unwrap();
+        let original_inode = inode_and_ctime(&state.join("a"));
+        let original_files = tree(&state);
+
+        let (code, _, stderr) = run(&[
+            "generate",
+            "--force",
             "--nodes",
-            nodes,
+            "a.example:50050,b.example:50050,c.example:50050",
             "--server-ids",
             "a,b,c",
             "--initial-leader",
             "a",
             "--initial-term",
             "9",
-        ];
-        let (code, _, stderr) = run(&[
-            &["generate", "--force"],
-            &cluster[..],
-            &["--output-dir", state.to_str().unwrap()],
-        ]
-        .concat());
+            "--output-dir",
+            state.to_str().unwrap(),
+        ]);
+
         assert_eq!(code, 1, "{stderr}");
         let expected = durable::Error::MountPoint {
-            path: Path::new("state").join(mounted),
+            path: Path::new("state").join(mount_point),
         };
         assert!(stderr.contains(&expected.to_string()), "{stderr}");
-        assert!((changed(), tree(&state)) == before);
+        assert_eq!(inode_and_ctime(&state.join("a")), original_inode);
+        assert!(tree(&state) == original_files);
     }
 }

@@ -1,5 +1,6 @@
-//! bbolt's own check on every damage: where it finds a problem, fails or crashes, we have an error,
-//! or raft-boltdb mends it.
+//! Compares our consistency check with bbolt's on every kind of corruption. Wherever bbolt reports
+//! a problem or crashes, we must report an error, unless raft-boltdb repairs the file by writing to
+//! it.
 
 use std::fs;
 use std::process::Command;
@@ -11,53 +12,57 @@ use crate::common::damage::{CASES, damaged, problems};
 use crate::common::{ask, oracle};
 
 #[test]
-fn bbolt_finds_nothing_that_we_call_harmless() {
+fn corruption_that_bbolt_detects_is_never_classified_as_harmless() {
+    // Run bbolt's check on one file for each kind of corruption.
     let directory = tempfile::tempdir().unwrap();
-    let mut verb = Command::new(oracle("1.8.0"));
-    verb.args(["check", "--time-limit", "1s"]);
-    for (number, (_, _, damage)) in CASES.iter().enumerate() {
-        let path = directory.path().join(format!("{number}.db"));
-        std::fs::write(&path, damaged(*damage).0).unwrap();
-        verb.arg(path);
+    let mut command = Command::new(oracle("1.8.0"));
+    command.args(["check", "--time-limit", "1s"]);
+    for (position, (_, _, corrupt)) in CASES.iter().enumerate() {
+        let path = directory.path().join(format!("{position}.db"));
+        fs::write(&path, damaged(*corrupt).0).unwrap();
+        command.arg(path);
     }
-    let output = verb.output().unwrap();
-    let answers: Vec<Value> = String::from_utf8(output.stdout)
-        .unwrap()
+    let stdout = String::from_utf8(command.output().unwrap().stdout).unwrap();
+    let results: Vec<Value> = stdout
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
-    assert_eq!(answers.len(), CASES.len(), "one answer a file");
-    let mut noticed = 0;
-    for ((name, _, damage), answer) in CASES.iter().zip(answers) {
-        let file = damaged(*damage);
-        let harmless = problems(&file)
+    assert_eq!(results.len(), CASES.len(), "expected one result per file");
+
+    // Compare each result with ours.
+    let mut detected_count = 0;
+    for ((name, _, corrupt), result) in CASES.iter().zip(results) {
+        let file = damaged(*corrupt);
+        let is_harmless = problems(&file)
             .iter()
             .all(|problem| problem.kind.is_harmless());
-        assert!(
-            answer["ok"] == true || !harmless || is_mended_by_two_commits(&file.0),
-            "{name}: {answer}"
-        );
-        noticed += usize::from(answer["ok"] != true);
+        if result["ok"] != true {
+            assert!(
+                !is_harmless || is_repaired_by_two_commits(&file.0),
+                "{name}: {result}"
+            );
+            detected_count += 1;
+        }
     }
-    // Fails when the oracle notices nothing at all.
+
+    // The comparison would pass trivially with an oracle that detects nothing.
     assert!(
-        noticed > CASES.len() / 2,
-        "bbolt notices {noticed} of {}",
+        detected_count > CASES.len() / 2,
+        "bbolt detected only {detected_count} of {}",
         CASES.len()
     );
 }
 
-/// Whether raft-boltdb works with such a stable store, and bbolt's check finds nothing after it has
-/// set two values.
-fn is_mended_by_two_commits(bytes: &[u8]) -> bool {
+/// Makes raft-boltdb write two values to a stable store with these bytes, and returns whether the
+/// store then passes bbolt's check.
+fn is_repaired_by_two_commits(bytes: &[u8]) -> bool {
     let directory = tempfile::tempdir().unwrap();
     let store = directory.path().join(STABLE_FILE);
     fs::write(&store, bytes).unwrap();
-    let stable = [1, 2].map(|term| json!({"key": "CurrentTerm", "uint64": term}));
-    ask(
-        &["write"],
-        "1.7.3",
-        &[json!({"nodes": [{"dir": directory.path(), "stable": stable}]}).to_string()],
-    );
+
+    let writes = [1, 2].map(|term| json!({"key": "CurrentTerm", "uint64": term}));
+    let request = json!({"nodes": [{"dir": directory.path(), "stable": writes}]});
+    ask(&["write"], "1.7.3", &[request.to_string()]);
+
     ask(&["check", store.to_str().unwrap()], "1.8.0", &[])[0]["ok"] == true
 }

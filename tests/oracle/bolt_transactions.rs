@@ -1,66 +1,87 @@
-//! Random sequences of puts give the bytes that bbolt 1.3.6 (op-conductor v0.9.4) gives for the
-//! same calls.
+//! Tests that random sequences of put transactions produce the same bytes as in bbolt 1.3.6, which
+//! op-conductor v0.9.4 uses.
 //!
-//! PUTS_COUNT and PUTS_SEED in the environment run more, or others.
+//! The environment variables `PUTS_COUNT` and `PUTS_SEED` set the number of sequences and the first
+//! seed.
 
 use op_conductor_init::bolt::check;
 use ring::digest::{SHA256, digest};
+use serde_json::Value;
 
 use crate::common::puts::Sequence;
 use crate::common::{ask, hex, number};
 
+/// Limits the number of files that are on disk at the same time.
+const BATCH_LEN: usize = 25;
+
 #[test]
-fn random_puts_give_the_bytes_of_bbolt() {
-    let (count, base) = (number("PUTS_COUNT", 300), number("PUTS_SEED", 1));
-    println!("{count} sequences, seeds {base}..={}", base + count - 1);
+fn random_puts_produce_the_same_bytes_as_bbolt() {
+    let count = number("PUTS_COUNT", 300);
+    let first_seed = number("PUTS_SEED", 1);
+    println!(
+        "{count} sequences, seeds {first_seed}..={}",
+        first_seed + count - 1
+    );
     let dir = tempfile::tempdir().unwrap();
-    let sequences: Vec<Sequence> = (base..base + count)
+    let sequences: Vec<Sequence> = (first_seed..first_seed + count)
         .map(Sequence::random)
         .chain(Sequence::edges())
         .collect();
-    // In batches, so that no more than a few files are on the disk at a time.
-    for batch in sequences.chunks(25) {
-        let path = |sequence: &Sequence| {
-            dir.path()
-                .join(format!("{}.db", sequence.seed))
-                .to_str()
-                .unwrap()
-                .to_owned()
-        };
-        let lines: Vec<String> = batch
-            .iter()
-            .map(|sequence| sequence.json(&path(sequence)).to_string())
-            .collect();
-        let answers = ask(&["puts"], "1.7.3", &lines);
-        assert_eq!(answers.len(), batch.len(), "one answer a sequence");
-        for (sequence, answer) in batch.iter().zip(&answers) {
-            let ours = sequence.write();
-            let what = format!("seed {} (page size {})", sequence.seed, sequence.page_size);
-            assert_eq!(answer["size"], ours.len(), "{what}: length of the file");
-            assert_eq!(
-                answer["sha256"],
-                hex(digest(&SHA256, &ours).as_ref()),
-                "{what}: sha256 of the file"
-            );
-            assert_eq!(
-                check(ours.as_slice()).unwrap().problems,
-                [],
-                "{what}: our check of it"
-            );
+
+    for batch in sequences.chunks(BATCH_LEN) {
+        let mut files = Vec::new();
+        let mut requests = Vec::new();
+        for sequence in batch {
+            let path = dir.path().join(format!("{}.db", sequence.seed));
+            let file = path.to_str().unwrap();
+            requests.push(sequence.json(file).to_string());
+            files.push(file.to_owned());
         }
-        let files: Vec<String> = batch.iter().map(path).collect();
-        bbolt_check_is_clean(&files);
-        files
-            .iter()
-            .for_each(|file| std::fs::remove_file(file).unwrap());
+
+        let responses = ask(&["puts"], "1.7.3", &requests);
+        assert_eq!(
+            responses.len(),
+            batch.len(),
+            "expected one response per sequence"
+        );
+        for (sequence, response) in batch.iter().zip(&responses) {
+            assert_our_file_matches(sequence, response);
+        }
+
+        assert_bbolt_check_passes(&files);
+        for file in &files {
+            std::fs::remove_file(file).unwrap();
+        }
     }
 }
 
-/// `bbolt check` 1.4.3 on the files, which are equal to ours.
-fn bbolt_check_is_clean(files: &[String]) {
-    let mut verb = vec!["check"];
-    verb.extend(files.iter().map(String::as_str));
-    for answer in ask(&verb, "1.8.0", &[]) {
-        assert_eq!(answer["ok"], true, "bbolt check: {answer}");
+/// Asserts that our writer turns `sequence` into a valid file with the size and hash that the
+/// oracle reported.
+fn assert_our_file_matches(sequence: &Sequence, oracle_response: &Value) {
+    let bytes = sequence.write();
+    let label = format!("seed {} (page size {})", sequence.seed, sequence.page_size);
+    assert_eq!(
+        oracle_response["size"],
+        bytes.len(),
+        "{label}: length of the file"
+    );
+    assert_eq!(
+        oracle_response["sha256"],
+        hex(digest(&SHA256, &bytes).as_ref()),
+        "{label}: sha256 of the file"
+    );
+    assert_eq!(
+        check(bytes.as_slice()).unwrap().problems,
+        [],
+        "{label}: our consistency check"
+    );
+}
+
+/// Asserts that the consistency check of bbolt 1.4.3 accepts all `files`.
+fn assert_bbolt_check_passes(files: &[String]) {
+    let mut args = vec!["check"];
+    args.extend(files.iter().map(String::as_str));
+    for result in ask(&args, "1.8.0", &[]) {
+        assert_eq!(result["ok"], true, "bbolt check: {result}");
     }
 }

@@ -1,5 +1,5 @@
-//! Files of the bulk writer, in the hands of real raft-boltdb and bbolt: they read it, find nothing
-//! wrong, append to it and delete from it.
+//! Tests that real raft-boltdb and bbolt can check, read, append to and delete from the files that
+//! `BulkWriter` writes.
 
 #[path = "../../examples/make-log.rs"]
 #[allow(
@@ -22,27 +22,31 @@ use serde_json::Value;
 
 use crate::common::{SplitMix, number, oracle};
 
-/// Writes both stores of a server; the log has entries of these lengths, from index 1 on.
-fn write(
+/// Starts a new bolt file at `path`.
+fn create_writer(path: &Path, page_size: usize) -> BulkWriter<File> {
+    let file = File::options()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .open(path)
+        .unwrap();
+    BulkWriter::new(file, page_size).unwrap()
+}
+
+/// Writes both stores of a server. The log starts at index 1, and has one entry of random data for
+/// each length in `data_lens`.
+fn write_stores(
     directory: &Path,
     page_size: usize,
-    lens: impl Iterator<Item = usize>,
+    data_lens: impl Iterator<Item = usize>,
     random: &mut SplitMix,
 ) {
     fs::create_dir(directory).unwrap();
-    let create = |name: &str| {
-        let file = File::options()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .open(directory.join(name))
-            .unwrap();
-        BulkWriter::new(file, page_size).unwrap()
-    };
-    let mut writer = create("raft-log.db");
+
+    let mut writer = create_writer(&directory.join("raft-log.db"), page_size);
     let mut logs = writer.bucket(LOGS_BUCKET, 0).unwrap();
     let mut encoded = Vec::new();
-    for (index, len) in (1..).zip(lens) {
+    for (index, len) in (1..).zip(data_lens) {
         let log = Log::new(
             Index(index),
             Term(1),
@@ -56,7 +60,8 @@ fn write(
     logs.finish().unwrap();
     writer.bucket(CONF_BUCKET, 0).unwrap().finish().unwrap();
     writer.finish().unwrap();
-    let mut writer = create("raft-stable.db");
+
+    let mut writer = create_writer(&directory.join("raft-stable.db"), page_size);
     let mut conf = writer.bucket(CONF_BUCKET, 0).unwrap();
     conf.push(CURRENT_TERM.as_bytes(), &1_u64.to_be_bytes())
         .unwrap();
@@ -65,9 +70,10 @@ fn write(
     writer.finish().unwrap();
 }
 
-/// bbolt's own check, by two versions, and ours.
-fn is_sound(directory: &Path) {
-    for file in ["raft-log.db", "raft-stable.db"].map(|name| directory.join(name)) {
+/// Asserts that both stores pass our consistency check and the checks of two versions of bbolt.
+fn assert_stores_are_valid(directory: &Path) {
+    for name in ["raft-log.db", "raft-stable.db"] {
+        let file = directory.join(name);
         for version in ["1.7.3", "1.8.0"] {
             let output = Command::new(oracle(version))
                 .args(["check", "--time-limit", "120s"])
@@ -84,10 +90,11 @@ fn is_sound(directory: &Path) {
     }
 }
 
-/// Index and length of the data of each entry, as raft-boltdb reads them.
-fn read_by_go(directory: &Path) -> Vec<(u64, usize)> {
+/// Runs the oracle's `subcommand` on `directory`, asserts that it succeeds, and returns its stdout.
+fn run_oracle(subcommand: &[&str], directory: &Path) -> Vec<u8> {
     let output = Command::new(oracle("1.7.3"))
-        .args(["read", "--dir"])
+        .args(subcommand)
+        .arg("--dir")
         .arg(directory)
         .output()
         .unwrap();
@@ -96,121 +103,130 @@ fn read_by_go(directory: &Path) -> Vec<(u64, usize)> {
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    let read: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let entry = |entry: &Value| {
-        (
-            entry["index"].as_u64().unwrap(),
-            entry["data"].as_str().map_or(0, |hex| hex.len() / 2),
-        )
+    output.stdout
+}
+
+/// Returns the index and the data length of each log entry, as raft-boltdb reads them.
+fn read_entries_with_go(directory: &Path) -> Vec<(u64, usize)> {
+    let stores: Value = serde_json::from_slice(&run_oracle(&["read"], directory)).unwrap();
+    // Go encodes an empty list as null.
+    let Some(entries) = stores["log"]["entries"].as_array() else {
+        return Vec::new();
     };
-    // Go has null for a list without elements.
-    read["log"]["entries"]
-        .as_array()
-        .map_or_else(Vec::new, |list| list.iter().map(entry).collect())
+    entries
+        .iter()
+        .map(|entry| {
+            let data_len = entry["data"].as_str().map_or(0, |hex| hex.len() / 2);
+            (entry["index"].as_u64().unwrap(), data_len)
+        })
+        .collect()
 }
 
-fn read_by_us(directory: &Path) -> Vec<(u64, usize)> {
-    let mut entries = Entries::open(directory, Index(0)).unwrap();
-    let mut found = Vec::new();
-    while let Some(log) = entries.next_log().unwrap() {
-        found.push((log.index.0, log.data.unwrap_or_default().len()));
+/// Returns the index and the data length of each log entry, as this crate reads them.
+fn read_entries_with_rust(directory: &Path) -> Vec<(u64, usize)> {
+    let mut reader = Entries::open(directory, Index(0)).unwrap();
+    let mut entries = Vec::new();
+    while let Some(log) = reader.next_log().unwrap() {
+        entries.push((log.index.0, log.data.unwrap_or_default().len()));
     }
-    found
+    entries
 }
 
-/// raft-boltdb appends to the log and deletes what is in front, for a second.
-fn used_by_go(directory: &Path) {
-    let mut command = Command::new(oracle("1.7.3"));
-    command.args([
-        "hammer",
-        "--run-for",
-        "1s",
-        "--interval",
-        "0",
-        "--batch",
-        "20",
-        "--truncate-front",
-        "300",
-        "--dir",
-    ]);
-    let output = command.arg(directory).output().unwrap();
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
+/// Makes raft-boltdb append entries and delete the oldest ones for one second.
+fn modify_log_with_go(directory: &Path) {
+    run_oracle(
+        &[
+            "hammer",
+            "--run-for",
+            "1s",
+            "--interval",
+            "0",
+            "--batch",
+            "20",
+            "--truncate-front",
+            "300",
+        ],
+        directory,
     );
 }
 
 #[test]
-fn raft_boltdb_reads_what_was_written_and_goes_on_with_it() {
+fn raft_boltdb_reads_and_modifies_random_logs() {
     let dir = tempfile::tempdir().unwrap();
     let mut random = SplitMix(number("BULK_SEED", 1));
     for case in 0..number("BULK_COUNT", 24) {
         let page_size = 1024 << random.below(7);
-        let count = random.skewed(3_000);
-        let most = if count > 100 { 2_000 } else { 300_000 };
-        let lens: Vec<usize> = (0..count).map(|_| random.skewed(most)).collect();
+        let entry_count = random.skewed(3_000);
+        let max_len = if entry_count > 100 { 2_000 } else { 300_000 };
+        let data_lens: Vec<usize> = (0..entry_count).map(|_| random.skewed(max_len)).collect();
         let directory = dir.path().join(case.to_string());
-        write(&directory, page_size, lens.iter().copied(), &mut random);
-        is_sound(&directory);
-        let expected: Vec<(u64, usize)> = (1..).zip(lens).collect();
-        assert_eq!(read_by_us(&directory), expected, "case {case}");
-        assert_eq!(read_by_go(&directory), expected, "case {case}");
-        used_by_go(&directory);
-        is_sound(&directory);
+        write_stores(
+            &directory,
+            page_size,
+            data_lens.iter().copied(),
+            &mut random,
+        );
+        assert_stores_are_valid(&directory);
+
+        let expected: Vec<(u64, usize)> = (1..).zip(data_lens).collect();
+        assert_eq!(read_entries_with_rust(&directory), expected, "case {case}");
+        assert_eq!(read_entries_with_go(&directory), expected, "case {case}");
+
+        modify_log_with_go(&directory);
+        assert_stores_are_valid(&directory);
         fs::remove_dir_all(&directory).unwrap();
     }
 }
 
-/// `BULK_ENTRIES=2000000` for the whole.
+/// Set `BULK_ENTRIES=2000000` for the full-size run.
 #[test]
-fn a_long_log_is_sound_and_goes_on() {
+fn long_log_stays_valid_after_raft_boltdb_modifies_it() {
     let dir = tempfile::tempdir().unwrap();
     let directory = dir.path().join("a");
-    let count = usize::try_from(number("BULK_ENTRIES", 100_000)).unwrap();
-    write(
+    let entry_count = usize::try_from(number("BULK_ENTRIES", 100_000)).unwrap();
+    write_stores(
         &directory,
         4096,
-        std::iter::repeat_n(64, count),
+        std::iter::repeat_n(64, entry_count),
         &mut SplitMix(3),
     );
-    is_sound(&directory);
-    used_by_go(&directory);
-    is_sound(&directory);
+    assert_stores_are_valid(&directory);
+
+    modify_log_with_go(&directory);
+    assert_stores_are_valid(&directory);
 }
 
 #[test]
-fn huge_entries_are_read_by_raft_boltdb() {
+fn raft_boltdb_reads_huge_entries() {
     let dir = tempfile::tempdir().unwrap();
     let directory = dir.path().join("a");
-    let lens = [
-        10,
-        usize::try_from(number("BULK_HUGE_MIB", 24)).unwrap() << 20,
-        0,
-        5 << 20,
-        20,
-    ];
-    write(&directory, 4096, lens.into_iter(), &mut SplitMix(4));
-    is_sound(&directory);
-    assert_eq!(read_by_go(&directory), (1..).zip(lens).collect::<Vec<_>>());
+    let huge_len = usize::try_from(number("BULK_HUGE_MIB", 24)).unwrap() << 20;
+    let data_lens = [10, huge_len, 0, 5 << 20, 20];
+    write_stores(&directory, 4096, data_lens.into_iter(), &mut SplitMix(4));
+
+    assert_stores_are_valid(&directory);
+    assert_eq!(
+        read_entries_with_go(&directory),
+        (1..).zip(data_lens).collect::<Vec<_>>()
+    );
 }
 
 #[test]
-fn real_raft_starts_on_what_make_log_makes_and_applies_all_of_it() {
+fn raft_applies_every_entry_of_the_make_log_example() {
     let dir = tempfile::tempdir().unwrap();
     let directory = dir.path().join("a");
-    let count = 3_000;
+    let entry_count = 3_000;
     let args = [
         "make-log",
-        &count.to_string(),
+        &entry_count.to_string(),
         "700",
         directory.to_str().unwrap(),
     ]
     .map(str::to_owned);
     make_log::make(&make_log::Options::parse_from(args)).unwrap();
-    is_sound(&directory);
-    let mut command = Command::new(oracle("1.7.3"));
-    command.args([
+    assert_stores_are_valid(&directory);
+
+    let node_args = [
         "node",
         "--id",
         "a",
@@ -220,30 +236,20 @@ fn real_raft_starts_on_what_make_log_makes_and_applies_all_of_it() {
         "3s",
         "--heartbeat-timeout",
         "100ms",
-    ]);
-    command
-        .args([
-            "--election-timeout",
-            "100ms",
-            "--lease-timeout",
-            "100ms",
-            "--dir",
-        ])
-        .arg(dir.path());
-    let output = command.output().unwrap();
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    let events: Vec<Value> = String::from_utf8(output.stdout)
-        .unwrap()
+        "--election-timeout",
+        "100ms",
+        "--lease-timeout",
+        "100ms",
+    ];
+    let stdout = String::from_utf8(run_oracle(&node_args, dir.path())).unwrap();
+
+    let events: Vec<Value> = stdout
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
-    let applied = events
+    let applied_count = events
         .iter()
         .filter(|event| event["event"] == "applied")
         .count();
-    assert_eq!(applied, count, "{:?}", events.last());
+    assert_eq!(applied_count, entry_count, "{:?}", events.last());
 }

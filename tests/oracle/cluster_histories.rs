@@ -1,468 +1,441 @@
-//! Random histories of real clusters: they live, something happens to some disks, `verify` looks, and then all servers
-//! boot for real. What `verify` finds nothing in loses nothing, and the first leader is one that it named.
+//! Compares `verify` with random histories of real Raft clusters.
 //!
-//! Go is the oracle's `history`, of raft 1.7.3 and 1.8.0. CLUSTER_HISTORIES and CLUSTER_SEED in the environment run more,
-//! or others; docs/development/differential-testing.md has the table of a long run and says what it means.
+//! In each history a cluster runs for a while, some of its disks are changed, `verify` checks the
+//! state, and then all servers boot again. If `verify` has no findings, the boot must lose no
+//! block, and the first leader must be one that `verify` predicted.
+//!
+//! The oracle's `history` subcommand runs the clusters, on raft 1.7.3 and 1.8.0. The environment
+//! variables `CLUSTER_HISTORIES` and `CLUSTER_SEED` set the number of histories and the first seed.
+//! docs/development/differential-testing.md explains the results of a long run.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
+use std::fmt::Write;
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use op_conductor_init::payload::Envelope;
 use op_conductor_init::report::{Finding, Severity};
 use op_conductor_init::state::Node;
 use op_conductor_init::verify::{Advice, Lead, Report, Sequence, verify};
 use serde_json::{Value, json};
-use tempfile::{NamedTempFile, TempPath};
 
-use crate::common::{number, oracle};
+use crate::common::number;
+use crate::history_oracle::{HistoryOracle, copy_tree, write_chain_file};
+pub(crate) use crate::history_oracle::{
+    HistoryOracle as Oracle, copy_tree as copy, write_chain_file as chain,
+}; // TEMP
 
-const VERSIONS: [&str; 2] = ["1.7.3", "1.8.0"];
-/// Most of a history is waiting for timers.
-const WORKERS: usize = 10;
+const RAFT_VERSIONS: [&str; 2] = ["1.7.3", "1.8.0"];
 
-/// Seconds for a second boot. A leader tries a server that was away again after up to ten. (`backoff` in hashicorp/raft util.go)
-const PATIENCE: u32 = 25;
+/// There are more workers than cores, because a history spends most of its time waiting for timers.
+const WORKER_COUNT: usize = 10;
 
-/// Blocks of one chain; no history commits more.
-const BLOCKS: usize = 1500;
+/// The timeout of a repeated boot. A leader waits up to ten seconds before it retries a server that
+/// was unreachable (`backoff` in hashicorp/raft util.go).
+const RETRY_TIMEOUT_SECS: u32 = 25;
 
-/// A file with blocks from number 1 on, as the oracle reads them: like the vector of this name, but empty.
-pub(crate) fn chain(vector: &str) -> TempPath {
-    let mut bytes = fs::read(
-        Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("tests/vectors/payload")
-            .join(vector),
-    )
-    .unwrap();
-    // Where an envelope has its number. (op-service/eth/ssz.go)
-    bytes[32 + 404..][..8].fill(0);
-    let child = |block: &Envelope| Some(block.child().unwrap());
-    let blocks = std::iter::successors(child(&Envelope::decode(&bytes).unwrap()), child);
-    let mut file = NamedTempFile::new().unwrap();
-    for block in blocks.take(BLOCKS).map(|block| block.encode()) {
-        let len = u32::try_from(block.len()).unwrap();
-        file.write_all(&[&len.to_be_bytes()[..], &block].concat())
-            .unwrap();
-    }
-    file.into_temp_path()
+/// A way in which booting a cluster can go wrong.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum BootFailure {
+    /// Raft panicked, which ended the oracle.
+    Crashed,
+    /// An acknowledged block is missing.
+    LostBlocks,
+    /// The cluster made no progress.
+    Stuck,
+    /// A server refused to start.
+    RefusedToStart,
+    /// A server did not converge with the leader.
+    Diverged,
 }
 
-/// A process of the oracle, started anew when raft's panic has ended it.
-pub(crate) struct Oracle<'a> {
-    version: &'static str,
-    /// The blocks that it commits.
-    blocks: &'a Path,
-    running: Option<(Child, BufReader<ChildStdout>)>,
-    /// Standard error of the last process.
-    last_words: NamedTempFile,
+/// The result of booting real Raft on a cluster's directories.
+#[derive(Default)]
+struct BootResult {
+    failures: Vec<BootFailure>,
+    /// The id of the first leader. It is empty if no leader was elected.
+    first_leader: String,
+    /// Whether the only failure is the loss of blocks that are in no log or snapshot on any disk.
+    /// No check could detect such a loss.
+    is_undetectable_loss: bool,
+    /// The ids of the servers that refused to start.
+    refused_servers: Vec<String>,
+    /// The number of the leader's highest block.
+    head_number: u64,
+    /// Whether another server took over after the leader was stopped.
+    failed_over: bool,
 }
 
-impl<'a> Oracle<'a> {
-    pub(crate) fn new(version: &'static str, blocks: &'a Path) -> Oracle<'a> {
-        Oracle {
-            version,
-            blocks,
-            running: None,
-            last_words: NamedTempFile::new().unwrap(),
-        }
-    }
-
-    fn start(&self) -> (Child, BufReader<ChildStdout>) {
-        let mut child = Command::new(oracle(self.version))
-            .arg("history")
-            .arg("--blocks")
-            .arg(self.blocks)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(fs::File::create(&self.last_words).unwrap())
-            .spawn()
-            .unwrap();
-        let answers = BufReader::new(child.stdout.take().unwrap());
-        (child, answers)
-    }
-
-    /// Makes the history that `job` asks for, in a directory that isn't there yet. Only Go takes part in that, and its timers make another
-    /// history of one seed each time: so one that ends the process is told, and made again.
-    pub(crate) fn history(&mut self, job: &Value) -> Value {
-        for _ in 0..3 {
-            if let Some(made) = self.ask(job) {
-                return made;
-            }
-            println!(
-                "{job} ended the oracle: {}",
-                fs::read_to_string(&self.last_words).unwrap()
-            );
-            // With the images of its servers, which lie beside it.
-            let dir = Path::new(job["dir"].as_str().unwrap());
-            let name = dir.file_name().unwrap().to_str().unwrap();
-            for entry in fs::read_dir(dir.parent().unwrap())
-                .unwrap()
-                .map(Result::unwrap)
-            {
-                if entry.file_name().to_str().unwrap().split(".image-").next() == Some(name) {
-                    fs::remove_dir_all(entry.path()).unwrap();
-                }
-            }
-        }
-        panic!("no history can be made of {job}");
-    }
-
-    /// The answer to a job; none when the process ended instead.
-    pub(crate) fn ask(&mut self, job: &Value) -> Option<Value> {
-        let (mut child, mut answers) = self.running.take().unwrap_or_else(|| self.start());
-        let sent = writeln!(child.stdin.as_mut().unwrap(), "{job}");
-        let mut line = String::new();
-        if sent.is_err() || answers.read_line(&mut line).unwrap_or(0) == 0 {
-            child.wait().unwrap();
-            return None;
-        }
-        self.running = Some((child, answers));
-        Some(serde_json::from_str(&line).unwrap())
-    }
-}
-
-impl Drop for Oracle<'_> {
-    fn drop(&mut self) {
-        if let Some((mut child, _)) = self.running.take() {
-            drop(child.stdin.take());
-            child.wait().unwrap();
-        }
-    }
-}
-
-/// What became of one history.
-struct Outcome {
-    seed: u64,
-    version: &'static str,
-    damage: String,
-    /// Ids of errors and warnings.
-    found: Vec<&'static str>,
-    has_errors: bool,
-    /// What went wrong at the boot.
-    harm: Vec<String>,
-    /// The first leader, when verify had not named it.
-    unexpected_leader: Option<String>,
-    /// All that was lost is on no disk any more, in no log and no snapshot: nothing could show that it ever was.
-    left_no_trace: bool,
-    /// Whether verify found nothing, and a good outlook for the whole cluster.
-    is_ready: bool,
-    /// What the outlook said and what happened instead, where it was too good.
-    too_good: Vec<&'static str>,
-    /// And where it was too bad.
-    too_bad: Vec<&'static str>,
-    /// Its advice takes these disks for the newest without saying so.
-    claims_too_much: bool,
-    steps: Value,
-}
-
-pub(crate) fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp")
-        .arg("-a")
-        .arg(from)
-        .arg(to)
-        .status()
-        .unwrap();
-    assert!(copied.success());
-}
-
-/// What became of the directories in a real cluster.
-struct Booted {
-    harm: Vec<String>,
-    first: String,
-    left_no_trace: bool,
-    /// Ids of servers that refused to start.
-    refused: Vec<String>,
-    /// The highest block of the leader.
-    head: u64,
-    /// Whether the others led after the leader was lost.
-    goes_on: bool,
-}
-
-fn boot(oracle: &mut Oracle<'_>, dir: &Path, made: &Value, patience: u32) -> Booted {
-    let Some(booted) = oracle.ask(&json!({"dir": dir, "boot": made, "patience": patience})) else {
-        let (first, refused) = (String::new(), Vec::new());
-        return Booted {
-            harm: vec!["crashed".to_owned()],
-            first,
-            left_no_trace: false,
-            refused,
-            head: 0,
-            goes_on: false,
+/// Boots all servers of `history` on the state in `dir`. A timeout of 0 selects the oracle's
+/// default.
+fn boot_cluster(
+    oracle: &mut HistoryOracle<'_>,
+    dir: &Path,
+    history: &Value,
+    timeout_secs: u32,
+) -> BootResult {
+    let request = json!({"dir": dir, "boot": history, "patience": timeout_secs});
+    let Some(response) = oracle.send_request(&request) else {
+        return BootResult {
+            failures: vec![BootFailure::Crashed],
+            ..BootResult::default()
         };
     };
-    let mut harm = Vec::new();
-    for (key, is_empty) in [
-        ("lost", booted["lost"].as_array().unwrap().is_empty()),
-        ("stuck", !booted["stuck"].as_bool().unwrap()),
-        ("refused", booted["refused"].as_object().unwrap().is_empty()),
-        ("apart", booted["apart"].as_array().unwrap().is_empty()),
-    ] {
-        if !is_empty {
-            harm.push(key.to_owned());
-        }
-    }
-    let left_no_trace = harm == ["lost"] && booted["held"].as_array().unwrap().is_empty();
-    Booted {
-        harm,
-        first: booted["first"].as_str().unwrap().to_owned(),
-        left_no_trace,
-        refused: booted["refused"]
-            .as_object()
-            .unwrap()
-            .keys()
-            .cloned()
-            .collect(),
-        head: booted["head"].as_u64().unwrap(),
-        goes_on: booted["goes_on"].as_bool().unwrap(),
-    }
-}
 
-/// Where the outlook was too good, and where it was too bad. What it says of one lost server counts only for a cluster in which nothing
-/// else was found, since servers that a leader has mended count again.
-fn compare(
-    report: &Report,
-    booted: &Booted,
-    is_fine: bool,
-    damage: &str,
-) -> [Vec<&'static str>; 2] {
-    let outlook = &report.outlook;
-    let has = |harm: &str| booted.harm.iter().any(|it| it == harm);
-    let starts = |server: &op_conductor_init::verify::Start| server.obstacle.is_none();
-    let is_refused =
-        |server: &op_conductor_init::verify::Start| booted.refused.contains(&server.id);
-    let is_whole = report.nodes.len() >= outlook.one_lost.voters;
-    let has_head =
-        |number| matches!(&outlook.sequence, Sequence::On { head } if head.number == number);
-    let good = [
-        (
-            "start",
-            outlook
-                .start
-                .iter()
-                .any(|server| starts(server) && is_refused(server)),
-        ),
-        ("lead", is_fine && has("stuck")),
-        // An edited block is found by its hash, which these don't have.
-        (
-            "sequence",
-            is_fine && damage != "an entry edited" && booted.head > 0 && !has_head(booted.head),
-        ),
-        (
-            "one lost",
-            is_fine && outlook.one_lost.spare > 0 && !booted.goes_on,
-        ),
-    ];
-    // Nobody needs to reach a member that happens to lead first.
-    let is_unled = match &outlook.lead {
-        Lead::Turns(unreached) => !unreached.contains(&booted.first),
-        lead => *lead == Lead::Nobody,
-    };
-    let bad = [
-        (
-            "start",
-            !has("crashed")
-                && outlook
-                    .start
-                    .iter()
-                    .any(|server| !starts(server) && !is_refused(server)),
-        ),
-        ("lead", is_unled && booted.harm.is_empty()),
-        (
-            "one lost",
-            is_fine && is_whole && outlook.one_lost.spare == 0 && booted.goes_on,
-        ),
-    ];
-    let which = |list: &[(&'static str, bool)]| {
-        list.iter()
-            .filter(|(_, is)| *is)
-            .map(|(name, _)| *name)
-            .collect()
-    };
-    [which(&good), which(&bad)]
-}
-
-/// Disks that were all set back together look sound. So advice to do nothing names the newest entry, for people to compare
-/// with what they know, or says that nothing has run on this state.
-fn claims_too_much(report: &Report) -> bool {
-    let ran = report.nodes.iter().any(Node::has_run);
-    matches!(report.advice(), Advice::Nothing { newest, .. } if newest.is_some() != ran)
-}
-
-fn is_no_note(finding: &&Finding) -> bool {
-    finding.severity > Severity::Note
-}
-
-fn live(oracle: &mut Oracle<'_>, scratch: &Path, seed: u64) -> Outcome {
-    let dir = scratch.join(seed.to_string());
-    let made = oracle.history(&json!({"dir": dir, "seed": seed}));
-    // No directory at all is an error of its own.
-    let report: Option<Report> = verify(&dir, None, &()).ok();
-    let kept = scratch.join(format!("{seed}.kept"));
-    copy(&dir, &kept);
-    let mut booted = boot(oracle, &dir, &made, 0);
-    let found: Vec<&Finding> = report
-        .iter()
-        .flat_map(|report| report.findings.iter().filter(is_no_note))
+    let refused_servers: Vec<String> = response["refused"]
+        .as_object()
+        .unwrap()
+        .keys()
+        .cloned()
         .collect();
-    let is_fine = report.is_some() && found.is_empty();
-    // On a busy machine the others may only be late.
-    if is_fine && !booted.harm.is_empty() && !booted.harm.iter().any(|harm| harm == "lost") {
+    let mut failures = Vec::new();
+    if !response["lost"].as_array().unwrap().is_empty() {
+        failures.push(BootFailure::LostBlocks);
+    }
+    if response["stuck"].as_bool().unwrap() {
+        failures.push(BootFailure::Stuck);
+    }
+    if !refused_servers.is_empty() {
+        failures.push(BootFailure::RefusedToStart);
+    }
+    if !response["apart"].as_array().unwrap().is_empty() {
+        failures.push(BootFailure::Diverged);
+    }
+
+    BootResult {
+        is_undetectable_loss: failures == [BootFailure::LostBlocks]
+            && response["held"].as_array().unwrap().is_empty(),
+        failures,
+        first_leader: response["first"].as_str().unwrap().to_owned(),
+        refused_servers,
+        head_number: response["head"].as_u64().unwrap(),
+        failed_over: response["goes_on"].as_bool().unwrap(),
+    }
+}
+
+/// One part of the startup forecast of `verify`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ForecastPart {
+    Startup,
+    Election,
+    Sequencing,
+    FaultTolerance,
+}
+
+/// A history, with the report of `verify` on its final state and the result of booting that state.
+struct HistoryRun {
+    seed: u64,
+    raft_version: &'static str,
+    /// The oracle's name for the change that it made to the disks.
+    damage: String,
+    /// The events of the history, for failure messages.
+    steps: Value,
+    /// This is `None` if no state was left to verify, which counts as a finding.
+    report: Option<Report>,
+    boot: BootResult,
+}
+
+impl HistoryRun {
+    /// Creates the history for `seed` below `scratch`, verifies its state, and boots it.
+    fn execute(oracle: &mut HistoryOracle<'_>, scratch: &Path, seed: u64) -> HistoryRun {
+        let dir = scratch.join(seed.to_string());
+        let history = oracle.create_history(&json!({"dir": dir, "seed": seed}));
+        let report = verify(&dir, None, &()).ok();
+        let pristine = scratch.join(format!("{seed}.kept"));
+        copy_tree(&dir, &pristine);
+        let mut run = HistoryRun {
+            seed,
+            raft_version: oracle.raft_version,
+            damage: history["damage"].as_str().unwrap().to_owned(),
+            steps: history["steps"].clone(),
+            report,
+            boot: boot_cluster(oracle, &dir, &history, 0),
+        };
+
+        // On a busy host, any failure other than a lost block may only mean that a server was slow.
+        let failures = &run.boot.failures;
+        if run.is_clean() && !failures.is_empty() && !failures.contains(&BootFailure::LostBlocks) {
+            fs::remove_dir_all(&dir).unwrap();
+            copy_tree(&pristine, &dir);
+            run.boot = boot_cluster(oracle, &dir, &history, RETRY_TIMEOUT_SECS);
+        }
+
         fs::remove_dir_all(&dir).unwrap();
-        copy(&kept, &dir);
-        booted = boot(oracle, &dir, &made, PATIENCE);
+        fs::remove_dir_all(&pristine).unwrap();
+        run
     }
-    let leads =
-        |report: &Report| report.outlook.is_ready() && matches!(report.outlook.lead, Lead::One(_));
-    let is_ready = is_fine && report.as_ref().is_some_and(leads);
-    let compared = report
-        .as_ref()
-        .map(|report| compare(report, &booted, is_ready, made["damage"].as_str().unwrap()));
-    let [too_good, too_bad] = compared.unwrap_or_default();
-    let Booted {
-        harm,
-        first,
-        left_no_trace,
-        ..
-    } = booted;
-    // Where nobody can win by the votes that are here, servers that come back empty decide.
-    let winners = report
-        .as_ref()
-        .filter(|report| matches!(report.outlook.lead, Lead::One(_)));
-    let winners = winners.and_then(|report| report.winners.clone());
-    // Who was removed is not to be started: with a member that comes back without its state it could lead.
-    let is_removed = found
-        .iter()
-        .any(|it| it.id == "CLUSTER-016" && it.place.node.as_ref() == Some(&first));
-    let is_named =
-        first.is_empty() || is_removed || winners.is_none_or(|winners| winners.contains(&first));
-    let outcome = Outcome {
-        seed,
-        version: oracle.version,
-        damage: made["damage"].as_str().unwrap().to_owned(),
-        has_errors: found
+
+    /// Returns the errors and warnings of `verify`.
+    fn findings(&self) -> impl Iterator<Item = &Finding> {
+        self.report
             .iter()
-            .any(|finding| finding.severity == Severity::Error),
-        found: if report.is_none() {
-            vec!["no state"]
+            .flat_map(|report| &report.findings)
+            .filter(|finding| finding.severity > Severity::Note)
+    }
+
+    /// Returns whether `verify` found state, and reported no error or warning.
+    fn is_clean(&self) -> bool {
+        self.report.is_some() && self.findings().next().is_none()
+    }
+
+    /// Returns whether the state is clean, and the forecast is that the cluster starts and elects a
+    /// leader.
+    fn is_forecast_ready(&self) -> bool {
+        let Some(report) = &self.report else {
+            return false;
+        };
+        self.is_clean() && report.outlook.is_ready() && matches!(report.outlook.lead, Lead::One(_))
+    }
+
+    /// Returns the parts of the forecast that promised more than the boot delivered.
+    ///
+    /// Fault tolerance is compared only for a clean state, because a server that the leader has
+    /// repaired counts toward the quorum again.
+    fn optimistic_forecasts(&self) -> Vec<ForecastPart> {
+        let Some(report) = &self.report else {
+            return Vec::new();
+        };
+        let forecast = &report.outlook;
+        let boot = &self.boot;
+        let mut parts = Vec::new();
+
+        if forecast
+            .start
+            .iter()
+            .any(|server| server.obstacle.is_none() && boot.refused_servers.contains(&server.id))
+        {
+            parts.push(ForecastPart::Startup);
+        }
+        if !self.is_forecast_ready() {
+            return parts;
+        }
+
+        if boot.failures.contains(&BootFailure::Stuck) {
+            parts.push(ForecastPart::Election);
+        }
+        // An edited block is detected by its hash, and the blocks of this test have no valid hash.
+        let is_head_comparable = self.damage != "an entry edited" && boot.head_number > 0;
+        let is_head_predicted =
+            matches!(&forecast.sequence, Sequence::On { head } if head.number == boot.head_number);
+        if is_head_comparable && !is_head_predicted {
+            parts.push(ForecastPart::Sequencing);
+        }
+        if forecast.one_lost.spare > 0 && !boot.failed_over {
+            parts.push(ForecastPart::FaultTolerance);
+        }
+        parts
+    }
+
+    /// Returns the parts of the forecast that predicted a failure that did not happen.
+    fn pessimistic_forecasts(&self) -> Vec<ForecastPart> {
+        let Some(report) = &self.report else {
+            return Vec::new();
+        };
+        let forecast = &report.outlook;
+        let boot = &self.boot;
+        let mut parts = Vec::new();
+
+        let started_unexpectedly = forecast
+            .start
+            .iter()
+            .any(|server| server.obstacle.is_some() && !boot.refused_servers.contains(&server.id));
+        if started_unexpectedly && !boot.failures.contains(&BootFailure::Crashed) {
+            parts.push(ForecastPart::Startup);
+        }
+
+        let predicts_no_stable_leader = match &forecast.lead {
+            // An unreachable member does no harm if it happens to win the first election.
+            Lead::Turns(unreachable) => !unreachable.contains(&boot.first_leader),
+            lead => *lead == Lead::Nobody,
+        };
+        if predicts_no_stable_leader && boot.failures.is_empty() {
+            parts.push(ForecastPart::Election);
+        }
+
+        let has_all_voters = report.nodes.len() >= forecast.one_lost.voters;
+        if self.is_forecast_ready()
+            && has_all_voters
+            && forecast.one_lost.spare == 0
+            && boot.failed_over
+        {
+            parts.push(ForecastPart::FaultTolerance);
+        }
+        parts
+    }
+
+    /// Returns whether the first leader is a server that `verify` did not list as a possible
+    /// winner.
+    fn has_unexpected_leader(&self) -> bool {
+        let leader = &self.boot.first_leader;
+        let Some(report) = &self.report else {
+            return false;
+        };
+        // If no server can win with the votes on disk, servers that return with an empty disk
+        // decide the election.
+        if leader.is_empty() || !matches!(report.outlook.lead, Lead::One(_)) {
+            return false;
+        }
+        // `verify` warns against starting a removed server, which can win with the vote of a member
+        // that lost its state.
+        let is_removed = self.findings().any(|finding| {
+            finding.id == "CLUSTER-016" && finding.place.node.as_ref() == Some(leader)
+        });
+        !is_removed
+            && report
+                .winners
+                .as_ref()
+                .is_some_and(|winners| !winners.contains(leader))
+    }
+
+    /// Returns whether the advice to do nothing lacks its caveat.
+    ///
+    /// Disks that were all rolled back together look healthy. So this advice must name the newest
+    /// entry, for the operator to confirm, exactly if the state has been used.
+    fn has_overconfident_advice(&self) -> bool {
+        let Some(report) = &self.report else {
+            return false;
+        };
+        let has_been_used = report.nodes.iter().any(Node::has_run);
+        matches!(report.advice(), Advice::Nothing { newest, .. } if newest.is_some() != has_been_used)
+    }
+
+    /// Returns whether this run shows a defect in `verify`.
+    fn contradicts_verify(&self) -> bool {
+        let is_false_negative = self.is_forecast_ready()
+            && !self.boot.failures.is_empty()
+            && !self.boot.is_undetectable_loss;
+        let is_false_positive = self.damage == "nothing"
+            && self
+                .findings()
+                .any(|finding| finding.severity == Severity::Error);
+        is_false_negative
+            || is_false_positive
+            || self.has_overconfident_advice()
+            || self.has_unexpected_leader()
+            || !self.optimistic_forecasts().is_empty()
+    }
+
+    /// Returns a one-line summary for a failure message.
+    fn describe(&self) -> String {
+        let HistoryRun {
+            seed,
+            raft_version,
+            damage,
+            steps,
+            boot,
+            ..
+        } = self;
+        let finding_ids: Vec<&str> = if self.report.is_some() {
+            self.findings().map(|finding| finding.id).collect()
         } else {
-            found.iter().map(|finding| finding.id).collect()
-        },
-        harm,
-        unexpected_leader: (!is_named).then_some(first),
-        left_no_trace,
-        is_ready,
-        too_good,
-        too_bad,
-        claims_too_much: report.as_ref().is_some_and(claims_too_much),
-        steps: made["steps"].clone(),
-    };
-    [dir, kept]
-        .iter()
-        .for_each(|dir| fs::remove_dir_all(dir).unwrap());
-    outcome
+            vec!["no state"]
+        };
+        let unexpected_leader = self.has_unexpected_leader().then_some(&boot.first_leader);
+        format!(
+            "{seed} (raft {raft_version}, {damage}): findings {finding_ids:?}, failures {:?}, unexpected leader {unexpected_leader:?}, too optimistic {:?}, {steps}",
+            boot.failures,
+            self.optimistic_forecasts()
+        )
+    }
 }
 
-/// A line for each damage: how the boot went, and whether `verify` had found something.
-fn table(outcomes: &[Outcome]) -> String {
-    let mut rows: BTreeMap<&str, [u64; 4]> = BTreeMap::new();
-    for outcome in outcomes {
-        let column =
-            usize::from(outcome.harm.is_empty()) * 2 + usize::from(outcome.found.is_empty());
-        rows.entry(&outcome.damage).or_default()[column] += 1;
-        rows.entry("~ all").or_default()[column] += 1;
-    }
-    let mut text = "| what happened | harm, found | harm, nothing found | no harm, found | no harm, nothing found |\n|---|---|---|---|---|\n".to_owned();
-    for (damage, [told, missed, warned, fine]) in rows {
-        let damage = damage.trim_start_matches("~ ");
-        writeln!(text, "| {damage} | {told} | {missed} | {warned} | {fine} |").unwrap();
-    }
-    text
-}
-
-#[test]
-fn what_verify_finds_nothing_in_loses_nothing() {
-    let (count, seed) = (number("CLUSTER_HISTORIES", 320), number("CLUSTER_SEED", 0));
-    let shared = Path::new("/dev/shm");
-    let kept = if shared.is_dir() {
-        tempfile::tempdir_in(shared)
-    } else {
-        tempfile::tempdir()
-    }
-    .unwrap();
-    let scratch = kept.path();
-    let (next, outcomes, blocks) = (AtomicU64::new(0), Mutex::new(Vec::new()), chain("v3.ssz"));
+/// Executes `count` histories with consecutive seeds, in parallel.
+fn run_histories(first_seed: u64, count: u64, scratch: &Path) -> Vec<HistoryRun> {
+    let chain_file = write_chain_file("v3.ssz");
+    let next_offset = AtomicU64::new(0);
+    let runs = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
-        for worker in 0..WORKERS {
-            let (next, outcomes, blocks) = (&next, &outcomes, &blocks);
+        for worker in 0..WORKER_COUNT {
+            let mut oracle = HistoryOracle::new(RAFT_VERSIONS[worker % 2], &chain_file);
+            let next_offset = &next_offset;
+            let runs = &runs;
             scope.spawn(move || {
-                let mut oracle = Oracle::new(VERSIONS[worker % 2], blocks);
                 loop {
-                    let at = next.fetch_add(1, Ordering::Relaxed);
-                    if at >= count {
+                    let offset = next_offset.fetch_add(1, Ordering::Relaxed);
+                    if offset >= count {
                         break;
                     }
-                    let outcome = live(&mut oracle, scratch, seed + at);
-                    outcomes.lock().unwrap().push(outcome);
+                    let run = HistoryRun::execute(&mut oracle, scratch, first_seed + offset);
+                    runs.lock().unwrap().push(run);
                 }
             });
         }
     });
-    let outcomes = outcomes.into_inner().unwrap();
-    println!("{}", table(&outcomes));
-    let is_missed = |it: &&Outcome| it.is_ready && !it.harm.is_empty() && !it.left_no_trace;
-    let is_false = |it: &&Outcome| it.damage == "nothing" && it.has_errors;
-    let mut wrong = String::new();
-    let is_wrong = |it: &&Outcome| {
-        is_missed(it)
-            || is_false(it)
-            || it.claims_too_much
-            || it.unexpected_leader.is_some()
-            || !it.too_good.is_empty()
+    runs.into_inner().unwrap()
+}
+
+/// Renders a Markdown table that counts, for each kind of damage, how often the boot failed and how
+/// often `verify` had findings.
+fn render_table(runs: &[HistoryRun]) -> String {
+    let mut rows: BTreeMap<&str, [u64; 4]> = BTreeMap::new();
+    let mut total = [0; 4];
+    for run in runs {
+        let column = usize::from(run.boot.failures.is_empty()) * 2 + usize::from(run.is_clean());
+        rows.entry(&run.damage).or_default()[column] += 1;
+        total[column] += 1;
+    }
+
+    let mut table = "| what happened | harm, found | harm, nothing found | no harm, found | no harm, nothing found |\n|---|---|---|---|---|\n".to_owned();
+    for (damage, [detected, missed, warned, healthy]) in rows.into_iter().chain([("all", total)]) {
+        writeln!(
+            table,
+            "| {damage} | {detected} | {missed} | {warned} | {healthy} |"
+        )
+        .unwrap();
+    }
+    table
+}
+
+#[test]
+fn state_without_findings_loses_no_block() {
+    let count = number("CLUSTER_HISTORIES", 320);
+    let first_seed = number("CLUSTER_SEED", 0);
+    let shared_memory = Path::new("/dev/shm");
+    let scratch = if shared_memory.is_dir() {
+        tempfile::tempdir_in(shared_memory).unwrap()
+    } else {
+        tempfile::tempdir().unwrap()
     };
-    for it in outcomes.iter().filter(is_wrong) {
-        let Outcome {
-            seed,
-            version,
-            damage,
-            found,
-            harm,
-            unexpected_leader,
-            too_good,
-            steps,
-            ..
-        } = it;
-        let line = format!(
-            "{seed} (raft {version}, {damage}): found {found:?}, harm {harm:?}, leader {unexpected_leader:?}, too good {too_good:?}, {steps}"
-        );
-        writeln!(wrong, "{line}").unwrap();
+
+    let runs = run_histories(first_seed, count, scratch.path());
+    println!("{}", render_table(&runs));
+    let mut pessimistic_seeds: BTreeMap<(ForecastPart, &str), Vec<u64>> = BTreeMap::new();
+    for run in &runs {
+        for part in run.pessimistic_forecasts() {
+            pessimistic_seeds
+                .entry((part, &run.damage))
+                .or_default()
+                .push(run.seed);
+        }
     }
-    let mut too_bad: BTreeMap<(&str, &str), Vec<u64>> = BTreeMap::new();
-    for it in &outcomes {
-        it.too_bad
-            .iter()
-            .for_each(|part| too_bad.entry((part, &it.damage)).or_default().push(it.seed));
-    }
-    println!("the outlook was too bad: {too_bad:?}");
-    assert_eq!(wrong, "");
-    let too_bad: usize = too_bad.values().map(Vec::len).sum();
+    println!("the forecast was too pessimistic: {pessimistic_seeds:?}");
+
+    // No run may contradict `verify`.
+    let contradictions: Vec<String> = runs
+        .iter()
+        .filter(|run| run.contradicts_verify())
+        .map(HistoryRun::describe)
+        .collect();
+    assert!(contradictions.is_empty(), "{}", contradictions.join("\n"));
+
+    // The forecast may be too pessimistic once in a hundred runs.
+    let pessimistic_count: usize = pessimistic_seeds.values().map(Vec::len).sum();
     assert!(
-        too_bad * 100 <= outcomes.len().max(100),
-        "{too_bad} of {} were better than their outlook",
-        outcomes.len()
+        pessimistic_count * 100 <= runs.len().max(100),
+        "{pessimistic_count} of {} runs went better than forecast",
+        runs.len()
     );
-    let kinds = |test: fn(&Outcome) -> bool| outcomes.iter().filter(|it| test(it)).count();
+
+    // The runs must include both harmful and harmless histories.
     assert!(
-        kinds(|it| it.harm.iter().any(|harm| harm == "lost")) > 0,
-        "nothing was ever lost: the test shows nothing"
+        runs.iter()
+            .any(|run| run.boot.failures.contains(&BootFailure::LostBlocks)),
+        "no history lost a block, so the test proves nothing"
     );
     assert!(
-        kinds(|it| it.found.is_empty() && it.harm.is_empty()) > 0,
-        "verify is never content"
+        runs.iter()
+            .any(|run| run.is_clean() && run.boot.failures.is_empty()),
+        "no history both passed verify and booted"
     );
 }

@@ -1,7 +1,9 @@
-//! Unmodified op-conductor, in containers, on state that our binary wrote: the named node leads
-//! first and starts its sequencer on the seeded block.
+//! Tests unmodified op-conductor, in containers, on generated state. The initial leader must win
+//! the first election and start its sequencer on the stored unsafe head.
 
-use std::path::PathBuf;
+use std::fmt::Display;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -14,100 +16,78 @@ use op_conductor_init::state::{Depth, Node, StateDir};
 use op_conductor_init::verify::verify;
 use tempfile::TempDir;
 use tokio::sync::SemaphorePermit;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::common::{SLOTS, SplitMix, nothing_left};
 
-const PATIENCE: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What is generated, and on what it runs.
+/// The state to generate, and the op-conductor release to run on it.
 #[derive(Clone, Copy)]
-struct Case {
+struct ClusterConfig {
     release: &'static str,
-    n: usize,
+    server_count: usize,
+    /// The number of the initial leader, counted from 1.
     leader: usize,
-    /// The seeded block; none is a state without a head.
-    payload: Option<&'static str>,
-    chain: ChainHead,
-    flags: &'static [&'static str],
+    /// The name of the test vector to store as the unsafe head, if any.
+    unsafe_head: Option<&'static str>,
+    /// The head of the stub execution clients, relative to that block.
+    client_head: ChainHead,
+    conductor_flags: &'static [&'static str],
 }
 
-impl Case {
-    const fn of(release: &'static str) -> Case {
-        Case {
+impl ClusterConfig {
+    /// Returns a cluster of three whose execution clients are at the unsafe head.
+    const fn new(release: &'static str) -> ClusterConfig {
+        ClusterConfig {
             release,
-            n: 3,
+            server_count: 3,
             leader: 2,
-            payload: Some("v3"),
-            chain: ChainHead::Seeded,
-            flags: &[],
+            unsafe_head: Some("v3"),
+            client_head: ChainHead::Seeded,
+            conductor_flags: &[],
         }
     }
 
     fn ids(self) -> Vec<String> {
-        (1..=self.n).map(|number| format!("s{number}")).collect()
+        (1..=self.server_count)
+            .map(|number| format!("s{number}"))
+            .collect()
     }
 
     fn leader_id(self) -> String {
         format!("s{}", self.leader)
     }
 
-    fn file(self) -> PathBuf {
-        let name = self.payload.unwrap_or("v3");
+    /// Returns the path of the unsafe head. For state without one, returns a default block for the
+    /// execution clients.
+    fn payload_path(self) -> PathBuf {
+        let name = self.unsafe_head.unwrap_or("v3");
         PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/vectors/payload/{name}.ssz"))
     }
 
     fn head(self) -> Head {
-        Head::peek(&std::fs::read(self.file()).unwrap()).unwrap()
+        Head::peek(&fs::read(self.payload_path()).unwrap()).unwrap()
     }
-}
 
-struct Running {
-    conductors: Conductors,
-    image: ConductorImage,
-    case: Case,
-    directory: TempDir,
-    name: String,
-    _slot: SemaphorePermit<'static>,
-}
-
-impl Running {
-    /// Generates the case's state with our binary and starts the stubs.
-    async fn generate(case: Case) -> Running {
-        let slot = SLOTS.acquire_many(2).await.unwrap();
-        docker_answers()
-            .await
-            .unwrap_or_else(|reason| panic!("{reason}"));
-        let site = Site::create().await.unwrap();
-        let name = site.name().to_owned();
-        let target: Target = format!("op-conductor:{}", case.release).parse().unwrap();
-        let image = ConductorImage::of(Image::of(&target, &|_| ()).await.unwrap(), &site)
-            .await
-            .unwrap();
-        let stub = Image::stub(&|_| ()).await.unwrap();
-        let mut conductors = Conductors::new(site);
-        let directory = tempfile::tempdir().unwrap();
-        let addresses: Vec<String> = case
+    /// Runs the `generate` command for this cluster.
+    fn generate_state(self, output_dir: &Path) {
+        let addresses: Vec<String> = self
             .ids()
             .iter()
             .map(|id| Conductors::address(id))
             .collect();
         let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-        command.args([
-            "generate",
-            "--nodes",
-            &addresses.join(","),
-            "--server-ids",
-            &case.ids().join(","),
-        ]);
-        command.args([
-            "--initial-leader",
-            &case.leader_id(),
-            "--output-dir",
-            directory.path().to_str().unwrap(),
-        ]);
-        if case.payload.is_some() {
-            command.args(["--unsafe-head", case.file().to_str().unwrap()]);
+        command
+            .arg("generate")
+            .args(["--nodes", &addresses.join(",")])
+            .args(["--server-ids", &self.ids().join(",")])
+            .args(["--initial-leader", &self.leader_id()])
+            .arg("--output-dir")
+            .arg(output_dir);
+        if self.unsafe_head.is_some() {
+            command.arg("--unsafe-head").arg(self.payload_path());
         }
         let output = command.output().unwrap();
         assert!(
@@ -115,350 +95,433 @@ impl Running {
             "generate: {}",
             String::from_utf8_lossy(&output.stderr)
         );
-        let payload = std::fs::read(case.file()).unwrap();
-        for id in case.ids() {
+    }
+}
+
+/// Generated state, and the containers that run on it.
+struct ConductorCluster {
+    conductors: Conductors,
+    image: ConductorImage,
+    config: ClusterConfig,
+    state_dir: TempDir,
+    network_name: String,
+    _slot: SemaphorePermit<'static>,
+}
+
+impl ConductorCluster {
+    /// Generates the state and starts the stubs for op-node and the execution client. No
+    /// op-conductor runs yet.
+    async fn prepare(config: ClusterConfig) -> ConductorCluster {
+        let slot = SLOTS.acquire_many(2).await.unwrap();
+        docker_answers()
+            .await
+            .unwrap_or_else(|reason| panic!("{reason}"));
+        let site = Site::create().await.unwrap();
+        let network_name = site.name().to_owned();
+        let target: Target = format!("op-conductor:{}", config.release).parse().unwrap();
+        let image = Image::of(&target, &|_| ()).await.unwrap();
+        let image = ConductorImage::of(image, &site).await.unwrap();
+        let stub = Image::stub(&|_| ()).await.unwrap();
+        let mut conductors = Conductors::new(site);
+
+        let state_dir = tempfile::tempdir().unwrap();
+        config.generate_state(state_dir.path());
+
+        let payload = fs::read(config.payload_path()).unwrap();
+        for id in config.ids() {
             conductors
-                .start_stub(&stub, &id, &payload, case.chain)
+                .start_stub(&stub, &id, &payload, config.client_head)
                 .await
                 .unwrap();
         }
-        Running {
+        ConductorCluster {
             conductors,
             image,
-            case,
-            directory,
-            name,
+            config,
+            state_dir,
+            network_name,
             _slot: slot,
         }
     }
 
-    async fn start(&mut self, id: &str) {
-        let directory = self.directory.path().join(id);
-        let started = self
-            .conductors
-            .start(&self.image, id, &directory, self.case.flags)
-            .await;
-        self.or_logs(started).await;
-    }
-
-    async fn start_all(case: Case) -> Running {
-        let mut running = Running::generate(case).await;
-        let mut random = SplitMix(case.leader as u64);
-        let mut ids = case.ids();
+    /// Generates the state and starts all servers in a shuffled order.
+    async fn start(config: ClusterConfig) -> ConductorCluster {
+        let mut cluster = ConductorCluster::prepare(config).await;
+        let mut random = SplitMix(config.leader as u64);
+        let mut ids = config.ids();
         while !ids.is_empty() {
             let id = ids.swap_remove(random.index(ids.len()));
-            running.start(&id).await;
+            cluster.start_server(&id).await;
         }
-        running
+        cluster
     }
 
-    async fn or_logs<T, E: std::fmt::Display>(&self, result: Result<T, E>) -> T {
+    async fn start_server(&mut self, id: &str) {
+        let server_dir = self.state_dir.path().join(id);
+        let result = self
+            .conductors
+            .start(&self.image, id, &server_dir, self.config.conductor_flags)
+            .await;
+        self.unwrap_with_logs(result).await;
+    }
+
+    /// Returns the value of `result`, or panics with the logs of all containers.
+    async fn unwrap_with_logs<T, E: Display>(&self, result: Result<T, E>) -> T {
         match result {
             Ok(value) => value,
             Err(error) => panic!("{error}\n{}", self.conductors.logs().await),
         }
     }
 
-    /// The named node was the first leader, and nobody else even asked for votes before.
-    async fn named_leads_first(&self) {
-        let leads = self.conductors.wait_for_leader(PATIENCE).await;
-        self.or_logs(leads).await;
-        let campaigns = self.or_logs(self.conductors.campaigns().await).await;
-        let before = campaigns
+    /// Asserts that the initial leader wins the first election, and that no other server requests
+    /// votes before that.
+    async fn assert_initial_leader_wins(&self) {
+        let elected = self.conductors.wait_for_leader(TIMEOUT).await;
+        self.unwrap_with_logs(elected).await;
+
+        let campaigns = self
+            .unwrap_with_logs(self.conductors.campaigns().await)
+            .await;
+        let first_win = campaigns
             .iter()
             .position(|campaign| campaign.leads)
             .unwrap();
-        let named = self.case.leader_id();
+        let leader = self.config.leader_id();
         assert!(
-            campaigns[..=before]
+            campaigns[..=first_win]
                 .iter()
-                .all(|campaign| campaign.node == named),
+                .all(|campaign| campaign.node == leader),
             "{campaigns:?}"
         );
     }
 
-    /// The sequencer of the named node was started on the seeded block, and nobody else's.
-    async fn sequences(&self) {
-        self.named_leads_first().await;
-        let started = self
-            .or_logs(self.conductors.wait_for_sequencing(PATIENCE).await)
-            .await;
-        let started: Vec<_> = started
+    /// Asserts that only the initial leader starts its sequencer, and that it does so on the unsafe
+    /// head.
+    async fn assert_leader_sequences(&self) {
+        self.assert_initial_leader_wins().await;
+        let starts = self.conductors.wait_for_sequencing(TIMEOUT).await;
+        let starts = self.unwrap_with_logs(starts).await;
+        let starts: Vec<_> = starts
             .into_iter()
-            .map(|started| (started.node, started.hash))
+            .map(|start| (start.node, start.hash))
             .collect();
         assert_eq!(
-            started,
-            [(self.case.leader_id(), self.case.head().hash.to_string())]
+            starts,
+            [(self.config.leader_id(), self.config.head().hash.to_string())]
         );
     }
 
-    /// After some time under a leader, no sequencer was started.
-    async fn never_sequences(&self) {
-        self.named_leads_first().await;
+    /// Asserts that no sequencer has started five seconds after the election.
+    async fn assert_no_sequencer_starts(&self) {
+        self.assert_initial_leader_wins().await;
         sleep(Duration::from_secs(5)).await;
-        assert_eq!(self.or_logs(self.conductors.sequencing().await).await, []);
+        assert_eq!(
+            self.unwrap_with_logs(self.conductors.sequencing().await)
+                .await,
+            []
+        );
     }
 
-    async fn end(self) {
+    /// Commits `count` blocks on top of the unsafe head, and returns the last one in encoded form.
+    async fn commit_blocks(&self, count: usize) -> Vec<u8> {
+        let leader = self.config.leader_id();
+        let mut block = Envelope::decode(&fs::read(self.config.payload_path()).unwrap()).unwrap();
+        for _ in 0..count {
+            block = block.child().unwrap();
+            let params = serde_json::json!([block.to_json().unwrap()]);
+            let result = self
+                .conductors
+                .call(&leader, "conductor_commitUnsafePayload", &params)
+                .await;
+            self.unwrap_with_logs(result).await;
+        }
+        block.encode()
+    }
+
+    /// Copies the servers' state out of their containers, asserts that `verify` reports no error or
+    /// warning, and returns the state.
+    async fn read_verified_state(&self) -> Vec<Node> {
+        let copies = tempfile::tempdir().unwrap();
+        for id in self.config.ids() {
+            let copy = copies.path().join(&id);
+            fs::create_dir(&copy).unwrap();
+            let result = self.conductors.copy_out(&id, &copy).await;
+            self.unwrap_with_logs(result).await;
+        }
+
+        let report = verify(copies.path(), None, &()).unwrap();
+        let problems: Vec<_> = report
+            .findings
+            .iter()
+            .filter(|finding| finding.severity > Severity::Note)
+            .collect();
+        assert!(problems.is_empty(), "{problems:?}");
+
+        let mut nodes = Vec::new();
+        for id in self.config.ids() {
+            let dir = StateDir::new(copies.path().join(id));
+            nodes.push(Node::read(dir, Depth::Content, &mut |_| {}).unwrap());
+        }
+        nodes
+    }
+
+    /// Removes the containers and the network, and asserts that they are gone.
+    async fn shut_down(self) {
         self.conductors.end().await.unwrap();
-        nothing_left(&self.name);
+        nothing_left(&self.network_name);
     }
 }
 
-async fn sequences(case: Case) {
-    let running = Running::start_all(case).await;
-    running.sequences().await;
-    running.end().await;
+/// Reads a copy of a running server's state. Returns `None` if a concurrent write made the copy
+/// unreadable.
+async fn read_running_state(conductors: &Conductors, id: &str) -> Option<Node> {
+    let copies = tempfile::tempdir().unwrap();
+    let copy = copies.path().join(id);
+    fs::create_dir(&copy).unwrap();
+    conductors.copy_out(id, &copy).await.ok()?;
+    Node::read(StateDir::new(copy), Depth::Content, &mut |_| {}).ok()
 }
 
-async fn without_a_head_nobody_sequences(release: &'static str) {
-    let running = Running::start_all(Case {
-        payload: None,
-        ..Case::of(release)
+/// Waits until the state on the disk of the running server `id` satisfies `condition`.
+///
+/// A quorum commits an entry before all servers have it, and Raft waits up to ten seconds before it
+/// retries a follower that was unreachable (`backoff` in hashicorp/raft util.go).
+pub(crate) async fn wait_for_stored_state(
+    conductors: &Conductors,
+    id: &str,
+    condition: impl Fn(&Node) -> bool,
+) {
+    let polling = timeout(TIMEOUT, async {
+        while !read_running_state(conductors, id)
+            .await
+            .is_some_and(|node| condition(&node))
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+    });
+    if polling.await.is_err() {
+        panic!(
+            "{id} has {:?}\n{}",
+            read_running_state(conductors, id).await,
+            conductors.logs().await
+        )
+    }
+}
+
+async fn assert_cluster_sequences(config: ClusterConfig) {
+    let cluster = ConductorCluster::start(config).await;
+    cluster.assert_leader_sequences().await;
+    cluster.shut_down().await;
+}
+
+async fn assert_cluster_never_sequences(config: ClusterConfig) {
+    let cluster = ConductorCluster::start(config).await;
+    cluster.assert_no_sequencer_starts().await;
+    cluster.shut_down().await;
+}
+
+/// Asserts that `release` sequences on the unsafe head, but not if the state has none, or if the
+/// execution client is ahead of it.
+async fn assert_sequences_only_on_the_unsafe_head(release: &'static str) {
+    let config = ClusterConfig::new(release);
+    assert_cluster_sequences(config).await;
+
+    let cluster = ConductorCluster::start(ClusterConfig {
+        unsafe_head: None,
+        ..config
     })
     .await;
-    running.never_sequences().await;
-    let log = running
+    cluster.assert_no_sequencer_starts().await;
+    let log = cluster
         .conductors
-        .stdout(&running.case.leader_id())
+        .stdout(&config.leader_id())
         .await
         .unwrap();
-    assert!(log.contains("no unsafe head"), "op-conductor says why");
-    running.end().await;
-}
+    assert!(
+        log.contains("no unsafe head"),
+        "op-conductor must log the reason"
+    );
+    cluster.shut_down().await;
 
-async fn on_a_client_that_is_ahead_nobody_sequences(release: &'static str) {
-    let running = Running::start_all(Case {
-        chain: ChainHead::Child,
-        ..Case::of(release)
+    assert_cluster_never_sequences(ClusterConfig {
+        client_head: ChainHead::Child,
+        ..config
     })
     .await;
-    running.never_sequences().await;
-    running.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn v0_1_0_sequences_on_the_seeded_block_and_only_so() {
-    sequences(Case::of("v0.1.0-rc.1")).await;
-    without_a_head_nobody_sequences("v0.1.0-rc.1").await;
-    on_a_client_that_is_ahead_nobody_sequences("v0.1.0-rc.1").await;
+async fn v0_1_0_sequences_only_on_the_unsafe_head() {
+    assert_sequences_only_on_the_unsafe_head("v0.1.0-rc.1").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn v0_7_3_sequences_on_the_seeded_block_and_only_so() {
-    sequences(Case::of("v0.7.3")).await;
-    without_a_head_nobody_sequences("v0.7.3").await;
-    on_a_client_that_is_ahead_nobody_sequences("v0.7.3").await;
+async fn v0_7_3_sequences_only_on_the_unsafe_head() {
+    assert_sequences_only_on_the_unsafe_head("v0.7.3").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn v0_9_4_sequences_on_the_seeded_block_and_only_so() {
-    sequences(Case::of("v0.9.4")).await;
-    without_a_head_nobody_sequences("v0.9.4").await;
-    on_a_client_that_is_ahead_nobody_sequences("v0.9.4").await;
+async fn v0_9_4_sequences_only_on_the_unsafe_head() {
+    assert_sequences_only_on_the_unsafe_head("v0.9.4").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_isthmus_block_needs_a_newer_release() {
-    let v4 = |release| Case {
-        payload: Some("v4"),
-        ..Case::of(release)
+async fn isthmus_block_requires_a_newer_release() {
+    let new = ClusterConfig {
+        unsafe_head: Some("v4"),
+        ..ClusterConfig::new("v0.9.4")
     };
-    sequences(v4("v0.9.4")).await;
-    let running = Running::start_all(v4("v0.1.0-rc.1")).await;
-    running.never_sequences().await;
-    running.end().await;
+    let old = ClusterConfig {
+        release: "v0.1.0-rc.1",
+        ..new
+    };
+    assert_cluster_sequences(new).await;
+    assert_cluster_never_sequences(old).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_is_one_behind_is_given_the_block() {
-    let running = Running::start_all(Case {
-        chain: ChainHead::Parent,
-        ..Case::of("v0.9.4")
-    })
-    .await;
-    running.sequences().await;
-    let calls = running
-        .conductors
-        .calls(&running.case.leader_id())
-        .await
-        .unwrap();
+async fn execution_client_one_block_behind_receives_the_unsafe_head() {
+    let config = ClusterConfig {
+        client_head: ChainHead::Parent,
+        ..ClusterConfig::new("v0.9.4")
+    };
+    let cluster = ConductorCluster::start(config).await;
+    cluster.assert_leader_sequences().await;
+
+    let calls = cluster.conductors.calls(&config.leader_id()).await.unwrap();
     assert!(
         calls
             .iter()
             .any(|call| call.event == "admin_postUnsafePayload"),
         "{calls:?}"
     );
-    running.end().await;
+    cluster.shut_down().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn five_nodes_with_a_late_leader_and_one_absent_sequence() {
-    let mut running = Running::generate(Case {
-        n: 5,
+async fn five_servers_sequence_with_a_late_leader_and_one_server_down() {
+    let config = ClusterConfig {
+        server_count: 5,
         leader: 4,
-        ..Case::of("v0.9.4")
-    })
-    .await;
+        ..ClusterConfig::new("v0.9.4")
+    };
+    let mut cluster = ConductorCluster::prepare(config).await;
     for id in ["s1", "s3", "s5"] {
-        running.start(id).await;
+        cluster.start_server(id).await;
     }
     sleep(Duration::from_secs(5)).await;
     assert_eq!(
-        running.conductors.campaigns().await.unwrap(),
+        cluster.conductors.campaigns().await.unwrap(),
         [],
-        "nobody campaigns before the leader comes"
+        "no election may start before the initial leader runs"
     );
-    running.start("s4").await;
-    running.sequences().await;
-    running.end().await;
-}
 
-/// Waits until what server `id` has on its disk is as it should be, while it runs. A quorum commits
-/// an entry sooner than all have it, and raft tries a follower that was away again after up to ten
-/// seconds (`backoff` in hashicorp/raft's util.go).
-pub(crate) async fn until(conductors: &Conductors, id: &str, holds: impl Fn(&Node) -> bool) {
-    // None for a copy that was torn because the server wrote.
-    let look = async || {
-        let copies = tempfile::tempdir().unwrap();
-        let copy = copies.path().join(id);
-        std::fs::create_dir(&copy).unwrap();
-        conductors.copy_out(id, &copy).await.ok()?;
-        Node::read(StateDir::new(copy), Depth::Content, &mut |_| {}).ok()
-    };
-    let waited = tokio::time::timeout(PATIENCE, async {
-        while !look().await.is_some_and(|node| holds(&node)) {
-            sleep(Duration::from_millis(100)).await;
-        }
-    });
-    if waited.await.is_err() {
-        panic!("{id} has {:?}\n{}", look().await, conductors.logs().await)
-    }
-}
-
-/// The state that the nodes left, each read as info reads it; verify finds nothing worth a warning.
-async fn left_behind(running: &Running) -> Vec<Node> {
-    let directory = tempfile::tempdir().unwrap();
-    for id in running.case.ids() {
-        let to = directory.path().join(&id);
-        std::fs::create_dir(&to).unwrap();
-        let copied = running.conductors.copy_out(&id, &to).await;
-        running.or_logs(copied).await;
-    }
-    let report = verify(directory.path(), None, &()).unwrap();
-    let bad: Vec<_> = report
-        .findings
-        .iter()
-        .filter(|finding| finding.severity > Severity::Note)
-        .collect();
-    assert!(bad.is_empty(), "{bad:?}");
-    let read = |id: &String| {
-        Node::read(
-            StateDir::new(directory.path().join(id)),
-            Depth::Content,
-            &mut |_| {},
-        )
-        .unwrap()
-    };
-    running.case.ids().iter().map(read).collect()
+    cluster.start_server("s4").await;
+    cluster.assert_leader_sequences().await;
+    cluster.shut_down().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn state_that_has_run_passes_verify() {
-    let running = Running::start_all(Case::of("v0.9.4")).await;
-    running.sequences().await;
-    for id in running.case.ids() {
-        // All are voters now.
-        until(&running.conductors, &id, |node| {
+async fn used_state_passes_verify() {
+    let config = ClusterConfig::new("v0.9.4");
+    let cluster = ConductorCluster::start(config).await;
+    cluster.assert_leader_sequences().await;
+
+    // Wait until every server has stored the configuration in which it is a voter.
+    for id in config.ids() {
+        wait_for_stored_state(&cluster.conductors, &id, |node| {
             node.has_run() && node.candidacy().will
         })
         .await;
     }
-    for node in left_behind(&running).await {
-        assert_eq!(node.head.unwrap().head, running.case.head());
+
+    for node in cluster.read_verified_state().await {
+        assert_eq!(node.head.unwrap().head, config.head());
     }
-    running.end().await;
+    cluster.shut_down().await;
 }
 
-/// Fifty blocks later, with snapshots taken and the log cut, the state is still sound, and the
-/// cluster goes on with it.
-async fn goes_on_after_fifty_blocks_and_a_snapshot(release: &'static str) {
-    let flags = &[
+/// Returns whether a server has taken a snapshot, has truncated its log, and stores `head`.
+fn is_compacted_at(node: &Node, head: &Head) -> bool {
+    let is_truncated = node
+        .log
+        .first
+        .is_some_and(|(first_index, _)| first_index > Index(1));
+    let has_head = node
+        .head
+        .as_ref()
+        .is_some_and(|stored| stored.head == *head);
+    is_truncated && !node.snapshots.listed.is_empty() && has_head
+}
+
+/// Asserts that the state stays valid through snapshots and log truncation, and that `release` can
+/// restart on it.
+async fn assert_sequencing_resumes_after_snapshot(release: &'static str) {
+    let conductor_flags = &[
         "--raft.snapshot-interval=1s",
         "--raft.snapshot-threshold=8",
         "--raft.trailing-logs=8",
     ];
-    let mut running = Running::start_all(Case {
-        flags,
-        ..Case::of(release)
-    })
-    .await;
-    running.sequences().await;
-    let leader = running.case.leader_id();
-    let mut block = Envelope::decode(&std::fs::read(running.case.file()).unwrap()).unwrap();
-    for _ in 0..50 {
-        block = block.child().unwrap();
-        let params = serde_json::json!([block.to_json().unwrap()]);
-        let committed = running
-            .conductors
-            .call(&leader, "conductor_commitUnsafePayload", &params)
-            .await;
-        running.or_logs(committed).await;
-    }
-    let took_a_snapshot = |node: &Node| {
-        let is_cut = node.log.first.is_some_and(|(first, _)| first > Index(1));
-        is_cut
-            && !node.snapshots.listed.is_empty()
-            && node.head.as_ref().is_some_and(|it| it.head == block.head())
+    let config = ClusterConfig {
+        conductor_flags,
+        ..ClusterConfig::new(release)
     };
-    for id in running.case.ids() {
-        until(&running.conductors, &id, took_a_snapshot).await;
+    let mut cluster = ConductorCluster::start(config).await;
+    cluster.assert_leader_sequences().await;
+
+    // Commit enough blocks for every server to take a snapshot.
+    let block = cluster.commit_blocks(50).await;
+    let head = Envelope::decode(&block).unwrap().head();
+    for id in config.ids() {
+        wait_for_stored_state(&cluster.conductors, &id, |node| {
+            is_compacted_at(node, &head)
+        })
+        .await;
     }
-    running.conductors.stop_all().await.unwrap();
-    for node in left_behind(&running).await {
-        assert_eq!(node.head.unwrap().head, block.head(), "{}", node.id);
+
+    // Stop all servers and check their state.
+    cluster.conductors.stop_all().await.unwrap();
+    for node in cluster.read_verified_state().await {
+        assert_eq!(node.head.unwrap().head, head, "{}", node.id);
     }
+
+    // Restart them, with the execution clients at the last block.
     let stub = Image::stub(&|_| ()).await.unwrap();
-    for id in running.case.ids() {
-        running
+    for id in config.ids() {
+        cluster
             .conductors
-            .replace_stub(&stub, &id, &block.encode(), ChainHead::Seeded)
+            .replace_stub(&stub, &id, &block, ChainHead::Seeded)
             .await
             .unwrap();
     }
-    running.conductors.start_all().await.unwrap();
-    let again = async {
-        loop {
-            if running
-                .conductors
-                .sequencing_leader()
-                .await
-                .unwrap()
-                .is_some()
-            {
-                return;
-            }
-            sleep(Duration::from_millis(100)).await;
+    cluster.conductors.start_all().await.unwrap();
+
+    // A leader starts sequencing on that block.
+    let polling = timeout(TIMEOUT, async {
+        while cluster
+            .conductors
+            .sequencing_leader()
+            .await
+            .unwrap()
+            .is_none()
+        {
+            sleep(POLL_INTERVAL).await;
         }
-    };
-    running
-        .or_logs(tokio::time::timeout(PATIENCE, again).await)
-        .await;
-    let hash = running
+    });
+    cluster.unwrap_with_logs(polling.await).await;
+    let last_start = cluster
         .conductors
         .sequencing()
         .await
         .unwrap()
         .pop()
-        .unwrap()
-        .hash;
-    assert_eq!(hash, block.head().hash.to_string());
-    running.end().await;
+        .unwrap();
+    assert_eq!(last_start.hash, head.hash.to_string());
+    cluster.shut_down().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn state_with_a_snapshot_goes_on() {
-    goes_on_after_fifty_blocks_and_a_snapshot("v0.9.4").await;
-    goes_on_after_fifty_blocks_and_a_snapshot("v0.1.0-rc.1").await;
+async fn sequencing_resumes_after_a_snapshot_and_a_restart() {
+    assert_sequencing_resumes_after_snapshot("v0.9.4").await;
+    assert_sequencing_resumes_after_snapshot("v0.1.0-rc.1").await;
 }

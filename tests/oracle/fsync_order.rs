@@ -1,6 +1,9 @@
-//! When the power fails, what was not synced can be gone though its name is there: whatever a
-//! command writes is on the disk before it takes its place, and so are the new names when the
-//! command ends.
+//! Traces the system calls of every command that writes state, to check that it survives a power
+//! failure.
+//!
+//! After a power failure, a file that was not synced can be empty although its name exists. So each
+//! command must sync its files before it renames them into place, and must sync the new names
+//! before it exits.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fs;
@@ -10,136 +13,186 @@ use std::process::Command;
 use crate::common::command::THREE;
 use crate::common::state::{cluster, run, snapshot};
 
-/// All calls that change a file or a directory here, or have the disk write one.
-const CALLS: &str = "write,writev,pwrite64,pwritev,copy_file_range,sendfile,ftruncate,fallocate,openat,mkdir,mkdirat,\
+/// The system calls that modify or sync a file or a directory.
+const TRACED_SYSCALLS: &str = "write,writev,pwrite64,pwritev,copy_file_range,sendfile,ftruncate,fallocate,openat,mkdir,mkdirat,\
     unlink,unlinkat,rmdir,rename,renameat,renameat2,link,linkat,symlinkat,fsync,fdatasync,syncfs,sync";
 
-/// What a trace tells of the disk.
-#[derive(Default)]
-struct Disk {
-    root: PathBuf,
-    /// Files with bytes and directories with names that may not be on the disk.
-    unsynced: BTreeSet<PathBuf>,
-    /// Names that came from a stage to their place.
-    placed: BTreeSet<PathBuf>,
-    /// What was moved from its place to be removed, and the directory that it was in.
-    moved_away: Vec<(PathBuf, PathBuf)>,
-    wrong: Vec<String>,
+/// A file or directory that was moved into a staging directory in order to be deleted.
+struct RetiredPath {
+    staged_path: PathBuf,
+    old_parent: PathBuf,
 }
 
-impl Disk {
-    /// Takes note of a call, which ended well.
-    fn call(&mut self, name: &str, arguments: &str) {
-        let paths = paths(arguments);
+/// Tracks which changes below `root` are durable while a trace is replayed.
+#[derive(Default)]
+struct DiskModel {
+    root: PathBuf,
+    /// The files and directories that have changed since they were last synced.
+    unsynced: BTreeSet<PathBuf>,
+    /// The final paths of everything that was renamed out of a staging directory.
+    published: BTreeSet<PathBuf>,
+    retired: Vec<RetiredPath>,
+    /// A description of each call that came before a sync that it depends on.
+    violations: Vec<String>,
+}
+
+impl DiskModel {
+    /// Applies a successful system call, given as strace prints it.
+    fn apply_syscall(&mut self, name: &str, arguments: &str) {
+        let paths = parse_paths(arguments);
         match name {
-            "fsync" | "fdatasync" => drop(self.unsynced.remove(&paths[0])),
+            "fsync" | "fdatasync" => {
+                self.unsynced.remove(&paths[0]);
+            }
             "syncfs" | "sync" => self.unsynced.clear(),
             "openat" if !arguments.contains("O_CREAT") => {}
             "openat" | "mkdir" | "mkdirat" => {
-                self.unsynced
-                    .extend([paths[0].clone(), paths[0].parent().unwrap().to_owned()]);
+                self.unsynced.insert(paths[0].clone());
+                self.unsynced.insert(parent_dir(&paths[0]));
             }
-            "unlink" | "unlinkat" | "rmdir" => {
-                let is_early = |(to, from): &&(PathBuf, PathBuf)| {
-                    paths[0].starts_with(to) && self.unsynced.contains(from)
-                };
-                if let Some((_, from)) = self.moved_away.iter().find(is_early) {
-                    let (path, from) = (paths[0].display(), from.display());
-                    self.wrong.push(format!(
-                        "{path} was removed before {from} was synced, which it had a name in"
-                    ));
-                }
-            }
+            "unlink" | "unlinkat" | "rmdir" => self.check_removal(&paths[0]),
             "rename" | "renameat" | "renameat2" => {
-                self.rename(&paths[0], &paths[1], arguments.contains("EXCHANGE"))
+                self.check_rename(&paths[0], &paths[1]);
+                self.move_unsynced(&paths[0], &paths[1], arguments.contains("EXCHANGE"));
             }
-            "link" | "linkat" | "symlinkat" => panic!("{name}({arguments}): no command does that"),
-            "sendfile" => drop(self.unsynced.insert(paths[0].clone())),
-            // Of two files the second is written to.
-            _ => drop(self.unsynced.insert(paths.last().unwrap().clone())),
+            "link" | "linkat" | "symlinkat" => {
+                panic!("{name}({arguments}): links are not modelled")
+            }
+            "sendfile" => {
+                self.unsynced.insert(paths[0].clone());
+            }
+            // All other calls write to their last file argument.
+            _ => {
+                self.unsynced.insert(paths.last().unwrap().clone());
+            }
         }
     }
 
-    /// Whether a path has a name that no other program looks at, or is in a directory of such a
-    /// name.
+    /// Returns whether `path` has a hidden component that other programs ignore. The replaced state
+    /// in `.replaced-*` does not count, because it must be durable.
     fn is_staged(&self, path: &Path) -> bool {
-        let is_hidden = |name: &str| name.starts_with('.') && !name.starts_with(".replaced-");
         path.strip_prefix(&self.root)
             .unwrap()
             .iter()
-            .any(|name| is_hidden(name.to_str().unwrap()))
+            .any(|component| {
+                let name = component.to_str().unwrap();
+                name.starts_with('.') && !name.starts_with(".replaced-")
+            })
     }
 
-    fn rename(&mut self, from: &Path, to: &Path, is_exchange: bool) {
+    /// Records a violation if `path` is deleted before the rename that retired it is durable.
+    fn check_removal(&mut self, path: &Path) {
+        let unsynced_retirement = self.retired.iter().find(|retired| {
+            path.starts_with(&retired.staged_path) && self.unsynced.contains(&retired.old_parent)
+        });
+        if let Some(retired) = unsynced_retirement {
+            self.violations.push(format!(
+                "{} was removed before its former directory {} was synced",
+                path.display(),
+                retired.old_parent.display()
+            ));
+        }
+    }
+
+    /// Records a rename into or out of staging, and a violation for each unsynced path that it
+    /// publishes.
+    fn check_rename(&mut self, from: &Path, to: &Path) {
         if self.is_staged(from) && !self.is_staged(to) {
-            let early = self.unsynced.iter().filter(|path| path.starts_with(from));
-            self.wrong.extend(
-                early.map(|path| format!("{} took its place before it was synced", path.display())),
-            );
-            self.placed.insert(to.to_owned());
+            for path in &self.unsynced {
+                if path.starts_with(from) {
+                    self.violations.push(format!(
+                        "{} was published before it was synced",
+                        path.display()
+                    ));
+                }
+            }
+            self.published.insert(to.to_owned());
         }
         if self.is_staged(to) && !self.is_staged(from) {
-            self.moved_away
-                .push((to.to_owned(), from.parent().unwrap().to_owned()));
+            self.retired.push(RetiredPath {
+                staged_path: to.to_owned(),
+                old_parent: parent_dir(from),
+            });
         }
-        let moved = |path: &PathBuf| match (path.strip_prefix(from), path.strip_prefix(to)) {
-            (Ok(rest), _) => to.join(rest),
-            (_, Ok(rest)) if is_exchange => from.join(rest),
-            _ => path.clone(),
-        };
-        self.unsynced = self.unsynced.iter().map(moved).collect();
-        self.unsynced
-            .extend([from, to].map(|path| path.parent().unwrap().to_owned()));
+    }
+
+    /// Updates the unsynced paths after a rename, which also modifies both parent directories.
+    fn move_unsynced(&mut self, from: &Path, to: &Path, is_exchange: bool) {
+        for path in std::mem::take(&mut self.unsynced) {
+            let new_path = match (path.strip_prefix(from), path.strip_prefix(to)) {
+                (Ok(rest), _) => to.join(rest),
+                (_, Ok(rest)) if is_exchange => from.join(rest),
+                _ => path,
+            };
+            self.unsynced.insert(new_path);
+        }
+        self.unsynced.extend([parent_dir(from), parent_dir(to)]);
     }
 }
 
-/// The files and directories that a call is about: a name is within the directory before it, and a
-/// descriptor has its path.
-fn paths(arguments: &str) -> Vec<PathBuf> {
-    let mut found: Vec<PathBuf> = Vec::new();
-    let mut is_directory = false;
+fn parent_dir(path: &Path) -> PathBuf {
+    path.parent().unwrap().to_owned()
+}
+
+/// Returns the paths in the arguments of a system call. `strace -y` prints a descriptor as
+/// `3</path>`, and a quoted name after a descriptor is relative to it.
+fn parse_paths(arguments: &str) -> Vec<PathBuf> {
+    let mut paths: Vec<PathBuf> = Vec::new();
+    let mut follows_descriptor = false;
     for argument in arguments.split(", ") {
-        if let Some(name) = argument
+        let quoted_name = argument
             .strip_prefix('"')
-            .and_then(|rest| rest.strip_suffix('"'))
-        {
-            let directory = if is_directory {
-                found.pop().unwrap()
+            .and_then(|rest| rest.strip_suffix('"'));
+        let descriptor = argument
+            .strip_suffix('>')
+            .and_then(|rest| rest.split_once('<'));
+        if let Some(name) = quoted_name {
+            let directory = if follows_descriptor {
+                paths.pop().unwrap()
             } else {
                 PathBuf::new()
             };
-            found.push(directory.join(name));
-            is_directory = false;
-        } else if let Some((_, path)) = argument
-            .strip_suffix('>')
-            .and_then(|rest| rest.split_once('<'))
-        {
-            found.push(PathBuf::from(path));
-            is_directory = true;
+            paths.push(directory.join(name));
+            follows_descriptor = false;
+        } else if let Some((_, path)) = descriptor {
+            paths.push(PathBuf::from(path));
+            follows_descriptor = true;
         }
     }
-    found
+    paths
 }
 
-/// Runs a command and returns what it did to the disk below `root`.
-fn traced(root: &Path, args: &[&str]) -> Disk {
-    let trace = root.join("trace");
-    let mut strace = Command::new("strace");
-    strace
-        .args([
-            "-f",
-            "-y",
-            "-qq",
-            "-s",
-            "0",
-            "-e",
-            "signal=none",
-            "-e",
-            &format!("trace={CALLS}"),
-            "-o",
-        ])
-        .arg(&trace);
-    let output = strace
+/// Returns the calls in the output of `strace -f` in the order of their completion. A call that
+/// strace split into two lines, because another thread interrupted it, is joined again.
+fn completed_calls(trace: &str) -> Vec<String> {
+    let mut unfinished_by_thread = HashMap::new();
+    let mut calls = Vec::new();
+    for line in trace.lines() {
+        let (thread, text) = line.split_once(' ').unwrap();
+        let text = text.trim_start();
+        let resumed = text
+            .strip_prefix("<... ")
+            .and_then(|rest| rest.split_once(" resumed>"));
+        if let Some(start) = text.strip_suffix(" <unfinished ...>") {
+            unfinished_by_thread.insert(thread, start);
+        } else if let Some((_, end)) = resumed {
+            let start = unfinished_by_thread.remove(thread).unwrap();
+            calls.push(format!("{start}{end}"));
+        } else {
+            calls.push(text.to_owned());
+        }
+    }
+    calls
+}
+
+/// Runs the program under strace, and replays its successful calls on paths below `root`.
+fn trace_command(root: &Path, args: &[&str]) -> DiskModel {
+    let trace_path = root.join("trace");
+    let output = Command::new("strace")
+        .args(["-f", "-y", "-qq", "-s", "0", "-e", "signal=none"])
+        .args(["-e", &format!("trace={TRACED_SYSCALLS}")])
+        .arg("-o")
+        .arg(&trace_path)
         .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
         .args(args)
         .output()
@@ -149,28 +202,13 @@ fn traced(root: &Path, args: &[&str]) -> Disk {
         "{args:?}: {}",
         String::from_utf8_lossy(&output.stderr)
     );
-    let (mut disk, mut begun) = (
-        Disk {
-            root: root.to_owned(),
-            ..Disk::default()
-        },
-        HashMap::new(),
-    );
-    for line in fs::read_to_string(&trace).unwrap().lines() {
-        let (thread, text) = line.split_once(' ').unwrap();
-        let text = text.trim_start();
-        if let Some(beginning) = text.strip_suffix(" <unfinished ...>") {
-            begun.insert(thread.to_owned(), beginning.to_owned());
-            continue;
-        }
-        let whole = match text
-            .strip_prefix("<... ")
-            .and_then(|rest| rest.split_once(" resumed>"))
-        {
-            Some((_, end)) => begun.remove(thread).unwrap() + end,
-            None => text.to_owned(),
-        };
-        let (call, result) = whole.rsplit_once(" = ").unwrap();
+
+    let mut disk = DiskModel {
+        root: root.to_owned(),
+        ..DiskModel::default()
+    };
+    for line in completed_calls(&fs::read_to_string(&trace_path).unwrap()) {
+        let (call, result) = line.rsplit_once(" = ").unwrap();
         let (name, arguments) = call
             .trim_end()
             .strip_suffix(')')
@@ -178,172 +216,147 @@ fn traced(root: &Path, args: &[&str]) -> Disk {
             .split_once('(')
             .unwrap();
         if arguments.contains(root.to_str().unwrap()) && !result.starts_with('-') {
-            disk.call(name, arguments);
+            disk.apply_syscall(name, arguments);
         }
     }
     disk
 }
 
-/// The path of the only entry of a directory.
-fn only_entry(directory: &Path) -> PathBuf {
-    let entries: Vec<_> = fs::read_dir(directory).unwrap().collect();
+/// Runs the program with `args`. Asserts that it syncs in the right order, publishes at least
+/// `min_published` paths, and leaves nothing unsynced.
+fn assert_durable(root: &Path, args: &[&str], min_published: usize) {
+    let disk = trace_command(root, args);
+    assert_eq!(disk.violations, [""; 0], "{args:?}");
+    assert!(
+        disk.published.len() >= min_published,
+        "{args:?}: {:?}",
+        disk.published
+    );
+    let unsynced: Vec<&PathBuf> = disk.unsynced.iter().filter(|path| path.exists()).collect();
+    assert!(
+        unsynced.is_empty(),
+        "{args:?} exited without syncing {unsynced:?}"
+    );
+}
+
+/// Returns the path of `name` below `root`, as a command-line argument.
+fn path_arg(root: &Path, name: &str) -> String {
+    root.join(name).to_str().unwrap().to_owned()
+}
+
+/// Returns the path of the only backup in `backup_dir`.
+fn only_backup(backup_dir: &str) -> String {
+    let entries: Vec<_> = fs::read_dir(backup_dir).unwrap().collect();
     let [Ok(entry)] = entries.as_slice() else {
         panic!("{entries:?}")
     };
-    entry.path()
+    entry.path().to_str().unwrap().to_owned()
 }
 
 #[test]
-fn what_takes_its_place_is_on_the_disk_and_so_is_its_name() {
+fn every_command_syncs_files_before_publishing_and_names_before_exiting() {
     let dir = tempfile::tempdir().unwrap();
-    let root = dir.path().canonicalize().unwrap();
-    let state = cluster(&root);
-    ["a", "b", "c"]
-        .iter()
-        .for_each(|id| snapshot(&state.join(id), 2, 1));
-    let path = |name: &str| root.join(name).to_str().unwrap().to_owned();
-    let (state, plan) = (path("state"), path("plan.json"));
-    let backup = |to: &str, more: &[&str]| {
-        check(
-            &root,
-            &[
-                &["backup", "--state-dir", &state, "--backup-dir", &path(to)],
-                more,
-            ]
-            .concat(),
-            1,
-        );
-        only_entry(&root.join(to)).to_str().unwrap().to_owned()
-    };
-    let (directory, archive) = (backup("directory", &[]), backup("archive", &["--archive"]));
-    // Another one, and one of so many files that all of the volume is synced at once.
-    check(
-        &root,
+    let root = &dir.path().canonicalize().unwrap();
+    let state_dir = cluster(root);
+    for id in ["a", "b", "c"] {
+        snapshot(&state_dir.join(id), 2, 1);
+    }
+    let state = &path_arg(root, "state");
+
+    // Back up to a directory, to an archive, and next to an existing backup.
+    let directories = &path_arg(root, "directory");
+    let archives = &path_arg(root, "archive");
+    let backup = ["backup", "--state-dir", state, "--backup-dir"];
+    assert_durable(root, &[&backup[..], &[directories]].concat(), 1);
+    let directory_backup = &only_backup(directories);
+    assert_durable(root, &[&backup[..], &[archives, "--archive"]].concat(), 1);
+    let archive_backup = &only_backup(archives);
+    assert_durable(root, &[&backup[..], &[directories]].concat(), 1);
+
+    // Generate so many files that the command syncs the entire file system at once.
+    let ids: Vec<String> = (0..40).map(|number| format!("s{number}")).collect();
+    let addresses = ids.join(":1,") + ":1";
+    assert_durable(
+        root,
         &[
-            "backup",
-            "--state-dir",
-            &state,
-            "--backup-dir",
-            &path("directory"),
+            "generate",
+            "--nodes",
+            &addresses,
+            "--server-ids",
+            &ids.join(","),
+            "--initial-leader",
+            "s0",
+            "--output-dir",
+            &path_arg(root, "many"),
+        ],
+        41,
+    );
+
+    // Generate into a new directory, and then over the existing state.
+    let import_file = &path_arg(root, "lines");
+    fs::write(import_file, "{\"index\":1,\"term\":1,\"type\":1}\n").unwrap();
+    let generated = path_arg(root, "new/directory");
+    let generate = [&["generate"], &THREE[..], &["--output-dir", &generated]].concat();
+    assert_durable(root, &generate, 4);
+    assert_durable(
+        root,
+        &[&generate[..], &["--force", "--initial-term", "7"]].concat(),
+        4,
+    );
+
+    // Restore into a new directory, and then over the existing state.
+    let restore = ["restore", "--force", "--backup-dir"];
+    let restored = &path_arg(root, "restored");
+    assert_durable(
+        root,
+        &[&restore[..], &[directory_backup, "--state-dir", restored]].concat(),
+        3,
+    );
+    assert_durable(
+        root,
+        &[&restore[..], &[archive_backup, "--state-dir", state]].concat(),
+        3,
+    );
+
+    // Compact, import, salvage and prune.
+    assert_durable(root, &["compact", "--state-dir", state, "--in-place"], 6);
+    let compacted = &path_arg(root, "compacted");
+    assert_durable(
+        root,
+        &["compact", "--state-dir", state, "--output-dir", compacted],
+        3,
+    );
+    let imported = &path_arg(root, "imported");
+    assert_durable(
+        root,
+        &["log", "import", "--state-dir", imported, import_file],
+        1,
+    );
+    let server = &path_arg(root, "state/a");
+    let salvaged = &path_arg(root, "salvaged");
+    assert_durable(
+        root,
+        &["salvage", "--state-dir", server, "--output-dir", salvaged],
+        1,
+    );
+    assert_durable(root, &["backups", "prune", directories, "--keep", "1"], 0);
+
+    // Plan and apply a recovery.
+    let plan = &path_arg(root, "plan.json");
+    assert_durable(
+        root,
+        &[
+            "recover",
+            "plan",
+            state,
+            "--allow",
+            "RECOVER-001",
+            "--output",
+            plan,
         ],
         1,
     );
-    let many: Vec<String> = (0..40).map(|number| format!("s{number}")).collect();
-    let (ids, nodes) = (many.join(","), many.join(":1,") + ":1");
-    let of_many = [
-        "generate",
-        "--nodes",
-        &nodes,
-        "--server-ids",
-        &ids,
-        "--initial-leader",
-        "s0",
-        "--output-dir",
-    ];
-    check(&root, &[&of_many[..], &[&path("many")]].concat(), 41);
-    let lines = path("lines");
-    fs::write(&lines, "{\"index\":1,\"term\":1,\"type\":1}\n").unwrap();
-    let generate = [&["generate"], &THREE[..]].concat();
-    for (args, least) in [
-        (
-            [&generate[..], &["--output-dir", &path("new/directory")]].concat(),
-            4,
-        ),
-        (
-            [
-                &generate[..],
-                &[
-                    "--output-dir",
-                    &path("new/directory"),
-                    "--force",
-                    "--initial-term",
-                    "7",
-                ],
-            ]
-            .concat(),
-            4,
-        ),
-        (
-            vec![
-                "restore",
-                "--force",
-                "--backup-dir",
-                &directory,
-                "--state-dir",
-                &path("restored"),
-            ],
-            3,
-        ),
-        (
-            vec![
-                "restore",
-                "--force",
-                "--backup-dir",
-                &archive,
-                "--state-dir",
-                &state,
-            ],
-            3,
-        ),
-        (vec!["compact", "--state-dir", &state, "--in-place"], 6),
-        (
-            vec![
-                "compact",
-                "--state-dir",
-                &state,
-                "--output-dir",
-                &path("compacted"),
-            ],
-            3,
-        ),
-        (
-            vec!["log", "import", "--state-dir", &path("imported"), &lines],
-            1,
-        ),
-        (
-            vec![
-                "salvage",
-                "--state-dir",
-                &path("state/a"),
-                "--output-dir",
-                &path("salvaged"),
-            ],
-            1,
-        ),
-        (
-            vec!["backups", "prune", &path("directory"), "--keep", "1"],
-            0,
-        ),
-        (
-            vec![
-                "recover",
-                "plan",
-                &state,
-                "--allow",
-                "RECOVER-001",
-                "--output",
-                &plan,
-            ],
-            1,
-        ),
-        (vec!["recover", "apply", &plan, "--state-dir", &state], 3),
-    ] {
-        check(&root, &args, least);
-    }
-    assert_eq!(
-        run(&["verify", "--state-dir", &state, "--expect", &plan]).0,
-        0
-    );
-}
-
-/// At least so many names must be new.
-fn check(root: &Path, args: &[&str], least: usize) {
-    let disk = traced(root, args);
-    assert_eq!(disk.wrong, [""; 0], "{args:?}");
-    assert!(disk.placed.len() >= least, "{args:?}: {:?}", disk.placed);
-    let left: Vec<&PathBuf> = disk.unsynced.iter().filter(|path| path.exists()).collect();
-    assert!(
-        left.is_empty(),
-        "{args:?} ended before these were on the disk: {left:?}"
-    );
+    assert_durable(root, &["recover", "apply", plan, "--state-dir", state], 3);
+    let (code, _, _) = run(&["verify", "--state-dir", state, "--expect", plan]);
+    assert_eq!(code, 0);
 }

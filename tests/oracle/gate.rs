@@ -1,124 +1,180 @@
-//! The command `gate`, as a CI job and a person with Ctrl-C use it.
+//! End-to-end tests of the `gate` command: its inputs, reports, exit status and cleanup.
 
+use std::ffi::OsString;
+use std::fs;
 use std::io::{BufRead, BufReader};
-use std::path::Path;
+use std::os::unix::ffi::OsStringExt;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
-use crate::common::{nothing_left, strict_schema};
+use op_conductor_init::gate::Image;
 use quick_junit::{NonSuccessKind, Report, TestCaseStatus};
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// A run of the built command, and the containers that it may leave.
-struct Run {
+use crate::common::{image_of_the_oracle, nothing_left, strict_schema};
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
+
+/// An environment in which Docker is unreachable.
+const NO_DOCKER: [(&str, &str); 1] = [("DOCKER_HOST", "unix:///nonexistent.sock")];
+
+/// A running `gate` command with its own temporary directory.
+struct GateProcess {
     child: Child,
-    temp: TempDir,
+    temp_dir: TempDir,
 }
 
-impl Run {
-    fn start(args: &[&str]) -> Run {
-        Run::start_with(args, &[])
-    }
-
-    fn start_with(args: &[&str], variables: &[(&str, &str)]) -> Run {
-        let temp = tempfile::tempdir().unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-        command
+impl GateProcess {
+    /// Starts `gate` with `args` and the additional environment variables `env`.
+    fn spawn(args: &[&str], env: &[(&str, &str)]) -> GateProcess {
+        let temp_dir = tempfile::tempdir().unwrap();
+        let child = Command::new(PROGRAM)
             .arg("gate")
             .args(args)
-            .env("TMPDIR", temp.path())
-            .envs(variables.iter().copied());
-        let child = command
+            .env("TMPDIR", temp_dir.path())
+            .envs(env.iter().copied())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        Run { child, temp }
+        GateProcess { child, temp_dir }
     }
 
-    /// Waits for its end; whatever it was, nothing is left.
-    fn end(self) -> Output {
-        let name = format!("oci{}-", self.child.id());
+    /// Waits for the command to exit, and asserts that it left no container, network or temporary
+    /// file.
+    fn wait(self) -> Output {
+        let name_prefix = format!("oci{}-", self.child.id());
         let output = self.child.wait_with_output().unwrap();
-        nothing_left(&name);
-        let left: Vec<_> = std::fs::read_dir(self.temp.path())
+        nothing_left(&name_prefix);
+        let leftovers: Vec<_> = fs::read_dir(self.temp_dir.path())
             .unwrap()
             .map(|entry| entry.unwrap().path())
             .collect();
         assert!(
-            left.is_empty(),
-            "{left:?} is left in the temporary directory"
+            leftovers.is_empty(),
+            "{leftovers:?} is left in the temporary directory"
         );
         output
     }
 }
 
+fn run_gate(args: &[&str]) -> Output {
+    GateProcess::spawn(args, &[]).wait()
+}
+
+fn run_gate_without_docker(args: &[&str]) -> Output {
+    GateProcess::spawn(args, &NO_DOCKER).wait()
+}
+
+/// Runs `docker`, asserts that it succeeds, and returns its stdout.
+fn docker(args: &[&str]) -> String {
+    let output = Command::new("docker").args(args).output().unwrap();
+    assert!(output.status.success(), "{args:?}: {output:?}");
+    text(&output.stdout)
+}
+
+/// Decodes a command's output as UTF-8.
 fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-/// The answer for programs, after it is compared with its schema.
-fn json(output: &Output) -> Value {
-    let answer = serde_json::from_slice(&output.stdout)
+/// Parses the JSON output of `gate`, and asserts that it matches the schema.
+fn parse_report(output: &Output) -> Value {
+    let report = serde_json::from_slice(&output.stdout)
         .unwrap_or_else(|error| panic!("{error}: {output:?}"));
-    let schema = strict_schema("gate");
-    let errors: Vec<String> = jsonschema::validator_for(&schema)
-        .unwrap()
-        .iter_errors(&answer)
+    let validator = jsonschema::validator_for(&strict_schema("gate")).unwrap();
+    let errors: Vec<String> = validator
+        .iter_errors(&report)
         .map(|error| error.to_string())
         .collect();
-    assert_eq!(errors, [""; 0], "{answer:#}");
-    answer
+    assert_eq!(errors, [""; 0], "{report:#}");
+    report
+}
+
+fn read_junit(path: &Path) -> Report {
+    Report::deserialize_from_str(&fs::read_to_string(path).unwrap()).unwrap()
 }
 
 fn verdict(report: &Value) -> &str {
     report["verdict"].as_str().unwrap()
 }
 
-/// Outcomes of a target's checks, by name.
-fn outcomes(target: &Value) -> Vec<(String, String)> {
-    let word = |value: &Value| value.as_str().unwrap().to_owned();
-    target["checks"]
-        .as_array()
-        .unwrap()
+/// Asserts that `target` ran exactly the checks `names`, in this order, and passed all of them.
+fn assert_passed_checks(target: &Value, names: &[&str]) {
+    let checks = target["checks"].as_array().unwrap();
+    let outcomes: Vec<(&str, &str)> = checks
         .iter()
-        .map(|check| (word(&check["name"]), word(&check["outcome"])))
-        .collect()
+        .map(|check| {
+            (
+                check["name"].as_str().unwrap(),
+                check["outcome"].as_str().unwrap(),
+            )
+        })
+        .collect();
+    let expected: Vec<(&str, &str)> = names.iter().map(|name| (*name, "passed")).collect();
+    assert_eq!(outcomes, expected);
 }
 
-fn generate(directory: &Path, nodes: &str, more: &[&str]) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-    let ids = if nodes.contains(',') { "a,b,c" } else { "b" };
-    command.args([
-        "generate",
-        "--server-ids",
-        ids,
-        "--initial-leader",
-        "b",
-        "--nodes",
-        nodes,
-    ]);
-    let output = command
-        .args(["--output-dir", directory.to_str().unwrap()])
-        .args(more)
+/// Returns how often `event` occurs in the timeline of `target`.
+fn count_events(target: &Value, event: &str) -> usize {
+    let timeline = target["timeline"].as_array().unwrap();
+    timeline
+        .iter()
+        .filter(|entry| entry["event"] == event)
+        .count()
+}
+
+/// Generates state with the initial leader b. `addresses` lists either the servers a, b and c, or
+/// only b.
+fn generate_state(output_dir: &Path, addresses: &str, flags: &[&str]) {
+    let ids = if addresses.contains(',') {
+        "a,b,c"
+    } else {
+        "b"
+    };
+    let output = Command::new(PROGRAM)
+        .args(["generate", "--server-ids", ids, "--initial-leader", "b"])
+        .args(["--nodes", addresses])
+        .arg("--output-dir")
+        .arg(output_dir)
+        .args(flags)
         .output()
         .unwrap();
     assert!(output.status.success(), "{output:?}");
 }
 
-/// A block of tests/vectors/payload.
-fn vector(name: &str) -> String {
-    format!(
-        "{}/tests/vectors/payload/{name}.ssz",
-        env!("CARGO_MANIFEST_DIR")
-    )
+/// Generates the servers a, b and c, with block 100 as the unsafe head.
+fn generate_state_with_head(output_dir: &Path) {
+    let head = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
+    generate_state(output_dir, "a:1000,b:1000,c:1000", &["--unsafe-head", head]);
+}
+
+/// Backs up `state_dir` into the new directory `backups`, and returns the path of the backup.
+fn create_backup(state_dir: &Path, backups: &Path, flags: &[&str]) -> PathBuf {
+    let output = Command::new(PROGRAM)
+        .arg("backup")
+        .args(flags)
+        .arg("--state-dir")
+        .arg(state_dir)
+        .arg("--backup-dir")
+        .arg(backups)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    fs::read_dir(backups)
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path()
 }
 
 #[test]
-fn help_explains_what_is_looked_at() {
-    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+fn help_describes_the_checks() {
+    let output = Command::new(PROGRAM)
         .args(["gate", "--help"])
         .output()
         .unwrap();
@@ -127,29 +183,29 @@ fn help_explains_what_is_looked_at() {
 }
 
 #[test]
-fn a_sample_cluster_is_accepted_and_junit_says_so() {
-    let directory = tempfile::tempdir().unwrap();
-    let junit = directory.path().join("gate.xml");
-    let target = "v0.7.3,raft:1.8.0";
-    let run = Run::start(&[
+fn sample_cluster_is_accepted_in_json_and_junit() {
+    let dir = tempfile::tempdir().unwrap();
+    let junit_path = dir.path().join("gate.xml");
+    let output = run_gate(&[
         "--target",
-        target,
+        "v0.7.3,raft:1.8.0",
         "--parallel",
         "2",
         "--junit",
-        junit.to_str().unwrap(),
+        junit_path.to_str().unwrap(),
         "--format",
         "json",
     ]);
-    let output = run.end();
-    let found = json(&output);
-    assert_eq!(output.status.code(), Some(0), "{found:#}");
+
+    let report = parse_report(&output);
+    assert_eq!(output.status.code(), Some(0), "{report:#}");
     assert_eq!(
-        found["verdict"],
+        report["verdict"],
         "v0.7.3 and raft:1.8.0 accept the sample cluster"
     );
-    assert_eq!(found["state"], "the sample cluster");
-    let all = [
+    assert_eq!(report["state"], "the sample cluster");
+
+    let mut checks = vec![
         "state",
         "boot",
         "first-leader",
@@ -160,70 +216,57 @@ fn a_sample_cluster_is_accepted_and_junit_says_so() {
         "restart",
         "state-left",
     ];
-    let passed = |name: &&str| ((*name).to_owned(), "passed".to_owned());
-    assert_eq!(
-        outcomes(&found["targets"][0]),
-        all.iter().map(passed).collect::<Vec<_>>()
+    assert_passed_checks(&report["targets"][0], &checks);
+    // Raft alone has no health monitor and no sequencer.
+    checks.retain(|name| !["health", "sequencing"].contains(name));
+    assert_passed_checks(&report["targets"][1], &checks);
+
+    let junit = read_junit(&junit_path);
+    assert_eq!((junit.tests, junit.failures, junit.errors), (16, 0, 0));
+    assert_eq!(junit.test_suites.len(), 2);
+}
+
+#[test]
+fn state_without_a_quorum_is_refused_before_docker_is_used() {
+    let dir = tempfile::tempdir().unwrap();
+    generate_state(dir.path(), "a:1000,b:1000,c:1000", &[]);
+    fs::remove_dir_all(dir.path().join("a")).unwrap();
+    fs::remove_dir_all(dir.path().join("c")).unwrap();
+    let junit_path = dir.path().join("gate.xml");
+
+    let output = run_gate_without_docker(&[
+        "--state-dir",
+        dir.path().to_str().unwrap(),
+        "--junit",
+        junit_path.to_str().unwrap(),
+    ]);
+
+    let stderr = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
+    assert_eq!(text(&output.stdout), "", "{stderr}");
+    assert!(
+        stderr.contains("found state for 1 of 3 voters (2 required)"),
+        "{stderr}"
     );
-    let without = all
-        .iter()
-        .filter(|name| !["health", "sequencing"].contains(name))
-        .map(passed)
-        .collect::<Vec<_>>();
-    assert_eq!(outcomes(&found["targets"][1]), without);
-    let report = Report::deserialize_from_str(&std::fs::read_to_string(&junit).unwrap()).unwrap();
-    assert_eq!(
-        (
-            report.tests,
-            report.failures,
-            report.errors,
-            report.test_suites.len()
+    assert!(stderr.contains("\nhint: "), "{stderr}");
+    let junit = read_junit(&junit_path);
+    let case = &junit.test_suites[0].test_cases[0];
+    assert!(
+        matches!(
+            case.status,
+            TestCaseStatus::NonSuccess {
+                kind: NonSuccessKind::Failure,
+                ..
+            }
         ),
-        (16, 0, 0, 2)
+        "{case:?}"
     );
 }
 
-/// No daemon answers here.
-const NO_DOCKER: [(&str, &str); 1] = [("DOCKER_HOST", "unix:///nonexistent.sock")];
-
 #[test]
-fn what_no_release_could_run_is_refused_before_anything_is_booted() {
-    let directory = tempfile::tempdir().unwrap();
-    generate(directory.path(), "a:1000,b:1000,c:1000", &[]);
-    let junit = directory.path().join("gate.xml");
-    let (state, file) = (directory.path().to_str().unwrap(), junit.to_str().unwrap());
-    let refused = |reason: &str| {
-        // Without Docker: nothing asks for it.
-        let output = Run::start_with(&["--state-dir", state, "--junit", file], &NO_DOCKER).end();
-        let said = text(&output.stderr);
-        assert_eq!(
-            (output.status.code(), text(&output.stdout)),
-            (Some(1), String::new()),
-            "{said}"
-        );
-        assert!(said.contains(reason) && said.contains("\nhint: "), "{said}");
-        let report =
-            Report::deserialize_from_str(&std::fs::read_to_string(&junit).unwrap()).unwrap();
-        let case = &report.test_suites[0].test_cases[0];
-        assert!(
-            matches!(
-                case.status,
-                TestCaseStatus::NonSuccess {
-                    kind: NonSuccessKind::Failure,
-                    ..
-                }
-            ),
-            "{case:?}"
-        );
-    };
-    std::fs::remove_dir_all(directory.path().join("a")).unwrap();
-    std::fs::remove_dir_all(directory.path().join("c")).unwrap();
-    refused("found state for 1 of 3 voters (2 required)");
-}
+fn unwritable_report_is_only_a_warning() {
+    let output = run_gate(&["--target", "raft:1.7.3", "--html", "/nonexistent/gate.html"]);
 
-#[test]
-fn a_report_that_cannot_be_written_does_not_cost_the_verdict() {
-    let output = Run::start(&["--target", "raft:1.7.3", "--html", "/nonexistent/gate.html"]).end();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let stderr = text(&output.stderr);
     assert!(
@@ -234,395 +277,349 @@ fn a_report_that_cannot_be_written_does_not_cost_the_verdict() {
 }
 
 #[test]
-fn a_directory_of_backups_is_booted_with_the_newest() {
-    let directory = tempfile::tempdir().unwrap();
-    let (state, backups) = (
-        directory.path().join("state"),
-        directory.path().join("backups"),
-    );
-    generate(
-        &state,
-        "a:1000,b:1000,c:1000",
-        &["--unsafe-head", &vector("v3")],
-    );
-    let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-    let made = command
-        .arg("backup")
-        .arg("--state-dir")
-        .arg(&state)
-        .arg("--backup-dir")
-        .arg(&backups)
-        .output()
-        .unwrap();
-    assert!(made.status.success(), "{made:?}");
-    let backup = std::fs::read_dir(&backups)
-        .unwrap()
-        .next()
-        .unwrap()
-        .unwrap()
-        .path();
+fn state_dir_can_be_a_backup_or_a_directory_of_backups() {
+    let dir = tempfile::tempdir().unwrap();
+    let state = dir.path().join("state");
+    let backups = dir.path().join("backups");
+    generate_state_with_head(&state);
+    let backup = create_backup(&state, &backups, &[]);
+
     for path in [&backups, &backup] {
-        let args = [
+        let output = run_gate_without_docker(&[
             "--state-dir",
             path.to_str().unwrap(),
             "--target",
             "raft:1.7.3",
             "--format",
             "json",
-        ];
-        let found = json(&Run::start_with(&args, &NO_DOCKER).end());
-        assert_eq!(found["servers"].as_array().unwrap().len(), 3, "{found:#}");
-        assert_eq!(found["unsafe_head"]["number"], 100);
+        ]);
+        let report = parse_report(&output);
+        assert_eq!(report["servers"].as_array().unwrap().len(), 3, "{report:#}");
+        assert_eq!(report["unsafe_head"]["number"], 100);
     }
 }
 
 #[test]
-fn a_backup_of_one_server_is_refused_by_its_name() {
-    let directory = tempfile::tempdir().unwrap();
-    let (state, backups) = (
-        directory.path().join("state"),
-        directory.path().join("backups"),
-    );
-    generate(
-        &state,
-        "a:1000,b:1000,c:1000",
-        &["--unsafe-head", &vector("v3")],
-    );
-    let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-    command
-        .args(["backup", "--archive", "--state-dir"])
-        .arg(state.join("a"))
-        .arg("--backup-dir")
-        .arg(&backups);
-    assert!(command.output().unwrap().status.success());
-    let output = Run::start_with(&["--state-dir", backups.to_str().unwrap()], &NO_DOCKER).end();
-    let (said, name) = (
-        text(&output.stderr),
-        format!("--state-dir: {}/raft-backup-", backups.display()),
-    );
+fn refusal_of_a_single_server_backup_names_the_backup() {
+    let dir = tempfile::tempdir().unwrap();
+    let state = dir.path().join("state");
+    let backups = dir.path().join("backups");
+    generate_state_with_head(&state);
+    create_backup(&state.join("a"), &backups, &["--archive"]);
+
+    let output = run_gate_without_docker(&["--state-dir", backups.to_str().unwrap()]);
+
+    let stderr = text(&output.stderr);
+    let backup_prefix = format!("--state-dir: {}/raft-backup-", backups.display());
+    assert!(stderr.contains(&backup_prefix), "{stderr}");
     assert!(
-        said.contains(&name) && said.contains("-a.tar.zst: found state for 1 of 3 voters"),
-        "{said}"
+        stderr.contains("-a.tar.zst: found state for 1 of 3 voters"),
+        "{stderr}"
     );
 }
 
 #[test]
-fn the_next_command_has_the_flags_of_variables_and_any_path() {
-    use std::os::unix::ffi::OsStringExt;
-    let directory = tempfile::tempdir().unwrap();
-    let state = directory
-        .path()
-        .join(std::ffi::OsString::from_vec(b"st\xffate".to_vec()));
-    let made = directory.path().join("made");
-    generate(
-        &made,
-        "a:1000,b:1000,c:1000",
-        &["--unsafe-head", &vector("v3")],
-    );
-    std::fs::rename(made, &state).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-    command
+fn suggested_command_includes_environment_flags_and_non_utf8_paths() {
+    let dir = tempfile::tempdir().unwrap();
+    let generated = dir.path().join("made");
+    generate_state_with_head(&generated);
+    let state = dir.path().join(OsString::from_vec(b"st\xffate".to_vec()));
+    fs::rename(generated, &state).unwrap();
+
+    let output = Command::new(PROGRAM)
         .args(["gate", "--target", "v0.9.6"])
         .env("OP_CONDUCTOR_INIT_STATE_DIR", &state)
-        .envs(NO_DOCKER);
-    let output = command
+        .envs(NO_DOCKER)
         .env("OP_CONDUCTOR_INIT_GATE_STACK", "real")
         .output()
         .unwrap();
-    let shown = text(&output.stdout);
-    let next = shown.lines().last().unwrap();
+
+    let stdout = text(&output.stdout);
+    let suggestion = stdout.lines().last().unwrap();
     assert!(
-        next.contains("st\\377ate' --stack real --target us-docker"),
+        suggestion.contains("st\\377ate' --stack real --target us-docker"),
         "{output:?}"
     );
 }
 
-#[test]
-fn without_arguments_the_state_that_is_here_is_taken() {
-    let directory = tempfile::tempdir().unwrap();
-    generate(
-        &directory.path().join("raft-state"),
-        "a:1000,b:1000,c:1000",
-        &["--unsafe-head", &vector("v3")],
-    );
-    let state = |args: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-        command
-            .current_dir(directory.path())
-            .args(["gate", "--format", "json"])
-            .args(args)
-            .envs(NO_DOCKER);
-        let found = json(&command.output().unwrap());
-        (
-            found["state_dir"].clone(),
-            found["state"].as_str().unwrap().to_owned(),
-        )
-    };
-    assert_eq!(state(&[]), ("raft-state".into(), "raft-state".to_owned()));
-    assert_eq!(
-        state(&["--sample"]),
-        (Value::Null, "the sample cluster".to_owned())
-    );
+/// Runs `gate` in `work_dir` without Docker, and returns its JSON report.
+fn report_in_directory(work_dir: &Path, args: &[&str]) -> Value {
+    let output = Command::new(PROGRAM)
+        .current_dir(work_dir)
+        .args(["gate", "--format", "json"])
+        .args(args)
+        .envs(NO_DOCKER)
+        .output()
+        .unwrap();
+    parse_report(&output)
 }
 
 #[test]
-fn addresses_of_another_machine_are_changed_in_the_copy_alone() {
-    let directory = tempfile::tempdir().unwrap();
-    generate(
-        directory.path(),
+fn state_in_the_working_directory_is_the_default() {
+    let dir = tempfile::tempdir().unwrap();
+    generate_state_with_head(&dir.path().join("raft-state"));
+
+    let report = report_in_directory(dir.path(), &[]);
+    assert_eq!(report["state_dir"], "raft-state");
+    assert_eq!(report["state"], "raft-state");
+
+    let report = report_in_directory(dir.path(), &["--sample"]);
+    assert_eq!(report["state_dir"], Value::Null);
+    assert_eq!(report["state"], "the sample cluster");
+}
+
+#[test]
+fn ip_addresses_are_rewritten_only_in_the_copy() {
+    let dir = tempfile::tempdir().unwrap();
+    generate_state(
+        dir.path(),
         "192.0.2.7:50050,192.0.2.8:50051,c.example.:50052",
         &[],
     );
-    let log = directory.path().join("b/raft-log.db");
-    let before = std::fs::read(&log).unwrap();
-    let args = [
+    let log_path = dir.path().join("b/raft-log.db");
+    let original_log = fs::read(&log_path).unwrap();
+
+    let output = run_gate(&[
         "--state-dir",
-        directory.path().to_str().unwrap(),
+        dir.path().to_str().unwrap(),
         "--target",
         "raft:1.7.3",
         "--format",
         "json",
-    ];
-    let output = Run::start(&args).end();
-    let found = json(&output);
-    assert_eq!(output.status.code(), Some(0), "{found:#}");
-    let moved: Vec<&str> = found["moved"]
-        .as_array()
-        .unwrap()
+    ]);
+
+    let report = parse_report(&output);
+    assert_eq!(output.status.code(), Some(0), "{report:#}");
+    let rewrites = report["moved"].as_array().unwrap();
+    let old_addresses: Vec<&str> = rewrites
         .iter()
-        .map(|it| it["from"].as_str().unwrap())
+        .map(|rewrite| rewrite["from"].as_str().unwrap())
         .collect();
-    assert_eq!(moved, ["192.0.2.7:50050", "192.0.2.8:50051"]);
-    assert_eq!(found["first_leaders"], serde_json::json!(["b"]));
-    assert_eq!(std::fs::read(&log).unwrap(), before);
+    assert_eq!(old_addresses, ["192.0.2.7:50050", "192.0.2.8:50051"]);
+    assert_eq!(report["first_leaders"], json!(["b"]));
+    assert_eq!(fs::read(&log_path).unwrap(), original_log);
 }
 
 #[test]
-fn a_signal_in_the_middle_leaves_nothing() {
-    let moments = [
+fn interrupted_run_leaves_no_containers_or_files() {
+    let cases = [
         (Signal::INT, 130, 3000),
         (Signal::TERM, 143, 1500),
         (Signal::TERM, 143, 300),
     ];
-    for (signal, code, after) in moments {
-        let run = Run::start(&["--target", "op-conductor:v0.9.4"]);
-        std::thread::sleep(Duration::from_millis(after));
-        kill_process(Pid::from_child(&run.child), signal).unwrap();
-        let output = run.end();
-        let said = text(&output.stderr);
-        assert_eq!(output.status.code(), Some(code), "{said}");
-        assert!(said.contains("interrupted by"), "{said}");
+    for (signal, exit_code, delay_ms) in cases {
+        let gate = GateProcess::spawn(&["--target", "op-conductor:v0.9.4"], &[]);
+        std::thread::sleep(Duration::from_millis(delay_ms));
+        kill_process(Pid::from_child(&gate.child), signal).unwrap();
+
+        let output = gate.wait();
+        let stderr = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(exit_code), "{stderr}");
+        assert!(stderr.contains("interrupted by"), "{stderr}");
     }
 }
 
-/// A follower's death stops no election and no block.
+/// The loss of one follower prevents neither elections nor blocks, so `gate` must notice the exit
+/// itself.
 #[test]
-fn a_server_that_ends_on_its_own_is_not_accepted() {
-    let mut run = Run::start(&["--target", "v0.9.4"]);
-    let (mut said, stderr) = (String::new(), run.child.stderr.take().unwrap());
-    let mut lines = BufReader::new(stderr).lines().map(Result::unwrap);
-    while !said.contains("first-leader: passed") {
-        said += &lines.next().expect("it gets that far");
+fn unexpected_exit_of_a_follower_fails_the_run() {
+    // Wait for the first election.
+    let mut gate = GateProcess::spawn(&["--target", "v0.9.4"], &[]);
+    let stderr = gate.child.stderr.take().unwrap();
+    let mut stderr_lines = BufReader::new(stderr).lines().map(Result::unwrap);
+    let mut progress = String::new();
+    while !progress.contains("first-leader: passed") {
+        progress += &stderr_lines.next().expect("the first election succeeds");
     }
-    // It waits, however long Docker takes.
-    let gate = Pid::from_child(&run.child);
-    kill_process(gate, Signal::STOP).unwrap();
-    let name = format!("name=oci{}-", run.child.id());
-    let listed = Command::new("docker")
-        .args(["ps", "--filter", &name, "--format", "{{.Names}}"])
-        .output()
-        .unwrap();
-    let listed = text(&listed.stdout);
-    let last = listed
+
+    // Kill a follower. `gate` is suspended meanwhile, so that it cannot finish first.
+    let pid = Pid::from_child(&gate.child);
+    kill_process(pid, Signal::STOP).unwrap();
+    let filter = format!("name=oci{}-", gate.child.id());
+    let containers = docker(&["ps", "--filter", &filter, "--format", "{{.Names}}"]);
+    let follower = containers
         .lines()
         .filter(|name| name.contains("-node-"))
         .max()
         .unwrap();
+    docker(&["kill", follower]);
+    kill_process(pid, Signal::CONT).unwrap();
+
+    // Drain stderr, so that `gate` does not block on a full pipe.
+    let drain = std::thread::spawn(move || stderr_lines.count());
+    let output = gate.wait();
+    drain.join().unwrap();
+
+    let stdout = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{follower}: {stdout}");
     assert!(
-        Command::new("docker")
-            .args(["kill", last])
-            .output()
-            .unwrap()
-            .status
-            .success()
-    );
-    kill_process(gate, Signal::CONT).unwrap();
-    // The pipe must not fill up.
-    let rest = std::thread::spawn(move || lines.count());
-    let output = run.end();
-    rest.join().unwrap();
-    let shown = text(&output.stdout);
-    assert!(
-        output.status.code() == Some(1) && shown.contains("exited with code 137"),
-        "{last}: {shown}"
+        stdout.contains("exited with code 137"),
+        "{follower}: {stdout}"
     );
 }
 
-/// Here it is taken for good, by op-conductor's own RPC.
 #[test]
-fn a_port_that_is_taken_costs_a_second_start_and_is_no_refusal() {
-    let directory = tempfile::tempdir().unwrap();
-    generate(directory.path(), "b:8545", &[]);
-    let output = Run::start(&[
+fn port_conflict_is_retried_once_and_is_inconclusive() {
+    // The conflict is permanent, because op-conductor's own RPC server uses this port.
+    let dir = tempfile::tempdir().unwrap();
+    generate_state(dir.path(), "b:8545", &[]);
+
+    let output = run_gate(&[
         "--state-dir",
-        directory.path().to_str().unwrap(),
+        dir.path().to_str().unwrap(),
         "--format",
         "json",
-    ])
-    .end();
-    let target = &json(&output)["targets"][0];
-    let starts = target["timeline"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter(|moment| moment["event"] == "started")
-        .count();
-    assert_eq!((output.status.code(), starts), (Some(2), 2), "{target:#}");
-    assert!(
-        target["reason"]
-            .as_str()
-            .unwrap()
-            .contains("address already in use"),
-        "{target:#}"
-    );
+    ]);
+
+    let target = &parse_report(&output)["targets"][0];
+    assert_eq!(output.status.code(), Some(2), "{target:#}");
+    assert_eq!(count_events(target, "started"), 2, "{target:#}");
+    let reason = target["reason"].as_str().unwrap();
+    assert!(reason.contains("address already in use"), "{target:#}");
 }
 
 #[test]
-fn what_is_kept_is_named() {
-    let run = Run::start(&["--target", "raft:1.7.3", "--keep", "--format", "json"]);
-    let output = run.child.wait_with_output().unwrap();
-    let found = json(&output);
-    let kept = found["targets"][0]["kept"].as_str().unwrap();
-    let label = format!("label=op-conductor-init.cluster={kept}");
-    let containers = Command::new("docker")
-        .args(["ps", "-aq", "--filter", &label])
-        .output()
-        .unwrap();
-    let containers = text(&containers.stdout);
-    assert_eq!(containers.lines().count(), 3, "{found:#}");
-    assert!(
-        Command::new("docker")
-            .args(["rm", "-f"])
-            .args(containers.lines())
-            .output()
-            .unwrap()
-            .status
-            .success()
+fn keep_leaves_the_containers_and_reports_their_network() {
+    let gate = GateProcess::spawn(
+        &["--target", "raft:1.7.3", "--keep", "--format", "json"],
+        &[],
     );
-    assert!(
-        Command::new("docker")
-            .args(["network", "rm", kept])
-            .output()
-            .unwrap()
-            .status
-            .success()
-    );
-    nothing_left(kept);
+    let report = parse_report(&gate.child.wait_with_output().unwrap());
+
+    let network = report["targets"][0]["kept"].as_str().unwrap();
+    let label = format!("label=op-conductor-init.cluster={network}");
+    let listing = docker(&["ps", "-aq", "--filter", &label]);
+    let containers: Vec<&str> = listing.lines().collect();
+    assert_eq!(containers.len(), 3, "{report:#}");
+
+    docker(&[&["rm", "-f"], containers.as_slice()].concat());
+    docker(&["network", "rm", network]);
+    nothing_left(network);
 }
 
 #[test]
-fn without_docker_all_answers_say_so_and_the_status_is_2() {
-    let directory = tempfile::tempdir().unwrap();
-    let (junit, page) = (
-        directory.path().join("gate.xml"),
-        directory.path().join("gate.html"),
-    );
-    let files = [
+fn missing_docker_is_reported_in_every_format_with_status_2() {
+    let dir = tempfile::tempdir().unwrap();
+    let junit_path = dir.path().join("gate.xml");
+    let html_path = dir.path().join("gate.html");
+    let output = run_gate_without_docker(&[
+        "--format",
+        "json",
         "--junit",
-        junit.to_str().unwrap(),
+        junit_path.to_str().unwrap(),
         "--html",
-        page.to_str().unwrap(),
-    ];
-    let output = Run::start_with(&[&["--format", "json"][..], &files].concat(), &NO_DOCKER).end();
+        html_path.to_str().unwrap(),
+    ]);
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    assert!(!text(&output.stderr).contains("Docker"), "{output:?}");
+
+    // The JSON, JUnit and HTML reports have the error.
+    let report = parse_report(&output);
     assert!(
-        output.status.code() == Some(2) && !text(&output.stderr).contains("Docker"),
-        "{output:?}"
-    );
-    let found = json(&output);
-    let verdict = found["verdict"].as_str().unwrap();
-    assert!(
-        verdict.starts_with(
+        verdict(&report).starts_with(
             "v0.9.4 could not be tested on the sample cluster: cannot connect to Docker"
         ),
-        "{verdict}"
+        "{report:#}"
     );
-    assert_eq!(found["targets"][0]["target"], "op-conductor:v0.9.4");
-    let first = &found["targets"][0]["checks"][1];
+    assert_eq!(report["targets"][0]["target"], "op-conductor:v0.9.4");
+    let boot_detail = report["targets"][0]["checks"][1]["detail"]
+        .as_str()
+        .unwrap();
     assert!(
-        first["detail"]
-            .as_str()
-            .unwrap()
-            .starts_with("cannot connect to Docker"),
-        "{first}"
+        boot_detail.starts_with("cannot connect to Docker"),
+        "{boot_detail}"
     );
-    let report = Report::deserialize_from_str(&std::fs::read_to_string(&junit).unwrap()).unwrap();
-    assert_eq!((report.tests, report.errors, report.failures), (9, 1, 0));
-    assert!(
-        std::fs::read_to_string(&page)
-            .unwrap()
-            .contains("cannot connect to Docker")
-    );
+    let junit = read_junit(&junit_path);
+    assert_eq!((junit.tests, junit.errors, junit.failures), (9, 1, 0));
+    let html = fs::read_to_string(&html_path).unwrap();
+    assert!(html.contains("cannot connect to Docker"));
 
-    let quiet = Run::start_with(&["--quiet"], &NO_DOCKER).end();
-    assert!(
-        quiet.stdout.is_empty()
-            && text(&quiet.stderr).starts_with("error: op-conductor:v0.9.4: cannot connect")
-    );
-    let shown = text(&Run::start_with(&[], &NO_DOCKER).end().stdout);
+    // With `--quiet`, the error goes to stderr.
+    let quiet = run_gate_without_docker(&["--quiet"]);
+    assert!(quiet.stdout.is_empty());
+    assert!(text(&quiet.stderr).starts_with("error: op-conductor:v0.9.4: cannot connect"));
+
+    // The text output has the error once.
+    let stdout = text(&run_gate_without_docker(&[]).stdout);
     assert_eq!(
-        shown.matches("cannot connect to Docker").count(),
+        stdout.matches("cannot connect to Docker").count(),
         1,
-        "{shown}"
+        "{stdout}"
     );
 
-    let empty = Run::start_with(&["--quiet"], &[("DOCKER_HOST", "")]).end();
+    // An empty `DOCKER_HOST` has its own message.
+    let stderr = text(
+        &GateProcess::spawn(&["--quiet"], &[("DOCKER_HOST", "")])
+            .wait()
+            .stderr,
+    );
     assert!(
-        text(&empty.stderr).contains("DOCKER_HOST is empty; unset it"),
-        "{}",
-        text(&empty.stderr)
+        stderr.contains("DOCKER_HOST is empty; unset it"),
+        "{stderr}"
     );
 }
 
 #[test]
-fn what_cannot_be_booted_is_named_and_the_status_is_2() {
-    let image = crate::common::image_of_the_oracle();
-    let output = Run::start(&["--image", &image, "--target", "v0.9.0", "--format", "json"]).end();
-    let found = json(&output);
-    assert_eq!(output.status.code(), Some(2), "{found:#}");
-    let reason = |number: usize| found["targets"][number]["reason"].as_str().unwrap();
-    assert!(
-        reason(0).contains("v0.9.0 cannot be built") && reason(0).contains("release, v0.9.3"),
-        "{}",
-        reason(0)
-    );
-    let next = found["next"][0].as_str().unwrap();
-    assert!(
-        next.starts_with("op-conductor-init gate --target us-docker") && next.ends_with(":v0.9.0"),
-        "{next}"
-    );
-    assert!(reason(1).contains("is not op-conductor"), "{}", reason(1));
+fn unusable_release_image_or_state_is_reported_with_status_2() {
+    let image = image_of_the_oracle();
+    let output = run_gate(&["--image", &image, "--target", "v0.9.0", "--format", "json"]);
+    let report = parse_report(&output);
+    assert_eq!(output.status.code(), Some(2), "{report:#}");
 
-    let no_directory = Run::start(&["--state-dir", "/nonexistent"]).end();
-    assert_eq!(no_directory.status.code(), Some(2));
-    let error = text(&no_directory.stderr);
+    // The release cannot be built, so `gate` suggests the published image.
+    let reason = report["targets"][0]["reason"].as_str().unwrap();
     assert!(
-        error.contains("--state-dir") && error.contains("/nonexistent"),
-        "{error}"
+        reason.contains("v0.9.0 cannot be built") && reason.contains("release, v0.9.3"),
+        "{reason}"
+    );
+    let suggestion = report["next"][0].as_str().unwrap();
+    assert!(
+        suggestion.starts_with("op-conductor-init gate --target us-docker")
+            && suggestion.ends_with(":v0.9.0"),
+        "{suggestion}"
+    );
+
+    // The image contains another program.
+    let reason = report["targets"][1]["reason"].as_str().unwrap();
+    assert!(reason.contains("is not op-conductor"), "{reason}");
+
+    // The state directory does not exist.
+    let output = run_gate(&["--state-dir", "/nonexistent"]);
+    assert_eq!(output.status.code(), Some(2));
+    let stderr = text(&output.stderr);
+    assert!(
+        stderr.contains("--state-dir") && stderr.contains("/nonexistent"),
+        "{stderr}"
     );
 }
 
 #[test]
-fn a_cluster_is_upgraded_server_by_server_and_goes_back() {
-    let output = Run::start(&[
+fn upgrade_replaces_one_server_at_a_time_and_rolls_back() {
+    let output = run_gate(&[
         "--upgrade",
         "v0.7.3..v0.9.4,raft:1.7.3..raft:1.8.0",
         "--format",
         "json",
-    ])
-    .end();
-    let found = json(&output);
-    assert_eq!(output.status.code(), Some(0), "{found:#}");
-    let steps = [
+    ]);
+    let report = parse_report(&output);
+    assert_eq!(output.status.code(), Some(0), "{report:#}");
+    assert_eq!(
+        verdict(&report)
+            .matches("passed, including the rollback")
+            .count(),
+        2,
+        "{report:#}"
+    );
+
+    let conductor = &report["targets"][0];
+    let checks = [
+        "state",
+        "boot",
+        "first-leader",
+        "members",
+        "health",
+        "sequencing",
+        "next-block",
         "snapshot",
         "upgrade-1",
         "upgrade-2",
@@ -631,70 +628,39 @@ fn a_cluster_is_upgraded_server_by_server_and_goes_back() {
         "restart",
         "new-health",
         "new-snapshot",
-    ];
-    let back = [
         "rollback-1",
         "rollback-2",
         "rollback-3",
         "rollback-log",
         "state-left",
     ];
+    assert_passed_checks(conductor, &checks);
+    let raft_checks = report["targets"][1]["checks"].as_array().unwrap();
     assert_eq!(
-        verdict(&found)
-            .matches("passed, including the rollback")
-            .count(),
-        2,
-        "{found:#}"
+        raft_checks.len(),
+        checks.len() - 5,
+        "Raft alone has no health, sequencing or snapshot checks: {raft_checks:?}"
     );
-    let all = [
-        &[
-            "state",
-            "boot",
-            "first-leader",
-            "members",
-            "health",
-            "sequencing",
-            "next-block",
-        ][..],
-        &steps,
-        &back,
-    ]
-    .concat();
-    let passed = |name: &&str| ((*name).to_owned(), "passed".to_owned());
-    assert_eq!(
-        outcomes(&found["targets"][0]),
-        all.iter().map(passed).collect::<Vec<_>>()
-    );
-    let raft = outcomes(&found["targets"][1]);
-    assert_eq!(
-        raft.len(),
-        all.len() - 5,
-        "without health, sequencing and snapshots: {raft:?}"
-    );
-    let detail = |number: usize| {
-        found["targets"][0]["checks"][number]["detail"]
-            .as_str()
-            .unwrap()
-    };
+
+    // The leader is replaced last, in both directions.
+    let last_upgrade = conductor["checks"][10]["detail"].as_str().unwrap();
     assert!(
-        detail(10).starts_with("leadership moved from sequencer-2 to"),
-        "the leader is the last: {}",
-        detail(10)
+        last_upgrade.starts_with("leadership moved from sequencer-2 to"),
+        "{last_upgrade}"
     );
+    let last_rollback = conductor["checks"][17]["detail"].as_str().unwrap();
     assert!(
-        detail(17).starts_with("leadership moved from"),
-        "and so on the way back: {}",
-        detail(17)
+        last_rollback.starts_with("leadership moved from"),
+        "{last_rollback}"
     );
-    let versions: Vec<&Value> = (0..2)
-        .map(|number| &found["targets"][0]["images"][number]["version"])
-        .collect();
-    assert_eq!(versions, ["v0.7.3", "v0.9.4"]);
+
+    assert_eq!(conductor["images"][0]["version"], "v0.7.3");
+    assert_eq!(conductor["images"][1]["version"], "v0.9.4");
 }
 
 #[test]
-fn raft_alone_has_no_real_stack() {
-    let output = Run::start(&["--target", "raft:1.7.3", "--stack", "real"]).end();
+fn real_stack_is_refused_for_a_raft_target() {
+    let output = run_gate(&["--target", "raft:1.7.3", "--stack", "real"]);
     assert_eq!(output.status.code(), Some(2));
     assert!(
         text(&output.stderr).contains("--stack real: raft:1.7.3 is Raft alone"),
@@ -703,105 +669,110 @@ fn raft_alone_has_no_real_stack() {
 }
 
 #[test]
-fn the_page_shows_what_json_says() {
-    let directory = tempfile::tempdir().unwrap();
-    let page = directory.path().join("gate.html");
-    let output = Run::start(&[
+fn html_report_matches_the_json_report() {
+    let dir = tempfile::tempdir().unwrap();
+    let html_path = dir.path().join("gate.html");
+    let output = run_gate(&[
         "--target",
         "raft:1.7.3",
         "--format",
         "json",
         "--html",
-        page.to_str().unwrap(),
-    ])
-    .end();
-    let (found, page) = (json(&output), std::fs::read_to_string(&page).unwrap());
-    let target = &found["targets"][0];
-    let timeline = target["timeline"].as_array().unwrap();
-    assert_eq!(page.matches("<li>").count(), timeline.len());
-    let count = |event: &str| {
-        timeline
-            .iter()
-            .filter(|moment| moment["event"] == event)
-            .count()
-    };
+        html_path.to_str().unwrap(),
+    ]);
+    let report = parse_report(&output);
+    let html = fs::read_to_string(&html_path).unwrap();
+
+    let target = &report["targets"][0];
     assert_eq!(
-        page.matches("<rect class=\"leader\"").count(),
-        count("leader")
+        html.matches("<li>").count(),
+        target["timeline"].as_array().unwrap().len()
     );
-    assert_eq!(page.matches("\u{25b6}<title>").count(), count("started"));
-    assert_eq!(page.matches("\u{25c6}<title>").count(), count("committed"));
+    assert_eq!(
+        html.matches("<rect class=\"leader\"").count(),
+        count_events(target, "leader")
+    );
+    assert_eq!(
+        html.matches("\u{25b6}<title>").count(),
+        count_events(target, "started")
+    );
+    assert_eq!(
+        html.matches("\u{25c6}<title>").count(),
+        count_events(target, "committed")
+    );
     for check in target["checks"].as_array().unwrap() {
-        assert!(page.contains(check["detail"].as_str().unwrap()), "{check}");
+        assert!(html.contains(check["detail"].as_str().unwrap()), "{check}");
     }
-    for foreign in ["<script", "http://", "https://", "src=", "url("] {
+    for external_reference in ["<script", "http://", "https://", "src=", "url("] {
         assert!(
-            !page.contains(foreign),
-            "the page is self-contained: {foreign}"
+            !html.contains(external_reference),
+            "the report must be self-contained: {external_reference}"
         );
     }
 }
 
 #[test]
-fn any_image_of_op_conductor_is_booted_and_its_version_is_named() {
-    use op_conductor_init::gate::Image;
+fn custom_image_is_booted_and_its_version_is_reported() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let image = runtime
         .block_on(Image::of(&"v0.9.4".parse().unwrap(), &|_| ()))
-        .unwrap()
-        .name;
-    let output = Run::start(&["--image", &image, "--format", "json"]).end();
-    let found = json(&output);
-    assert_eq!(output.status.code(), Some(0), "{found:#}");
-    assert_eq!(found["targets"][0]["images"][0]["version"], "v0.9.4");
+        .unwrap();
+
+    let output = run_gate(&["--image", &image.name, "--format", "json"]);
+
+    let report = parse_report(&output);
+    assert_eq!(output.status.code(), Some(0), "{report:#}");
+    assert_eq!(report["targets"][0]["images"][0]["version"], "v0.9.4");
 }
 
-/// Releases up to v0.9.3 end at a field that they don't know.
 #[test]
-fn a_field_or_a_flag_that_a_release_does_not_know_is_refused_and_no_address_is_used() {
-    let directory = tempfile::tempdir().unwrap();
-    let path = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
+fn unknown_rollup_field_or_flag_fails_the_release_and_rpc_urls_are_ignored() {
+    let dir = tempfile::tempdir().unwrap();
+    let rollup_path = dir.path().join("rollup.json");
     let rollup = include_str!("../../oracle/op-conductor/rollup.json");
-    std::fs::write(
-        path("rollup.json"),
+    fs::write(
+        &rollup_path,
         rollup.replacen('{', "{\"a_fork_of_next_year_time\": 7,", 1),
     )
     .unwrap();
-    let env = "OP_CONDUCTOR_NODE_RPC=http://192.0.2.7:8545\nOP_CONDUCTOR_RAFT_TRAILING_LOGS=9\n";
-    std::fs::write(path("env"), env).unwrap();
-    let (rollup, env) = (path("rollup.json"), path("env"));
-    let own = [
+    let settings_path = dir.path().join("env");
+    let settings =
+        "OP_CONDUCTOR_NODE_RPC=http://192.0.2.7:8545\nOP_CONDUCTOR_RAFT_TRAILING_LOGS=9\n";
+    fs::write(&settings_path, settings).unwrap();
+    let flags = [
         "--rollup-config",
-        &rollup,
+        rollup_path.to_str().unwrap(),
         "--conductor-settings",
-        &env,
+        settings_path.to_str().unwrap(),
         "--format",
         "json",
     ];
-    let output = Run::start(&[&["--target", "v0.7.3,v0.9.4"][..], &own].concat()).end();
-    let found = json(&output);
-    assert_eq!(output.status.code(), Some(1), "{found:#}");
-    let verdict = found["verdict"].as_str().unwrap();
+
+    // Releases up to v0.9.3 exit on an unknown field in the rollup configuration.
+    let output = run_gate(&[&["--target", "v0.7.3,v0.9.4"][..], &flags].concat());
+    let report = parse_report(&output);
+    assert_eq!(output.status.code(), Some(1), "{report:#}");
+    let sentence = verdict(&report);
+    assert!(sentence.starts_with("v0.7.3 does not accept"), "{sentence}");
+    assert!(sentence.contains("a_fork_of_next_year_time"), "{sentence}");
     assert!(
-        verdict.starts_with("v0.7.3 does not accept")
-            && verdict.contains("a_fork_of_next_year_time"),
-        "{verdict}"
-    );
-    assert!(
-        verdict.ends_with("v0.9.4 accepts the sample cluster"),
-        "{verdict}"
+        sentence.ends_with("v0.9.4 accepts the sample cluster"),
+        "{sentence}"
     );
     assert_eq!(
-        found["targets"][1]["unused_settings"],
-        serde_json::json!(["OP_CONDUCTOR_NODE_RPC"])
+        report["targets"][1]["unused_settings"],
+        json!(["OP_CONDUCTOR_NODE_RPC"])
     );
-    std::fs::write(&env, "--raft.trailing-logs=9 --flag.of.next-year=1").unwrap();
-    let found = json(&Run::start(&[&["--target", "v0.9.4"][..], &own].concat()).end());
+
+    // An unknown flag is named in the verdict.
+    fs::write(
+        &settings_path,
+        "--raft.trailing-logs=9 --flag.of.next-year=1",
+    )
+    .unwrap();
+    let report = parse_report(&run_gate(&[&["--target", "v0.9.4"][..], &flags].concat()));
     assert!(
-        found["verdict"]
-            .as_str()
-            .unwrap()
-            .contains("has no flag --flag.of.next-year"),
-        "{found:#}"
+        verdict(&report).contains("has no flag --flag.of.next-year"),
+        "{report:#}"
     );
 }

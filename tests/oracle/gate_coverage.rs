@@ -1,5 +1,5 @@
-//! `gate` accepts only what it tested: it rejects deliberately broken releases (oracle/broken), and reports the checks
-//! that it could not run.
+//! Tests that `gate` accepts only what it has tested. It must reject deliberately broken releases
+//! (oracle/broken), and report the checks that it could not run.
 
 use std::fs;
 use std::path::PathBuf;
@@ -23,6 +23,7 @@ struct BrokenRelease {
 }
 
 impl BrokenRelease {
+    /// Builds the image. `defect` is a name that oracle/broken knows.
     fn build(defect: &str) -> BrokenRelease {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let base = runtime
@@ -39,18 +40,21 @@ impl BrokenRelease {
             "-buildvcs=false",
             "-o",
         ]);
-        run(go
-            .arg(context.path().join("broken"))
-            .arg("./broken")
-            .env("CGO_ENABLED", "0")
-            .env("GOOS", "linux"));
+        run_successfully(
+            go.arg(context.path().join("broken"))
+                .arg("./broken")
+                .env("CGO_ENABLED", "0")
+                .env("GOOS", "linux"),
+        );
         let dockerfile =
             format!("FROM {base}\nCOPY broken /broken\nENTRYPOINT [\"/broken\", \"{defect}\"]\n");
         fs::write(context.path().join("Dockerfile"), dockerfile).unwrap();
         let image = format!("op-conductor-init/broken:{defect}-{}", std::process::id());
-        run(Command::new("docker")
-            .args(["build", "--quiet", "--tag", &image])
-            .arg(context.path()));
+        run_successfully(
+            Command::new("docker")
+                .args(["build", "--quiet", "--tag", &image])
+                .arg(context.path()),
+        );
         BrokenRelease { image }
     }
 }
@@ -64,7 +68,7 @@ impl Drop for BrokenRelease {
     }
 }
 
-fn run(command: &mut Command) {
+fn run_successfully(command: &mut Command) {
     let output = command.output().unwrap();
     assert!(output.status.success(), "{command:?}: {output:?}");
 }
@@ -75,6 +79,7 @@ struct Workspace {
 }
 
 impl Workspace {
+    /// Generates the servers `ids` with an unsafe head.
     fn new(ids: &[&str]) -> Workspace {
         Workspace::generate(
             ids,
@@ -85,6 +90,7 @@ impl Workspace {
         )
     }
 
+    /// Generates the servers `ids` with additional `flags`. The first server is the initial leader.
     fn generate(ids: &[&str], flags: &[&str]) -> Workspace {
         let workspace = Workspace {
             directory: temp_dir(),
@@ -98,10 +104,12 @@ impl Workspace {
             "--nodes",
             &addresses.join(","),
         ]);
-        run(command
-            .args(["--initial-leader", ids[0], "--output-dir"])
-            .arg(workspace.path("raft-state"))
-            .args(flags));
+        run_successfully(
+            command
+                .args(["--initial-leader", ids[0], "--output-dir"])
+                .arg(workspace.path("raft-state"))
+                .args(flags),
+        );
         workspace
     }
 
@@ -109,7 +117,8 @@ impl Workspace {
         self.directory.path().join(name)
     }
 
-    fn gate_output(&self, args: &[&str]) -> Output {
+    /// Runs `gate` on the generated state, and returns its raw output.
+    fn run_gate(&self, args: &[&str]) -> Output {
         let mut command = Command::new(PROGRAM);
         command
             .current_dir(self.directory.path())
@@ -117,9 +126,10 @@ impl Workspace {
         command.args(args).output().unwrap()
     }
 
-    /// Runs `gate`, checks its exit status and the schema of its JSON output, and returns that output.
-    fn gate(&self, args: &[&str], exit_code: i32) -> Value {
-        let output = self.gate_output(&[args, &["--format", "json"]].concat());
+    /// Runs `gate`, checks its exit status and the schema of its JSON output, and returns that
+    /// output.
+    fn run_gate_json(&self, args: &[&str], exit_code: i32) -> Value {
+        let output = self.run_gate(&[args, &["--format", "json"]].concat());
         let report: Value = serde_json::from_slice(&output.stdout)
             .unwrap_or_else(|error| panic!("{error}: {output:?}"));
         assert_eq!(output.status.code(), Some(exit_code), "{report:#}");
@@ -138,7 +148,7 @@ impl Workspace {
 }
 
 /// Returns the names of the first target's checks that have this outcome.
-fn checks_with<'a>(report: &'a Value, outcome: &str) -> Vec<&'a str> {
+fn checks_with_outcome<'a>(report: &'a Value, outcome: &str) -> Vec<&'a str> {
     let checks = report["targets"][0]["checks"].as_array().unwrap();
     checks
         .iter()
@@ -151,12 +161,17 @@ fn verdict(report: &Value) -> &str {
     report["verdict"].as_str().unwrap()
 }
 
-/// Checks that an upgrade to a release with this defect fails, although the leader refills each emptied server.
+/// Checks that an upgrade to a release with this defect fails, although the leader refills each
+/// emptied server.
 fn assert_upgrade_detects_lost_state(defect: &str) {
     let release = BrokenRelease::build(defect);
     let upgrade = format!("v0.9.4..{}", release.image);
-    let report = Workspace::new(&["a", "b", "c"]).gate(&["--upgrade", &upgrade], 1);
-    assert_eq!(checks_with(&report, "failed"), ["own-log"], "{report:#}");
+    let report = Workspace::new(&["a", "b", "c"]).run_gate_json(&["--upgrade", &upgrade], 1);
+    assert_eq!(
+        checks_with_outcome(&report, "failed"),
+        ["own-log"],
+        "{report:#}"
+    );
     assert_eq!(report["targets"][0]["fault"], "release");
 }
 
@@ -178,8 +193,12 @@ fn an_upgrade_fails_if_the_release_keeps_its_log_but_loses_its_term() {
 #[test]
 fn a_panic_at_shutdown_fails_the_restart_check() {
     let release = BrokenRelease::build("crashes-at-shutdown");
-    let report = Workspace::new(&["a"]).gate(&["--target", &release.image], 1);
-    assert_eq!(checks_with(&report, "failed"), ["restart"], "{report:#}");
+    let report = Workspace::new(&["a"]).run_gate_json(&["--target", &release.image], 1);
+    assert_eq!(
+        checks_with_outcome(&report, "failed"),
+        ["restart"],
+        "{report:#}"
+    );
     assert!(
         verdict(&report).contains("panic: close of closed channel"),
         "{report:#}"
@@ -190,15 +209,25 @@ fn a_panic_at_shutdown_fails_the_restart_check() {
 fn a_release_that_is_never_healthy_fails_the_health_check() {
     let release = BrokenRelease::build("never-healthy");
     // The check fails only after the timeout.
-    let report = Workspace::new(&["a"]).gate(&["--target", &release.image, "--timeout", "10s"], 1);
-    assert_eq!(checks_with(&report, "failed"), ["health"], "{report:#}");
+    let report =
+        Workspace::new(&["a"]).run_gate_json(&["--target", &release.image, "--timeout", "10s"], 1);
+    assert_eq!(
+        checks_with_outcome(&report, "failed"),
+        ["health"],
+        "{report:#}"
+    );
 }
 
 #[test]
 fn a_late_crash_fails_the_soak_check() {
     let release = BrokenRelease::build("crashes-later");
-    let report = Workspace::new(&["a"]).gate(&["--target", &release.image, "--soak", "60s"], 1);
-    assert_eq!(checks_with(&report, "failed"), ["soak"], "{report:#}");
+    let report =
+        Workspace::new(&["a"]).run_gate_json(&["--target", &release.image, "--soak", "60s"], 1);
+    assert_eq!(
+        checks_with_outcome(&report, "failed"),
+        ["soak"],
+        "{report:#}"
+    );
     assert!(
         verdict(&report).contains("panic: index out of range"),
         "{report:#}"
@@ -208,9 +237,10 @@ fn a_late_crash_fails_the_soak_check() {
 #[test]
 fn a_working_release_without_raft_log_lines_passes() {
     let release = BrokenRelease::build("no-raft-log");
-    let report = Workspace::new(&["a", "b"]).gate(&["--target", &release.image, "--soak", "1s"], 0);
+    let report =
+        Workspace::new(&["a", "b"]).run_gate_json(&["--target", &release.image, "--soak", "1s"], 0);
     assert!(
-        checks_with(&report, "passed").contains(&"soak"),
+        checks_with_outcome(&report, "passed").contains(&"soak"),
         "{report:#}"
     );
 }
@@ -219,13 +249,13 @@ fn a_working_release_without_raft_log_lines_passes() {
 fn a_mandatory_flag_can_be_passed_verbatim() {
     let release = BrokenRelease::build("requires-flag");
     let workspace = Workspace::new(&["a"]);
-    let report = workspace.gate(&["--target", &release.image], 1);
+    let report = workspace.run_gate_json(&["--target", &release.image], 1);
     assert!(
         verdict(&report).contains("missing --cluster.name=prod"),
         "the release's own message: {report:#}"
     );
 
-    let report = workspace.gate(
+    let report = workspace.run_gate_json(
         &[
             "--target",
             &release.image,
@@ -247,8 +277,12 @@ fn settings_in_yaml_reach_the_release_and_every_line_is_accounted_for() {
     let yaml =
         "environment:\n  OP_CONDUCTOR_RAFT_LEASE_TIMEOUT: '1.5s'\n  OP_CONDUCTOR_RPC_PORT: '1'\n";
     fs::write(workspace.path("settings"), yaml).unwrap();
-    let report = workspace.gate(&["--conductor-settings", "settings"], 1);
-    assert_eq!(checks_with(&report, "failed"), ["boot"], "{report:#}");
+    let report = workspace.run_gate_json(&["--conductor-settings", "settings"], 1);
+    assert_eq!(
+        checks_with_outcome(&report, "failed"),
+        ["boot"],
+        "{report:#}"
+    );
     let target = &report["targets"][0];
     assert_eq!(
         target["applied_settings"],
@@ -267,7 +301,7 @@ fn settings_in_yaml_reach_the_release_and_every_line_is_accounted_for() {
     .unwrap();
     assert_eq!(
         workspace
-            .gate_output(&["--conductor-settings", "settings"])
+            .run_gate(&["--conductor-settings", "settings"])
             .status
             .code(),
         Some(2)
@@ -277,9 +311,9 @@ fn settings_in_yaml_reach_the_release_and_every_line_is_accounted_for() {
 #[test]
 fn without_an_unsafe_head_sequencing_is_skipped_and_the_warning_is_shown() {
     let workspace = Workspace::generate(&["a"], &[]);
-    let report = workspace.gate(&["--junit", "gate.xml", "--html", "gate.html"], 0);
+    let report = workspace.run_gate_json(&["--junit", "gate.xml", "--html", "gate.html"], 0);
     assert_eq!(
-        checks_with(&report, "skipped"),
+        checks_with_outcome(&report, "skipped"),
         ["sequencing"],
         "{report:#}"
     );
@@ -325,11 +359,15 @@ fn an_undecodable_unsafe_head_is_inconclusive() {
         bytes[start..start + SAMPLE_HEAD.len()].fill(0xff);
         fs::write(path, bytes).unwrap();
     }
-    let report = workspace.gate(&[], 2);
-    assert_eq!(checks_with(&report, "unknown"), ["state"], "{report:#}");
-    assert_eq!(checks_with(&report, "passed"), [""; 0]);
+    let report = workspace.run_gate_json(&[], 2);
+    assert_eq!(
+        checks_with_outcome(&report, "unknown"),
+        ["state"],
+        "{report:#}"
+    );
+    assert_eq!(checks_with_outcome(&report, "passed"), [""; 0]);
     for format in ["text", "github"] {
-        let output = workspace.gate_output(&["--format", format]);
+        let output = workspace.run_gate(&["--format", format]);
         assert!(
             String::from_utf8_lossy(&output.stdout).contains("PAY-003"),
             "{output:?}"
@@ -341,7 +379,7 @@ fn an_undecodable_unsafe_head_is_inconclusive() {
 fn a_corrupt_state_is_not_blamed_on_the_release() {
     let workspace = Workspace::new(&["a", "b", "c"]);
     fs::write(workspace.path("raft-state/c/raft-log.db"), "").unwrap();
-    let report = workspace.gate(&["--target", "v0.9.4"], 1);
+    let report = workspace.run_gate_json(&["--target", "v0.9.4"], 1);
     assert_eq!(report["targets"][0]["fault"], "state");
     assert!(
         verdict(&report).contains("BOLT-001") && !verdict(&report).contains("v0.9.4"),
@@ -349,7 +387,8 @@ fn a_corrupt_state_is_not_blamed_on_the_release() {
     );
 }
 
-/// The first blocks of a new fork look like this: the log contains an older head that can still be decoded.
+/// The first blocks of a new fork look like this: the log contains an older head that can still be
+/// decoded.
 #[test]
 fn an_undecodable_command_after_the_last_block_is_inconclusive() {
     let workspace = Workspace::new(&["a"]);
@@ -360,7 +399,11 @@ fn an_undecodable_command_after_the_last_block_is_inconclusive() {
         LogType::Command,
         Some(b"a block of a newer fork"),
     );
-    let report = workspace.gate(&[], 2);
-    assert_eq!(checks_with(&report, "unknown"), ["state"], "{report:#}");
+    let report = workspace.run_gate_json(&[], 2);
+    assert_eq!(
+        checks_with_outcome(&report, "unknown"),
+        ["state"],
+        "{report:#}"
+    );
     assert!(verdict(&report).contains("PAY-003"), "{report:#}");
 }

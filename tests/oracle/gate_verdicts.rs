@@ -1,447 +1,584 @@
-//! The one word of `gate`, for every kind of state: what it says, its exit status and all its
-//! reports agree.
+//! Tests the verdict of `gate` on each kind of state, and that its exit status and all of its
+//! reports agree with that verdict.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
 use std::sync::Mutex;
 
 use op_conductor_init::report::Severity;
+use op_conductor_init::verify::verify;
 use rustix::fs::{FlockOperation, flock};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use self::Verdict::{Accepted, Inconclusive, Rejected};
 use crate::common::command::shown;
 use crate::common::damage::{CASES, damaged, store};
-use crate::common::{image_of_the_oracle, nothing_left, number};
+use crate::common::{image_of_the_oracle, nothing_left, number, temp_dir};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
+const ISTHMUS_BLOCK_PATH: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v4.ssz");
 
-/// What the gate can say of a state and a release.
+/// The result of `gate` for one state and one release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Word {
-    Accepts,
-    Refuses,
-    NotTried,
+enum Verdict {
+    Accepted,
+    Rejected,
+    Inconclusive,
 }
 
-use Word::{Accepts, NotTried, Refuses};
+impl Verdict {
+    /// Classifies the verdict sentence that `gate` prints.
+    fn from_sentence(sentence: &str) -> Verdict {
+        if sentence.contains(" not accept ") || sentence.contains(" has errors, ") {
+            Rejected
+        } else if sentence.contains(" accepts ") {
+            Accepted
+        } else {
+            Inconclusive
+        }
+    }
 
-/// Each state, and what is said with a release that reads its blocks, one that doesn't, and one
-/// that nothing here builds; and words that the first verdict has.
-const TABLE: [(&str, [Word; 3], &str); 7] = [
-    (
-        "never-run",
-        [Accepts, Refuses, NotTried],
-        "v0.9.4 accepts never-run",
-    ),
-    (
-        "sound",
-        [Accepts, Refuses, NotTried],
-        "v0.9.4 accepts sound",
-    ),
-    (
-        "one-missing",
-        [Accepts, Refuses, NotTried],
-        "v0.9.4 accepts one-missing with 2 of 3 servers",
-    ),
-    // Every release reads a state that has no block.
-    (
-        "without-head",
-        [Accepts, Accepts, NotTried],
-        "v0.9.4 accepts without-head",
-    ),
-    (
-        "damaged",
-        [Refuses; 3],
-        "damaged has errors, so no release was tested: BOLT-001 (c/raft-log.db)",
-    ),
-    (
-        "swapped",
-        [Refuses; 3],
-        "swapped has errors, so no release was tested: CLUSTER-019 (a)",
-    ),
-    ("locked", [NotTried; 3], "locked by another process"),
-];
+    fn exit_code(self) -> i32 {
+        match self {
+            Accepted => 0,
+            Rejected => 1,
+            Inconclusive => 2,
+        }
+    }
+}
+
+/// A release that decodes Isthmus blocks, one that does not, and one that `gate` cannot build.
 const RELEASES: [&str; 3] = ["v0.9.4", "v0.1.0-rc.1", "v0.9.6"];
 
-const THREE: [&str; 2] = ["--server-ids=a,b,c", "--nodes=a:50050,b:50050,c:50050"];
-/// Where a third server would only cost time: `never-run` has the failover of the real stack.
-const TWO: [&str; 2] = ["--server-ids=a,b", "--nodes=a:50050,b:50050"];
+/// A kind of state, and the results that `gate` must report for it.
+struct StateCase {
+    /// The name of the state directory.
+    name: &'static str,
+    /// The verdict for each of [`RELEASES`].
+    verdicts: [Verdict; 3],
+    /// A part of the verdict sentence for the first release.
+    reason: &'static str,
+}
 
-fn generate(directory: &Path, head: bool, flags: &[&str]) {
+const STATE_CASES: [StateCase; 7] = [
+    StateCase {
+        name: "never-run",
+        verdicts: [Accepted, Rejected, Inconclusive],
+        reason: "v0.9.4 accepts never-run",
+    },
+    StateCase {
+        name: "sound",
+        verdicts: [Accepted, Rejected, Inconclusive],
+        reason: "v0.9.4 accepts sound",
+    },
+    StateCase {
+        name: "one-missing",
+        verdicts: [Accepted, Rejected, Inconclusive],
+        reason: "v0.9.4 accepts one-missing with 2 of 3 servers",
+    },
+    // Every release can read state that has no block.
+    StateCase {
+        name: "without-head",
+        verdicts: [Accepted, Accepted, Inconclusive],
+        reason: "v0.9.4 accepts without-head",
+    },
+    StateCase {
+        name: "damaged",
+        verdicts: [Rejected; 3],
+        reason: "damaged has errors, so no release was tested: BOLT-001 (c/raft-log.db)",
+    },
+    StateCase {
+        name: "swapped",
+        verdicts: [Rejected; 3],
+        reason: "swapped has errors, so no release was tested: CLUSTER-019 (a)",
+    },
+    StateCase {
+        name: "locked",
+        verdicts: [Inconclusive; 3],
+        reason: "locked by another process",
+    },
+];
+
+const THREE_SERVERS: [&str; 2] = ["--server-ids=a,b,c", "--nodes=a:50050,b:50050,c:50050"];
+/// Used where a third server would only cost time. The state `never-run` covers failover on the
+/// real stack.
+const TWO_SERVERS: [&str; 2] = ["--server-ids=a,b", "--nodes=a:50050,b:50050"];
+
+/// Generates state with the initial leader b. `unsafe_head` is the path of a block.
+fn generate_state(output_dir: &Path, unsafe_head: Option<&str>, flags: &[&str]) {
     let mut command = Command::new(PROGRAM);
     command
         .args(["generate", "--initial-leader=b"])
         .args(flags)
         .arg("--output-dir")
-        .arg(directory);
-    if head {
-        command.args([
-            "--unsafe-head",
-            concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v4.ssz"),
-        ]);
+        .arg(output_dir);
+    if let Some(path) = unsafe_head {
+        command.args(["--unsafe-head", path]);
     }
     assert!(command.output().unwrap().status.success());
 }
 
-fn gate(directory: &Path, args: &[&str]) -> Output {
-    Command::new(PROGRAM)
-        .current_dir(directory)
-        .arg("gate")
-        .args(args)
-        .output()
-        .unwrap()
-}
-
+/// Runs `docker`, asserts that it succeeds, and returns its stdout.
 fn docker(args: &[&str]) -> String {
     let output = Command::new("docker").args(args).output().unwrap();
     assert!(output.status.success(), "{args:?}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Names of what a run kept.
-fn kept(name: &str) -> Vec<String> {
-    let label = format!("label=op-conductor-init.cluster={name}");
-    docker(&["ps", "--all", "--filter", &label, "--format", "{{.Names}}"])
-        .lines()
-        .map(str::to_owned)
-        .collect()
+/// Returns the names of the containers that `gate --keep` left on `network`.
+fn kept_containers(network: &str) -> Vec<String> {
+    let label = format!("label=op-conductor-init.cluster={network}");
+    let names = docker(&["ps", "--all", "--filter", &label, "--format", "{{.Names}}"]);
+    names.lines().map(str::to_owned).collect()
 }
 
-fn remove(name: &str) {
-    kept(name)
-        .iter()
-        .for_each(|container| drop(docker(&["rm", "--force", "--volumes", container])));
-    docker(&["network", "rm", name]);
-    nothing_left(name);
+/// Removes the containers and the network that `gate --keep` left.
+fn remove_kept_cluster(network: &str) {
+    for container in kept_containers(network) {
+        docker(&["rm", "--force", "--volumes", &container]);
+    }
+    docker(&["network", "rm", network]);
+    nothing_left(network);
 }
 
-/// A directory with the states of the table; the handle has the lock of one.
-fn states() -> (TempDir, File) {
-    let dir = crate::common::temp_dir();
-    let path = |name: &str| dir.path().join(name);
-    for (name, _, _) in TABLE {
-        generate(
-            &path(name),
-            name != "without-head",
-            if ["sound", "without-head"].contains(&name) {
-                &TWO
-            } else {
-                &THREE
-            },
-        );
-    }
-    // What real op-conductors left.
-    let output = gate(
-        dir.path(),
-        &["--state-dir", "sound", "--keep", "--format", "json"],
-    );
-    let found: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let name = found["targets"][0]["kept"]
-        .as_str()
-        .unwrap_or_else(|| panic!("{found:#}"));
-    fs::remove_dir_all(path("sound")).unwrap();
-    fs::create_dir(path("sound")).unwrap();
-    for node in kept(name)
-        .iter()
-        .filter(|container| container.contains("-node-"))
-    {
-        docker(&[
-            "cp",
-            &format!("{node}:/data/."),
-            path("sound").to_str().unwrap(),
-        ]);
-    }
-    remove(name);
-    fs::remove_dir_all(path("one-missing/c")).unwrap();
-    File::create(path("damaged/c/raft-log.db")).unwrap();
-    for (from, to) in [("a", "x"), ("c", "a"), ("x", "c")] {
-        fs::rename(path("swapped").join(from), path("swapped").join(to)).unwrap();
-    }
-    let log = File::options()
-        .write(true)
-        .open(path("locked/a/raft-log.db"))
+/// Runs op-conductor on the state `name` in `work_dir`, and replaces that state with what the
+/// servers wrote.
+fn replace_with_used_state(work_dir: &Path, name: &str) {
+    let output = Command::new(PROGRAM)
+        .current_dir(work_dir)
+        .args(["gate", "--state-dir", name, "--keep", "--format", "json"])
+        .output()
         .unwrap();
-    flock(&log, FlockOperation::LockExclusive).unwrap();
-    (dir, log)
-}
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let network = report["targets"][0]["kept"]
+        .as_str()
+        .unwrap_or_else(|| panic!("{report:#}"));
 
-/// One call, all its reports, and what is wrong with them.
-fn judge(
-    dir: &Path,
-    (state, stack, release): (&str, &str, &str),
-    expected: Word,
-    words: &str,
-) -> Result<(), String> {
-    let name = format!("{state}-{stack}-{release}");
-    let file = |end: &str| PathBuf::from(format!("{name}.{end}"));
-    let (xml, html) = (file("xml"), file("html"));
-    let flags = [
-        "--state-dir",
-        state,
-        "--stack",
-        stack,
-        "--target",
-        release,
-        "--format",
-        "github",
-    ];
-    let mut command = Command::new(PROGRAM);
-    command
-        .current_dir(dir)
-        .arg("gate")
-        .args(flags)
-        .arg("--junit")
-        .arg(&xml)
-        .arg("--html")
-        .arg(&html);
-    command
-        .env("GITHUB_OUTPUT", file("output"))
-        .env("GITHUB_STEP_SUMMARY", file("summary"));
-    let output = command.output().unwrap();
-    let read = |file: PathBuf| fs::read_to_string(dir.join(file)).unwrap_or_default();
-    let (outputs, xml) = (read(file("output")), read(xml));
-    let verdict = outputs
-        .lines()
-        .find_map(|line| line.strip_prefix("verdict="))
-        .unwrap_or_default();
-    let first = String::from_utf8_lossy(&output.stdout)
-        .lines()
-        .next()
-        .unwrap_or_default()
-        .to_owned();
-    let escaped = verdict
-        .replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
-        .replace('"', "&quot;");
-    let word = match verdict {
-        said if said.contains(" not accept ") || said.contains(" has errors, ") => Refuses,
-        said if said.contains(" accepts ") => Accepts,
-        _ => NotTried,
-    };
-    let status = [(Accepts, 0), (Refuses, 1), (NotTried, 2)]
-        .into_iter()
-        .find(|(word, _)| *word == expected);
-    let has = |word: &str| xml.contains(&format!("<{word}"));
-    let agree = [
-        ("word", word == expected),
-        (
-            "status",
-            output.status.code() == status.map(|(_, code)| code),
-        ),
-        (
-            "reason",
-            !release.starts_with(RELEASES[0]) || verdict.contains(words),
-        ),
-        (
-            "untested",
-            expected != Accepts || verdict.contains(" not tested)") == has("skipped"),
-        ),
-        (
-            "JUnit",
-            (has("failure"), has("error")) == (expected == Refuses, expected == NotTried),
-        ),
-        (
-            "failover",
-            expected != Accepts
-                || verdict.contains("failover") == (stack == "real" && state != "never-run"),
-        ),
-        ("page", read(html).contains(&escaped)),
-        ("summary", !read(file("summary")).is_empty()),
-        (
-            "first annotation",
-            first.starts_with(if expected == Accepts {
-                "::notice"
-            } else {
-                "::error"
-            }),
-        ),
-        (
-            "failed",
-            outputs.contains("failed=\n") == (expected == Accepts),
-        ),
-    ];
-    let wrong: Vec<&str> = agree
-        .into_iter()
-        .filter(|(_, agrees)| !agrees)
-        .map(|(what, _)| what)
-        .collect();
-    let said = || format!("{name}: {wrong:?}: {verdict}\n{}", shown(&output));
-    if wrong.is_empty() {
-        Ok(())
-    } else {
-        Err(said())
-    }
-}
-
-#[test]
-fn the_word_the_status_and_all_reports_agree_for_every_state() {
-    let (dir, _lock) = states();
-    let mut calls = Vec::new();
-    for (state, expected, words) in TABLE {
-        for (release, expected) in RELEASES.into_iter().zip(expected) {
-            // An old release takes minutes to build, and is booted elsewhere.
-            let is_built = expected != Accepts || release == RELEASES[0];
-            let stacks = ["stub", "real"].into_iter().filter(|_| is_built);
-            calls.extend(stacks.map(|stack| ((state, stack, release), expected, words)));
+    let state_dir = work_dir.join(name);
+    fs::remove_dir_all(&state_dir).unwrap();
+    fs::create_dir(&state_dir).unwrap();
+    for container in kept_containers(network) {
+        if container.contains("-node-") {
+            docker(&[
+                "cp",
+                &format!("{container}:/data/."),
+                state_dir.to_str().unwrap(),
+            ]);
         }
     }
-    judge_all(dir.path(), calls);
+    remove_kept_cluster(network);
 }
 
-/// Two at a time are booted, the longest first; meanwhile the others are judged, which at most wait
-/// for a lock.
-fn judge_all(dir: &Path, mut calls: Vec<((&str, &str, &str), Word, &str)>) {
-    calls.sort_by_key(|((_, stack, _), _, _)| *stack == "real");
-    let (booted, others): (Vec<_>, Vec<_>) = calls
-        .into_iter()
-        .partition(|(_, expected, _)| *expected == Accepts);
-    let (booted, others, wrong) = (
-        Mutex::new(booted),
-        Mutex::new(others),
-        Mutex::new(Vec::new()),
-    );
+/// Creates a directory with the states of [`STATE_CASES`]. The returned file holds the lock on the
+/// state `locked`.
+fn create_states() -> (TempDir, File) {
+    let dir = temp_dir();
+    let root = dir.path();
+    for StateCase { name, .. } in STATE_CASES {
+        let unsafe_head = (name != "without-head").then_some(ISTHMUS_BLOCK_PATH);
+        let servers = if name == "sound" || name == "without-head" {
+            TWO_SERVERS
+        } else {
+            THREE_SERVERS
+        };
+        generate_state(&root.join(name), unsafe_head, &servers);
+    }
+
+    replace_with_used_state(root, "sound");
+    fs::remove_dir_all(root.join("one-missing/c")).unwrap();
+    File::create(root.join("damaged/c/raft-log.db")).unwrap();
+
+    // Swap the directories of a and c.
+    let swapped = root.join("swapped");
+    for (from, to) in [("a", "x"), ("c", "a"), ("x", "c")] {
+        fs::rename(swapped.join(from), swapped.join(to)).unwrap();
+    }
+
+    let locked_log = File::options()
+        .write(true)
+        .open(root.join("locked/a/raft-log.db"))
+        .unwrap();
+    flock(&locked_log, FlockOperation::LockExclusive).unwrap();
+    (dir, locked_log)
+}
+
+/// Everything that one run of `gate --format github` produced. A missing file is an empty string.
+struct GateReports {
+    output: Output,
+    junit: String,
+    html: String,
+    github_output: String,
+    github_summary: String,
+}
+
+impl GateReports {
+    fn verdict_sentence(&self) -> &str {
+        self.github_output
+            .lines()
+            .find_map(|line| line.strip_prefix("verdict="))
+            .unwrap_or_default()
+    }
+}
+
+fn escape_html(text: &str) -> String {
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+        .replace('"', "&quot;")
+}
+
+/// One invocation of `gate`, and its expected result.
+struct GateCase {
+    /// The name of the state directory.
+    state: String,
+    stack: &'static str,
+    release: &'static str,
+    verdict: Verdict,
+    /// A part of the verdict sentence. It is checked only for the first of [`RELEASES`].
+    reason: String,
+}
+
+impl GateCase {
+    /// Returns a case for the first of [`RELEASES`] on the stub stack.
+    fn on_stub_stack(state: String, verdict: Verdict, reason: String) -> GateCase {
+        GateCase {
+            state,
+            stack: "stub",
+            release: RELEASES[0],
+            verdict,
+            reason,
+        }
+    }
+
+    fn name(&self) -> String {
+        format!("{}-{}-{}", self.state, self.stack, self.release)
+    }
+
+    /// Runs `gate` in `work_dir`, and collects all of its reports.
+    fn run(&self, work_dir: &Path) -> GateReports {
+        let files = ["xml", "html", "output", "summary"]
+            .map(|extension| format!("{}.{extension}", self.name()));
+        let [junit_file, html_file, output_file, summary_file] = &files;
+        let output = Command::new(PROGRAM)
+            .current_dir(work_dir)
+            .args(["gate", "--state-dir", &self.state])
+            .args(["--stack", self.stack])
+            .args(["--target", self.release])
+            .args(["--format", "github"])
+            .args(["--junit", junit_file])
+            .args(["--html", html_file])
+            .env("GITHUB_OUTPUT", output_file)
+            .env("GITHUB_STEP_SUMMARY", summary_file)
+            .output()
+            .unwrap();
+
+        let [junit, html, github_output, github_summary] =
+            files.map(|file| fs::read_to_string(work_dir.join(file)).unwrap_or_default());
+        GateReports {
+            output,
+            junit,
+            html,
+            github_output,
+            github_summary,
+        }
+    }
+
+    /// Returns the names of the properties of `reports` that disagree with the expected result.
+    fn mismatches(&self, reports: &GateReports) -> Vec<&'static str> {
+        let sentence = reports.verdict_sentence();
+        let is_accepted = self.verdict == Accepted;
+        let mut mismatches = Vec::new();
+
+        if Verdict::from_sentence(sentence) != self.verdict {
+            mismatches.push("verdict");
+        }
+        if reports.output.status.code() != Some(self.verdict.exit_code()) {
+            mismatches.push("exit status");
+        }
+        if self.release.starts_with(RELEASES[0]) && !sentence.contains(&self.reason) {
+            mismatches.push("reason");
+        }
+
+        // An accepting verdict must mention the checks that were skipped.
+        if is_accepted && sentence.contains(" not tested)") != reports.junit.contains("<skipped") {
+            mismatches.push("skipped checks");
+        }
+        let skips_failover = self.stack == "real" && self.state != "never-run";
+        if is_accepted && sentence.contains("failover") != skips_failover {
+            mismatches.push("failover");
+        }
+
+        if reports.junit.contains("<failure") != (self.verdict == Rejected) {
+            mismatches.push("JUnit failure");
+        }
+        if reports.junit.contains("<error") != (self.verdict == Inconclusive) {
+            mismatches.push("JUnit error");
+        }
+        if !reports.html.contains(&escape_html(sentence)) {
+            mismatches.push("HTML report");
+        }
+
+        if reports.github_summary.is_empty() {
+            mismatches.push("job summary");
+        }
+        let annotation = if is_accepted { "::notice" } else { "::error" };
+        if !reports.output.stdout.starts_with(annotation.as_bytes()) {
+            mismatches.push("first annotation");
+        }
+        if reports.github_output.contains("failed=\n") != is_accepted {
+            mismatches.push("list of failed targets");
+        }
+        mismatches
+    }
+
+    /// Runs the case, and returns a description of the mismatches if there are any.
+    fn check(&self, work_dir: &Path) -> Result<(), String> {
+        let reports = self.run(work_dir);
+        let mismatches = self.mismatches(&reports);
+        if mismatches.is_empty() {
+            return Ok(());
+        }
+        Err(format!(
+            "{}: {mismatches:?}: {}\n{}",
+            self.name(),
+            reports.verdict_sentence(),
+            shown(&reports.output)
+        ))
+    }
+}
+
+/// Asserts that all `cases` have their expected result.
+///
+/// Two threads run the cases that boot a cluster, starting with the slow real stack. A third thread
+/// runs the other cases, which at most wait for a lock.
+fn assert_cases_pass(work_dir: &Path, mut cases: Vec<GateCase>) {
+    // The threads take cases from the end.
+    cases.sort_by_key(|case| case.stack == "real");
+    let (slow_cases, fast_cases): (Vec<_>, Vec<_>) =
+        cases.into_iter().partition(|case| case.verdict == Accepted);
+    let slow_queue = Mutex::new(slow_cases);
+    let fast_queue = Mutex::new(fast_cases);
+    let failures = Mutex::new(Vec::new());
+
     std::thread::scope(|scope| {
-        for calls in [&booted, &booted, &others] {
+        for queue in [&slow_queue, &slow_queue, &fast_queue] {
             scope.spawn(|| {
-                for (call, expected, words) in std::iter::from_fn(|| calls.lock().unwrap().pop()) {
-                    // Before the lock is taken, or the others wait for this call.
-                    let judged = judge(dir, call, expected, words);
-                    wrong.lock().unwrap().extend(judged.err());
+                loop {
+                    let Some(case) = queue.lock().unwrap().pop() else {
+                        break;
+                    };
+                    if let Err(failure) = case.check(work_dir) {
+                        failures.lock().unwrap().push(failure);
+                    }
                 }
             });
         }
     });
-    let wrong = wrong.into_inner().unwrap();
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+
+    let failures = failures.into_inner().unwrap();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// One damage for each finding, or with ALL_DAMAGE each one, in a server's stable store. What
-/// `verify` calls an error is refused with its id; op-conductor is booted on the others, three in a
-/// state.
 #[test]
-fn damage_is_refused_unless_op_conductor_runs_on_it() {
-    let dir = crate::common::temp_dir();
-    let put = |state: &str, files: &[Vec<u8>]| {
-        let state = dir.path().join(state);
-        // The term of the store that is damaged.
-        generate(
-            &state,
-            true,
-            &[THREE, ["--election=open", "--initial-term=4"]].concat(),
-        );
-        for (id, file) in ["a", "b", "c"].iter().zip(files) {
-            fs::write(state.join(id).join("raft-stable.db"), file).unwrap();
+fn verdict_exit_status_and_reports_agree_for_every_state() {
+    let (dir, _lock) = create_states();
+    let mut cases = Vec::new();
+    for state in STATE_CASES {
+        for (release, verdict) in RELEASES.into_iter().zip(state.verdicts) {
+            // Building an old release takes minutes, and other tests already boot it.
+            if verdict == Accepted && release != RELEASES[0] {
+                continue;
+            }
+            for stack in ["stub", "real"] {
+                cases.push(GateCase {
+                    state: state.name.to_owned(),
+                    stack,
+                    release,
+                    verdict,
+                    reason: state.reason.to_owned(),
+                });
+            }
         }
-        let errors = op_conductor_init::verify::verify(&state, None, &())
-            .unwrap()
-            .findings
-            .into_iter();
-        errors
-            .filter(|finding| finding.severity == Severity::Error)
-            .map(|finding| finding.id)
-            .next()
-    };
-    assert_eq!(put("undamaged", &[store()]), None);
-    let (mut families, mut states, mut harmless) = (BTreeSet::new(), Vec::new(), Vec::new());
-    let mut is_wanted =
-        |ids: &[&'static str]| families.insert(ids[0]) || number("ALL_DAMAGE", 0) == 1;
-    for (at, (_, _, damage)) in CASES
+    }
+    assert_cases_pass(dir.path(), cases);
+}
+
+/// Generates three servers in `state_dir`, and replaces the stable stores of the first ones with
+/// `stable_stores`. Returns the id of the first error that `verify` then reports.
+fn generate_with_stable_stores(
+    state_dir: &Path,
+    stable_stores: &[Vec<u8>],
+) -> Option<&'static str> {
+    // The term must match the one in the replacement stores.
+    let flags = [THREE_SERVERS, ["--election=open", "--initial-term=4"]].concat();
+    generate_state(state_dir, Some(ISTHMUS_BLOCK_PATH), &flags);
+    for (id, bytes) in ["a", "b", "c"].iter().zip(stable_stores) {
+        fs::write(state_dir.join(id).join("raft-stable.db"), bytes).unwrap();
+    }
+
+    let report = verify(state_dir, None, &()).unwrap();
+    report
+        .findings
         .iter()
-        .filter(|(_, ids, _)| is_wanted(ids))
-        .enumerate()
-    {
-        let (name, file) = (format!("damage-{at}"), [damaged(*damage).0]);
-        match put(&name, &file) {
-            Some(id) => states.push((name, Refuses, format!("no release was tested: {id}"))),
-            None => harmless.extend(file),
+        .find(|finding| finding.severity == Severity::Error)
+        .map(|finding| finding.id)
+}
+
+/// Returns one corrupted stable store for each finding id or, with `ALL_DAMAGE=1`, for every known
+/// corruption.
+fn corrupted_stable_stores() -> Vec<Vec<u8>> {
+    let mut covered_ids = BTreeSet::new();
+    let mut stores = Vec::new();
+    for (_, finding_ids, corrupt) in CASES {
+        let is_new_finding = covered_ids.insert(finding_ids[0]);
+        if is_new_finding || number("ALL_DAMAGE", 0) == 1 {
+            stores.push(damaged(*corrupt).0);
+        }
+    }
+    stores
+}
+
+#[test]
+fn corruption_is_rejected_unless_op_conductor_tolerates_it() {
+    let dir = temp_dir();
+    assert_eq!(
+        generate_with_stable_stores(&dir.path().join("undamaged"), &[store()]),
+        None
+    );
+
+    // If `verify` reports an error, `gate` must reject the state and name that error.
+    let mut cases = Vec::new();
+    let mut harmless_stores = Vec::new();
+    for (position, bytes) in corrupted_stable_stores().into_iter().enumerate() {
+        let state = format!("damage-{position}");
+        match generate_with_stable_stores(&dir.path().join(&state), std::slice::from_ref(&bytes)) {
+            Some(id) => {
+                let reason = format!("no release was tested: {id}");
+                cases.push(GateCase::on_stub_stack(state, Rejected, reason));
+            }
+            None => harmless_stores.push(bytes),
         }
     }
     assert!(
-        states.len() > 10 && !harmless.is_empty(),
-        "{} are refused",
-        states.len()
+        cases.len() > 10 && !harmless_stores.is_empty(),
+        "{} are rejected",
+        cases.len()
     );
-    for (at, files) in harmless.chunks(3).enumerate() {
-        let name = format!("harmless-{at}");
-        assert_eq!(put(&name, files), None);
-        states.push((name, Accepts, "v0.9.4 accepts".to_owned()));
+
+    // op-conductor must run on all other stores. Each cluster tests three of them.
+    for (position, stores) in harmless_stores.chunks(3).enumerate() {
+        let state = format!("harmless-{position}");
+        assert_eq!(
+            generate_with_stable_stores(&dir.path().join(&state), stores),
+            None
+        );
+        cases.push(GateCase::on_stub_stack(
+            state,
+            Accepted,
+            "v0.9.4 accepts".to_owned(),
+        ));
     }
-    let calls = states
-        .iter()
-        .map(|(name, word, words)| ((name.as_str(), "stub", RELEASES[0]), *word, words.as_str()));
-    judge_all(dir.path(), calls.collect());
+
+    assert_cases_pass(dir.path(), cases);
 }
 
-/// A server that isn't started may run elsewhere, under its own name.
-#[test]
-fn a_missing_server_is_not_called_by_its_name() {
-    let dir = crate::common::temp_dir();
-    generate(&dir.path().join("state"), true, &THREE);
-    fs::remove_dir_all(dir.path().join("state/c")).unwrap();
-    let mut command = Command::new(PROGRAM);
-    command
-        .args(["gate", "--keep", "--target", "raft:1.7.3", "--state-dir"])
-        .arg(dir.path().join("state"));
-    let image = image_of_the_oracle();
-    let gate = command.stdout(std::process::Stdio::null()).spawn().unwrap();
-    let name = format!("name=oci{}-", gate.id());
-    let network = loop {
-        if let Some(network) =
-            docker(&["network", "ls", "--filter", &name, "--format", "{{.Name}}"])
-                .lines()
-                .next()
-        {
-            break network.to_owned();
+/// Waits until the `gate` process `pid` has created its Docker network, and returns the network's
+/// name.
+fn wait_for_network(pid: u32) -> String {
+    let filter = format!("name=oci{pid}-");
+    loop {
+        let networks = docker(&[
+            "network",
+            "ls",
+            "--filter",
+            &filter,
+            "--format",
+            "{{.Name}}",
+        ]);
+        if let Some(network) = networks.lines().next() {
+            return network.to_owned();
         }
-    };
-    // One has the server's name, and the other the one of the copy: that hears what the first must
-    // not.
+    }
+}
+
+/// Starts a Raft server from `image` that is reachable as `host_name` on `network`, and returns its
+/// container id.
+fn start_listener(image: &str, network: &str, host_name: &str) -> String {
     let label = format!("op-conductor-init.cluster={network}");
-    let listen = |alias: &str| {
-        let on = [
-            "run",
-            "--detach",
-            "--label",
-            &label,
-            "--network",
-            &network,
-            "--network-alias",
-            alias,
-            "--tmpfs",
-            "/data/x",
-        ];
-        let node = [
-            "node",
-            "--id",
-            "x",
-            "--dir",
-            "/data",
-            "--bind",
-            "0.0.0.0:50050",
-            "--advertise",
-            "127.0.0.1:1",
-        ];
-        docker(&[&on[..], &[&image], &node, &["--http", "0.0.0.0:8545"]].concat())
-            .trim()
-            .to_owned()
-    };
-    let (outside, copy) = (listen("c"), listen("server-3.gate.test"));
+    let run_args = [
+        "run",
+        "--detach",
+        "--label",
+        &label,
+        "--network",
+        network,
+        "--network-alias",
+        host_name,
+        "--tmpfs",
+        "/data/x",
+        image,
+    ];
+    let node_args = [
+        "node",
+        "--id",
+        "x",
+        "--dir",
+        "/data",
+        "--bind",
+        "0.0.0.0:50050",
+        "--advertise",
+        "127.0.0.1:1",
+        "--http",
+        "0.0.0.0:8545",
+    ];
+    docker(&[&run_args[..], &node_args].concat())
+        .trim()
+        .to_owned()
+}
+
+/// Returns the number of Raft connections that a listener has logged.
+fn connection_count(container: &str) -> usize {
+    let output = Command::new("docker")
+        .args(["logs", container])
+        .output()
+        .unwrap();
+    String::from_utf8(output.stderr)
+        .unwrap()
+        .matches("accepted connection")
+        .count()
+}
+
+/// A member whose state is missing may be running elsewhere under its real address.
+#[test]
+fn missing_server_is_never_contacted_at_its_real_address() {
+    let dir = temp_dir();
+    let state_dir = dir.path().join("state");
+    generate_state(&state_dir, Some(ISTHMUS_BLOCK_PATH), &THREE_SERVERS);
+    fs::remove_dir_all(state_dir.join("c")).unwrap();
+    let image = image_of_the_oracle();
+    let gate = Command::new(PROGRAM)
+        .args(["gate", "--keep", "--target", "raft:1.7.3", "--state-dir"])
+        .arg(&state_dir)
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
+
+    // Listen under the server's real name, and under the name that `gate` gives it in the copy of
+    // the state. The second listener is the positive control.
+    let network = wait_for_network(gate.id());
+    let real_listener = start_listener(&image, &network, "c");
+    let substitute_listener = start_listener(&image, &network, "server-3.gate.test");
     let output = gate.wait_with_output().unwrap();
-    let heard = |listener: &str| {
-        let output = Command::new("docker")
-            .args(["logs", listener])
-            .output()
-            .unwrap();
-        String::from_utf8(output.stderr)
-            .unwrap()
-            .matches("accepted connection")
-            .count()
-    };
-    let heard = (heard(&outside), heard(&copy));
-    remove(&network);
-    assert!(heard.0 == 0 && heard.1 > 0, "{heard:?}: {output:?}");
+
+    let real_count = connection_count(&real_listener);
+    let substitute_count = connection_count(&substitute_listener);
+    remove_kept_cluster(&network);
+    assert!(
+        real_count == 0 && substitute_count > 0,
+        "{real_count} real and {substitute_count} substitute connections: {output:?}"
+    );
 }

@@ -34,6 +34,7 @@ mod gate_coverage;
 mod gate_verdicts;
 mod generated_files;
 mod handover;
+mod history_oracle;
 mod kubernetes;
 mod membership_changes;
 mod migration_guide;

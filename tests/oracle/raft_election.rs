@@ -1,9 +1,10 @@
-//! Real hashicorp/raft, in containers, on state that our binary wrote: the named leader leads
-//! first.
+//! Tests that the initial leader wins the first election when real hashicorp/raft runs, in
+//! containers, on generated state.
 //!
-//! Each test boots clusters of its own on a network of its own, and sees that nothing of them is
-//! left.
+//! Each cluster has its own Docker network, and each test checks that no container or network is
+//! left behind.
 
+use std::fmt::Display;
 use std::future::Future;
 use std::path::Path;
 use std::process::Command;
@@ -19,499 +20,531 @@ use tokio::time::sleep;
 
 use crate::common::{SLOTS, SplitMix, hex, nothing_left};
 
-/// raft's own timeouts are 1 to 2 s each; a machine under load gets more.
-const ELECTION: Duration = Duration::from_secs(30);
+/// Raft's own timeouts are 1 to 2 s. The rest is a margin for a host under load.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What is generated, and how it is started.
-struct Case {
-    n: usize,
+/// The state to generate, and the version of hashicorp/raft to run on it.
+struct ClusterConfig {
+    voter_count: usize,
+    /// The number of the initial leader, counted from 1.
     leader: usize,
-    nonvoters: usize,
-    flags: Vec<&'static str>,
-    /// Version of hashicorp/raft.
-    raft: &'static str,
+    /// The nonvoters are numbered after the voters.
+    nonvoter_count: usize,
+    generate_flags: Vec<&'static str>,
+    raft_version: &'static str,
 }
 
-impl Case {
-    fn of(n: usize, leader: usize) -> Case {
-        Case {
-            n,
+fn server_id(number: usize) -> String {
+    format!("s{number}")
+}
+
+impl ClusterConfig {
+    fn new(voter_count: usize, leader: usize) -> ClusterConfig {
+        ClusterConfig {
+            voter_count,
             leader,
-            nonvoters: 0,
-            flags: Vec::new(),
-            raft: "1.7.3",
+            nonvoter_count: 0,
+            generate_flags: Vec::new(),
+            raft_version: "1.7.3",
         }
     }
 
-    fn id(number: usize) -> String {
-        format!("s{number}")
-    }
-
     fn leader_id(&self) -> String {
-        Case::id(self.leader)
+        server_id(self.leader)
     }
 
     fn ids(&self) -> Vec<String> {
-        (1..=self.n + self.nonvoters).map(Case::id).collect()
+        (1..=self.voter_count + self.nonvoter_count)
+            .map(server_id)
+            .collect()
     }
-}
 
-/// A generated cluster with some of its nodes running.
-struct Running {
-    cluster: Cluster,
-    image: Image,
-    case: Case,
-    directory: TempDir,
-    name: String,
-    _slot: SemaphorePermit<'static>,
-}
+    /// Returns the members that every server must know after the first election.
+    fn expected_members(&self) -> Vec<Server> {
+        let mut members = Vec::new();
+        for (position, id) in self.ids().into_iter().enumerate() {
+            let suffrage = if position < self.voter_count {
+                Suffrage::Voter
+            } else {
+                Suffrage::Nonvoter
+            };
+            let address = Cluster::address(&id);
+            members.push(Server {
+                suffrage,
+                id,
+                address,
+            });
+        }
+        members
+    }
 
-impl Running {
-    /// Generates the case's state with our binary; no node runs yet.
-    async fn generate(case: Case) -> Running {
-        let slot = SLOTS.acquire().await.unwrap();
-        docker_answers()
-            .await
-            .unwrap_or_else(|reason| panic!("{reason}"));
-        let image = Image::of(&Target::Raft(case.raft), &|_| ()).await.unwrap();
-        let site = Site::create().await.unwrap();
-        let name = site.name().to_owned();
-        let cluster = Cluster::new(site);
-        let directory = tempfile::tempdir().unwrap();
-        let addresses: Vec<String> = case.ids().iter().map(|id| Cluster::address(id)).collect();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-        command.args([
-            "generate",
-            "--nodes",
-            &addresses.join(","),
-            "--server-ids",
-            &case.ids().join(","),
-        ]);
-        command.args([
-            "--initial-leader",
-            &case.leader_id(),
-            "--output-dir",
-            directory.path().to_str().unwrap(),
-        ]);
-        let nonvoters: Vec<String> = (case.n + 1..=case.n + case.nonvoters)
-            .map(Case::id)
-            .collect();
-        command
+    /// Runs the `generate` command for this cluster.
+    fn generate_state(&self, output_dir: &Path) {
+        let ids = self.ids();
+        let addresses: Vec<String> = ids.iter().map(|id| Cluster::address(id)).collect();
+        let nonvoters = &ids[self.voter_count..];
+        let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+            .arg("generate")
+            .args(["--nodes", &addresses.join(",")])
+            .args(["--server-ids", &ids.join(",")])
+            .args(["--initial-leader", &self.leader_id()])
+            .arg("--output-dir")
+            .arg(output_dir)
             .args(["--nonvoters", &nonvoters.join(",")])
-            .args(&case.flags);
-        let output = command.output().unwrap();
+            .args(&self.generate_flags)
+            .output()
+            .unwrap();
         assert!(
             output.status.success(),
             "generate: {}",
             String::from_utf8_lossy(&output.stderr)
         );
-        Running {
-            cluster,
+    }
+}
+
+/// Returns the winner of each election in `events`, in order.
+fn elected_leaders(events: &[Event]) -> Vec<String> {
+    events
+        .iter()
+        .filter(|event| event.is_leader())
+        .map(|event| event.node.clone())
+        .collect()
+}
+
+/// Returns the members of the last configuration that server `id` reported.
+fn latest_configuration<'a>(events: &'a [Event], id: &str) -> Option<&'a [Server]> {
+    events.iter().rev().find_map(|event| match &event.what {
+        What::Configuration(members) if event.node == id => Some(members.as_slice()),
+        _ => None,
+    })
+}
+
+/// Returns whether `event` reports a configuration in which the reporting server is a voter.
+fn reports_itself_as_voter(event: &Event) -> bool {
+    let What::Configuration(members) = &event.what else {
+        return false;
+    };
+    members
+        .iter()
+        .any(|member| member.id == event.node && member.suffrage == Suffrage::Voter)
+}
+
+/// Generated state, and the Raft containers that run on it.
+struct RaftCluster {
+    containers: Cluster,
+    /// The image for the next server that is started.
+    image: Image,
+    config: ClusterConfig,
+    state_dir: TempDir,
+    network_name: String,
+    _slot: SemaphorePermit<'static>,
+}
+
+impl RaftCluster {
+    /// Generates the state, without starting a server.
+    async fn prepare(config: ClusterConfig) -> RaftCluster {
+        let slot = SLOTS.acquire().await.unwrap();
+        docker_answers()
+            .await
+            .unwrap_or_else(|reason| panic!("{reason}"));
+        let image = Image::of(&Target::Raft(config.raft_version), &|_| ())
+            .await
+            .unwrap();
+        let site = Site::create().await.unwrap();
+        let network_name = site.name().to_owned();
+        let containers = Cluster::new(site);
+        let state_dir = tempfile::tempdir().unwrap();
+        config.generate_state(state_dir.path());
+        RaftCluster {
+            containers,
             image,
-            case,
-            directory,
-            name,
+            config,
+            state_dir,
+            network_name,
             _slot: slot,
         }
     }
 
-    /// Generates and starts all nodes, in an order that `seed` shuffles.
-    async fn start_all(case: Case, seed: u64) -> Running {
-        let mut running = Running::generate(case).await;
+    /// Generates the state and starts all servers, in an order that depends on `seed`.
+    async fn start(config: ClusterConfig, seed: u64) -> RaftCluster {
+        let mut cluster = RaftCluster::prepare(config).await;
         let mut random = SplitMix(seed);
-        let mut ids = running.case.ids();
+        let mut ids = cluster.config.ids();
         while !ids.is_empty() {
             let id = ids.swap_remove(random.index(ids.len()));
-            running.start(&id, &[]).await;
+            cluster.start_server(&id, &[]).await;
         }
-        running
+        cluster
     }
 
-    async fn start(&mut self, id: &str, flags: &[&str]) {
-        let directory = self.directory.path().join(id);
-        self.start_on(id, &directory, flags).await;
+    /// Starts server `id` on its generated state.
+    async fn start_server(&mut self, id: &str, flags: &[&str]) {
+        let server_dir = self.state_dir.path().join(id);
+        self.start_server_on(id, &server_dir, flags).await;
     }
 
-    async fn start_on(&mut self, id: &str, directory: &Path, flags: &[&str]) {
-        let started = self.cluster.start(&self.image, id, directory, flags).await;
-        self.or_logs(started).await;
+    /// Starts server `id` on the state in `server_dir`.
+    async fn start_server_on(&mut self, id: &str, server_dir: &Path, flags: &[&str]) {
+        let result = self
+            .containers
+            .start(&self.image, id, server_dir, flags)
+            .await;
+        self.unwrap_with_logs(result).await;
     }
 
-    /// Shows all logs when something failed.
-    async fn or_logs<T, E: std::fmt::Display>(&self, result: Result<T, E>) -> T {
+    /// Returns the value of `result`, or panics with the logs of all containers.
+    async fn unwrap_with_logs<T, E: Display>(&self, result: Result<T, E>) -> T {
         match result {
             Ok(value) => value,
-            Err(error) => panic!("{error}\n{}", self.cluster.logs().await),
+            Err(error) => panic!("{error}\n{}", self.containers.logs().await),
         }
     }
 
+    /// Polls the events of all servers until `find` returns a value. Panics after `timeout`.
     async fn wait_for<T>(
         &self,
-        what: &str,
+        description: &str,
         timeout: Duration,
-        found: impl FnMut(&[Event]) -> Option<T>,
+        find: impl FnMut(&[Event]) -> Option<T>,
     ) -> T {
-        self.or_logs(self.cluster.wait_for(what, timeout, found).await)
-            .await
+        let result = self.containers.wait_for(description, timeout, find).await;
+        self.unwrap_with_logs(result).await
     }
 
-    async fn first_leader(&self) -> String {
-        let leader = |events: &[Event]| {
-            events
-                .iter()
-                .find(|event| event.is_leader())
-                .map(|event| event.node.clone())
-        };
-        self.wait_for("a leader", ELECTION, leader).await
+    /// Polls the events of all servers until they satisfy `condition`.
+    async fn wait_until(&self, description: &str, condition: impl Fn(&[Event]) -> bool) {
+        self.wait_for(description, ELECTION_TIMEOUT, |events| {
+            condition(events).then_some(())
+        })
+        .await;
     }
 
-    /// The claim: the named leader is the first leader, and nobody else led or even asked for votes
-    /// before.
-    async fn named_leads_first(&self) {
-        let leader = self.case.leader_id();
-        let first = self.first_leader().await;
-        let events = self.or_logs(self.cluster.events().await).await;
+    async fn wait_for_first_leader(&self) -> String {
+        self.wait_for("a leader", ELECTION_TIMEOUT, |events| {
+            elected_leaders(events).first().cloned()
+        })
+        .await
+    }
+
+    /// Asserts that the initial leader wins the first election, and that no other server requests
+    /// votes before that.
+    async fn assert_initial_leader_wins(&self) {
+        let initial_leader = self.config.leader_id();
+        let first_leader = self.wait_for_first_leader().await;
+
+        let events = self.unwrap_with_logs(self.containers.events().await).await;
         let campaigns: Vec<&Event> = events.iter().filter(|event| event.is_campaign()).collect();
-        let before = campaigns
+        let first_win = campaigns
             .iter()
             .position(|event| event.is_leader())
             .unwrap();
-        let others: Vec<&&Event> = campaigns[..before]
+        let has_rival = campaigns[..first_win]
             .iter()
-            .filter(|event| event.node != leader)
-            .collect();
-        if first != leader || !others.is_empty() {
+            .any(|event| event.node != initial_leader);
+        if first_leader != initial_leader || has_rival {
             panic!(
-                "first leader {first}, campaigns {campaigns:?}\n{}",
-                self.cluster.logs().await
+                "first leader {first_leader}, campaigns {campaigns:?}\n{}",
+                self.containers.logs().await
             );
         }
     }
 
-    /// Every one of `ids` takes the same members for the latest configuration: all Voters, but the
-    /// nonvoters.
-    async fn all_agree(&self, ids: &[String]) {
-        let server = |(number, id): (usize, &String)| Server {
-            suffrage: if number < self.case.n {
-                Suffrage::Voter
-            } else {
-                Suffrage::Nonvoter
-            },
-            id: id.clone(),
-            address: Cluster::address(id),
-        };
-        let members: Vec<Server> = self.case.ids().iter().enumerate().map(server).collect();
-        let agreed = |events: &[Event]| {
-            let agrees = |id: &String| {
-                let mine = events.iter().rev().filter(|event| event.node == *id);
-                mine.filter_map(|event| match &event.what {
-                    What::Configuration(servers) => Some(servers == &members),
-                    _ => None,
-                })
-                .next()
-                .unwrap_or(false)
-            };
-            ids.iter().all(agrees).then_some(())
-        };
-        self.wait_for("the same configuration on all nodes", ELECTION, agreed)
-            .await;
+    /// Asserts that the servers `ids` all reach the expected configuration.
+    async fn assert_configuration_converges(&self, ids: &[String]) {
+        let members = self.config.expected_members();
+        self.wait_until("the same configuration on all nodes", |events| {
+            ids.iter()
+                .all(|id| latest_configuration(events, id) == Some(members.as_slice()))
+        })
+        .await;
     }
 
-    /// A command applied through `leader` reaches every one of `ids`.
-    async fn command_reaches(&self, leader: &str, ids: &[String]) {
-        let applied = self
-            .cluster
+    /// Submits a command to `leader`, and asserts that the servers `ids` all apply it.
+    async fn assert_command_replicates(&self, leader: &str, ids: &[String]) {
+        let result = self
+            .containers
             .call(leader, "POST", "/apply", r#"{"data":"c0ffee"}"#)
             .await;
-        self.or_logs(applied).await;
-        let command = hex(digest(&SHA256, &[0xc0, 0xff, 0xee]).as_ref());
-        let has = |events: &[Event], id: &String| {
-            events
-                .iter()
-                .any(|event| event.node == *id && event.what == What::Applied(command.clone()))
-        };
-        let reached = |events: &[Event]| ids.iter().all(|id| has(events, id)).then_some(());
-        self.wait_for("the command on all nodes", ELECTION, reached)
+        self.unwrap_with_logs(result).await;
+
+        let applied = What::Applied(hex(digest(&SHA256, &[0xc0, 0xff, 0xee]).as_ref()));
+        self.wait_until("the command on all nodes", |events| {
+            ids.iter().all(|id| {
+                events
+                    .iter()
+                    .any(|event| event.node == *id && event.what == applied)
+            })
+        })
+        .await;
+    }
+
+    /// Asserts that the initial leader wins, and replicates its configuration and a command to all
+    /// servers.
+    async fn assert_healthy_start(&self) {
+        let ids = self.config.ids();
+        self.assert_initial_leader_wins().await;
+        self.assert_configuration_converges(&ids).await;
+        self.assert_command_replicates(&self.config.leader_id(), &ids)
             .await;
     }
 
-    /// The whole promise, on all nodes.
-    async fn holds(&self) {
-        self.named_leads_first().await;
-        self.all_agree(&self.case.ids()).await;
-        self.command_reaches(&self.case.leader_id(), &self.case.ids())
-            .await;
-    }
-
-    async fn end(self) {
-        self.cluster.end().await.unwrap();
-        nothing_left(&self.name);
+    /// Removes the containers and the network, and asserts that they are gone.
+    async fn shut_down(self) {
+        self.containers.end().await.unwrap();
+        nothing_left(&self.network_name);
     }
 }
 
-/// Runs cases side by side and waits for all.
-async fn all<F: Future<Output = ()> + Send + 'static>(cases: impl IntoIterator<Item = F>) {
-    let tasks: Vec<_> = cases.into_iter().map(tokio::spawn).collect();
+/// Spawns all `futures`, and waits for them to finish.
+async fn run_concurrently<F: Future<Output = ()> + Send + 'static>(
+    futures: impl IntoIterator<Item = F>,
+) {
+    let tasks: Vec<_> = futures.into_iter().map(tokio::spawn).collect();
     for task in tasks {
         task.await.unwrap();
     }
 }
 
-async fn elects(case: Case, seed: u64) {
-    let running = Running::start_all(case, seed).await;
-    running.holds().await;
-    running.end().await;
+/// Starts a cluster in the order that `seed` selects, checks its first election, and removes it.
+async fn assert_elects_initial_leader(config: ClusterConfig, seed: u64) {
+    let cluster = RaftCluster::start(config, seed).await;
+    cluster.assert_healthy_start().await;
+    cluster.shut_down().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_named_leader_leads_first_in_every_size() {
-    all([1, 2, 5, 7].map(|n| elects(Case::of(n, 1 + n / 2), n as u64))).await;
+async fn initial_leader_wins_in_every_cluster_size() {
+    let checks = [1, 2, 5, 7].map(|size| {
+        assert_elects_initial_leader(ClusterConfig::new(size, 1 + size / 2), size as u64)
+    });
+    run_concurrently(checks).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_elect_the_named_leader_twenty_times() {
-    let case = |seed: u64| {
+async fn initial_leader_wins_in_twenty_random_start_orders() {
+    let mut checks = Vec::new();
+    for seed in 1..=20_u64 {
         let leader = 1 + usize::try_from(seed % 3).unwrap();
-        let flags = if seed.is_multiple_of(2) {
-            vec!["--initial-term", "57", "--page-size", "16384"]
-        } else {
-            Vec::new()
+        let mut config = ClusterConfig::new(3, leader);
+        if seed.is_multiple_of(2) {
+            config.generate_flags = vec!["--initial-term", "57", "--page-size", "16384"];
+        }
+        checks.push(assert_elects_initial_leader(config, seed));
+    }
+    run_concurrently(checks).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn initial_leader_wins_on_every_raft_version() {
+    let mut checks = Vec::new();
+    for (position, raft_version) in ["1.6.1", "1.7.1", "1.8.0"].into_iter().enumerate() {
+        let config = ClusterConfig {
+            raft_version,
+            ..ClusterConfig::new(3, 1 + position % 3)
         };
-        elects(
-            Case {
-                flags,
-                ..Case::of(3, leader)
-            },
-            seed,
-        )
+        checks.push(assert_elects_initial_leader(config, position as u64));
+    }
+    run_concurrently(checks).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nonvoters_receive_the_log_and_never_campaign() {
+    let config = ClusterConfig {
+        nonvoter_count: 2,
+        ..ClusterConfig::new(3, 2)
     };
-    all((1..=20).map(case)).await;
+    assert_elects_initial_leader(config, 7).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_raft_version_elects_the_named_leader() {
-    let case = |(number, raft)| {
-        elects(
-            Case {
-                raft,
-                ..Case::of(3, 1 + number % 3)
-            },
-            number as u64,
-        )
-    };
-    all(["1.6.1", "1.7.1", "1.8.0"]
-        .into_iter()
-        .enumerate()
-        .map(case))
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn nonvoters_receive_and_never_campaign() {
-    elects(
-        Case {
-            nonvoters: 2,
-            ..Case::of(3, 2)
-        },
-        7,
-    )
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn nobody_leads_before_a_late_leader() {
-    let mut running = Running::generate(Case::of(3, 2)).await;
-    running.start("s1", &[]).await;
-    running.start("s3", &[]).await;
+async fn no_election_starts_before_the_initial_leader_runs() {
+    let mut cluster = RaftCluster::prepare(ClusterConfig::new(3, 2)).await;
+    cluster.start_server("s1", &[]).await;
+    cluster.start_server("s3", &[]).await;
     sleep(Duration::from_secs(3)).await;
-    let events = running.cluster.events().await.unwrap();
+    let events = cluster.containers.events().await.unwrap();
     assert!(
         events.iter().any(|event| event.what == What::Started),
         "{events:?}"
     );
     assert!(!events.iter().any(Event::is_campaign), "{events:?}");
-    running.start("s2", &[]).await;
-    running.holds().await;
-    running.end().await;
+
+    cluster.start_server("s2", &[]).await;
+    cluster.assert_healthy_start().await;
+    cluster.shut_down().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_may_be_absent() {
-    let mut running = Running::generate(Case::of(3, 1)).await;
-    running.start("s2", &[]).await;
-    running.start("s1", &[]).await;
-    let there = ["s1", "s2"].map(str::to_owned);
-    running.named_leads_first().await;
-    running.all_agree(&there).await;
-    running.command_reaches("s1", &there).await;
-    running.end().await;
+async fn initial_leader_wins_while_one_follower_is_down() {
+    let mut cluster = RaftCluster::prepare(ClusterConfig::new(3, 1)).await;
+    cluster.start_server("s2", &[]).await;
+    cluster.start_server("s1", &[]).await;
+
+    let running_ids = ["s1", "s2"].map(str::to_owned);
+    cluster.assert_initial_leader_wins().await;
+    cluster.assert_configuration_converges(&running_ids).await;
+    cluster.assert_command_replicates("s1", &running_ids).await;
+    cluster.shut_down().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn when_the_leader_dies_another_leads() {
-    let running = Running::start_all(Case::of(3, 1), 3).await;
-    running.named_leads_first().await;
-    // A follower that takes itself for a Voter has stored the leader's entries.
-    let stored = |events: &[Event]| {
-        let is_voter = |event: &Event| match &event.what {
-            What::Configuration(servers) => servers
+async fn follower_takes_over_when_the_initial_leader_is_killed() {
+    let cluster = RaftCluster::start(ClusterConfig::new(3, 1), 3).await;
+    cluster.assert_initial_leader_wins().await;
+
+    // A follower considers itself a voter only after it has stored the leader's entries.
+    cluster
+        .wait_until("a follower with the leader's entries", |events| {
+            events
                 .iter()
-                .any(|s| s.id == event.node && s.suffrage == Suffrage::Voter),
-            _ => false,
-        };
-        events
-            .iter()
-            .any(|event| event.node != "s1" && is_voter(event))
-            .then_some(())
-    };
-    running
-        .wait_for("a follower with the leader's entries", ELECTION, stored)
+                .any(|event| event.node != "s1" && reports_itself_as_voter(event))
+        })
         .await;
-    running.cluster.kill("s1").await.unwrap();
-    let other = |events: &[Event]| {
-        events
-            .iter()
-            .find(|event| event.is_leader() && event.node != "s1")
-            .map(|event| event.node.clone())
-    };
-    let next = running
-        .wait_for("another leader", Duration::from_secs(10), other)
+
+    cluster.containers.kill("s1").await.unwrap();
+    let new_leader = cluster
+        .wait_for("another leader", Duration::from_secs(10), |events| {
+            elected_leaders(events).into_iter().find(|id| id != "s1")
+        })
         .await;
-    running
-        .command_reaches(&next, &["s2", "s3"].map(str::to_owned))
+    cluster
+        .assert_command_replicates(&new_leader, &["s2", "s3"].map(str::to_owned))
         .await;
-    running.end().await;
+    cluster.shut_down().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_exits_as_it_wins_is_replaced_or_waited_for() {
-    let mut running = Running::generate(Case::of(3, 1)).await;
-    for (id, flags) in [("s2", &[][..]), ("s3", &[]), ("s1", &["--exit-on-leader"])] {
-        running.start(id, flags).await;
-    }
-    running.named_leads_first().await;
-    let gone = tokio::time::timeout(ELECTION, async {
-        while running.cluster.exit_code("s1").await.unwrap().is_none() {
+async fn cluster_recovers_if_the_initial_leader_exits_as_it_wins() {
+    // s1 wins the election and exits at once.
+    let mut cluster = RaftCluster::prepare(ClusterConfig::new(3, 1)).await;
+    cluster.start_server("s2", &[]).await;
+    cluster.start_server("s3", &[]).await;
+    cluster.start_server("s1", &["--exit-on-leader"]).await;
+    cluster.assert_initial_leader_wins().await;
+    let exit = tokio::time::timeout(ELECTION_TIMEOUT, async {
+        while cluster.containers.exit_code("s1").await.unwrap().is_none() {
             sleep(Duration::from_millis(100)).await;
         }
     });
-    gone.await.expect("the leader exits when it wins");
-    assert_eq!(running.cluster.exit_code("s1").await.unwrap(), Some(9));
+    exit.await.expect("the leader exits when it wins");
+    assert_eq!(cluster.containers.exit_code("s1").await.unwrap(), Some(9));
+
+    // Give the followers time for an election, and then restart s1 on the state that it left.
     sleep(Duration::from_secs(4)).await;
-    let directory = tempfile::tempdir().unwrap();
-    running
-        .cluster
-        .take_away("s1", directory.path())
+    let server_dir = tempfile::tempdir().unwrap();
+    cluster
+        .containers
+        .take_away("s1", server_dir.path())
         .await
         .unwrap();
-    let leaders = |events: &[Event]| {
-        events
-            .iter()
-            .filter(|event| event.is_leader())
-            .map(|event| event.node.clone())
-            .collect::<Vec<_>>()
-    };
-    let before = leaders(&running.cluster.events().await.unwrap());
-    running.start_on("s1", directory.path(), &[]).await;
-    // Whoever leads now: s1 a second time, or somebody who had its entries.
-    let again = |events: &[Event]| {
-        leaders(events)
-            .get(before.len().max(1))
-            .or(before.get(1))
-            .cloned()
-    };
-    let next = running
-        .wait_for("a leader after the restart", ELECTION, again)
-        .await;
-    assert!(
-        before.len() > 1 || next == "s1",
-        "nobody had led, so s1 must: {next}"
-    );
-    running.all_agree(&running.case.ids()).await;
-    running.end().await;
-}
+    let earlier_leaders = elected_leaders(&cluster.containers.events().await.unwrap());
+    cluster.start_server_on("s1", server_dir.path(), &[]).await;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn all_nodes_may_be_stopped_and_started_again() {
-    let running = Running::start_all(Case::of(3, 3), 5).await;
-    running.holds().await;
-    for id in running.case.ids() {
-        running.cluster.kill(&id).await.unwrap();
-    }
-    let led = |events: &[Event]| events.iter().filter(|event| event.is_leader()).count();
-    let before = led(&running.cluster.events().await.unwrap());
-    for id in running.case.ids() {
-        running.cluster.restart(&id).await.unwrap();
-    }
-    running
-        .wait_for("a leader after the restart", ELECTION, |events| {
-            (led(events) > before).then_some(())
+    // The next leader is either s1 again, or a follower that received its entries in time.
+    let next_leader = cluster
+        .wait_for("a leader after the restart", ELECTION_TIMEOUT, |events| {
+            let leaders = elected_leaders(events);
+            let elected_after_restart = leaders.get(earlier_leaders.len().max(1));
+            elected_after_restart.or(earlier_leaders.get(1)).cloned()
         })
         .await;
-    running.all_agree(&running.case.ids()).await;
-    running.end().await;
+    assert!(
+        earlier_leaders.len() > 1 || next_leader == "s1",
+        "no follower took over, so s1 must win again, not {next_leader}"
+    );
+    cluster
+        .assert_configuration_converges(&cluster.config.ids())
+        .await;
+    cluster.shut_down().await;
 }
 
-/// The negative control: with one configuration on all nodes chance decides, and these tests see
-/// it.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_open_election_elects_somebody_and_not_always_the_named() {
-    let mut others = 0;
+async fn leader_is_elected_after_all_servers_restart() {
+    let cluster = RaftCluster::start(ClusterConfig::new(3, 3), 5).await;
+    cluster.assert_healthy_start().await;
+
+    let ids = cluster.config.ids();
+    for id in &ids {
+        cluster.containers.kill(id).await.unwrap();
+    }
+    let election_count = elected_leaders(&cluster.containers.events().await.unwrap()).len();
+    for id in &ids {
+        cluster.containers.restart(id).await.unwrap();
+    }
+
+    cluster
+        .wait_until("a leader after the restart", |events| {
+            elected_leaders(events).len() > election_count
+        })
+        .await;
+    cluster.assert_configuration_converges(&ids).await;
+    cluster.shut_down().await;
+}
+
+/// Starts three servers on state for an open election, and returns the id of the winner.
+async fn run_open_election(seed: u64) -> String {
+    let config = ClusterConfig {
+        generate_flags: vec!["--election", "open"],
+        ..ClusterConfig::new(3, 1)
+    };
+    let cluster = RaftCluster::start(config, seed).await;
+    let winner = cluster.wait_for_first_leader().await;
+    cluster
+        .assert_configuration_converges(&cluster.config.ids())
+        .await;
+    cluster.shut_down().await;
+    winner
+}
+
+/// This is the negative control. If all servers have the same configuration, the winner is random,
+/// and these tests must be able to observe that.
+#[tokio::test(flavor = "multi_thread")]
+async fn open_election_is_not_always_won_by_the_initial_leader() {
     for round in 0..6_u64 {
-        let pair = [0, 1].map(|half| {
-            tokio::spawn(async move {
-                let case = Case {
-                    flags: vec!["--election", "open"],
-                    ..Case::of(3, 1)
-                };
-                let running = Running::start_all(case, 2 * round + half).await;
-                let first = running.first_leader().await;
-                running.all_agree(&running.case.ids()).await;
-                running.end().await;
-                first
-            })
-        });
-        for first in pair {
-            others += u32::from(first.await.unwrap() != "s1");
+        let elections =
+            [2 * round, 2 * round + 1].map(|seed| tokio::spawn(run_open_election(seed)));
+        let mut winners = Vec::new();
+        for election in elections {
+            winners.push(election.await.unwrap());
         }
-        if others > 0 {
+        if winners.iter().any(|winner| winner != "s1") {
             return;
         }
     }
     panic!(
-        "the named one led first in 12 of 12 open elections: that is not chance, or the test sees nothing"
+        "s1 won 12 of 12 open elections, so they are not random or the test misses other winners"
     );
 }
 
-/// Pre-votes, which raft 1.6 doesn't know, are needed from a majority.
+/// Runs the first `old_count` followers on raft 1.6.1, and the other servers on raft 1.7.3. The
+/// initial leader must win with one old follower, and no server may win with two.
+async fn check_mixed_version_election(old_count: usize) {
+    let start_order = ["s3", "s2", "s1"];
+    let (old_ids, new_ids) = start_order.split_at(old_count);
+    let mut cluster = RaftCluster::prepare(ClusterConfig::new(3, 1)).await;
+
+    let old_image = Image::of(&Target::Raft("1.6.1"), &|_| ()).await.unwrap();
+    let new_image = std::mem::replace(&mut cluster.image, old_image);
+    for id in old_ids {
+        cluster.start_server(id, &[]).await;
+    }
+    cluster.image = new_image;
+    for id in new_ids {
+        cluster.start_server(id, &[]).await;
+    }
+
+    if old_count == 1 {
+        cluster.assert_initial_leader_wins().await;
+    } else {
+        sleep(Duration::from_secs(8)).await;
+        let events = cluster.containers.events().await.unwrap();
+        assert!(!events.iter().any(Event::is_leader));
+    }
+    cluster.shut_down().await;
+}
+
+/// A candidate on raft 1.7 needs pre-votes from a majority, and raft 1.6 does not support them.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newer_leader_needs_a_majority_of_newer_nodes() {
-    all([1, 2].map(|old_count| async move {
-        let mut running = Running::generate(Case::of(3, 1)).await;
-        let old = Image::of(&Target::Raft("1.6.1"), &|_| ()).await.unwrap();
-        let new = std::mem::replace(&mut running.image, old);
-        for id in ["s3", "s2"].into_iter().take(old_count) {
-            running.start(id, &[]).await;
-        }
-        running.image = new;
-        for id in ["s2", "s1"].into_iter().skip(old_count - 1) {
-            running.start(id, &[]).await;
-        }
-        if old_count == 1 {
-            running.named_leads_first().await;
-        } else {
-            sleep(Duration::from_secs(8)).await;
-            assert!(
-                !running
-                    .cluster
-                    .events()
-                    .await
-                    .unwrap()
-                    .iter()
-                    .any(Event::is_leader)
-            );
-        }
-        running.end().await;
-    }))
-    .await;
+async fn leader_on_raft_1_7_needs_a_majority_on_raft_1_7() {
+    run_concurrently([1, 2].map(check_mixed_version_election)).await;
 }

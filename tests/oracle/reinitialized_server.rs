@@ -1,9 +1,11 @@
-//! What the form of generated state keeps from getting lost, with real raft: a server that is
-//! bootstrapped anew on an empty disk, one that another release generates anew, also after the
-//! cluster has grown, and a first start of mixed releases.
+//! Tests on real Raft that the terms in generated state prevent the loss of blocks when one server
+//! is initialized again.
+//!
+//! The server is either bootstrapped on an empty disk or regenerated, possibly by another release
+//! or after the cluster has grown. A first start on state from mixed releases is covered too.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 use std::{fs, thread};
@@ -19,113 +21,133 @@ use op_conductor_init::state::entries::Entries;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use crate::cluster_histories::{Oracle, chain};
-use crate::common::state::{V3, V3_FILE, run as run_command};
-use crate::common::{SLOTS, ask, nothing_left, temp_dir};
-use crate::conductor_sequencing::until;
+use self::Release::{Current, Legacy};
+use crate::common::state::{V3, V3_FILE, run};
+use crate::common::{SLOTS, ask, hex, nothing_left, temp_dir};
+use crate::conductor_sequencing::wait_for_stored_state;
+use crate::history_oracle::{HistoryOracle, write_chain_file};
 
-/// Who wrote a server's state.
+/// The release of this tool that generated a server's state.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum By {
-    /// This release.
-    Us,
-    /// One up to 0.3.0.
-    Earlier,
+enum Release {
+    Current,
+    /// Release 0.3.0 or earlier.
+    Legacy,
 }
-use By::{Earlier, Us};
 
-/// Situations in which some forms of generated state lose everything.
+/// A situation in which badly chosen terms would lose acknowledged blocks.
 #[derive(Debug, Clone, Copy)]
-enum Case {
-    /// One of three lost its disk, and was started alone so many times with --raft.bootstrap=true
-    /// before the others reached it.
-    Bootstrapped(By, u64),
-    /// A cluster of three has run, and one of its servers is generated anew.
-    Anew(By, By, u64),
-    /// A cluster grew from so many servers to so many. The disk of its first leader is lost, others
-    /// go on, and it is generated anew.
-    Grown(By, By, u64, u64),
+enum Scenario {
+    /// One of three servers loses its disk, and starts `starts` times with `--raft.bootstrap=true`
+    /// before the others reach it.
+    Bootstrapped { old: Release, starts: u64 },
+    /// A cluster of three has been running, and the state of `server` is generated again.
+    Regenerated {
+        old: Release,
+        new: Release,
+        server: u64,
+    },
+    /// A cluster grows from `from` to `to` servers. Its initial leader then loses its disk and is
+    /// regenerated, while the others continue.
+    Grown {
+        old: Release,
+        new: Release,
+        from: u64,
+        to: u64,
+    },
     /// Three servers start for the first time.
-    First([By; 3]),
+    FirstStart([Release; 3]),
 }
 
-const CASES: [Case; 19] = [
-    Case::Bootstrapped(Us, 1),
-    Case::Bootstrapped(Us, 2),
-    Case::Bootstrapped(Us, 3),
-    Case::Bootstrapped(Us, 4),
-    Case::Bootstrapped(Us, 5),
-    Case::Bootstrapped(Us, 6),
-    Case::Bootstrapped(Us, 9),
-    Case::Anew(Earlier, Us, 1),
-    Case::Anew(Earlier, Us, 2),
-    Case::Anew(Us, Earlier, 1),
-    Case::Anew(Us, Us, 1),
-    Case::Grown(Earlier, Us, 1, 3),
-    Case::Grown(Earlier, Us, 2, 3),
-    Case::Grown(Earlier, Us, 3, 5),
-    Case::Grown(Us, Us, 1, 5),
-    Case::First([Us; 3]),
-    Case::First([Us, Earlier, Earlier]),
-    Case::First([Earlier, Us, Us]),
-    Case::First([Earlier, Earlier, Us]),
+#[rustfmt::skip]
+const SCENARIOS: [Scenario; 19] = [
+    Scenario::Bootstrapped { old: Current, starts: 1 },
+    Scenario::Bootstrapped { old: Current, starts: 2 },
+    Scenario::Bootstrapped { old: Current, starts: 3 },
+    Scenario::Bootstrapped { old: Current, starts: 4 },
+    Scenario::Bootstrapped { old: Current, starts: 5 },
+    Scenario::Bootstrapped { old: Current, starts: 6 },
+    Scenario::Bootstrapped { old: Current, starts: 9 },
+    Scenario::Regenerated { old: Legacy, new: Current, server: 1 },
+    Scenario::Regenerated { old: Legacy, new: Current, server: 2 },
+    Scenario::Regenerated { old: Current, new: Legacy, server: 1 },
+    Scenario::Regenerated { old: Current, new: Current, server: 1 },
+    Scenario::Grown { old: Legacy, new: Current, from: 1, to: 3 },
+    Scenario::Grown { old: Legacy, new: Current, from: 2, to: 3 },
+    Scenario::Grown { old: Legacy, new: Current, from: 3, to: 5 },
+    Scenario::Grown { old: Current, new: Current, from: 1, to: 5 },
+    Scenario::FirstStart([Current; 3]),
+    Scenario::FirstStart([Current, Legacy, Legacy]),
+    Scenario::FirstStart([Legacy, Current, Current]),
+    Scenario::FirstStart([Legacy, Legacy, Current]),
 ];
 
-fn id(number: u64) -> String {
-    format!("n{number}")
+fn server_id(server: u64) -> String {
+    format!("n{server}")
 }
 
-fn address(number: u64) -> String {
-    format!("n{number}.example:50050")
+fn server_address(server: u64) -> String {
+    format!("n{server}.example:50050")
 }
 
-fn ids(numbers: impl IntoIterator<Item = u64>) -> Vec<String> {
-    numbers.into_iter().map(id).collect()
+fn server_ids(servers: impl IntoIterator<Item = u64>) -> Vec<String> {
+    servers.into_iter().map(server_id).collect()
 }
 
-/// Writes the state of server `number` in a new cluster of `count`, of which the first leads.
-fn generate(by: By, number: u64, count: u64, dir: &Path) {
-    let nodes: Vec<String> = (1..=count).map(address).collect();
-    let spec = ClusterSpec::parse(&SpecText::new(
-        &nodes.join(","),
-        &ids(1..=count).join(","),
-        "n1",
-    ))
-    .unwrap();
+/// Writes the state that `release` generates for `server` in a cluster whose initial leader is
+/// server 1.
+fn generate_server(release: Release, server: u64, cluster_size: u64, state_dir: &Path) {
+    let addresses: Vec<String> = (1..=cluster_size).map(server_address).collect();
+    let ids = server_ids(1..=cluster_size);
+    let spec =
+        ClusterSpec::parse(&SpecText::new(&addresses.join(","), &ids.join(","), "n1")).unwrap();
     let plan = Plan::new(&spec).with_payload(V3);
     let mut node = plan
         .nodes()
-        .find(|node| node.server.id == id(number))
+        .find(|node| node.server.id == server_id(server))
         .unwrap();
-    if by == Earlier {
-        let term = 1 + count;
+
+    // Legacy releases derived the term from the cluster size, and ended the leader's log with a
+    // no-op.
+    if release == Legacy {
+        let term = 1 + cluster_size;
         if node.role == Role::Leader {
             let last = node.entries.last_mut().unwrap();
-            (last.kind, last.term, last.data) = (LogType::Noop, Term(term), None);
+            last.kind = LogType::Noop;
+            last.term = Term(term);
+            last.data = None;
         }
-        node.stable
-            .iter_mut()
-            .take(2)
-            .for_each(|(_, value)| *value = term.to_be_bytes().to_vec());
+        // The first two keys are `CurrentTerm` and `LastVoteTerm`.
+        for (_, value) in node.stable.iter_mut().take(2) {
+            *value = term.to_be_bytes().to_vec();
+        }
     }
-    let (files, dir) = (node.files(4096).unwrap(), dir.join(id(number)));
-    fs::create_dir_all(&dir).unwrap();
-    fs::write(dir.join(LOG_FILE), files.log).unwrap();
-    fs::write(dir.join(STABLE_FILE), files.stable).unwrap();
+
+    let files = node.files(4096).unwrap();
+    let server_dir = state_dir.join(server_id(server));
+    fs::create_dir_all(&server_dir).unwrap();
+    fs::write(server_dir.join(LOG_FILE), files.log).unwrap();
+    fs::write(server_dir.join(STABLE_FILE), files.stable).unwrap();
 }
 
-/// Writes what raft's own bootstrap and so many starts leave on a server that is alone: an election
-/// each, and its entry.
-fn bootstrap(number: u64, starts: u64, dir: &Path) {
-    let member = json!({"suffrage": 0, "id": id(number), "address": address(number)});
+/// Writes the state of a server that Raft bootstrapped as a cluster of one. Each of its `starts`
+/// added one term and one no-op entry.
+fn write_bootstrapped_server(server: u64, starts: u64, state_dir: &Path) {
+    let last_term = 1 + starts;
+    let member = json!({"suffrage": 0, "id": server_id(server), "address": server_address(server)});
     let mut log =
         vec![json!({"index": 1, "term": 1, "type": 5, "configuration": {"servers": [member]}})];
-    let entry = |term| json!({"index": term, "term": term, "type": 1, "appended_at": "2026-03-01T10:00:00Z"});
-    log.extend((2..=1 + starts).map(entry));
-    let term = |key| json!({"key": key, "uint64": 1 + starts});
-    let vote =
-        json!({"key": "LastVoteCand", "bytes": crate::common::hex(address(number).as_bytes())});
-    let node = json!({"dir": dir.join(id(number)), "log": log, "stable": [term("CurrentTerm"), term("LastVoteTerm"), vote]});
+    for term in 2..=last_term {
+        log.push(
+            json!({"index": term, "term": term, "type": 1, "appended_at": "2026-03-01T10:00:00Z"}),
+        );
+    }
+    let stable = json!([
+        {"key": "CurrentTerm", "uint64": last_term},
+        {"key": "LastVoteTerm", "uint64": last_term},
+        {"key": "LastVoteCand", "bytes": hex(server_address(server).as_bytes())},
+    ]);
+    let node = json!({"dir": state_dir.join(server_id(server)), "log": log, "stable": stable});
     ask(
         &["write"],
         "1.7.3",
@@ -133,212 +155,243 @@ fn bootstrap(number: u64, starts: u64, dir: &Path) {
     );
 }
 
-/// The numbers of the blocks in a server's log.
-fn blocks(server: &Path) -> BTreeSet<u64> {
-    let (mut entries, mut found) = (Entries::open(server, Index(0)).unwrap(), BTreeSet::new());
+/// Returns the numbers of the blocks in a server's log.
+fn block_numbers(server_dir: &Path) -> BTreeSet<u64> {
+    let mut entries = Entries::open(server_dir, Index(0)).unwrap();
+    let mut numbers = BTreeSet::new();
     while let Some(log) = entries.next_log().unwrap() {
-        let head = log
-            .data
-            .as_deref()
-            .filter(|_| log.kind == LogType::Command)
-            .map(|data| Head::peek(data).unwrap());
-        found.extend(head.map(|head| head.number));
+        if log.kind != LogType::Command {
+            continue;
+        }
+        if let Some(data) = log.data.as_deref() {
+            numbers.insert(Head::peek(data).unwrap().number);
+        }
     }
-    found
+    numbers
 }
 
-/// Adds a server to the cluster that runs, as op-conductor does it.
-fn add(number: u64) -> Value {
-    let params = json!([id(number), address(number), 0]);
-    json!({"start": [id(number)], "method": "conductor_addServerAsVoter", "params": params, "apply": 2})
+/// Returns the oracle step that starts `servers` and commits three blocks.
+fn start_step(servers: impl IntoIterator<Item = u64>) -> Value {
+    json!({"start": server_ids(servers), "apply": 3})
 }
 
-impl Case {
-    /// What went wrong: acknowledged blocks that are lost, servers that stay apart, another first
-    /// leader.
-    fn harm(self, oracle: &mut Oracle<'_>) -> Option<Value> {
-        let place = temp_dir();
-        let (dir, mut acked) = (place.path(), json!([]));
-        let mut boot = |count: u64, orders: &[Value]| {
-            let made = json!({"servers": ids(1..=count), "acked": acked});
-            let booted = oracle
-                .ask(&json!({"dir": dir, "boot": made, "orders": orders, "patience": 25}))
-                .unwrap();
-            acked = booted["acked"].clone();
-            booted
-        };
-        let all = |count| json!({"start": ids(1..=count), "apply": 3});
-        let anew = |number, write: &dyn Fn()| {
-            fs::remove_dir_all(dir.join(id(number))).unwrap();
-            write();
-        };
-        let booted = match self {
-            Case::Bootstrapped(by, starts) => {
-                (1..=3).for_each(|number| generate(by, number, 3, dir));
-                boot(3, &[all(3)]);
-                anew(3, &|| bootstrap(3, starts, dir));
-                boot(
-                    3,
-                    &[all(3), json!({"stop_leader": true, "apply": 5}), all(3)],
-                )
-            }
-            Case::Anew(by, other, number) => {
-                (1..=3).for_each(|number| generate(by, number, 3, dir));
-                boot(3, &[all(3)]);
-                anew(number, &|| generate(other, number, 3, dir));
-                boot(3, &[all(3)])
-            }
-            Case::Grown(by, other, begun, count) => {
-                (1..=begun).for_each(|number| generate(by, number, begun, dir));
-                boot(
-                    count,
-                    &[vec![all(begun)], (begun + 1..=count).map(add).collect()].concat(),
-                );
-                anew(1, &|| generate(other, 1, count, dir));
-                boot(
-                    count,
-                    &[
-                        json!({"start": ids(2..=count), "apply": 3}),
-                        json!({"start": ["n1"], "apply": 3}),
-                    ],
-                )
-            }
-            Case::First(by) => {
-                (1..=3)
-                    .zip(by)
-                    .for_each(|(number, by)| generate(by, number, 3, dir));
-                boot(3, &[all(3)])
-            }
-        };
-        let is_first = !matches!(self, Case::First(_)) || booted["first"] == "n1";
-        // By the logs: a server that was alone has applied indexes that the cluster's entries
-        // replaced, and applies none twice.
-        let servers: Vec<PathBuf> = fs::read_dir(dir)
+/// Returns the oracle step that starts `server`, adds it as a voter the way op-conductor does, and
+/// commits two blocks.
+fn add_voter_step(server: u64) -> Value {
+    let params = json!([server_id(server), server_address(server), 0]);
+    json!({"start": [server_id(server)], "method": "conductor_addServerAsVoter", "params": params, "apply": 2})
+}
+
+/// A cluster that the oracle boots several times on the same state directory.
+struct OracleCluster<'a, 'chain> {
+    oracle: &'a mut HistoryOracle<'chain>,
+    state_dir: &'a Path,
+    /// The numbers of the blocks that were acknowledged in any boot so far, as a JSON array.
+    acknowledged: Value,
+}
+
+impl OracleCluster<'_, '_> {
+    /// Generates the state of all servers.
+    fn generate(&self, release: Release, cluster_size: u64) {
+        for server in 1..=cluster_size {
+            generate_server(release, server, cluster_size, self.state_dir);
+        }
+    }
+
+    fn wipe_server(&self, server: u64) {
+        fs::remove_dir_all(self.state_dir.join(server_id(server))).unwrap();
+    }
+
+    /// Boots the cluster by executing `steps`, and returns the oracle's response.
+    fn boot(&mut self, cluster_size: u64, steps: &[Value]) -> Value {
+        let history = json!({"servers": server_ids(1..=cluster_size), "acked": self.acknowledged});
+        let request =
+            json!({"dir": self.state_dir, "boot": history, "orders": steps, "patience": 25});
+        let response = self.oracle.send_request(&request).unwrap();
+        self.acknowledged = response["acked"].clone();
+        response
+    }
+
+    /// Returns whether every acknowledged block is in the logs of a majority.
+    ///
+    /// The state machines cannot show this. A server that ran alone has applied indexes that the
+    /// cluster later overwrote, and it never applies an index twice.
+    fn majority_has_acknowledged_blocks(&self) -> bool {
+        let logs: Vec<BTreeSet<u64>> = fs::read_dir(self.state_dir)
             .unwrap()
-            .map(|it| it.unwrap().path())
+            .map(|entry| block_numbers(&entry.unwrap().path()))
             .collect();
-        let logs: Vec<BTreeSet<u64>> = servers.iter().map(|server| blocks(server)).collect();
-        let has_most = |number: &Value| {
-            2 * logs
-                .iter()
-                .filter(|log| log.contains(&number.as_u64().unwrap()))
-                .count()
-                > logs.len()
-        };
-        let is_whole =
-            booted["acked"].as_array().unwrap().iter().all(has_most) && booted["stuck"] == false;
-        (!is_first || !is_whole).then_some(booted)
+        self.acknowledged.as_array().unwrap().iter().all(|number| {
+            let number = number.as_u64().unwrap();
+            let copies = logs.iter().filter(|log| log.contains(&number)).count();
+            2 * copies > logs.len()
+        })
     }
 }
 
-/// Each case, and what went wrong in it.
-fn run(cases: &[Case]) -> Vec<(Case, Value)> {
-    let (blocks, left, harm) = (
-        chain("v3.ssz"),
-        Mutex::new(cases.to_vec()),
-        Mutex::new(Vec::new()),
-    );
+impl Scenario {
+    /// Plays the scenario, and returns the oracle's response to the last boot.
+    fn play(self, cluster: &mut OracleCluster<'_, '_>) -> Value {
+        let state_dir = cluster.state_dir;
+        match self {
+            Scenario::Bootstrapped { old, starts } => {
+                cluster.generate(old, 3);
+                cluster.boot(3, &[start_step(1..=3)]);
+                cluster.wipe_server(3);
+                write_bootstrapped_server(3, starts, state_dir);
+                let failover = json!({"stop_leader": true, "apply": 5});
+                cluster.boot(3, &[start_step(1..=3), failover, start_step(1..=3)])
+            }
+            Scenario::Regenerated { old, new, server } => {
+                cluster.generate(old, 3);
+                cluster.boot(3, &[start_step(1..=3)]);
+                cluster.wipe_server(server);
+                generate_server(new, server, 3, state_dir);
+                cluster.boot(3, &[start_step(1..=3)])
+            }
+            Scenario::Grown { old, new, from, to } => {
+                cluster.generate(old, from);
+                let mut steps = vec![start_step(1..=from)];
+                steps.extend((from + 1..=to).map(add_voter_step));
+                cluster.boot(to, &steps);
+                cluster.wipe_server(1);
+                generate_server(new, 1, to, state_dir);
+                cluster.boot(to, &[start_step(2..=to), start_step([1])])
+            }
+            Scenario::FirstStart(releases) => {
+                for (server, release) in (1..=3).zip(releases) {
+                    generate_server(release, server, 3, state_dir);
+                }
+                cluster.boot(3, &[start_step(1..=3)])
+            }
+        }
+    }
+
+    /// Plays the scenario in a new directory. Returns the oracle's last response as an error if an
+    /// acknowledged block is lost, the cluster is stuck, or a first start elects the wrong leader.
+    fn check(self, oracle: &mut HistoryOracle<'_>) -> Result<(), Value> {
+        let dir = temp_dir();
+        let mut cluster = OracleCluster {
+            oracle,
+            state_dir: dir.path(),
+            acknowledged: json!([]),
+        };
+        let response = self.play(&mut cluster);
+
+        let has_wrong_leader = matches!(self, Scenario::FirstStart(_)) && response["first"] != "n1";
+        let is_healthy = cluster.majority_has_acknowledged_blocks() && response["stuck"] == false;
+        if has_wrong_leader || !is_healthy {
+            return Err(response);
+        }
+        Ok(())
+    }
+}
+
+/// Checks the scenarios on four threads, and returns those that failed, each with the oracle's
+/// response.
+fn failed_scenarios(scenarios: &[Scenario]) -> Vec<(Scenario, Value)> {
+    let chain_file = write_chain_file("v3.ssz");
+    let queue = Mutex::new(scenarios.to_vec());
+    let failures = Mutex::new(Vec::new());
     thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {
-                let mut oracle = Oracle::new("1.7.3", &blocks);
-                let next = || left.lock().unwrap().pop();
-                while let Some(case) = next() {
-                    let found = case.harm(&mut oracle).map(|found| (case, found));
-                    harm.lock().unwrap().extend(found);
+                let mut oracle = HistoryOracle::new("1.7.3", &chain_file);
+                loop {
+                    let Some(scenario) = queue.lock().unwrap().pop() else {
+                        break;
+                    };
+                    if let Err(response) = scenario.check(&mut oracle) {
+                        failures.lock().unwrap().push((scenario, response));
+                    }
                 }
             });
         }
     });
-    harm.into_inner().unwrap()
+    failures.into_inner().unwrap()
 }
 
 #[test]
-fn no_acknowledged_block_is_lost_where_other_forms_lose_them() {
-    let harm = run(&CASES);
-    assert!(harm.is_empty(), "{harm:#?}");
+fn no_acknowledged_block_is_lost_when_a_server_is_reinitialized() {
+    let failures = failed_scenarios(&SCENARIOS);
+    assert!(failures.is_empty(), "{failures:#?}");
 }
 
-/// The negative control: what releases up to 0.3.0 wrote loses blocks in the first case, and the
-/// test sees it.
+/// This is the negative control. It shows that the test above can detect a loss.
 #[test]
-fn the_form_to_legacy_plan_loses_blocks_to_a_server_that_was_bootstrapped_anew() {
-    assert_eq!(run(&[Case::Bootstrapped(Earlier, 1)]).len(), 1);
+fn legacy_state_loses_blocks_when_a_server_is_bootstrapped_again() {
+    let scenario = Scenario::Bootstrapped {
+        old: Legacy,
+        starts: 1,
+    };
+    assert_eq!(failed_scenarios(&[scenario]).len(), 1);
 }
 
-/// Until the members are known or somebody leads, on a machine under load.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// The time that an election or a membership update may take on a host under load.
+const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Asks until an answer is as wanted.
-async fn answers(
+/// Calls `method` on the servers `ids` in turn, until one of them returns a result that satisfies
+/// `is_expected`.
+async fn wait_for_rpc_result(
     conductors: &Conductors,
     ids: &[&str],
     method: &str,
     params: &Value,
-    is: impl Fn(&Value) -> bool,
+    is_expected: impl Fn(&Value) -> bool,
 ) {
-    let asked = timeout(PATIENCE, async {
+    let polling = timeout(TIMEOUT, async {
         loop {
             for id in ids {
-                if conductors
-                    .call(id, method, params)
-                    .await
-                    .is_ok_and(|answer| is(&answer))
-                {
+                let result = conductors.call(id, method, params).await;
+                if result.is_ok_and(|result| is_expected(&result)) {
                     return;
                 }
             }
             sleep(Duration::from_millis(100)).await;
         }
     });
-    if asked.await.is_err() {
+    if polling.await.is_err() {
         panic!(
-            "{method} of {ids:?} doesn't come to the wanted answer\n{}",
+            "{method} never returned the expected result on {ids:?}\n{}",
             conductors.logs().await
         );
     }
 }
 
-/// The first case with unmodified op-conductors: s3 loses its disk, keeps --raft.bootstrap=true,
-/// and is restarted once more.
+/// Runs [`Scenario::Bootstrapped`] on unmodified op-conductor.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_op_conductor_that_is_bootstrapped_anew_learns_the_members() {
+async fn op_conductor_bootstrapped_on_an_empty_disk_rejoins_the_cluster() {
     let _slot = SLOTS.acquire_many(2).await.unwrap();
     docker_answers()
         .await
         .unwrap_or_else(|reason| panic!("{reason}"));
     let site = Site::create().await.unwrap();
-    let name = site.name().to_owned();
+    let network_name = site.name().to_owned();
     let image = Image::of(&"op-conductor:v0.9.4".parse().unwrap(), &|_| ())
         .await
         .unwrap();
     let image = ConductorImage::of(image, &site).await.unwrap();
     let stub = Image::stub(&|_| ()).await.unwrap();
-    let (mut conductors, place, ids) = (
-        Conductors::new(site),
-        tempfile::tempdir().unwrap(),
-        ["s1", "s2", "s3"],
-    );
-    let (state, nodes) = (
-        place.path().join("state"),
-        ids.map(Conductors::address).join(","),
-    );
-    let flags = [
+    let mut conductors = Conductors::new(site);
+
+    // Generate a cluster of three and start it. Only s3 has the bootstrap flag.
+    let dir = tempfile::tempdir().unwrap();
+    let state = dir.path().join("state");
+    let ids = ["s1", "s2", "s3"];
+    let addresses = ids.map(Conductors::address).join(",");
+    let (code, _, stderr) = run(&[
         "generate",
         "--nodes",
-        &nodes,
+        &addresses,
         "--server-ids",
         "s1,s2,s3",
         "--initial-leader",
         "s1",
-    ];
-    let more = [
         "--unsafe-head",
         V3_FILE,
         "--output-dir",
         state.to_str().unwrap(),
-    ];
-    let (code, _, stderr) = run_command(&[&flags[..], &more].concat());
+    ]);
     assert_eq!(code, 0, "{stderr}");
     for id in ids {
         conductors
@@ -355,30 +408,36 @@ async fn an_op_conductor_that_is_bootstrapped_anew_learns_the_members() {
             .await
             .unwrap();
     }
-    conductors.wait_for_sequencing(PATIENCE).await.unwrap();
+    conductors.wait_for_sequencing(TIMEOUT).await.unwrap();
 
+    // s3 loses its disk, and bootstraps a cluster of its own.
     conductors.stop("s3").await.unwrap();
-    [LOG_FILE, STABLE_FILE]
-        .iter()
-        .for_each(|file| fs::remove_file(state.join("s3").join(file)).unwrap());
+    for file in [LOG_FILE, STABLE_FILE] {
+        fs::remove_file(state.join("s3").join(file)).unwrap();
+    }
     conductors.restart("s3").await.unwrap();
-    let (members, none) = ("conductor_clusterMembership", json!([]));
-    answers(&conductors, &["s3"], members, &none, |answer| {
-        answer["servers"].is_array()
-    })
-    .await;
-    conductors.stop("s3").await.unwrap();
-    conductors.restart("s3").await.unwrap();
-    answers(&conductors, &["s3"], members, &none, |answer| {
-        answer["servers"].as_array().is_some_and(|it| it.len() == 3)
+    let membership = "conductor_clusterMembership";
+    let no_params = json!([]);
+    wait_for_rpc_result(&conductors, &["s3"], membership, &no_params, |result| {
+        result["servers"].is_array()
     })
     .await;
 
-    // The leader is restarted, too: what is confirmed meanwhile is on all three afterwards.
+    // After another restart, s3 learns all three members.
+    conductors.stop("s3").await.unwrap();
+    conductors.restart("s3").await.unwrap();
+    wait_for_rpc_result(&conductors, &["s3"], membership, &no_params, |result| {
+        result["servers"]
+            .as_array()
+            .is_some_and(|servers| servers.len() == 3)
+    })
+    .await;
+
+    // A block that is committed while the initial leader is down reaches all three servers.
     conductors.stop("s1").await.unwrap();
     let block = Envelope::decode(V3).unwrap().child().unwrap();
     let params = json!([block.to_json().unwrap()]);
-    answers(
+    wait_for_rpc_result(
         &conductors,
         &["s2", "s3"],
         "conductor_commitUnsafePayload",
@@ -388,11 +447,12 @@ async fn an_op_conductor_that_is_bootstrapped_anew_learns_the_members() {
     .await;
     conductors.restart("s1").await.unwrap();
     for id in ids {
-        until(&conductors, id, |node| {
+        wait_for_stored_state(&conductors, id, |node| {
             node.head.is_some_and(|stored| stored.head == block.head())
         })
         .await;
     }
+
     conductors.end().await.unwrap();
-    nothing_left(&name);
+    nothing_left(&network_name);
 }

@@ -1,4 +1,4 @@
-//! A restored cluster elects its leader and goes on sequencing, on unmodified op-conductor.
+//! Tests that unmodified op-conductor elects a leader and resumes sequencing on restored state.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,99 +9,105 @@ use serde_json::Value;
 use crate::common::command::shown;
 use crate::common::state::{cluster, run, snapshot};
 
-fn restored(dir: &Path, archive: bool, names: &[&str]) -> PathBuf {
+/// Backs up a cluster with snapshots, deletes its state, and restores the backup into a new
+/// directory below `dir`. Returns that directory.
+fn back_up_and_restore(dir: &Path, backup_flags: &[&str], restore_flags: &[&str]) -> PathBuf {
     let state = cluster(dir);
     for id in ["a", "b", "c"] {
         snapshot(&state.join(id), 2, 1);
     }
-    let (state, backups, new) = (state, dir.join("backups"), dir.join("new"));
-    let more: &[&str] = if archive { &["--archive"] } else { &[] };
-    let flags = [
+
+    let backups = dir.join("backups");
+    let backup_args = [
         "backup",
         "--format",
         "json",
         "--state-dir",
         state.to_str().unwrap(),
         "--backup-dir",
+        backups.to_str().unwrap(),
     ];
-    let (code, stdout, stderr) = run(&[&flags[..], &[backups.to_str().unwrap()], more].concat());
+    let (code, stdout, stderr) = run(&[&backup_args[..], backup_flags].concat());
     assert_eq!(code, 0, "{stderr}");
-    let made: Value = serde_json::from_str(&stdout).unwrap();
+    let report: Value = serde_json::from_str(&stdout).unwrap();
     fs::remove_dir_all(&state).unwrap();
-    let made = made["backup"].as_str().unwrap();
-    let flags = [
+
+    let backup = report["backup"].as_str().unwrap();
+    let restored = dir.join("new");
+    let restore_args = [
         "restore",
         "--force",
         "--backup-dir",
-        made,
+        backup,
         "--state-dir",
-        new.to_str().unwrap(),
+        restored.to_str().unwrap(),
     ];
-    let (code, stdout, stderr) = run(&[&flags[..], names].concat());
+    let (code, stdout, stderr) = run(&[&restore_args[..], restore_flags].concat());
     assert_eq!(code, 0, "{stdout}{stderr}");
-    new
+    restored
 }
 
-/// Boots the state, and sees that `leader` leads first and sequences.
-fn leads_and_sequences(state: &Path, leader: &str) {
-    let flags = [
-        "gate",
-        "--target",
-        "op-conductor:v0.7.3",
-        "--format",
-        "json",
-        "--state-dir",
-    ];
-    // With all variables: Go, which builds the image, needs some.
-    let mut gate = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-    let output = gate.args(flags).arg(state).output().unwrap();
-    let shown = shown(&output);
-    assert!(output.status.success(), "{shown}");
+/// Boots `state` with `gate`, and asserts that `leader` wins the first election and starts
+/// sequencing.
+fn assert_gate_passes(state: &Path, leader: &str) {
+    // The environment is inherited, because Go needs it to build the image.
+    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .args([
+            "gate",
+            "--target",
+            "op-conductor:v0.7.3",
+            "--format",
+            "json",
+            "--state-dir",
+        ])
+        .arg(state)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", shown(&output));
+
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     let checks = report["targets"][0]["checks"].as_array().unwrap();
-    let outcome = |name: &str| checks.iter().find(|check| check["name"] == name).unwrap();
     assert!(
         checks.iter().all(|check| check["outcome"] == "passed"),
         "{report:#}"
     );
+    let first_leader = find_check(checks, "first-leader")["detail"]
+        .as_str()
+        .unwrap();
     assert!(
-        outcome("first-leader")["detail"]
-            .as_str()
-            .unwrap()
-            .starts_with(&format!("{leader},")),
+        first_leader.starts_with(&format!("{leader},")),
         "{report:#}"
     );
-    assert!(
-        ["sequencing", "next-block", "restart"]
-            .iter()
-            .all(|name| outcome(name)["outcome"] == "passed")
-    );
+    for name in ["sequencing", "next-block", "restart"] {
+        assert_eq!(find_check(checks, name)["outcome"], "passed");
+    }
+}
+
+fn find_check<'a>(checks: &'a [Value], name: &str) -> &'a Value {
+    checks.iter().find(|check| check["name"] == name).unwrap()
 }
 
 #[test]
-fn a_cluster_restored_from_a_directory_goes_on_under_its_names() {
+fn cluster_restored_from_a_directory_sequences_with_its_original_ids() {
     let dir = tempfile::tempdir().unwrap();
-    leads_and_sequences(&restored(dir.path(), false, &[]), "a");
+    let state = back_up_and_restore(dir.path(), &[], &[]);
+    assert_gate_passes(&state, "a");
 }
 
 #[test]
-fn a_cluster_restored_from_an_archive_goes_on_under_other_names() {
+fn cluster_restored_from_an_archive_sequences_with_new_ids_and_addresses() {
     let dir = tempfile::tempdir().unwrap();
-    let names = [
+    let renames = [
         "--rename-server",
         "a=x",
         "--rename-address",
         "a.example:50050=x.test:50051",
-    ];
-    // c keeps its address, which is said: it could be forgotten.
-    let others = [
+        "--rename-address",
         "b.example:50050=y.test:50052",
+        // An unchanged address is listed too, to show that it was not left out by mistake.
+        "--rename-address",
         "c.example:50050=c.example:50050",
     ];
-    let names = [
-        &names[..],
-        &others.map(|name| ["--rename-address", name]).concat(),
-    ]
-    .concat();
-    leads_and_sequences(&restored(dir.path(), true, &names), "x");
+    let state = back_up_and_restore(dir.path(), &["--archive"], &renames);
+    assert_gate_passes(&state, "x");
 }

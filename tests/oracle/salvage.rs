@@ -1,5 +1,7 @@
-//! `salvage` on logs that real bbolt wrote by raft's own calls: entries appended, conflicting ones
-//! replaced, old ones removed after a snapshot. Real raft starts on what it makes of them.
+//! Tests `salvage` on corrupted logs that real bbolt wrote, and starts real Raft on the results.
+//!
+//! The logs result from the calls that Raft makes: appending entries, replacing conflicting
+//! entries, and deleting old entries after a snapshot.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,171 +15,214 @@ use crate::common::salvage::{
 };
 use crate::common::state::snapshot;
 use crate::common::{SplitMix, ask, hex, number};
-use crate::differential::validators::Judge;
+use crate::differential::validators::GoValidator;
 
-/// A log's calls, and what it had after them.
-struct Calls {
-    txs: Vec<Value>,
-    leader: Leader,
+/// The last entry that a snapshot covers.
+#[derive(Clone, Copy)]
+struct SnapshotPosition {
+    index: u64,
     term: u64,
-    last: Entries,
-    before: Entries,
-    ever: BTreeMap<(u64, u64), Vec<u8>>,
-    /// Index and term.
-    snapshot: Option<(u64, u64)>,
 }
 
-impl Calls {
-    fn random(random: &mut SplitMix) -> Calls {
-        let leader = Leader::new(random);
-        let (last, before, ever) = (Entries::new(), Entries::new(), BTreeMap::new());
-        let mut calls = Calls {
-            txs: Vec::new(),
-            leader,
+/// A sequence of transactions on a log store, and the entries that result from it.
+struct LogScript {
+    /// The transactions, as input for the oracle's `puts` subcommand.
+    transactions: Vec<Value>,
+    leader: Leader,
+    term: u64,
+    entries: Entries,
+    /// The entries before the last transaction.
+    previous_entries: Entries,
+    /// Every entry that was ever written, by index and term.
+    all_entries: BTreeMap<(u64, u64), Vec<u8>>,
+    snapshot: Option<SnapshotPosition>,
+}
+
+impl LogScript {
+    /// Returns a script of 4 to 33 random transactions.
+    fn random(random: &mut SplitMix) -> LogScript {
+        let mut script = LogScript {
+            transactions: Vec::new(),
+            leader: Leader::new(random),
             term: 1,
-            last,
-            before,
-            ever,
+            entries: Entries::new(),
+            previous_entries: Entries::new(),
+            all_entries: BTreeMap::new(),
             snapshot: None,
         };
         for _ in 0..4 + random.below(30) {
             match random.below(10) {
-                0 if calls.last.len() > 3 => {
-                    let last = *calls.last.keys().next_back().unwrap();
-                    calls.remove(last - random.below(3), last);
-                    calls.term += 1;
-                }
-                1 if calls.last.len() > 8 => {
-                    let (first, last) = (
-                        *calls.last.keys().next().unwrap(),
-                        *calls.last.keys().next_back().unwrap(),
-                    );
-                    let index = last - random.below(3);
-                    calls.snapshot = Some((index, calls.last[&index].0));
-                    calls.remove(first, first + random.below(index - first));
-                }
-                _ => calls.append(random),
+                0 if script.entries.len() > 3 => script.delete_conflicting_entries(random),
+                1 if script.entries.len() > 8 => script.take_snapshot(random),
+                _ => script.append_entries(random),
             }
         }
-        calls
+        script
     }
 
-    fn append(&mut self, random: &mut SplitMix) {
-        self.before = self.last.clone();
-        let covered = self.snapshot.map_or(0, |snapshot| snapshot.0);
-        let next = self.last.keys().next_back().map_or(covered, |last| *last) + 1;
+    /// Returns the index of the last entry in the log or, if the log is empty, in the snapshot.
+    fn last_index(&self) -> u64 {
+        self.entries
+            .keys()
+            .next_back()
+            .copied()
+            .unwrap_or(self.snapshot_index())
+    }
+
+    /// Returns the index of the snapshot, or 0 if there is none.
+    fn snapshot_index(&self) -> u64 {
+        self.snapshot.map_or(0, |snapshot| snapshot.index)
+    }
+
+    /// Deletes the last one to three entries and starts a new term, as after a change of leader.
+    fn delete_conflicting_entries(&mut self, random: &mut SplitMix) {
+        let last = self.last_index();
+        self.delete_range(last - random.below(3), last);
+        self.term += 1;
+    }
+
+    /// Takes a snapshot near the end of the log, and deletes some of the entries that it covers.
+    fn take_snapshot(&mut self, random: &mut SplitMix) {
+        let first = *self.entries.keys().next().unwrap();
+        let index = self.last_index() - random.below(3);
+        let (term, _) = self.entries[&index];
+        self.snapshot = Some(SnapshotPosition { index, term });
+        self.delete_range(first, first + random.below(index - first));
+    }
+
+    /// Appends one to three entries in one transaction.
+    fn append_entries(&mut self, random: &mut SplitMix) {
+        self.previous_entries = self.entries.clone();
+        let next = self.last_index() + 1;
         let mut puts = Vec::new();
         for index in next..=next + random.below(3) {
             let value = self.leader.value(index, self.term, random);
             puts.push(json!({"key": hex(&index.to_be_bytes()), "value": hex(&value)}));
-            self.last.insert(index, (self.term, value.clone()));
-            self.ever.insert((index, self.term), value);
+            self.entries.insert(index, (self.term, value.clone()));
+            self.all_entries.insert((index, self.term), value);
         }
-        self.txs.push(json!({"bucket": "logs", "puts": puts}));
+        self.transactions
+            .push(json!({"bucket": "logs", "puts": puts}));
     }
 
-    fn remove(&mut self, first: u64, last: u64) {
-        self.before = self.last.clone();
-        self.last.retain(|index, _| !(first..=last).contains(index));
+    /// Deletes the entries `first..=last` in one transaction.
+    fn delete_range(&mut self, first: u64, last: u64) {
+        self.previous_entries = self.entries.clone();
+        self.entries
+            .retain(|index, _| !(first..=last).contains(index));
         let keys = [first, last].map(|index| hex(&index.to_be_bytes()));
-        self.txs.push(json!({"bucket": "logs", "delete": keys}));
+        self.transactions
+            .push(json!({"bucket": "logs", "delete": keys}));
     }
 
-    /// Lets bbolt make the file, and the one before the last transaction.
-    fn play(self, dir: &Path, page_size: usize) -> (LogHistory, Option<(u64, u64)>) {
-        let file = |name: &str| dir.join(name).to_str().unwrap().to_owned();
-        let line = |name, txs: &[Value]| {
-            json!({"file": file(name), "page_size": page_size, "txs": txs}).to_string()
-        };
-        let lines = [
-            line("before.db", &self.txs[..self.txs.len() - 1]),
-            line("after.db", &self.txs),
+    /// Makes bbolt execute the script in `dir`, once without and once with the last transaction.
+    fn execute(self, dir: &Path, page_size: usize) -> LogHistory {
+        let before = dir.join("before.db");
+        let after = dir.join("after.db");
+        let (_, all_but_last) = self.transactions.split_last().unwrap();
+        let requests = [
+            json!({"file": before, "page_size": page_size, "txs": all_but_last}).to_string(),
+            json!({"file": after, "page_size": page_size, "txs": self.transactions}).to_string(),
         ];
-        assert_eq!(ask(&["puts"], "1.7.3", &lines).len(), 2);
-        let images = ["before.db", "after.db"].map(|name| fs::read(file(name)).unwrap());
-        let Calls {
-            last,
-            before,
-            ever,
-            snapshot,
-            ..
-        } = self;
-        (
-            LogHistory {
-                images,
-                last,
-                before,
-                ever,
-            },
-            snapshot,
-        )
+        assert_eq!(ask(&["puts"], "1.7.3", &requests).len(), 2);
+
+        LogHistory {
+            images: [before, after].map(|path| fs::read(path).unwrap()),
+            last: self.entries,
+            before: self.previous_entries,
+            ever: self.all_entries,
+        }
     }
 }
 
-/// `SALVAGE_COUNT` says how many stores.
-#[test]
-fn logs_of_real_bbolt_are_salvaged_and_real_raft_starts_on_them() {
-    let kinds = KINDS.len() as u64;
-    let (first, count) = (
-        number("SALVAGE_SEED", 0),
-        number("SALVAGE_COUNT", 10 * kinds).div_ceil(kinds),
-    );
-    let dir = tempfile::tempdir().unwrap();
-    let (mut failures, mut started, mut judges) = (Vec::new(), 0, Judge::new());
-    for seed in first..first + count {
-        let mut random = SplitMix(seed);
-        let page_size = [4096, 4096, 16384, 65536][random.index(4)];
-        let (log, covered) = Calls::random(&mut random).play(dir.path(), page_size);
-        let (other, _) = Calls::random(&mut random).play(dir.path(), page_size);
-        let stable = StableHistory::new(
-            &mut random,
-            page_size,
-            log.ever.keys().map(|(_, term)| *term).max().unwrap(),
-        );
-        let _ = fs::remove_dir_all(dir.path().join("state"));
-        if let Some((index, term)) = covered {
-            snapshot(&dir.path().join("state/a"), index, term);
+/// The results of all cases so far.
+#[derive(Default)]
+struct SalvageResults {
+    failures: Vec<String>,
+    /// The number of salvaged directories on which Raft was started.
+    raft_start_count: u64,
+}
+
+/// Creates the random log for `seed`, and salvages it after each kind of corruption.
+fn salvage_each_corruption(
+    seed: u64,
+    dir: &Path,
+    go: &mut GoValidator,
+    results: &mut SalvageResults,
+) {
+    // Create the server's state, and an unrelated log whose pages some corruptions mix in.
+    let mut random = SplitMix(seed);
+    let page_size = [4096, 4096, 16384, 65536][random.index(4)];
+    let script = LogScript::random(&mut random);
+    let snapshot_position = script.snapshot;
+    let snapshot_index = script.snapshot_index();
+    let log = script.execute(dir, page_size);
+    let other = LogScript::random(&mut random).execute(dir, page_size);
+    let max_term = log.ever.keys().map(|(_, term)| *term).max().unwrap();
+    let stable = StableHistory::new(&mut random, page_size, max_term);
+    let _ = fs::remove_dir_all(dir.join("state"));
+    if let Some(position) = snapshot_position {
+        snapshot(&dir.join("state/a"), position.index, position.term);
+    }
+
+    for kind in KINDS {
+        let case = Case {
+            kind,
+            log: &log,
+            other: &other,
+            stable: &stable,
+            covered: snapshot_index,
+        };
+        let corrupted = damage(kind, &log.images, &other.images[1], page_size, &mut random);
+        let (salvaged, entries) = run(dir, &corrupted, &stable.images[1]);
+
+        let mut result = judge(&case, &corrupted, &salvaged, &entries);
+        // SALVAGE-010 warns that Raft cannot start on the result.
+        let is_startable = !salvaged
+            .doubts
+            .iter()
+            .any(|doubt| doubt.id == "SALVAGE-010");
+        if result.is_ok() && is_startable {
+            result = go
+                .validate(&dir.join("out/a"))
+                .map_err(|failure| format!("raft fails: {failure}"));
+            results.raft_start_count += 1;
         }
-        for kind in KINDS {
-            let covered = covered.map_or(0, |snapshot| snapshot.0);
-            let case = Case {
-                kind,
-                log: &log,
-                other: &other,
-                stable: &stable,
-                covered,
-            };
-            let damaged = damage(kind, &log.images, &other.images[1], page_size, &mut random);
-            let (salvaged, found) = run(dir.path(), &damaged, &stable.images[1]);
-            let mut wrong = judge(&case, &damaged, &salvaged, &found).err();
-            if wrong.is_none()
-                && !salvaged
-                    .doubts
-                    .iter()
-                    .any(|doubt| doubt.id == "SALVAGE-010")
-            {
-                wrong = judges
-                    .fails(&dir.path().join("out/a"))
-                    .map(|(step, error)| format!("raft fails: {step}: {error}"));
-                started += 1;
-            }
-            if let Some(what) = wrong {
-                let (from, to) = (log.last.keys().next(), log.last.keys().next_back());
-                let what = format!(
-                    "{what}; of {from:?} to {to:?}, snapshot {covered}:\n{}",
-                    told(&salvaged)
-                );
-                failures.push(format!("seed {seed}, {kind}, pages of {page_size}: {what}"));
-            }
+
+        if let Err(problem) = result {
+            let first = log.last.keys().next();
+            let last = log.last.keys().next_back();
+            results.failures.push(format!("seed {seed}, {kind}, page size {page_size}: {problem}; entries {first:?} to {last:?}, snapshot {snapshot_index}:\n{}", told(&salvaged)));
         }
     }
-    println!("real raft started on {started} of {}", count * kinds);
+}
+
+/// The environment variables `SALVAGE_COUNT` and `SALVAGE_SEED` set the number of cases and the
+/// first seed.
+#[test]
+fn raft_starts_on_salvaged_logs_written_by_bbolt() {
+    let kind_count = KINDS.len() as u64;
+    let first_seed = number("SALVAGE_SEED", 0);
+    let seed_count = number("SALVAGE_COUNT", 10 * kind_count).div_ceil(kind_count);
+    let case_count = seed_count * kind_count;
+
+    let dir = tempfile::tempdir().unwrap();
+    let mut go = GoValidator::start();
+    let mut results = SalvageResults::default();
+    for seed in first_seed..first_seed + seed_count {
+        salvage_each_corruption(seed, dir.path(), &mut go, &mut results);
+    }
+
+    let SalvageResults {
+        failures,
+        raft_start_count,
+    } = results;
+    println!("real raft started on {raft_start_count} of {case_count}");
     assert!(
         failures.is_empty(),
-        "{} of {}: {}",
+        "{} of {case_count}: {}",
         failures.len(),
-        count * kinds,
         failures.join("\n")
     );
-    assert!(started > count * kinds / 2, "{started}");
+    assert!(raft_start_count > case_count / 2, "{raft_start_count}");
 }

@@ -1,4 +1,5 @@
-//! A directory that two machines share: two mounts of one directory, by a program of ours that has the locks of NFS.
+//! Tests two hosts that write to one shared directory. Each host is simulated by a FUSE mount of
+//! that directory (oracle/nfs), which has the locking behaviour of NFS.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -15,163 +16,174 @@ use serde_json::Value;
 use crate::common::number;
 use crate::common::state::{cluster, run};
 
-static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| {
-    let oracle = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle");
-    let built = Command::new(oracle.join("build.sh"))
+/// The path of the FUSE server, which is built on first use.
+static FUSE_SERVER: LazyLock<PathBuf> = LazyLock::new(|| {
+    let oracle_dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle");
+    let output = Command::new(oracle_dir.join("build.sh"))
         .arg("nfs")
         .output()
         .unwrap();
     assert!(
-        built.status.success(),
+        output.status.success(),
         "{}",
-        String::from_utf8_lossy(&built.stderr)
+        String::from_utf8_lossy(&output.stderr)
     );
-    oracle.join("bin/nfs")
+    oracle_dir.join("bin/nfs")
 });
 
-/// One machine's view of a directory, until it is dropped.
-struct Mount {
+/// One host's mount of the shared directory. It is unmounted on drop.
+struct HostMount {
     path: PathBuf,
-    program: Child,
+    server: Child,
 }
 
-impl Mount {
-    fn new(directory: &Path, path: PathBuf) -> Mount {
+impl HostMount {
+    /// Mounts `shared_dir` at the new directory `path`.
+    fn new(shared_dir: &Path, path: PathBuf) -> HostMount {
         fs::create_dir(&path).unwrap();
-        let mut program = Command::new(&*PROGRAM)
-            .arg(directory)
+        let mut server = Command::new(&*FUSE_SERVER)
+            .arg(shared_dir)
             .arg(&path)
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let mut said = [0; 7];
-        let is_there = program
+
+        // The server prints a message when the mount is ready.
+        let mut message = [0; 7];
+        let is_mounted = server
             .stdout
             .as_mut()
             .unwrap()
-            .read_exact(&mut said)
+            .read_exact(&mut message)
             .is_ok();
         assert!(
-            is_there,
-            "a FUSE file system can't be mounted: this needs /dev/fuse, and root or fusermount3"
+            is_mounted,
+            "cannot mount a FUSE file system: this needs /dev/fuse, and root or fusermount3"
         );
-        Mount { path, program }
+        HostMount { path, server }
+    }
+
+    /// Locks the mounted directory. Returns `None` if this host sees an existing lock.
+    fn try_lock(&self) -> Option<File> {
+        let directory = File::open(&self.path).unwrap();
+        flock(&directory, FlockOperation::NonBlockingLockExclusive).ok()?;
+        Some(directory)
     }
 }
 
-impl Drop for Mount {
+impl Drop for HostMount {
     fn drop(&mut self) {
-        kill_process(Pid::from_child(&self.program), Signal::TERM).unwrap();
-        self.program.wait().unwrap();
+        kill_process(Pid::from_child(&self.server), Signal::TERM).unwrap();
+        self.server.wait().unwrap();
     }
 }
 
-/// Runs the command; what it printed as JSON.
-fn json(arguments: &[&str]) -> Value {
-    let (status, stdout, stderr) = run(&[arguments, &["--format", "json"]].concat());
-    assert_eq!(status, 0, "{arguments:?}: {stdout}{stderr}");
+/// Runs the program with `--format json`, asserts that it succeeds, and returns its output.
+fn run_json(args: &[&str]) -> Value {
+    let (code, stdout, stderr) = run(&[args, &["--format", "json"]].concat());
+    assert_eq!(code, 0, "{args:?}: {stdout}{stderr}");
     serde_json::from_str(&stdout).unwrap()
 }
 
-/// Calls `each` on both machines and returns when both have ended.
-fn at_the_same_time(machines: &[Mount; 2], each: impl Fn(usize, &Path) + Sync) {
+/// Calls `action` concurrently with the position and the mount point of each host, and waits for
+/// both calls.
+fn on_both_hosts(hosts: &[HostMount; 2], action: impl Fn(usize, &Path) + Sync) {
+    let action = &action;
     thread::scope(|scope| {
-        for (number, machine) in machines.iter().enumerate() {
-            let each = &each;
-            scope.spawn(move || each(number, &machine.path));
+        for (position, host) in hosts.iter().enumerate() {
+            scope.spawn(move || action(position, &host.path));
         }
     });
 }
 
-/// The directory that is shared, in which nothing else is, and two machines that share it.
-fn shared(dir: &Path) -> (PathBuf, [Mount; 2]) {
-    let directory = dir.join("shared");
-    fs::create_dir(&directory).unwrap();
-    let machines = ["one", "two"].map(|name| Mount::new(&directory, dir.join(name)));
-    (directory, machines)
+/// Creates an empty directory below `dir`, and returns it with two mounts of it.
+fn mount_shared_directory(dir: &Path) -> (PathBuf, [HostMount; 2]) {
+    let shared_dir = dir.join("shared");
+    fs::create_dir(&shared_dir).unwrap();
+    let hosts = ["one", "two"].map(|name| HostMount::new(&shared_dir, dir.join(name)));
+    (shared_dir, hosts)
 }
 
-/// What the test rests on: who relied on such a lock would find it free.
+/// Checks the premise of the other tests: a lock on the directory does not exclude the other host.
 #[test]
-fn a_lock_on_a_shared_directory_is_known_to_one_machine() {
+fn directory_lock_is_visible_only_on_one_host() {
     let dir = tempfile::tempdir().unwrap();
-    let (_, machines) = shared(dir.path());
-    let lock = |machine: &Mount| {
-        let directory = File::open(&machine.path).unwrap();
-        flock(&directory, FlockOperation::NonBlockingLockExclusive)
-            .is_ok()
-            .then_some(directory)
-    };
-    let first = lock(&machines[0]);
-    assert!(first.is_some() && lock(&machines[0]).is_none() && lock(&machines[1]).is_some());
+    let (_, hosts) = mount_shared_directory(dir.path());
+
+    let lock = hosts[0].try_lock();
+    assert!(lock.is_some());
+    assert!(hosts[0].try_lock().is_none());
+    assert!(hosts[1].try_lock().is_some());
 }
 
-/// `SHARED_BACKUPS=200` makes as many on each machine.
+/// The environment variable `SHARED_BACKUPS` sets the number of backups per host.
 #[test]
-fn two_machines_back_up_into_one_directory_at_the_same_time() {
+fn two_hosts_back_up_into_one_directory_concurrently() {
     let count = number("SHARED_BACKUPS", 25);
     let dir = tempfile::tempdir().unwrap();
     let state = cluster(dir.path());
-    let (directory, machines) = shared(dir.path());
-    at_the_same_time(&machines, |_, machine| {
-        let backups = machine.join("all/backups");
-        for number in 0..count {
-            let form: &[&str] = if number % 2 == 0 { &[] } else { &["--archive"] };
-            let place = [
+    let (shared_dir, hosts) = mount_shared_directory(dir.path());
+
+    on_both_hosts(&hosts, |_, mount_point| {
+        let backups = mount_point.join("all/backups");
+        for round in 0..count {
+            let mut args = vec![
+                "backup",
                 "--state-dir",
                 state.to_str().unwrap(),
                 "--backup-dir",
                 backups.to_str().unwrap(),
             ];
-            json(&[&["backup"], &place[..], form].concat());
+            if round % 2 == 1 {
+                args.push("--archive");
+            }
+            run_json(&args);
         }
     });
-    let backups = directory.join("all/backups");
+
+    let backups = shared_dir.join("all/backups");
     let names: BTreeSet<_> = fs::read_dir(&backups)
         .unwrap()
         .map(|entry| entry.unwrap().file_name())
         .collect();
     assert_eq!(names.len() as u64, 2 * count, "{names:?}");
     for name in names {
-        json(&["backups", "verify", backups.join(name).to_str().unwrap()]);
+        run_json(&["backups", "verify", backups.join(name).to_str().unwrap()]);
     }
 }
 
 #[test]
-fn two_machines_generate_into_one_directory_at_the_same_time() {
+fn two_hosts_generate_into_one_directory_concurrently() {
     let dir = tempfile::tempdir().unwrap();
-    let (directory, machines) = shared(dir.path());
-    let (ids, nodes) = (["a", "b"], "a.example:50050,b.example:50050");
+    let (shared_dir, hosts) = mount_shared_directory(dir.path());
+    let ids = ["a", "b"];
     for round in 0..10 {
-        at_the_same_time(&machines, |number, machine| {
-            let output = machine.join(format!("state{round}"));
-            let place = [
-                "--output-dir",
-                output.to_str().unwrap(),
-                "--only",
-                ids[number],
-            ];
-            let flags = [
+        let state_name = format!("state{round}");
+        on_both_hosts(&hosts, |position, mount_point| {
+            let output_dir = mount_point.join(&state_name);
+            run_json(&[
                 "generate",
                 "--server-ids",
                 "a,b",
                 "--nodes",
-                nodes,
+                "a.example:50050,b.example:50050",
                 "--initial-leader",
                 "a",
-            ];
-            json(&[&flags[..], &place].concat());
+                "--output-dir",
+                output_dir.to_str().unwrap(),
+                "--only",
+                ids[position],
+            ]);
         });
-        let state = directory.join(format!("state{round}"));
-        json(&["verify", "--state-dir", state.to_str().unwrap()]);
-        let left = fs::read_dir(&state)
-            .unwrap()
-            .map(|entry| entry.unwrap().file_name());
-        assert_eq!(
-            left.filter(|name| name.to_string_lossy().starts_with('.'))
-                .count(),
-            0,
-            "nothing is left over"
-        );
+
+        let state = shared_dir.join(&state_name);
+        run_json(&["verify", "--state-dir", state.to_str().unwrap()]);
+        for entry in fs::read_dir(&state).unwrap() {
+            let name = entry.unwrap().file_name();
+            assert!(
+                !name.to_string_lossy().starts_with('.'),
+                "{name:?} was left behind"
+            );
+        }
     }
 }

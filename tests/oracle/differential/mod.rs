@@ -1,12 +1,16 @@
-//! Valid directories are changed in many ways; then Go and `verify` judge them. Nothing that makes
-//! Go fail may pass.
+//! Differential test of `verify` against Go. Valid server directories are mutated in many ways, and
+//! `verify` must report an error for every directory that makes Go fail.
 //!
-//! Go is the oracle's `judge`: raft-boltdb's reads, a start of raft, a few writes, and bbolt
-//! 1.4.3's check, each on a copy, in a child process. DIFFERENTIAL_COUNT and DIFFERENTIAL_SEED in
-//! the environment run more, or others; DIFFERENTIAL_ONLY=N makes one, judges it and leaves it;
-//! docs/development/differential-testing.md has the table of a long run and says what it means.
+//! The Go side is the oracle's `judge` subcommand. It reads the stores with raft-boltdb, starts
+//! Raft, writes a few entries and runs the check of bbolt 1.4.3, each on a copy and in a child
+//! process.
+//!
+//! The environment variables `DIFFERENTIAL_COUNT` and `DIFFERENTIAL_SEED` set the number of cases
+//! and the seed. `DIFFERENTIAL_ONLY=N` runs only case N and keeps its directory.
+//! docs/development/differential-testing.md explains the results of a long run.
 
 mod directory;
+mod fixtures;
 mod mutations;
 mod results;
 pub(crate) mod validators;
@@ -14,90 +18,117 @@ pub(crate) mod validators;
 use std::fs;
 use std::path::Path;
 
-use self::directory::{Directory, directories, with_sent_snapshot};
+use self::directory::ServerDirectory;
 use self::mutations::MUTATIONS;
-use self::results::Table;
-use self::validators::{Judge, errors};
+use self::results::ResultTable;
+use self::validators::{GoValidator, verify_error_ids};
 use crate::common::{SplitMix, number};
 
-/// Directory `number` as it is changed, and what that is.
-fn changed(directories: &[Directory], number: u64, seed: u64) -> (&'static str, Directory) {
-    let mut random = SplitMix(seed.wrapping_mul(0x1_0000_0001).wrapping_add(number * 7919));
-    let (class, mutate) = MUTATIONS[usize::try_from(number).unwrap() % MUTATIONS.len()];
-    let mut directory = directories[random.index(directories.len())].clone();
+const WORKER_COUNT: usize = 2;
+
+/// Returns the name of the mutation for case number `case`, and a copy of a random fixture with
+/// that mutation applied.
+fn mutate_fixture(
+    fixtures: &[ServerDirectory],
+    case: u64,
+    seed: u64,
+) -> (&'static str, ServerDirectory) {
+    let mut random = SplitMix(seed.wrapping_mul(0x1_0000_0001).wrapping_add(case * 7919));
+    let (mutation, mutate) = MUTATIONS[usize::try_from(case).unwrap() % MUTATIONS.len()];
+    let mut directory = fixtures[random.index(fixtures.len())].clone();
     mutate(&mut directory, &mut random);
-    (class, directory)
+    (mutation, directory)
 }
 
-/// Every `step`th mutation from `first` on.
-fn run(directories: &[Directory], first: u64, step: u64, count: u64, seed: u64) -> Table {
+/// Runs both validators on each of `cases`.
+fn run_cases(
+    fixtures: &[ServerDirectory],
+    cases: impl Iterator<Item = u64>,
+    seed: u64,
+) -> ResultTable {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a");
-    let mut judge = Judge::new();
-    let mut table = Table::default();
-    for number in (first..count).step_by(usize::try_from(step).unwrap()) {
-        let (class, directory) = changed(directories, number, seed);
+    let mut go = GoValidator::start();
+    let mut results = ResultTable::default();
+    for case in cases {
+        let (mutation, directory) = mutate_fixture(fixtures, case, seed);
         directory.write(&path);
-        let what = format!("{number} ({class}, {})", directory.name);
-        table.add(class, &what, &errors(&path), judge.fails(&path));
+        let label = format!("{case} ({mutation}, {})", directory.name);
+        results.record(
+            mutation,
+            &label,
+            &verify_error_ids(&path),
+            go.validate(&path),
+        );
         fs::remove_dir_all(&path).unwrap();
     }
-    table
+    results
+}
+
+/// Runs the cases `0..count` on several threads, and merges their results.
+fn run_cases_in_parallel(fixtures: &[ServerDirectory], count: u64, seed: u64) -> ResultTable {
+    std::thread::scope(|scope| {
+        let mut workers = Vec::new();
+        for first_case in 0..WORKER_COUNT as u64 {
+            let cases = (first_case..count).step_by(WORKER_COUNT);
+            workers.push(scope.spawn(move || run_cases(fixtures, cases, seed)));
+        }
+        let mut results = ResultTable::default();
+        for worker in workers {
+            results.merge(worker.join().unwrap());
+        }
+        results
+    })
 }
 
 #[test]
-fn nothing_that_makes_go_fail_passes() {
-    let (count, seed) = (
-        number("DIFFERENTIAL_COUNT", 500),
-        number("DIFFERENTIAL_SEED", 1),
-    );
-    let directories = directories();
+fn verify_rejects_every_directory_that_makes_go_fail() {
+    let count = number("DIFFERENTIAL_COUNT", 500);
+    let seed = number("DIFFERENTIAL_SEED", 1);
+    let fixtures = fixtures::mutation_inputs();
+
+    // Both validators accept the unchanged fixtures.
     let dir = tempfile::tempdir().unwrap();
-    let mut judge = Judge::new();
-    for directory in directories.iter().chain(&[with_sent_snapshot()]) {
-        // A directory of the server's own name, beside nothing else.
-        let path = dir.path().join(directory.name).join("a");
-        directory.write(&path);
+    let mut go = GoValidator::start();
+    for fixture in fixtures
+        .iter()
+        .chain(&[fixtures::with_installed_snapshot()])
+    {
+        // The directory must be named after the server, and must have no siblings.
+        let path = dir.path().join(fixture.name).join("a");
+        fixture.write(&path);
         assert_eq!(
-            (errors(&path), judge.fails(&path)),
-            (vec![], None),
-            "{} is sound",
-            directory.name
+            (verify_error_ids(&path), go.validate(&path)),
+            (vec![], Ok(())),
+            "the fixture {:?} must be valid",
+            fixture.name
         );
     }
-    if let Ok(only) = std::env::var("DIFFERENTIAL_ONLY") {
-        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("differential-{only}/a"));
-        let (class, directory) = changed(&directories, only.parse().unwrap(), seed);
+
+    // For debugging, write a single case and show both results.
+    if let Ok(case) = std::env::var("DIFFERENTIAL_ONLY") {
+        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("differential-{case}/a"));
+        let (mutation, directory) = mutate_fixture(&fixtures, case.parse().unwrap(), seed);
         directory.write(&path);
         panic!(
-            "{} ({class}, {}): {:?}, {:?}",
+            "{} ({mutation}, {}): {:?}, {:?}",
             path.display(),
             directory.name,
-            errors(&path),
-            judge.fails(&path)
+            verify_error_ids(&path),
+            go.validate(&path)
         );
     }
-    let threads = 2;
-    let table = std::thread::scope(|scope| {
-        let directories = &directories;
-        let workers: Vec<_> = (0..threads)
-            .map(|first| scope.spawn(move || run(directories, first, threads, count, seed)))
-            .collect();
-        let mut table = Table::default();
-        workers
-            .into_iter()
-            .for_each(|worker| table.merge(worker.join().unwrap()));
-        table
-    });
-    println!("{}", table.text());
+
+    let results = run_cases_in_parallel(&fixtures, count, seed);
+    println!("{}", results.to_markdown());
     assert!(
-        table.only_go.is_empty(),
-        "verify passes what Go doesn't:\n{}",
-        table.only_go.join("\n")
+        results.missed_by_verify.is_empty(),
+        "verify accepts directories that make Go fail:\n{}",
+        results.missed_by_verify.join("\n")
     );
-    let fails: u64 = table.rows.values().map(|row| row.both_fail).sum();
+    let failure_count = results.total().both_fail;
     assert!(
-        fails > count / 4,
-        "Go fails on {fails} of {count}: the changes do little"
+        failure_count > count / 4,
+        "Go fails on only {failure_count} of {count} cases, so the mutations are too weak"
     );
 }

@@ -1,5 +1,5 @@
-//! Recovery of clusters of unmodified op-conductor: the named leader leads first and sequences on
-//! the planned head.
+//! Tests the recovery of clusters of unmodified op-conductor. The planned leader must win the first
+//! election and start sequencing on the planned unsafe head.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use op_conductor_init::gate::testing::{ChainHead, ConductorImage, Conductors, Site};
 use op_conductor_init::gate::{Image, Target, docker_answers};
-use op_conductor_init::payload::{Envelope, Head};
+use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::{Configuration, Server, Suffrage};
 use op_conductor_init::recover::{
     AppliedState, HeadChoice, Input, MemberChanges, Members, PlanFile, PlanOptions, applied_state,
@@ -18,36 +18,44 @@ use tempfile::TempDir;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use super::apply;
+use super::{BLOCK_100, apply_plan, block_hash};
 use crate::common::nothing_left;
-use crate::conductor_sequencing::until;
+use crate::conductor_sequencing::wait_for_stored_state;
 
-/// Clusters at a time.
-static SLOTS: Semaphore = Semaphore::const_new(2);
-const PATIENCE: Duration = Duration::from_secs(60);
-const POLL: Duration = Duration::from_millis(100);
-const BLOCK_100: &[u8] = include_bytes!("../../vectors/payload/v3.ssz");
-const V4: &[u8] = include_bytes!("../../vectors/payload/v4.ssz");
+/// Limits the number of recovered clusters that run at the same time.
+static RECOVERY_SLOTS: Semaphore = Semaphore::const_new(2);
+const TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const ISTHMUS_BLOCK: &[u8] = include_bytes!("../../vectors/payload/v4.ssz");
 
-/// op-conductors on a network of their own.
-pub(crate) struct Booted {
+/// A cluster of op-conductor containers on its own Docker network.
+pub(crate) struct BootedCluster {
     conductors: Conductors,
-    name: String,
+    network_name: String,
 }
 
-impl Booted {
-    /// Starts `ids` on their directories in `state`, each with an execution client at `head`.
-    pub(crate) async fn start(release: &str, state: &Path, ids: &[String], head: &[u8]) -> Booted {
+#[deprecated(since = "TEMP", note = "renamed to `BootedCluster`")]
+pub(crate) type Booted = BootedCluster;
+
+impl BootedCluster {
+    /// Starts the servers `ids` on their directories in `state_dir`, each with a stub execution
+    /// client at the block `head`.
+    pub(crate) async fn start(
+        release: &str,
+        state_dir: &Path,
+        ids: &[String],
+        head: &[u8],
+    ) -> BootedCluster {
         docker_answers()
             .await
             .unwrap_or_else(|reason| panic!("{reason}"));
         let site = Site::create().await.unwrap();
-        let name = site.name().to_owned();
+        let network_name = site.name().to_owned();
         let target: Target = format!("op-conductor:{release}").parse().unwrap();
-        let release = ConductorImage::of(Image::of(&target, &|_| ()).await.unwrap(), &site)
-            .await
-            .unwrap();
+        let image = Image::of(&target, &|_| ()).await.unwrap();
+        let image = ConductorImage::of(image, &site).await.unwrap();
         let stub = Image::stub(&|_| ()).await.unwrap();
+
         let mut conductors = Conductors::new(site);
         for id in ids {
             conductors
@@ -55,66 +63,78 @@ impl Booted {
                 .await
                 .unwrap();
             conductors
-                .start(&release, id, &state.join(id), &[])
+                .start(&image, id, &state_dir.join(id), &[])
                 .await
                 .unwrap();
         }
-        Booted { conductors, name }
+        BootedCluster {
+            conductors,
+            network_name,
+        }
     }
 
-    /// `leader` leads first, nobody else asked for votes before, and it sequences on `head`.
-    pub(crate) async fn sequences(&self, what: &str, leader: &str, head: &[u8]) {
-        let started = match self.conductors.wait_for_sequencing(PATIENCE).await {
-            Ok(started) => started,
-            Err(error) => panic!("{what}: {error}\n{}", self.conductors.logs().await),
+    /// Asserts that `leader` wins the first election unopposed, and starts sequencing on the block
+    /// `head`. `label` identifies the case in failure messages.
+    pub(crate) async fn assert_leader_sequences(&self, label: &str, leader: &str, head: &[u8]) {
+        let starts = match self.conductors.wait_for_sequencing(TIMEOUT).await {
+            Ok(starts) => starts,
+            Err(error) => panic!("{label}: {error}\n{}", self.conductors.logs().await),
         };
+
         let campaigns = self.conductors.campaigns().await.unwrap();
-        let before = campaigns
+        let first_win = campaigns
             .iter()
             .position(|campaign| campaign.leads)
             .unwrap();
         assert!(
-            campaigns[..=before]
+            campaigns[..=first_win]
                 .iter()
                 .all(|campaign| campaign.node == leader),
-            "{what}: {campaigns:?}"
+            "{label}: {campaigns:?}"
         );
-        let started: Vec<_> = started
+
+        let starts: Vec<_> = starts
             .into_iter()
-            .map(|started| (started.node, started.hash))
+            .map(|start| (start.node, start.hash))
             .collect();
-        assert_eq!(started, [(leader.to_owned(), hash(head))], "{what}");
+        assert_eq!(starts, [(leader.to_owned(), block_hash(head))], "{label}");
     }
 
-    /// Commits a block after `block`, and returns it.
-    pub(crate) async fn commit_child(&self, leader: &str, block: &[u8]) -> Vec<u8> {
-        let child = Envelope::decode(block).unwrap().child().unwrap();
+    #[deprecated(since = "TEMP", note = "renamed to `assert_leader_sequences`")]
+    pub(crate) async fn sequences(&self, label: &str, leader: &str, head: &[u8]) {
+        self.assert_leader_sequences(label, leader, head).await;
+    }
+
+    /// Commits the child of `parent` through `leader`, and returns it.
+    pub(crate) async fn commit_child(&self, leader: &str, parent: &[u8]) -> Vec<u8> {
+        let child = Envelope::decode(parent).unwrap().child().unwrap();
         let params = serde_json::json!([child.to_json().unwrap()]);
-        if let Err(error) = self
+        let result = self
             .conductors
             .call(leader, "conductor_commitUnsafePayload", &params)
-            .await
-        {
+            .await;
+        if let Err(error) = result {
             panic!("{error}\n{}", self.conductors.logs().await);
         }
         child.encode()
     }
 
-    /// Waits until `block` is the last one in the logs of `ids`.
-    async fn reached(&self, ids: &[String], block: &[u8]) {
-        let has_it = |node: &Node| {
-            node.head
-                .as_ref()
-                .is_some_and(|head| head.head.hash.to_string() == hash(block))
-        };
+    /// Waits until the servers `ids` have all stored `block` as their unsafe head.
+    async fn wait_for_replication(&self, ids: &[String], block: &[u8]) {
+        let hash = block_hash(block);
         for id in ids {
-            until(&self.conductors, id, has_it).await;
+            wait_for_stored_state(&self.conductors, id, |node| {
+                node.head
+                    .as_ref()
+                    .is_some_and(|stored| stored.head.hash.to_string() == hash)
+            })
+            .await;
         }
     }
 
-    /// Stops all and starts them again, with execution clients at `block`: somebody leads, and
-    /// sequences on it.
-    async fn restart_all(&mut self, what: &str, ids: &[String], block: &[u8]) -> String {
+    /// Restarts all servers with their execution clients at `block`. Asserts that a leader starts
+    /// sequencing on that block, and returns its id.
+    async fn restart_all(&mut self, label: &str, ids: &[String], block: &[u8]) -> String {
         self.conductors.stop_all().await.unwrap();
         let stub = Image::stub(&|_| ()).await.unwrap();
         for id in ids {
@@ -124,103 +144,113 @@ impl Booted {
                 .unwrap();
         }
         self.conductors.start_all().await.unwrap();
-        let leader = async {
+
+        let polling = timeout(TIMEOUT, async {
             loop {
                 if let Some(leader) = self.conductors.sequencing_leader().await.unwrap() {
                     return leader;
                 }
-                sleep(POLL).await;
+                sleep(POLL_INTERVAL).await;
             }
-        };
-        let Ok(leader) = timeout(PATIENCE, leader).await else {
+        });
+        let Ok(leader) = polling.await else {
             panic!(
-                "{what}: nobody sequences after a restart of all\n{}",
+                "{label}: no active sequencer after the restart\n{}",
                 self.conductors.logs().await
             )
         };
-        let started = self.conductors.sequencing().await.unwrap().pop().unwrap();
+
+        let last_start = self.conductors.sequencing().await.unwrap().pop().unwrap();
         assert_eq!(
-            (started.node, started.hash),
-            (leader.clone(), hash(block)),
-            "{what}: after a restart of all"
+            (last_start.node, last_start.hash),
+            (leader.clone(), block_hash(block)),
+            "{label}: after the restart"
         );
         leader
     }
 
-    /// Stops all, and copies what they left to `to`.
-    pub(crate) async fn end(self, ids: &[String], to: &Path) {
+    /// Stops all servers, copies the state of `ids` into `output_dir`, and removes the containers.
+    pub(crate) async fn shut_down(self, ids: &[String], output_dir: &Path) {
         self.conductors.stop_all().await.unwrap();
         for id in ids {
-            let directory = to.join(id);
-            std::fs::create_dir_all(&directory).unwrap();
-            self.conductors.copy_out(id, &directory).await.unwrap();
+            let server_dir = output_dir.join(id);
+            std::fs::create_dir_all(&server_dir).unwrap();
+            self.conductors.copy_out(id, &server_dir).await.unwrap();
         }
         self.conductors.end().await.unwrap();
-        nothing_left(&self.name);
+        nothing_left(&self.network_name);
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `shut_down`")]
+    pub(crate) async fn end(self, ids: &[String], output_dir: &Path) {
+        self.shut_down(ids, output_dir).await;
     }
 }
 
-fn hash(block: &[u8]) -> String {
-    Head::peek(block).unwrap().hash.to_string()
+/// The state that the servers s1, s2 and s3 left after they committed a few blocks.
+struct UsedState {
+    dir: TempDir,
+    last_block: Vec<u8>,
 }
 
-fn ids(names: &[&str]) -> Vec<String> {
-    names.iter().map(|name| (*name).to_owned()).collect()
-}
+impl UsedState {
+    /// Generates a cluster with the unsafe head `head`, and runs it on `release` for five blocks.
+    async fn create(release: &str, head: &[u8]) -> UsedState {
+        let dir = tempfile::tempdir().unwrap();
+        let state_dir = dir.path().join("generated");
+        let head_path = dir.path().join("head.ssz");
+        std::fs::write(&head_path, head).unwrap();
+        let addresses = ["s1", "s2", "s3"].map(Conductors::address).join(",");
+        let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+            .args(["generate", "--nodes", &addresses])
+            .args(["--server-ids", "s1,s2,s3", "--initial-leader", "s2"])
+            .arg("--unsafe-head")
+            .arg(&head_path)
+            .arg("--output-dir")
+            .arg(&state_dir)
+            .env_clear()
+            .output()
+            .unwrap();
+        assert!(output.status.success());
 
-fn member(id: &str) -> (String, String) {
-    (id.to_owned(), Conductors::address(id))
-}
-
-/// What s1, s2 and s3 left after some blocks on `release`: their directories, and the last block.
-async fn left(release: &str, head: &[u8]) -> (TempDir, Vec<u8>) {
-    let dir = tempfile::tempdir().unwrap();
-    let (state, file) = (dir.path().join("generated"), dir.path().join("head.ssz"));
-    std::fs::write(&file, head).unwrap();
-    let nodes = ["s1", "s2", "s3"].map(Conductors::address).join(",");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-    command.args([
-        "generate",
-        "--nodes",
-        &nodes,
-        "--server-ids",
-        "s1,s2,s3",
-        "--initial-leader",
-        "s2",
-    ]);
-    command
-        .arg("--unsafe-head")
-        .arg(&file)
-        .arg("--output-dir")
-        .arg(&state)
-        .env_clear();
-    assert!(command.output().unwrap().status.success());
-    let servers = ids(&["s1", "s2", "s3"]);
-    let booted = Booted::start(release, &state, &servers, head).await;
-    booted.sequences("generated", "s2", head).await;
-    let mut block = head.to_vec();
-    for _ in 0..5 {
-        block = booted.commit_child("s2", &block).await;
+        let ids = ["s1", "s2", "s3"].map(str::to_owned);
+        let cluster = BootedCluster::start(release, &state_dir, &ids, head).await;
+        cluster
+            .assert_leader_sequences("generated", "s2", head)
+            .await;
+        let mut last_block = head.to_vec();
+        for _ in 0..5 {
+            last_block = cluster.commit_child("s2", &last_block).await;
+        }
+        cluster.wait_for_replication(&ids, &last_block).await;
+        cluster.shut_down(&ids, &dir.path().join("left")).await;
+        UsedState { dir, last_block }
     }
-    booted.reached(&servers, &block).await;
-    booted.end(&servers, &dir.path().join("left")).await;
-    (dir, block)
+
+    fn server_dirs(&self, ids: &[&str]) -> Vec<PathBuf> {
+        ids.iter()
+            .map(|id| self.dir.path().join("left").join(id))
+            .collect()
+    }
 }
 
-/// A recovery: from which directories, to whom, with which head.
-struct Case<'a> {
-    what: &'a str,
+/// The inputs of one recovery, and the release that runs on the result.
+#[derive(Clone)]
+struct Recovery<'a> {
+    /// Identifies the case in failure messages.
+    label: &'a str,
     release: &'a str,
-    from: Vec<PathBuf>,
+    source_dirs: Vec<PathBuf>,
     members: Members,
     leader: &'a str,
     head: HeadChoice,
 }
 
-impl Case<'_> {
+impl Recovery<'_> {
+    /// Creates the plan, and asserts that no safety check refuses it.
     fn plan(&self) -> PlanFile {
         let inputs = self
-            .from
+            .source_dirs
             .iter()
             .map(|path| Input::read(&StateDir::resolve(path).unwrap()).unwrap())
             .collect();
@@ -232,172 +262,183 @@ impl Case<'_> {
         assert_eq!(
             planned.refused_by, [""; 0],
             "{}: {:?}",
-            self.what, planned.findings
+            self.label, planned.findings
         );
         planned.file
     }
 
-    /// Plans, applies and boots; the cluster goes on by a block, and again after a restart of all.
-    async fn holds(&self) -> TempDir {
-        let _slot = SLOTS.acquire().await.unwrap();
-        let file = self.plan();
+    /// Plans, applies and boots the recovery, and asserts that the cluster commits a block before
+    /// and after a full restart. Returns a directory that has the final state in `after/`.
+    async fn run(&self) -> TempDir {
+        let _slot = RECOVERY_SLOTS.acquire().await.unwrap();
+        let plan = self.plan();
+        let ids = plan.ids();
         let dir = tempfile::tempdir().unwrap();
-        let (state, after) = (dir.path().join("recovered"), dir.path().join("after"));
-        apply(&file, &state);
-        let head = file.head.bytes().unwrap();
-        let mut booted = Booted::start(self.release, &state, &file.ids(), &head).await;
-        booted.sequences(self.what, self.leader, &head).await;
-        let block = booted.commit_child(self.leader, &head).await;
-        booted.reached(&file.ids(), &block).await;
-        let leader = booted.restart_all(self.what, &file.ids(), &block).await;
-        let block = booted.commit_child(&leader, &block).await;
-        booted.reached(&file.ids(), &block).await;
-        booted.end(&file.ids(), &after).await;
-        for id in file.ids() {
-            let node = Node::read(
-                StateDir::resolve(&after.join(&id)).unwrap(),
-                Depth::Pages,
-                &mut |_| {},
-            )
-            .unwrap();
+        let recovered_dir = dir.path().join("recovered");
+        let final_dir = dir.path().join("after");
+        apply_plan(&plan, &recovered_dir);
+
+        // The planned leader sequences on the planned head.
+        let head = plan.head.bytes().unwrap();
+        let mut cluster = BootedCluster::start(self.release, &recovered_dir, &ids, &head).await;
+        cluster
+            .assert_leader_sequences(self.label, self.leader, &head)
+            .await;
+        let block = cluster.commit_child(self.leader, &head).await;
+        cluster.wait_for_replication(&ids, &block).await;
+
+        // The cluster survives a restart of all servers.
+        let leader = cluster.restart_all(self.label, &ids, &block).await;
+        let block = cluster.commit_child(&leader, &block).await;
+        cluster.wait_for_replication(&ids, &block).await;
+        cluster.shut_down(&ids, &final_dir).await;
+
+        // Every server's state descends from the plan, and ends with the last block.
+        for id in ids {
+            let server_dir = StateDir::resolve(&final_dir.join(&id)).unwrap();
+            let node = Node::read(server_dir, Depth::Pages, &mut |_| {}).unwrap();
             assert_eq!(
-                applied_state(&file, &node).unwrap(),
+                applied_state(&plan, &node).unwrap(),
                 AppliedState::GoneOn,
                 "{}: {id}",
-                self.what
+                self.label
             );
             assert_eq!(
                 node.head.unwrap().head.hash.to_string(),
-                hash(&block),
+                block_hash(&block),
                 "{}: {id}",
-                self.what
+                self.label
             );
         }
         dir
     }
 }
 
-fn as_they_are() -> Members {
+fn unchanged_members() -> Members {
     Members::Changed(MemberChanges::default())
 }
 
-fn given(bytes: &[u8]) -> HeadChoice {
+/// Returns a member list that consists of the voters `ids`.
+fn new_members(ids: &[&str]) -> Members {
+    let servers = ids.iter().map(|id| Server {
+        suffrage: Suffrage::Voter,
+        id: (*id).to_owned(),
+        address: Conductors::address(id),
+    });
+    Members::List(Configuration::from_iter(servers))
+}
+
+fn explicit_head(block: &[u8]) -> HeadChoice {
     HeadChoice::Given {
-        bytes: bytes.to_vec(),
+        bytes: block.to_vec(),
         source: "a test".to_owned(),
     }
+}
+
+/// Recovers the cluster of `base` to the single server s3, and then recovers that server to a new
+/// cluster of three.
+async fn shrink_and_grow(base: &Recovery<'_>) {
+    let mut removal = MemberChanges::default();
+    removal.remove = vec!["s1".to_owned(), "s2".to_owned()];
+    let shrink = Recovery {
+        label: "three to one",
+        leader: "s3",
+        members: Members::Changed(removal),
+        ..base.clone()
+    };
+    let shrunk = shrink.run().await;
+
+    let mut addition = MemberChanges::default();
+    addition.add = ["s4", "s5"]
+        .map(|id| (id.to_owned(), Conductors::address(id)))
+        .to_vec();
+    let grow = Recovery {
+        label: "one to three",
+        source_dirs: vec![shrunk.path().join("after/s3")],
+        leader: "s5",
+        members: Members::Changed(addition),
+        ..base.clone()
+    };
+    grow.run().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn v1_19_0_sequences_after_each_kind_of_recovery() {
     let release = "v1.19.0";
-    let (dir, last) = left(release, BLOCK_100).await;
-    let (dir, last) = (dir.path(), last.as_slice());
-    let from = |ids: &[&str]| {
-        ids.iter()
-            .map(|id| dir.join("left").join(id))
-            .collect::<Vec<_>>()
-    };
-    let two = || from(&["s1", "s3"]);
-    let stored = || HeadChoice::Base(None);
-    let same = Case {
-        what: "same members",
+    let used = UsedState::create(release, BLOCK_100).await;
+    let base = Recovery {
+        label: "same members",
         release,
-        from: two(),
-        members: as_they_are(),
+        source_dirs: used.server_dirs(&["s1", "s3"]),
+        members: unchanged_members(),
         leader: "s3",
-        head: stored(),
+        head: HeadChoice::Base(None),
     };
-    assert_eq!(same.plan().head.hash, hash(last), "nothing is lost");
-    let lower = Case {
-        what: "lower head",
-        head: given(BLOCK_100),
-        ..case(&same, "s1", as_they_are())
+    assert_eq!(
+        base.plan().head.hash,
+        block_hash(&used.last_block),
+        "no block may be lost"
+    );
+
+    let next_block = Envelope::decode(&used.last_block)
+        .unwrap()
+        .child()
+        .unwrap()
+        .encode();
+    let lower_head = Recovery {
+        label: "lower head",
+        leader: "s1",
+        head: explicit_head(BLOCK_100),
+        ..base.clone()
     };
-    let higher = Envelope::decode(last).unwrap().child().unwrap().encode();
-    let higher = Case {
-        what: "higher head",
-        head: given(&higher),
-        ..case(&same, "s2", as_they_are())
+    let higher_head = Recovery {
+        label: "higher head",
+        leader: "s2",
+        head: explicit_head(&next_block),
+        ..base.clone()
     };
-    let renamed = ["n1", "n2", "n3"].map(member).map(|(id, address)| Server {
-        suffrage: Suffrage::Voter,
-        id,
-        address,
-    });
-    let renamed = Members::List(Configuration::from_iter(renamed.to_vec()));
-    let renamed = Case {
-        what: "new ids and addresses",
-        ..case(&same, "n2", renamed)
-    };
-    let mut remove = MemberChanges::default();
-    remove.remove = ids(&["s1", "s2"]);
-    let to_one = Case {
-        what: "three to one",
-        ..case(&same, "s3", Members::Changed(remove))
-    };
-    let one = async {
-        let left = to_one.holds().await;
-        let mut add = MemberChanges::default();
-        add.add = vec![member("s4"), member("s5")];
-        let from = vec![left.path().join("after/s3")];
-        let to_three = Case {
-            what: "one to three",
-            from,
-            ..case(&same, "s5", Members::Changed(add))
-        };
-        to_three.holds().await;
+    let renamed = Recovery {
+        label: "new ids and addresses",
+        leader: "n2",
+        members: new_members(&["n1", "n2", "n3"]),
+        ..base.clone()
     };
     tokio::join!(
-        same.holds(),
-        lower.holds(),
-        higher.holds(),
-        renamed.holds(),
-        one
+        base.run(),
+        lower_head.run(),
+        higher_head.run(),
+        renamed.run(),
+        shrink_and_grow(&base)
     );
 }
 
-/// The same cluster and head, for another leader and other members.
-fn case<'a>(like: &Case<'a>, leader: &'a str, members: Members) -> Case<'a> {
-    Case {
-        what: like.what,
-        release: like.release,
-        from: like.from.clone(),
-        members,
-        leader,
-        head: like.head.clone(),
-    }
-}
-
-async fn same_members(release: &str, head: &[u8]) {
-    let (dir, last) = left(release, head).await;
-    let from = ["s1", "s2"]
-        .map(|id| dir.path().join("left").join(id))
-        .to_vec();
-    let case = Case {
-        what: release,
+/// Asserts that `release` sequences on the last block after a recovery from two of three servers.
+async fn assert_recovers_with_same_members(release: &str, head: &[u8]) {
+    let used = UsedState::create(release, head).await;
+    let recovery = Recovery {
+        label: release,
         release,
-        from,
-        members: as_they_are(),
+        source_dirs: used.server_dirs(&["s1", "s2"]),
+        members: unchanged_members(),
         leader: "s1",
         head: HeadChoice::Base(None),
     };
-    assert_eq!(case.plan().head.hash, hash(&last));
-    case.holds().await;
+    assert_eq!(recovery.plan().head.hash, block_hash(&used.last_block));
+    recovery.run().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn v1_9_3_sequences_after_a_recovery() {
-    same_members("v1.9.3", BLOCK_100).await;
+    assert_recovers_with_same_members("v1.9.3", BLOCK_100).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn v1_13_7_sequences_after_a_recovery_on_an_isthmus_block() {
-    same_members("v1.13.7", V4).await;
+    assert_recovers_with_same_members("v1.13.7", ISTHMUS_BLOCK).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds a release that no other test needs: just recover-newest"]
 async fn v1_19_6_sequences_after_a_recovery() {
-    same_members("v1.19.6", V4).await;
+    assert_recovers_with_same_members("v1.19.6", ISTHMUS_BLOCK).await;
 }

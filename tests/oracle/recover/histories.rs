@@ -1,4 +1,9 @@
-//! Random histories, and every subset of what they leave.
+//! Tests recovery after random histories of real Raft clusters.
+//!
+//! In a history, servers are killed and restarted, leaders are isolated with unreplicated entries,
+//! snapshots are taken, and members are added and removed. At the end all servers are killed, and a
+//! recovery is planned from every subset of their directories. The test knows which blocks were
+//! acknowledged, so it can tell whether a plan loses one.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -7,18 +12,18 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use op_conductor_init::payload::{Envelope, Head};
+use op_conductor_init::payload::Envelope;
 use op_conductor_init::recover::{Error, PlanFile};
+use rustix::process::Signal;
 use tempfile::TempDir;
 
-use super::loopback_node::{ACKNOWLEDGED, Node, PATIENCE, wait_for};
-use super::plan;
-use super::recovered_cluster::Recovered;
+use super::loopback_node::{COMMIT_TIMEOUT, LoopbackNode, WAIT_TIMEOUT, eventually, wait_for};
+use super::recovered_cluster::{RecoveredCluster, StaleMember};
+use super::{BLOCK_100, block_hash, plan_recovery};
 use crate::common::{SplitMix, number};
 
-const BLOCK_100: &[u8] = include_bytes!("../../vectors/payload/v3.ssz");
-/// A history runs on the first, and its recovery on the second.
-const VERSIONS: [(&str, &str); 6] = [
+/// Pairs of Raft versions. The history runs on the first, and the recovered cluster on the second.
+const VERSION_PAIRS: [(&str, &str); 6] = [
     ("1.7.3", "1.7.3"),
     ("1.8.0", "1.8.0"),
     ("1.7.3", "1.8.0"),
@@ -26,369 +31,435 @@ const VERSIONS: [(&str, &str); 6] = [
     ("1.6.1", "1.6.1"),
     ("1.8.0", "1.7.3"),
 ];
-/// Two histories at a time: more only wait for each other on two cores.
-const AT_A_TIME: usize = 2;
 
-/// A cluster to which things happen.
-pub(super) struct History {
-    random: SplitMix,
-    version: &'static str,
-    dir: TempDir,
-    nodes: Vec<Node>,
-    /// Each block that was made: its hash, and the hash of the one that was acknowledged last
-    /// before.
-    after: HashMap<String, String>,
-    /// The block that was made last.
-    made: Vec<u8>,
-    /// The last block that a leader acknowledged.
-    acknowledged: Vec<u8>,
-}
+/// On two cores, more concurrent histories would only slow each other down.
+const WORKER_COUNT: usize = 2;
 
-/// What the subsets of one history, or of several, came to.
+const MAX_SERVERS: usize = 6;
+
+/// The number of directory subsets with each result.
 #[derive(Debug, Default, Clone, Copy)]
-struct Counts {
+struct SubsetCounts {
+    /// The plan guarantees that no committed entry is lost.
     covered: u64,
+    /// The plan gives no guarantee, but keeps the last acknowledged block.
     kept: u64,
+    /// The plan gives no guarantee, and loses the last acknowledged block.
     lost: u64,
+    /// No plan could be created.
     unplanned: u64,
 }
 
-fn hash(block: &[u8]) -> String {
-    Head::peek(block).unwrap().hash.to_string()
+impl SubsetCounts {
+    fn add(&mut self, other: SubsetCounts) {
+        self.covered += other.covered;
+        self.kept += other.kept;
+        self.lost += other.lost;
+        self.unplanned += other.unplanned;
+    }
+}
+
+/// A Raft cluster that is subjected to random events, and the record of its blocks.
+pub(super) struct History {
+    random: SplitMix,
+    raft_version: &'static str,
+    dir: TempDir,
+    nodes: Vec<LoopbackNode>,
+    /// Maps the hash of each block to the hash of the last block that was acknowledged before its
+    /// creation.
+    acknowledged_before: HashMap<String, String>,
+    last_created_block: Vec<u8>,
+    last_acknowledged_block: Vec<u8>,
+}
+
+/// Generates the state of `nodes` in `work_dir/state`, with s1 as the initial leader.
+fn generate_state(nodes: &[LoopbackNode], work_dir: &Path) {
+    let head_path = work_dir.join("head.ssz");
+    std::fs::write(&head_path, BLOCK_100).unwrap();
+    let addresses: Vec<&str> = nodes
+        .iter()
+        .map(|node| node.raft_address.as_str())
+        .collect();
+    let ids: Vec<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
+    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .arg("generate")
+        .args(["--nodes", &addresses.join(",")])
+        .args(["--server-ids", &ids.join(",")])
+        .args(["--initial-leader", "s1", "--unsafe-head"])
+        .arg(head_path)
+        .arg("--output-dir")
+        .arg(work_dir.join("state"))
+        .env_clear()
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "generate: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 impl History {
-    pub(super) fn new(seed: u64, version: &'static str) -> History {
+    /// Generates and starts a cluster of three to five servers.
+    pub(super) fn start(seed: u64, raft_version: &'static str) -> History {
         let mut random = SplitMix(seed);
         let dir = tempfile::tempdir().unwrap();
-        let size = 3 + random.index(3);
-        let mut nodes: Vec<Node> = (1..=size)
-            .map(|number| Node::new(&format!("s{number}"), dir.path()))
+        let server_count = 3 + random.index(3);
+        let nodes: Vec<LoopbackNode> = (1..=server_count)
+            .map(|number| LoopbackNode::new(&format!("s{number}"), dir.path()))
             .collect();
-        let head = dir.path().join("head.ssz");
-        std::fs::write(&head, BLOCK_100).unwrap();
-        let list = |of: fn(&Node) -> &str| nodes.iter().map(of).collect::<Vec<_>>().join(",");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-        command.args([
-            "generate",
-            "--nodes",
-            &list(|node| &node.address),
-            "--server-ids",
-            &list(|node| &node.id),
-        ]);
-        command
-            .args(["--initial-leader", "s1", "--unsafe-head"])
-            .arg(head);
-        command
-            .arg("--output-dir")
-            .arg(dir.path().join("state"))
-            .env_clear();
-        let output = command.output().unwrap();
-        assert!(
-            output.status.success(),
-            "generate: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        nodes
-            .iter_mut()
-            .for_each(|node| node.start(version, &dir.path().join("state")));
-        let (made, acknowledged) = (BLOCK_100.to_vec(), BLOCK_100.to_vec());
-        History {
+        generate_state(&nodes, dir.path());
+
+        let mut history = History {
             random,
-            version,
+            raft_version,
             dir,
             nodes,
-            after: HashMap::new(),
-            made,
-            acknowledged,
-        }
+            acknowledged_before: HashMap::new(),
+            last_created_block: BLOCK_100.to_vec(),
+            last_acknowledged_block: BLOCK_100.to_vec(),
+        };
+        history.start_all();
+        history
     }
 
-    pub(super) fn state(&self) -> PathBuf {
+    /// Returns the temporary directory that holds all files of this history.
+    pub(super) fn work_dir(&self) -> &Path {
+        self.dir.path()
+    }
+
+    fn state_dir(&self) -> PathBuf {
         self.dir.path().join("state")
     }
 
-    fn leader(&self, timeout: Duration) -> Option<usize> {
+    pub(super) fn server_dirs(&self) -> Vec<PathBuf> {
+        self.nodes
+            .iter()
+            .map(|node| self.state_dir().join(&node.id))
+            .collect()
+    }
+
+    pub(super) fn start_all(&mut self) {
+        let state_dir = self.state_dir();
+        for node in &mut self.nodes {
+            node.start(self.raft_version, &state_dir);
+        }
+    }
+
+    pub(super) fn kill_all(&mut self) {
+        for node in &mut self.nodes {
+            node.kill();
+        }
+    }
+
+    /// Returns the position of the leader in `nodes`, or `None` if there is no leader within
+    /// `timeout`.
+    fn wait_for_leader(&self, timeout: Duration) -> Option<usize> {
         wait_for(timeout, || {
             self.nodes
                 .iter()
-                .position(|node| node.runs() && node.leads())
+                .position(|node| node.is_running() && node.is_leader())
         })
     }
 
-    /// A block above all that were made. What isn't acknowledged may be committed all the same, and
-    /// op-conductor ignores a second block of its number.
-    fn block(&mut self) -> Vec<u8> {
-        self.made = Envelope::decode(&self.made)
+    /// Returns the position of a random server that satisfies `is_eligible`.
+    fn pick_node(&mut self, is_eligible: impl Fn(&LoopbackNode) -> bool) -> Option<usize> {
+        let eligible: Vec<usize> = (0..self.nodes.len())
+            .filter(|position| is_eligible(&self.nodes[*position]))
+            .collect();
+        if eligible.is_empty() {
+            return None;
+        }
+        Some(eligible[self.random.index(eligible.len())])
+    }
+
+    /// Returns a block that is higher than all earlier ones, acknowledged or not. An unacknowledged
+    /// block may still be committed, and op-conductor would ignore a second block with the same
+    /// number.
+    fn create_block(&mut self) -> Vec<u8> {
+        let block = Envelope::decode(&self.last_created_block)
             .unwrap()
             .child()
             .unwrap()
             .encode();
-        self.after
-            .insert(hash(&self.made), hash(&self.acknowledged));
-        self.made.clone()
+        self.acknowledged_before.insert(
+            block_hash(&block),
+            block_hash(&self.last_acknowledged_block),
+        );
+        self.last_created_block.clone_from(&block);
+        block
     }
 
-    /// Where everything of it is.
-    pub(super) fn place(&self) -> &Path {
-        self.dir.path()
-    }
-
-    pub(super) fn ids(&self) -> Vec<String> {
-        self.nodes.iter().map(|node| node.id.clone()).collect()
-    }
-
-    /// Commits so many blocks, and takes snapshots.
-    pub(super) fn lives_for(&mut self, blocks: usize) {
-        for _ in 0..blocks {
-            let block = self.block();
-            let apply = || {
-                self.nodes[self.leader(ACKNOWLEDGED)?]
-                    .apply(&block, ACKNOWLEDGED)
-                    .then_some(())
-            };
-            wait_for(PATIENCE, apply).expect("a block is committed");
+    /// Commits `block_count` blocks, and then takes a snapshot on every server.
+    pub(super) fn commit_blocks_and_snapshot(&mut self, block_count: usize) {
+        for _ in 0..block_count {
+            let block = self.create_block();
+            let is_committed = eventually(|| {
+                self.wait_for_leader(COMMIT_TIMEOUT)
+                    .is_some_and(|leader| self.nodes[leader].try_commit(&block, COMMIT_TIMEOUT))
+            });
+            assert!(is_committed, "a block was not committed");
         }
         for node in &self.nodes {
-            assert!(
-                node.call("POST", "/snapshot", "", ACKNOWLEDGED).is_some(),
-                "{}",
-                node.id
-            );
+            assert!(node.try_snapshot(), "{}", node.id);
         }
     }
 
-    pub(super) fn end(&mut self) {
-        self.nodes.iter_mut().for_each(Node::kill);
-    }
-
-    /// Starts all on what they left.
-    pub(super) fn start_again(&mut self) {
-        let (version, state) = (self.version, self.state());
-        self.nodes
-            .iter_mut()
-            .for_each(|node| node.start(version, &state));
-    }
-
-    fn run(&mut self) {
-        self.leader(PATIENCE).expect("the named leader leads");
+    /// Applies 8 to 15 random events to the cluster, and then kills all servers.
+    fn run_random_events(&mut self) {
+        self.wait_for_leader(WAIT_TIMEOUT)
+            .expect("the initial leader is elected");
         for _ in 0..8 + self.random.index(8) {
             match self.random.index(16) {
-                0..=5 => self.apply(),
-                6 | 7 => self.kill(),
-                8 | 9 => self.restart(),
-                10 | 11 => self.cut_off_the_leader(),
-                12 | 13 => self.snapshot(),
-                14 => self.remove(),
-                _ => self.add(),
+                0..=5 => self.submit_blocks(),
+                6 | 7 => self.kill_random_server(),
+                8 | 9 => self.restart_random_server(),
+                10 | 11 => self.isolate_and_kill_leader(),
+                12 | 13 => self.snapshot_random_server(),
+                14 => self.remove_random_member(),
+                _ => self.add_member(),
             }
         }
-        self.end();
+        self.kill_all();
     }
 
-    fn apply(&mut self) {
+    /// Submits one to three blocks to the leader, if there is one.
+    fn submit_blocks(&mut self) {
         for _ in 0..=self.random.index(3) {
-            let block = self.block();
-            let Some(leader) = self.leader(Duration::from_secs(2)) else {
+            let block = self.create_block();
+            let Some(leader) = self.wait_for_leader(Duration::from_secs(2)) else {
                 return;
             };
-            if self.nodes[leader].apply(&block, ACKNOWLEDGED) {
-                self.acknowledged = block;
+            if self.nodes[leader].try_commit(&block, COMMIT_TIMEOUT) {
+                self.last_acknowledged_block = block;
             }
         }
     }
 
-    fn one(&mut self, wanted: impl Fn(&Node) -> bool) -> Option<usize> {
-        let found: Vec<usize> = (0..self.nodes.len())
-            .filter(|at| wanted(&self.nodes[*at]))
-            .collect();
-        (!found.is_empty()).then(|| found[self.random.index(found.len())])
-    }
-
-    fn kill(&mut self) {
-        if let Some(at) = self.one(Node::runs) {
-            self.nodes[at].kill();
+    fn kill_random_server(&mut self) {
+        if let Some(position) = self.pick_node(LoopbackNode::is_running) {
+            self.nodes[position].kill();
         }
     }
 
-    fn restart(&mut self) {
-        if let Some(at) = self.one(|node| !node.runs()) {
-            let (version, state) = (self.version, self.state());
-            self.nodes[at].start(version, &state);
+    fn restart_random_server(&mut self) {
+        if let Some(position) = self.pick_node(|node| !node.is_running()) {
+            let state_dir = self.state_dir();
+            self.nodes[position].start(self.raft_version, &state_dir);
         }
     }
 
-    /// A leader gets a block that nobody else hears of, and dies.
-    fn cut_off_the_leader(&mut self) {
-        let block = self.block();
-        let Some(leader) = self.leader(Duration::from_secs(1)) else {
+    /// Submits a block to the leader while all other servers are suspended, and then kills the
+    /// leader.
+    fn isolate_and_kill_leader(&mut self) {
+        let block = self.create_block();
+        let Some(leader) = self.wait_for_leader(Duration::from_secs(1)) else {
             return;
         };
-        let others: Vec<usize> = (0..self.nodes.len()).filter(|at| *at != leader).collect();
-        others.iter().for_each(|at| self.nodes[*at].freeze(true));
-        let acknowledged = self.nodes[leader].apply(&block, Duration::from_millis(300));
+
+        self.signal_followers(leader, Signal::STOP);
+        let is_acknowledged = self.nodes[leader].try_commit(&block, Duration::from_millis(300));
         self.nodes[leader].kill();
-        others.iter().for_each(|at| self.nodes[*at].freeze(false));
-        // It was its own majority.
-        if acknowledged {
-            self.acknowledged = block;
+        self.signal_followers(leader, Signal::CONT);
+
+        // This happens if the leader was the only voter.
+        if is_acknowledged {
+            self.last_acknowledged_block = block;
         }
     }
 
-    fn snapshot(&mut self) {
-        if let Some(at) = self.one(Node::runs) {
-            self.nodes[at].call("POST", "/snapshot", "", ACKNOWLEDGED);
+    /// Sends `signal` to every running server except the one at position `leader`.
+    fn signal_followers(&self, leader: usize, signal: Signal) {
+        for (position, node) in self.nodes.iter().enumerate() {
+            if position != leader {
+                node.send_signal(signal);
+            }
         }
     }
 
-    fn remove(&mut self) {
-        let Some(leader) = self.leader(Duration::from_secs(1)) else {
-            return;
-        };
-        let Some(at) = self.one(|_| true) else { return };
-        let body = format!(r#"{{"id": "{}"}}"#, self.nodes[at].id);
-        self.nodes[leader].call("POST", "/remove", &body, ACKNOWLEDGED);
+    fn snapshot_random_server(&mut self) {
+        if let Some(position) = self.pick_node(LoopbackNode::is_running) {
+            self.nodes[position].try_snapshot();
+        }
     }
 
-    fn add(&mut self) {
-        let Some(leader) = self
-            .leader(Duration::from_secs(1))
-            .filter(|_| self.nodes.len() < 6)
-        else {
+    fn remove_random_member(&mut self) {
+        let Some(leader) = self.wait_for_leader(Duration::from_secs(1)) else {
             return;
         };
-        let mut node = Node::new(&format!("s{}", self.nodes.len() + 1), self.dir.path());
-        node.start(self.version, &self.state());
-        let body = format!(r#"{{"id": "{}", "address": "{}"}}"#, node.id, node.address);
-        self.nodes[leader].call("POST", "/add", &body, ACKNOWLEDGED);
+        let Some(position) = self.pick_node(|_| true) else {
+            return;
+        };
+        let body = format!(r#"{{"id": "{}"}}"#, self.nodes[position].id);
+        self.nodes[leader].request("POST", "/remove", &body, COMMIT_TIMEOUT);
+    }
+
+    /// Starts a new server on an empty directory, and requests that the leader adds it.
+    fn add_member(&mut self) {
+        let Some(leader) = self.wait_for_leader(Duration::from_secs(1)) else {
+            return;
+        };
+        if self.nodes.len() >= MAX_SERVERS {
+            return;
+        }
+        let mut node = LoopbackNode::new(&format!("s{}", self.nodes.len() + 1), self.dir.path());
+        node.start(self.raft_version, &self.state_dir());
+        let body = format!(
+            r#"{{"id": "{}", "address": "{}"}}"#,
+            node.id, node.raft_address
+        );
+        self.nodes[leader].request("POST", "/add", &body, COMMIT_TIMEOUT);
         self.nodes.push(node);
     }
 
-    /// Whether `head` is the last acknowledged block, or was made after it.
-    fn has_acknowledged(&self, head: &str) -> bool {
-        let wanted = hash(&self.acknowledged);
-        let mut at = head;
-        while at != wanted {
-            match self.after.get(at) {
-                Some(before) => at = before,
+    /// Returns whether the block `head_hash` is the last acknowledged block, or was created after
+    /// that one was acknowledged.
+    fn includes_last_acknowledged_block(&self, head_hash: &str) -> bool {
+        let acknowledged_hash = block_hash(&self.last_acknowledged_block);
+        let mut hash = head_hash;
+        while hash != acknowledged_hash {
+            match self.acknowledged_before.get(hash) {
+                Some(earlier) => hash = earlier,
                 None => return false,
             }
         }
         true
     }
 
-    /// Plans from every subset of the directories; the covered plans are returned.
-    fn subsets(&self, seed: u64) -> (Counts, Vec<PlanFile>) {
-        let state = self.state();
-        // A node that was killed as soon as it was added has none.
-        let directories = self
-            .nodes
-            .iter()
-            .map(|node| state.join(&node.id))
-            .filter(|path| path.is_dir());
-        let directories: Vec<PathBuf> = directories.collect();
-        let (mut counts, mut plans) = (Counts::default(), Vec::new());
-        for subset in 1..1_u32 << directories.len() {
-            let chosen = directories
-                .iter()
-                .enumerate()
-                .filter(|(at, _)| subset & (1 << at) != 0);
-            let chosen: Vec<&Path> = chosen.map(|(_, path)| path.as_path()).collect();
-            let file = match plan(&chosen, None) {
+    /// Plans a recovery from every subset of the server directories, and asserts that each plan
+    /// that guarantees no loss keeps the last acknowledged block. Returns the counts and those
+    /// plans.
+    fn plan_from_all_subsets(&self, seed: u64) -> (SubsetCounts, Vec<PlanFile>) {
+        // A server that was killed right after it was added has no directory.
+        let mut server_dirs = self.server_dirs();
+        server_dirs.retain(|dir| dir.is_dir());
+
+        let mut counts = SubsetCounts::default();
+        let mut covered_plans = Vec::new();
+        for subset in nonempty_subsets(&server_dirs) {
+            let plan = match plan_recovery(&subset, None) {
                 Ok(planned) => planned.file,
-                // A base that was removed doesn't lead; a node that was just added may have
-                // nothing.
-                Err(Error::NoLeader { .. }) => match self.with_another_leader(&chosen) {
-                    Some(file) => file,
+                // The source server cannot be the leader if it was removed from the cluster.
+                Err(Error::NoLeader { .. }) => match self.plan_with_any_leader(&subset) {
+                    Some(plan) => plan,
                     None => continue,
                 },
+                // For example, a server that was just added may have an empty log.
                 Err(_) => {
                     counts.unplanned += 1;
                     continue;
                 }
             };
-            let has_it = self.has_acknowledged(&file.head.hash);
-            match (file.coverage.covered, has_it) {
-                (true, true) => {
-                    counts.covered += 1;
-                    plans.push(file);
-                }
-                (true, false) => panic!("seed {seed}: lost, though {}", file.coverage.sentence),
-                (false, true) => counts.kept += 1,
-                (false, false) => counts.lost += 1,
+
+            let keeps_last_block = self.includes_last_acknowledged_block(&plan.head.hash);
+            if plan.coverage.covered {
+                assert!(
+                    keeps_last_block,
+                    "seed {seed}: a block is lost, although {}",
+                    plan.coverage.sentence
+                );
+                counts.covered += 1;
+                covered_plans.push(plan);
+            } else if keeps_last_block {
+                counts.kept += 1;
+            } else {
+                counts.lost += 1;
             }
         }
-        (counts, plans)
+        (counts, covered_plans)
     }
 
-    fn with_another_leader(&self, chosen: &[&Path]) -> Option<PlanFile> {
+    /// Returns a plan with the first server that is accepted as the leader.
+    fn plan_with_any_leader(&self, server_dirs: &[PathBuf]) -> Option<PlanFile> {
         self.nodes
             .iter()
-            .find_map(|node| plan(chosen, Some(&node.id)).ok())
+            .find_map(|node| plan_recovery(server_dirs, Some(&node.id)).ok())
             .map(|planned| planned.file)
     }
 
-    /// Boots a plan: the named leader leads first, the cluster goes on, and a restart of all keeps
-    /// everything.
-    fn boots(&mut self, seed: u64, file: &PlanFile, version: &'static str) {
-        // One member may start from its old directory: it is behind, and gets the snapshot.
-        let forgotten = self.random.index(3) == 0;
-        let forgotten = self
-            .one(|node| forgotten && node.id != file.leader)
-            .map(|at| self.nodes[at].id.clone());
-        let old = forgotten.map(|id| (id, self.state()));
-        let what = format!("seed {seed}, on {version}, {old:?} forgotten");
-        let mut recovered = Recovered::start(what, file, self.dir.path(), version, old);
-        recovered.leads_as_planned();
-        let block = recovered.commits_after(&file.head.bytes().unwrap());
-        recovered.is_what_verify_expects();
-        recovered.restart_all(&block);
-        recovered.commits_after(&block);
-        recovered.is_what_verify_expects();
+    /// One time in three, picks a follower that keeps its old state. It is behind, so the leader
+    /// must send it a snapshot.
+    fn pick_stale_member(&mut self, plan: &PlanFile) -> Option<StaleMember> {
+        if self.random.index(3) != 0 {
+            return None;
+        }
+        let position = self.pick_node(|node| node.id != plan.leader)?;
+        Some(StaleMember {
+            id: self.nodes[position].id.clone(),
+            state_dir: self.state_dir(),
+        })
+    }
+
+    /// Applies and boots `plan`. Asserts that the planned leader wins, and that the cluster commits
+    /// blocks before and after a full restart.
+    fn assert_plan_boots(&mut self, seed: u64, plan: &PlanFile, raft_version: &'static str) {
+        let stale_member = self.pick_stale_member(plan);
+        let label = format!("seed {seed}, raft {raft_version}, stale member {stale_member:?}");
+        let mut cluster =
+            RecoveredCluster::start(label, plan, self.dir.path(), raft_version, stale_member);
+        cluster.assert_planned_leader_wins();
+        let block = cluster.commit_child(&plan.head.bytes().unwrap());
+        cluster.assert_verify_accepts();
+
+        cluster.assert_restart_keeps(&block);
+        cluster.commit_child(&block);
+        cluster.assert_verify_accepts();
     }
 }
 
-/// RECOVER_HISTORIES=N runs N of them, RECOVER_SEED=S those from S on.
+fn nonempty_subsets(paths: &[PathBuf]) -> Vec<Vec<PathBuf>> {
+    let mut subsets = Vec::new();
+    for mask in 1..1_u32 << paths.len() {
+        let positions = (0..paths.len()).filter(|position| mask & (1 << position) != 0);
+        subsets.push(positions.map(|position| paths[position].clone()).collect());
+    }
+    subsets
+}
+
+/// Runs the history for `seed`, checks the plans from all subsets, and boots one of those that
+/// guarantee no loss.
+fn check_history(seed: u64) -> SubsetCounts {
+    let (old_version, new_version) =
+        VERSION_PAIRS[usize::try_from(seed).unwrap() % VERSION_PAIRS.len()];
+    let mut history = History::start(seed, old_version);
+    history.run_random_events();
+
+    let (counts, covered_plans) = history.plan_from_all_subsets(seed);
+    if !covered_plans.is_empty() {
+        let plan = &covered_plans[history.random.index(covered_plans.len())];
+        history.assert_plan_boots(seed, plan, new_version);
+    }
+    println!("seed {seed}, raft {old_version} to {new_version}: {counts:?}");
+    counts
+}
+
+/// The environment variables `RECOVER_HISTORIES` and `RECOVER_SEED` set the number of histories and
+/// the first seed.
 #[test]
-fn what_is_covered_is_never_lost_and_a_plan_elects_its_leader() {
-    let (count, first) = (number("RECOVER_HISTORIES", 12), number("RECOVER_SEED", 1));
-    let next = AtomicU64::new(first);
-    let total = Mutex::new(Counts::default());
+fn covered_plan_loses_no_acknowledged_block_and_elects_its_leader() {
+    let count = number("RECOVER_HISTORIES", 12);
+    let first_seed = number("RECOVER_SEED", 1);
+    let next_seed = AtomicU64::new(first_seed);
+    let total = Mutex::new(SubsetCounts::default());
     std::thread::scope(|scope| {
-        for _ in 0..AT_A_TIME {
+        for _ in 0..WORKER_COUNT {
             scope.spawn(|| {
                 loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= first + count {
+                    let seed = next_seed.fetch_add(1, Ordering::Relaxed);
+                    if seed >= first_seed + count {
                         return;
                     }
-                    let counts = one(seed);
-                    let mut total = total.lock().unwrap();
-                    total.covered += counts.covered;
-                    total.kept += counts.kept;
-                    total.lost += counts.lost;
-                    total.unplanned += counts.unplanned;
+                    let counts = check_history(seed);
+                    total.lock().unwrap().add(counts);
                 }
             });
         }
     });
-    let total = *total.lock().unwrap();
+
+    let total = total.into_inner().unwrap();
     println!("{count} histories: {total:?}");
     assert!(
         total.covered > 0 && total.lost > 0,
-        "the control: what isn't covered can be lost: {total:?}"
+        "the histories must yield both covered plans and plans that lose blocks: {total:?}"
     );
-}
-
-fn one(seed: u64) -> Counts {
-    let (version, after) = VERSIONS[usize::try_from(seed).unwrap() % VERSIONS.len()];
-    let mut history = History::new(seed, version);
-    history.run();
-    let (counts, plans) = history.subsets(seed);
-    if !plans.is_empty() {
-        let at = history.random.index(plans.len());
-        history.boots(seed, &plans[at], after);
-    }
-    println!("seed {seed}, raft {version} to {after}: {counts:?}");
-    counts
 }

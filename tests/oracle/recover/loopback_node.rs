@@ -1,4 +1,4 @@
-//! Nodes of real raft as processes on loopback.
+//! Runs servers of real Raft (`oracle node`) as local processes on the loopback interface.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -14,190 +14,205 @@ use serde_json::Value;
 
 use crate::common::{hex, oracle};
 
-/// How long something that must happen may take on a machine under load.
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
-/// An acknowledgement takes as long as the disk and two messages.
-pub(super) const ACKNOWLEDGED: Duration = Duration::from_secs(5);
-const POLL: Duration = Duration::from_millis(20);
-/// raft's timeouts: short, so that a history takes seconds.
-const TIMEOUTS: [&str; 3] = [
+/// The time that an expected event may take on a host under load.
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for a request that needs a disk write and a round trip to the followers.
+pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for a request that only reads a server's memory.
+const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Raft's timeouts are short, so that a history takes only seconds.
+const TIMEOUT_FLAGS: [&str; 3] = [
     "--heartbeat-timeout=200ms",
     "--election-timeout=200ms",
     "--lease-timeout=150ms",
 ];
-/// Little is kept after a snapshot.
-const SNAPSHOTS: [&str; 3] = [
+/// Snapshots are taken only on request, and remove almost all of the log.
+const SNAPSHOT_FLAGS: [&str; 3] = [
     "--trailing-logs=2",
     "--snapshot-interval=1h",
     "--snapshot-like-op-conductor",
 ];
 
-/// One node. Its process is killed when this is dropped.
-pub(super) struct Node {
-    pub(super) id: String,
-    /// Where the others dial it.
-    pub(super) address: String,
-    control: String,
-    child: Option<Child>,
-    /// What it printed.
-    events: PathBuf,
+/// A server's transition to the candidate or leader state. Values sort by time.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Campaign {
+    time: String,
+    pub(super) server_id: String,
+    pub(super) state: String,
 }
 
-/// An address on loopback that no other node has. The system's own choice could be given twice, or
-/// to a connection.
-fn free_address() -> String {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
+/// One Raft server. Its process is killed on drop.
+pub(super) struct LoopbackNode {
+    pub(super) id: String,
+    pub(super) raft_address: String,
+    /// The address of the oracle's HTTP control API.
+    control_address: String,
+    process: Option<Child>,
+    /// The file that collects the JSON events of all runs of this server.
+    events_path: PathBuf,
+}
+
+/// Returns a loopback address that no other server has. A port that the kernel picks could be
+/// handed out twice, or be taken by an outgoing connection.
+fn allocate_address() -> String {
+    static NEXT_OFFSET: AtomicU16 = AtomicU16::new(0);
+    let process_offset = u16::try_from(std::process::id() % 64).unwrap() * 256;
     loop {
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let first = u16::try_from(std::process::id() % 64).unwrap() * 256;
-        let address = format!("127.0.0.1:{}", 12_000 + (first + number) % 16_384);
+        let offset = NEXT_OFFSET.fetch_add(1, Ordering::Relaxed);
+        let address = format!("127.0.0.1:{}", 12_000 + (process_offset + offset) % 16_384);
         if TcpListener::bind(&address).is_ok() {
             return address;
         }
     }
 }
 
-impl Node {
-    /// A node that doesn't run yet; what it prints goes to a file in `logs`.
-    pub(super) fn new(id: &str, logs: &Path) -> Node {
-        let events = logs.join(format!("{id}.events"));
-        Node {
+impl LoopbackNode {
+    /// Returns a stopped server that will write its events to a file in `events_dir`.
+    pub(super) fn new(id: &str, events_dir: &Path) -> LoopbackNode {
+        LoopbackNode {
             id: id.to_owned(),
-            address: free_address(),
-            control: free_address(),
-            child: None,
-            events,
+            raft_address: allocate_address(),
+            control_address: allocate_address(),
+            process: None,
+            events_path: events_dir.join(format!("{id}.events")),
         }
     }
 
-    /// Starts it on `dir`/`id`.
-    pub(super) fn start(&mut self, version: &str, dir: &Path) {
-        assert!(self.child.is_none(), "{} runs", self.id);
-        let append = || {
-            File::options()
-                .create(true)
-                .append(true)
-                .open(&self.events)
-                .unwrap()
-        };
-        let mut command = Command::new(oracle(version));
-        command.args([
-            "node",
-            "--id",
-            &self.id,
-            "--bind",
-            &self.address,
-            "--http",
-            &self.control,
-        ]);
-        command.arg("--dir").arg(dir).args(TIMEOUTS).args(SNAPSHOTS);
+    /// Starts the server on its subdirectory of `state_dir`.
+    pub(super) fn start(&mut self, raft_version: &str, state_dir: &Path) {
+        assert!(!self.is_running(), "{} is already running", self.id);
+        let mut command = Command::new(oracle(raft_version));
+        let events = File::options()
+            .create(true)
+            .append(true)
+            .open(&self.events_path)
+            .unwrap();
         command
+            .args(["node", "--id", &self.id])
+            .args(["--bind", &self.raft_address])
+            .args(["--http", &self.control_address])
+            .arg("--dir")
+            .arg(state_dir)
+            .args(TIMEOUT_FLAGS)
+            .args(SNAPSHOT_FLAGS)
             .stdin(Stdio::null())
-            .stdout(append())
+            .stdout(events)
             .stderr(Stdio::null());
-        self.child = Some(command.spawn().unwrap());
+        self.process = Some(command.spawn().unwrap());
     }
 
-    pub(super) fn runs(&self) -> bool {
-        self.child.is_some()
+    pub(super) fn is_running(&self) -> bool {
+        self.process.is_some()
     }
 
-    /// Kills it at once.
+    /// Kills the process, if it is running, and waits for it to exit.
     pub(super) fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.kill();
-            let _ = child.wait();
+        if let Some(mut process) = self.process.take() {
+            let _ = process.kill();
+            let _ = process.wait();
         }
     }
 
-    /// Stops its clock, or lets it go on.
-    pub(super) fn freeze(&self, frozen: bool) {
-        if let Some(child) = &self.child {
-            let signal = if frozen { Signal::STOP } else { Signal::CONT };
-            kill_process(Pid::from_child(child), signal).unwrap();
+    /// Sends `signal` to the process, if it is running.
+    pub(super) fn send_signal(&self, signal: Signal) {
+        if let Some(process) = &self.process {
+            kill_process(Pid::from_child(process), signal).unwrap();
         }
     }
 
-    /// The answer of its control; none when it refused, or didn't answer in time.
-    pub(super) fn call(
+    /// Sends a request to the control API. Returns `None` if the request fails or times out.
+    pub(super) fn request(
         &self,
         method: &str,
         path: &str,
         body: &str,
         timeout: Duration,
     ) -> Option<Value> {
-        let mut stream = TcpStream::connect(&self.control).ok()?;
+        let mut stream = TcpStream::connect(&self.control_address).ok()?;
         stream.set_read_timeout(Some(timeout)).ok()?;
-        let head = format!(
+        let request_head = format!(
             "{method} {path} HTTP/1.0\r\nContent-Length: {}\r\n\r\n",
             body.len()
         );
-        stream
-            .write_all(head.as_bytes())
-            .and_then(|()| stream.write_all(body.as_bytes()))
-            .ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        let (head, body) = answer.split_once("\r\n\r\n")?;
-        head.lines()
-            .next()?
-            .contains(" 200 ")
-            .then(|| serde_json::from_str(body).ok())?
+        stream.write_all(request_head.as_bytes()).ok()?;
+        stream.write_all(body.as_bytes()).ok()?;
+
+        let mut response = String::new();
+        stream.read_to_string(&mut response).ok()?;
+        let (response_head, response_body) = response.split_once("\r\n\r\n")?;
+        let status_line = response_head.lines().next()?;
+        if !status_line.contains(" 200 ") {
+            return None;
+        }
+        serde_json::from_str(response_body).ok()
     }
 
-    /// Whether a block was acknowledged.
-    pub(super) fn apply(&self, block: &[u8], timeout: Duration) -> bool {
+    /// Submits `block` to Raft, and returns whether the server acknowledged it.
+    pub(super) fn try_commit(&self, block: &[u8], timeout: Duration) -> bool {
         let body = format!(r#"{{"data": "{}"}}"#, hex(block));
-        self.call("POST", "/apply", &body, timeout).is_some()
+        self.request("POST", "/apply", &body, timeout).is_some()
     }
 
-    pub(super) fn leads(&self) -> bool {
-        let stats = self.call("GET", "/stats", "", Duration::from_millis(500));
+    /// Requests a snapshot, and returns whether the server took one.
+    pub(super) fn try_snapshot(&self) -> bool {
+        self.request("POST", "/snapshot", "", COMMIT_TIMEOUT)
+            .is_some()
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        let stats = self.request("GET", "/stats", "", QUERY_TIMEOUT);
         stats.is_some_and(|stats| stats["state"] == "Leader")
     }
 
-    /// The last command that its state machine has applied.
-    pub(super) fn last(&self) -> Option<String> {
-        let fsm = self.call("GET", "/fsm", "", Duration::from_millis(500))?;
+    /// Returns the last command that the state machine applied, in hexadecimal.
+    pub(super) fn last_applied(&self) -> Option<String> {
+        let fsm = self.request("GET", "/fsm", "", QUERY_TIMEOUT)?;
         fsm["last"].as_str().map(str::to_owned)
     }
 
-    /// The states that it entered as a candidate or a leader: when, and which.
-    pub(super) fn campaigns(&self) -> Vec<(String, String)> {
-        let text = std::fs::read_to_string(&self.events).unwrap_or_default();
-        let lines = text
+    /// Returns the campaigns that Raft has logged for this server.
+    pub(super) fn campaigns(&self) -> Vec<Campaign> {
+        let events = std::fs::read_to_string(&self.events_path).unwrap_or_default();
+        events
             .lines()
-            .filter_map(|line| serde_json::from_str::<Value>(line).ok());
-        let entered = lines.filter(|it| {
-            it["event"] == "state" && it["source"] == "log" && it["state"] != "follower"
-        });
-        entered
-            .map(|it| {
-                (
-                    it["time"].as_str().unwrap().to_owned(),
-                    it["state"].as_str().unwrap().to_owned(),
-                )
+            .filter_map(|line| serde_json::from_str::<Value>(line).ok())
+            .filter(|event| {
+                event["event"] == "state"
+                    && event["source"] == "log"
+                    && event["state"] != "follower"
+            })
+            .map(|event| Campaign {
+                time: event["time"].as_str().unwrap().to_owned(),
+                server_id: self.id.clone(),
+                state: event["state"].as_str().unwrap().to_owned(),
             })
             .collect()
     }
 }
 
-impl Drop for Node {
+impl Drop for LoopbackNode {
     fn drop(&mut self) {
         self.kill();
     }
 }
 
-/// Waits until something is there.
-pub(super) fn wait_for<T>(timeout: Duration, mut found: impl FnMut() -> Option<T>) -> Option<T> {
-    let end = Instant::now() + timeout;
+/// Calls `poll` until it returns a value. Returns `None` after `timeout`.
+pub(super) fn wait_for<T>(timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
+    let deadline = Instant::now() + timeout;
     loop {
-        if let Some(found) = found() {
-            return Some(found);
+        if let Some(value) = poll() {
+            return Some(value);
         }
-        if Instant::now() > end {
+        if Instant::now() > deadline {
             return None;
         }
-        sleep(POLL);
+        sleep(POLL_INTERVAL);
     }
+}
+
+/// Polls `condition`, and returns whether it became true within [`WAIT_TIMEOUT`].
+pub(super) fn eventually(mut condition: impl FnMut() -> bool) -> bool {
+    wait_for(WAIT_TIMEOUT, || condition().then_some(())).is_some()
 }

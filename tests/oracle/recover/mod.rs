@@ -1,10 +1,6 @@
-//! Recovery against real raft: what the plan says can't be lost is never lost, and what `apply`
-//! writes elects the named leader, on every release of raft.
-//!
-//! A history is a cluster of oracle nodes on loopback to which things happen: nodes die and come
-//! back, leaders are cut off with entries that nobody else has, snapshots are taken, members come
-//! and go. In the end all are killed, and every subset of their directories is planned from. Each
-//! block that a leader acknowledged is known.
+//! Tests `recover` against real Raft and op-conductor. If a plan reports that no committed entry
+//! can be lost, none is lost, and the applied state elects the planned leader on every version of
+//! Raft.
 
 pub(crate) mod conductor;
 mod histories;
@@ -12,17 +8,20 @@ mod loopback_node;
 mod recovered_cluster;
 mod verify_expect;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use op_conductor_init::payload::Head;
 use op_conductor_init::recover::{
     self, Applied, ApplyOptions, Destination, HeadChoice, Input, MemberChanges, Members, PlanFile,
     PlanOptions, Planned, WhichHead,
 };
 use op_conductor_init::state::StateDir;
 
-/// The plan from some directories, with the head that is stored in them.
-fn plan(directories: &[&Path], leader: Option<&str>) -> Result<Planned, recover::Error> {
-    let inputs: Vec<Input> = directories
+const BLOCK_100: &[u8] = include_bytes!("../../vectors/payload/v3.ssz");
+
+/// Plans a recovery from `server_dirs` that keeps the members and the highest stored unsafe head.
+fn plan_recovery(server_dirs: &[PathBuf], leader: Option<&str>) -> Result<Planned, recover::Error> {
+    let inputs: Vec<Input> = server_dirs
         .iter()
         .map(|path| Input::read(&StateDir::resolve(path).unwrap()))
         .collect::<Result<_, _>>()?;
@@ -33,6 +32,12 @@ fn plan(directories: &[&Path], leader: Option<&str>) -> Result<Planned, recover:
     recover::plan(inputs, &options)
 }
 
-fn apply(plan: &PlanFile, to: &Path) -> Applied {
-    recover::apply(plan, Destination::New(to), &ApplyOptions::default()).unwrap()
+/// Writes the state of all members of `plan` into the new directory `output_dir`.
+fn apply_plan(plan: &PlanFile, output_dir: &Path) -> Applied {
+    recover::apply(plan, Destination::New(output_dir), &ApplyOptions::default()).unwrap()
+}
+
+/// Returns the hash of an encoded block.
+fn block_hash(block: &[u8]) -> String {
+    Head::peek(block).unwrap().hash.to_string()
 }

@@ -1,188 +1,214 @@
-//! A recovered cluster of real raft: it starts as planned, goes on, and keeps everything when all
-//! are stopped and started.
+//! A fixture that applies a recovery plan, runs real Raft on the result, and checks how the cluster
+//! behaves.
 
-use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use op_conductor_init::payload::Envelope;
 use op_conductor_init::recover::PlanFile;
 
-use super::apply;
-use super::loopback_node::{ACKNOWLEDGED, Node, PATIENCE, wait_for};
+use super::apply_plan;
+use super::loopback_node::{
+    COMMIT_TIMEOUT, Campaign, LoopbackNode, WAIT_TIMEOUT, eventually, wait_for,
+};
 use crate::common::hex;
 
-/// The members of a plan, as they run.
-pub(super) struct Recovered<'a> {
-    /// Says in a failure what was tried.
-    what: String,
-    file: &'a PlanFile,
-    plan: PathBuf,
-    version: &'static str,
-    /// Each with the directory that holds its own.
-    members: Vec<(Node, PathBuf)>,
-    /// Id of the member that started from its old directory.
-    forgotten: Option<String>,
+/// A member to which the plan was not applied, so that it starts on its old state.
+#[derive(Debug)]
+pub(super) struct StaleMember {
+    pub(super) id: String,
+    /// The parent of the member's old directory.
+    pub(super) state_dir: PathBuf,
 }
 
-impl<'a> Recovered<'a> {
-    /// Applies a plan in `place`, and starts its members; that of `old` on the directory that it
-    /// had.
+struct Member {
+    node: LoopbackNode,
+    /// The parent of the member's directory.
+    state_dir: PathBuf,
+}
+
+/// The running members of a recovery plan.
+pub(super) struct RecoveredCluster<'a> {
+    /// Identifies the case in failure messages.
+    label: String,
+    plan: &'a PlanFile,
+    plan_path: PathBuf,
+    raft_version: &'static str,
+    members: Vec<Member>,
+    stale_member_id: Option<String>,
+}
+
+impl<'a> RecoveredCluster<'a> {
+    /// Applies `plan` below `work_dir`, and starts all of its members.
     pub(super) fn start(
-        what: String,
-        file: &'a PlanFile,
-        place: &Path,
-        version: &'static str,
-        old: Option<(String, PathBuf)>,
-    ) -> Recovered<'a> {
-        let (state, events, plan) = (
-            place.join("recovered"),
-            place.join("events"),
-            place.join("plan.json"),
-        );
-        apply(file, &state);
-        std::fs::create_dir(&events).unwrap();
-        std::fs::write(&plan, file.encode()).unwrap();
-        let member = |server: &std::sync::Arc<op_conductor_init::raft::Server>| {
-            let mut node = Node::new(&server.id, &events);
-            node.address.clone_from(&server.address);
-            let old = old.as_ref().filter(|(id, _)| *id == server.id);
-            (
-                node,
-                old.map_or_else(|| state.clone(), |(_, directory)| directory.clone()),
-            )
-        };
-        let members = file.members.iter().map(member).collect();
-        let mut recovered = Recovered {
-            what,
-            file,
+        label: String,
+        plan: &'a PlanFile,
+        work_dir: &Path,
+        raft_version: &'static str,
+        stale_member: Option<StaleMember>,
+    ) -> RecoveredCluster<'a> {
+        let recovered_dir = work_dir.join("recovered");
+        let events_dir = work_dir.join("events");
+        let plan_path = work_dir.join("plan.json");
+        apply_plan(plan, &recovered_dir);
+        std::fs::create_dir(&events_dir).unwrap();
+        std::fs::write(&plan_path, plan.encode()).unwrap();
+
+        let mut members = Vec::new();
+        for server in plan.members.iter() {
+            let mut node = LoopbackNode::new(&server.id, &events_dir);
+            node.raft_address.clone_from(&server.address);
+            let state_dir = match &stale_member {
+                Some(stale) if stale.id == server.id => stale.state_dir.clone(),
+                _ => recovered_dir.clone(),
+            };
+            members.push(Member { node, state_dir });
+        }
+
+        let mut cluster = RecoveredCluster {
+            label,
             plan,
-            version,
+            plan_path,
+            raft_version,
             members,
-            forgotten: old.map(|(id, _)| id),
+            stale_member_id: stale_member.map(|stale| stale.id),
         };
-        recovered.start_all();
-        recovered
+        cluster.start_all();
+        cluster
     }
 
     fn start_all(&mut self) {
-        for (node, directory) in &mut self.members {
-            node.start(self.version, directory);
+        for member in &mut self.members {
+            member.node.start(self.raft_version, &member.state_dir);
         }
     }
 
-    pub(super) fn nodes(&self) -> impl Iterator<Item = &Node> {
-        self.members.iter().map(|(node, _)| node)
+    fn nodes(&self) -> impl Iterator<Item = &LoopbackNode> {
+        self.members.iter().map(|member| &member.node)
     }
 
-    fn leader(&self) -> Option<&Node> {
-        self.nodes().find(|node| node.leads())
+    fn leader(&self) -> Option<&LoopbackNode> {
+        self.nodes().find(|node| node.is_leader())
     }
 
+    /// Panics with `reason` and the history of elections.
     fn fail(&self, reason: &str) -> ! {
-        panic!("{}: {reason}: {:?}", self.what, self.campaigns())
+        panic!("{}: {reason}: {:?}", self.label, self.campaigns())
     }
 
-    /// Who campaigned, in the order of time: when, who, and the state.
-    fn campaigns(&self) -> Vec<(String, String, String)> {
-        let of = |node: &Node| {
-            node.campaigns()
-                .into_iter()
-                .map(|(time, state)| (time, node.id.clone(), state))
-                .collect::<Vec<_>>()
-        };
-        let mut all: Vec<_> = self.nodes().flat_map(of).collect();
-        all.sort();
-        all
+    /// Returns the campaigns of all members in chronological order.
+    fn campaigns(&self) -> Vec<Campaign> {
+        let mut campaigns: Vec<_> = self.nodes().flat_map(LoopbackNode::campaigns).collect();
+        campaigns.sort();
+        campaigns
     }
 
-    /// The named leader leads first, and nobody else asked for votes before.
-    pub(super) fn leads_as_planned(&self) {
-        // A node answers that it leads before it has written so.
-        let led = || {
-            let campaigns = self.campaigns();
-            let first = campaigns
-                .iter()
-                .position(|(_, _, state)| state == "leader")?;
-            Some((campaigns, first))
+    /// Returns the campaigns up to and including the first one that was won, if there is one.
+    fn first_election(&self) -> Option<Vec<Campaign>> {
+        let mut campaigns = self.campaigns();
+        let first_win = campaigns
+            .iter()
+            .position(|campaign| campaign.state == "leader")?;
+        campaigns.truncate(first_win + 1);
+        Some(campaigns)
+    }
+
+    /// Asserts that the planned leader wins the first election, and that no other recovered member
+    /// requests votes before that.
+    pub(super) fn assert_planned_leader_wins(&self) {
+        // This polls the logged events, because the control API reports a leader before its event
+        // is written.
+        let Some(campaigns) = wait_for(WAIT_TIMEOUT, || self.first_election()) else {
+            self.fail("no leader was elected")
         };
-        let Some((campaigns, first)) = wait_for(PATIENCE, led) else {
-            self.fail("nobody leads")
-        };
-        if campaigns[first].1 != self.file.leader {
-            self.fail(&format!("another one than {} led first", self.file.leader));
+        let (winner, earlier_campaigns) = campaigns.split_last().unwrap();
+        if winner.server_id != self.plan.leader {
+            self.fail(&format!(
+                "{} did not win the first election",
+                self.plan.leader
+            ));
         }
-        // Who still has its old directory may ask, and gets no vote.
-        let may_ask = |id: &String| *id == self.file.leader || self.forgotten.as_ref() == Some(id);
-        if !campaigns[..first].iter().all(|(_, id, _)| may_ask(id)) {
-            self.fail("another one asked for votes first");
+
+        // The stale member may request votes, but receives none.
+        for campaign in earlier_campaigns {
+            let is_stale = self.stale_member_id.as_ref() == Some(&campaign.server_id);
+            if campaign.server_id != self.plan.leader && !is_stale {
+                self.fail("another member requested votes first");
+            }
         }
     }
 
-    /// The block after `block` is committed, and all members get it.
-    pub(super) fn commits_after(&self, block: &[u8]) -> Vec<u8> {
-        let block = Envelope::decode(block).unwrap().child().unwrap().encode();
-        // With timeouts this short another one may lead by now.
-        if wait_for(PATIENCE, || {
-            self.leader()?.apply(&block, ACKNOWLEDGED).then_some(())
-        })
-        .is_none()
-        {
-            self.fail("the next block isn't committed");
+    /// Commits the child of `parent`, waits until all members have applied it, and returns it.
+    pub(super) fn commit_child(&self, parent: &[u8]) -> Vec<u8> {
+        let block = Envelope::decode(parent).unwrap().child().unwrap().encode();
+        // The timeouts are so short that the leader may have changed since the first election.
+        let is_committed = eventually(|| {
+            self.leader()
+                .is_some_and(|leader| leader.try_commit(&block, COMMIT_TIMEOUT))
+        });
+        if !is_committed {
+            self.fail("the next block was not committed");
         }
-        self.all_have(&block);
+        self.assert_all_apply(&block);
         block
     }
 
-    fn all_have(&self, block: &[u8]) {
-        if wait_for(PATIENCE, || {
+    /// Waits until `block` is the last applied command on every member.
+    fn assert_all_apply(&self, block: &[u8]) {
+        if !eventually(|| {
             self.nodes()
-                .all(|node| node.last() == Some(hex(block)))
-                .then_some(())
-        })
-        .is_none()
-        {
+                .all(|node| node.last_applied() == Some(hex(block)))
+        }) {
             self.fail("not all members have the last block");
         }
     }
 
-    /// Stops all members and starts them again: somebody leads, and all still have `block`.
-    pub(super) fn restart_all(&mut self, block: &[u8]) {
-        self.members.iter_mut().for_each(|(node, _)| node.kill());
-        self.start_all();
-        if wait_for(PATIENCE, || self.leader()).is_none() {
-            self.fail("nobody leads after a restart of all");
+    pub(super) fn snapshot_all(&self) {
+        for node in self.nodes() {
+            assert!(node.try_snapshot(), "{}", node.id);
         }
-        self.all_have(block);
     }
 
-    /// Each member that runs has gone on from the plan, as verify sees it.
-    pub(super) fn is_what_verify_expects(&self) {
-        for (node, directory) in &self.members {
-            let (code, output) = verify(&directory.join(&node.id), &self.plan);
+    /// Kills and restarts all members, and asserts that they elect a leader and still have `block`.
+    pub(super) fn assert_restart_keeps(&mut self, block: &[u8]) {
+        for member in &mut self.members {
+            member.node.kill();
+        }
+        self.start_all();
+        if wait_for(WAIT_TIMEOUT, || self.leader()).is_none() {
+            self.fail("no leader was elected after all members restarted");
+        }
+        self.assert_all_apply(block);
+    }
+
+    /// Asserts that `verify --expect` accepts the directory of every running member.
+    pub(super) fn assert_verify_accepts(&self) {
+        for Member { node, state_dir } in &self.members {
+            let (code, output) = run_verify_expect(&state_dir.join(&node.id), &self.plan_path);
             if code != Some(0) {
                 self.fail(&format!("verify {}: {output}", node.id));
             }
         }
     }
 
-    /// Ends all; returns the plan's file.
-    pub(super) fn end(self) -> PathBuf {
-        self.plan.clone()
+    /// Kills all members, and returns the path of the plan file.
+    pub(super) fn shut_down(self) -> PathBuf {
+        self.plan_path
     }
 }
 
-/// `verify --expect` on a server's directory: the exit code, and what it said.
-pub(super) fn verify(directory: &Path, plan: &Path) -> (Option<i32>, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-    command
+/// Runs `verify --expect` on a server's directory. Returns the exit code, and stdout followed by
+/// stderr.
+pub(super) fn run_verify_expect(server_dir: &Path, plan_path: &Path) -> (Option<i32>, String) {
+    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
         .args(["verify", "--state-dir"])
-        .arg(directory)
+        .arg(server_dir)
         .arg("--expect")
-        .arg(plan)
-        .env_clear();
-    let output = command.output().unwrap();
-    let mut text = String::from_utf8_lossy(&output.stdout).into_owned();
-    _ = write!(text, "{}", String::from_utf8_lossy(&output.stderr));
-    (output.status.code(), text)
+        .arg(plan_path)
+        .env_clear()
+        .output()
+        .unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    (output.status.code(), format!("{stdout}{stderr}"))
 }

@@ -1,69 +1,51 @@
-//! `verify --expect PLAN` on running nodes: fine for those that have gone on from the plan, and for
-//! no others.
+//! Tests that `verify --expect PLAN` accepts running servers only if their state descends from the
+//! plan.
 
 use super::histories::History;
-use super::loopback_node::ACKNOWLEDGED;
-use super::plan;
-use super::recovered_cluster::{Recovered, verify};
+use super::plan_recovery;
+use super::recovered_cluster::{RecoveredCluster, run_verify_expect};
 
 #[test]
-fn verify_tells_a_recovered_cluster_from_the_old_one_while_both_run() {
-    let mut history = History::new(1, "1.7.3");
-    history.lives_for(4);
-    history.end();
-    let directories: Vec<_> = history
-        .ids()
-        .iter()
-        .map(|id| history.state().join(id))
-        .collect();
-    let file = plan(
-        &directories.iter().map(AsRef::as_ref).collect::<Vec<_>>(),
-        None,
-    )
-    .unwrap()
-    .file;
-    let recovered = Recovered::start(
+fn verify_accepts_the_running_recovered_cluster_and_rejects_the_old_one() {
+    // Run a cluster, stop it, and plan its recovery.
+    let mut history = History::start(1, "1.7.3");
+    history.commit_blocks_and_snapshot(4);
+    history.kill_all();
+    let old_dirs = history.server_dirs();
+    let plan = plan_recovery(&old_dirs, None).unwrap().file;
+
+    // The recovered cluster is accepted before and after its first block.
+    let recovered = RecoveredCluster::start(
         "recovered".to_owned(),
-        &file,
-        history.place(),
+        &plan,
+        history.work_dir(),
         "1.7.3",
         None,
     );
-    recovered.leads_as_planned();
-    recovered.is_what_verify_expects();
-    let block = recovered.commits_after(&file.head.bytes().unwrap());
-    recovered.is_what_verify_expects();
-    // The plan's own entries are cut off behind a snapshot.
-    for node in recovered.nodes() {
-        assert!(
-            node.call("POST", "/snapshot", "", ACKNOWLEDGED).is_some(),
-            "{}",
-            node.id
-        );
-    }
-    let block = recovered.commits_after(&recovered.commits_after(&block));
-    for node in recovered.nodes() {
-        assert!(
-            node.call("POST", "/snapshot", "", ACKNOWLEDGED).is_some(),
-            "{}",
-            node.id
-        );
-    }
-    recovered.commits_after(&block);
-    recovered.is_what_verify_expects();
-    let plan = recovered.end();
+    recovered.assert_planned_leader_wins();
+    recovered.assert_verify_accepts();
+    let block = recovered.commit_child(&plan.head.bytes().unwrap());
+    recovered.assert_verify_accepts();
 
-    history.start_again();
-    history.lives_for(8);
-    for directory in directories {
-        let (code, output) = verify(&directory, &plan);
-        let is_old = ["RECOVER-009", "RECOVER-014"]
-            .iter()
-            .any(|id| output.contains(id));
+    // It is still accepted after snapshots have replaced the entries that the plan wrote.
+    recovered.snapshot_all();
+    let block = recovered.commit_child(&block);
+    let block = recovered.commit_child(&block);
+    recovered.snapshot_all();
+    recovered.commit_child(&block);
+    recovered.assert_verify_accepts();
+    let plan_path = recovered.shut_down();
+
+    // The old cluster is rejected, even after it has committed more blocks.
+    history.start_all();
+    history.commit_blocks_and_snapshot(8);
+    for dir in old_dirs {
+        let (code, output) = run_verify_expect(&dir, &plan_path);
+        let reports_old_state = output.contains("RECOVER-009") || output.contains("RECOVER-014");
         assert!(
-            code == Some(1) && is_old,
+            code == Some(1) && reports_old_state,
             "{}: {output}",
-            directory.display()
+            dir.display()
         );
     }
 }
