@@ -13,12 +13,12 @@ use rustix::fs::FileType;
 use rustix::process::geteuid;
 
 use super::create_dirs::CreatedDirs;
+use super::creator_process::{STAGING_IDLE_TIMEOUT, StageCreator, may_be_in_use};
 use super::directory::{Directory, is_directory};
 use super::disk::{Disk, EntryRef};
 use super::error::{Error, IoError};
 use super::flock::{Flock, LockKind, try_flock};
 use super::names::has_prefix;
-use super::stage_creator::{STAGING_IDLE_TIMEOUT, StageCreator, may_be_in_use};
 use super::staged_tree::StagedTree;
 
 /// The prefix of the name of a hidden stage.

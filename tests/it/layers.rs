@@ -126,7 +126,7 @@ fn unsafe_code_is_forbidden() {
 fn only_the_external_sorter_uses_jammdb() {
     assert_eq!(
         files_containing("jammdb::"),
-        [Path::new("src/state/transfer/scratch.rs")]
+        [Path::new("src/state/export_import/scratch.rs")]
     );
 }
 

@@ -14,8 +14,8 @@ use crate::raft::Index;
 use crate::report::{Progress, one_line};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
 use crate::state::entries::Indexes;
+use crate::state::export_import::{Line, create_payload_directory};
 use crate::state::snapshots;
-use crate::state::transfer::{Line, create_payload_directory};
 
 /// Export log entries as JSON lines that `log import` can read
 #[derive(Debug, clap::Args)]

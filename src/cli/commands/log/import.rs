@@ -17,7 +17,7 @@ use crate::cli::render::text::{ResultWord, fields, paragraph, pluralize, result_
 use crate::durable::{LOCK_TIMEOUT, find_interrupted_stage, open_input};
 use crate::report::{Progress, one_line, utf8_reader};
 use crate::state::dir::{self, FILE_MODE, LOG_FILE, STABLE_FILE};
-use crate::state::transfer::{self, Error, Imported, LineError};
+use crate::state::export_import::{self, Error, Imported, LineError};
 use crate::state::{Replacement, ReplacementTargets, Stage};
 
 /// Create a server directory from the output of `log export`. The lines can be in any order
@@ -105,7 +105,7 @@ impl Options {
         // The length is only an estimate, because a compressed file yields more bytes.
         bar.expect(self.file.metadata().map_or(0, |metadata| metadata.len()));
         let log_file = create_staged_file(&mut stage, name, LOG_FILE)?;
-        let result = transfer::import(
+        let result = export_import::import(
             lines,
             self.payloads.as_deref(),
             log_file,
@@ -116,7 +116,7 @@ impl Options {
         let imported = result.map_err(|error| self.import_failure(error))?;
 
         let stable_file = create_staged_file(&mut stage, name, STABLE_FILE)?;
-        transfer::write_term_only_store(imported.last_term, stable_file, self.page_size)
+        export_import::write_term_only_store(imported.last_term, stable_file, self.page_size)
             .map_err(Failure::new)?;
 
         for recovery in &stage.commit()?.recovered {

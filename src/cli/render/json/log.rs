@@ -13,7 +13,7 @@ use crate::raft::{Index, Log, LogType, Server, Term};
 use crate::report::Finding;
 use crate::salvage::Cut;
 use crate::state::entries::Bounds;
-use crate::state::transfer::Imported;
+use crate::state::export_import::Imported;
 
 /// A log entry, which is one line in the output of `log` and `log search`.
 #[derive(Serialize)]
