@@ -185,6 +185,18 @@ impl PathKind {
     pub fn of(path: impl AsRef<Path>) -> PathKind {
         PathKind::from_path(path)
     }
+
+    /// The former name of [`PathKind::is_state_file`].
+    #[deprecated(since = "0.5.0", note = "renamed to `is_state_file`")]
+    pub fn is_file(self) -> bool {
+        self.is_state_file()
+    }
+
+    /// The former name of [`PathKind::is_state_directory`].
+    #[deprecated(since = "0.5.0", note = "renamed to `is_state_directory`")]
+    pub fn is_directory(self) -> bool {
+        self.is_state_directory()
+    }
 }
 
 impl ServerDirs {

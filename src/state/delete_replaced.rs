@@ -8,7 +8,7 @@ use super::path_kind::PathKind;
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::{self, Directory, IoError, RECORD_FILE};
 
-/// The action that [`walk`] takes on the files of Raft and of this tool.
+/// The action that [`sweep_directory`] takes on the files of Raft and of this tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum OwnFiles {
     Remove,
@@ -28,7 +28,7 @@ pub fn discard(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
     let directory = parent.child(name)?;
 
     let mut foreign = Vec::new();
-    walk(&directory, Path::new(""), OwnFiles::Remove, &mut foreign)?;
+    sweep_directory(&directory, Path::new(""), OwnFiles::Remove, &mut foreign)?;
     if directory.is_empty()? {
         parent.remove_dir(name)?;
     }
@@ -39,14 +39,14 @@ pub fn discard(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
 pub(crate) fn foreign_files(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
     let directory = Directory::open(replaced).map_err(IoError::context("reading", replaced))?;
     let mut foreign = Vec::new();
-    walk(&directory, Path::new(""), OwnFiles::Keep, &mut foreign)?;
+    sweep_directory(&directory, Path::new(""), OwnFiles::Keep, &mut foreign)?;
     Ok(foreign)
 }
 
 /// Appends to `foreign` the paths under `directory` that are not server state, and applies
 /// `own_files` to the rest. `relative_dir` is the path of `directory` inside the `.replaced-*`
 /// directory.
-fn walk(
+fn sweep_directory(
     directory: &Directory,
     relative_dir: &Path,
     own_files: OwnFiles,
@@ -54,11 +54,11 @@ fn walk(
 ) -> Result<(), durable::Error> {
     for (name, file_type) in directory.entries()? {
         let path = relative_dir.join(&name);
-        if !is_own(&path, file_type) || directory.is_mount_point(&name).unwrap_or(true) {
+        if !is_own_path(&path, file_type) || directory.is_mount_point(&name).unwrap_or(true) {
             foreign.push(directory.path().join(&name));
         } else if file_type == FileType::Directory {
             let child = directory.child(&name)?;
-            walk(&child, &path, own_files, foreign)?;
+            sweep_directory(&child, &path, own_files, foreign)?;
             if own_files == OwnFiles::Remove && child.is_empty()? {
                 directory.remove_dir(&name)?;
             }
@@ -71,7 +71,7 @@ fn walk(
 
 /// Returns whether Raft or this tool creates `path`, which is relative to the `.replaced-*`
 /// directory.
-fn is_own(path: &Path, file_type: FileType) -> bool {
+fn is_own_path(path: &Path, file_type: FileType) -> bool {
     // A replacement keeps either the content of one server directory, or server directories. In the
     // second case the path starts with a server id.
     let kind = match PathKind::from_path(path) {
@@ -80,9 +80,11 @@ fn is_own(path: &Path, file_type: FileType) -> bool {
     };
     match file_type {
         FileType::RegularFile => {
-            kind.is_file() || path == Path::new(CLUSTER_FILE) || path == Path::new(RECORD_FILE)
+            kind.is_state_file()
+                || path == Path::new(CLUSTER_FILE)
+                || path == Path::new(RECORD_FILE)
         }
-        FileType::Directory => kind.is_directory(),
+        FileType::Directory => kind.is_state_directory(),
         _ => false,
     }
 }

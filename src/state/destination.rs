@@ -29,30 +29,43 @@ impl Destination<'_> {
         lock_timeout: Duration,
         precheck: impl Fn(&ServerDirs, &Root) -> Result<(), dir::Error>,
     ) -> Result<(ServerDirs, Replacement), dir::Error> {
-        let mut servers = ServerDirs::find(state_dir)?;
-        if let Destination::Directory(directory) = self {
-            refuse_inside(directory, servers.dirs())?;
-            refuse_interrupted(&servers, directory)?;
+        let servers = ServerDirs::find(state_dir)?;
+        match self {
+            Destination::InPlace => {
+                let replacement = self.begin_and_lock(&servers, lock_timeout)?;
+                if replacement.root().is_interrupted() {
+                    precheck(&servers, replacement.root())?;
+                }
+                recover_and_rescan(state_dir, servers, replacement, lock_timeout)
+            }
+            Destination::Directory(directory) => {
+                refuse_output_inside_server(directory, servers.dirs())?;
+                refuse_interrupted_source(&servers, directory)?;
+
+                let replacement = self.begin_and_lock(&servers, lock_timeout)?;
+                let (servers, replacement) =
+                    recover_and_rescan(state_dir, servers, replacement, lock_timeout)?;
+                refuse_existing_servers(directory, servers.dirs())?;
+                Ok((servers, replacement))
+            }
         }
-        let mut replacement = Replacement::begin(self.targets(&servers)?, None, lock_timeout)?;
+    }
+
+    /// Locks this destination, and then the databases of `servers`.
+    fn begin_and_lock(
+        self,
+        servers: &ServerDirs,
+        lock_timeout: Duration,
+    ) -> Result<Replacement, dir::Error> {
+        let mut replacement = Replacement::begin(self.targets(servers)?, None, lock_timeout)?;
         replacement.lock_dirs(servers.dirs().to_vec(), lock_timeout)?;
-        if matches!(self, Destination::InPlace) && replacement.root().is_interrupted() {
-            precheck(&servers, replacement.root())?;
-        }
-        if replacement.recover_interrupted()? {
-            // The recovery may have replaced some of the directories.
-            servers = ServerDirs::find(state_dir)?;
-            replacement.lock_dirs(servers.dirs().to_vec(), lock_timeout)?;
-        }
-        if let Destination::Directory(directory) = self {
-            refuse_existing(directory, servers.dirs())?;
-        }
-        Ok((servers, replacement))
+        Ok(replacement)
     }
 
     /// Returns the directories that receive the new state of `servers`.
     fn targets(self, servers: &ServerDirs) -> Result<ReplacementTargets, dir::Error> {
         for dir in servers.dirs() {
+            // An id contains this character if the name of its directory is not valid UTF-8.
             if dir.id().contains(char::REPLACEMENT_CHARACTER) {
                 return Err(dir::Error::Name {
                     path: dir.path().to_owned(),
@@ -80,6 +93,22 @@ impl Destination<'_> {
     }
 }
 
+/// Recovers interrupted replacements. If there were any, finds and locks the servers in `state_dir`
+/// again, because the recovery may have replaced their directories.
+fn recover_and_rescan(
+    state_dir: &Path,
+    mut servers: ServerDirs,
+    mut replacement: Replacement,
+    lock_timeout: Duration,
+) -> Result<(ServerDirs, Replacement), dir::Error> {
+    let was_interrupted = replacement.recover_interrupted()?;
+    if was_interrupted {
+        servers = ServerDirs::find(state_dir)?;
+        replacement.lock_dirs(servers.dirs().to_vec(), lock_timeout)?;
+    }
+    Ok((servers, replacement))
+}
+
 /// Returns whether a single server's databases must be replaced from inside its directory. That is
 /// necessary if the directory is a mount point or a symbolic link, or if its parent is not
 /// writable.
@@ -94,7 +123,7 @@ fn must_keep_directory(servers: &ServerDirs) -> Result<bool, dir::Error> {
 
 /// Fails if a replacement of the source was interrupted, because its state may be partly old and
 /// partly new.
-fn refuse_interrupted(servers: &ServerDirs, directory: &Path) -> Result<(), dir::Error> {
+fn refuse_interrupted_source(servers: &ServerDirs, directory: &Path) -> Result<(), dir::Error> {
     let sources = std::iter::once(servers.root()).chain(servers.dirs().iter().map(StateDir::path));
     match durable::find_interrupted_stage(sources.filter(|path| *path != directory))? {
         Some(stage) => Err(durable::Error::Pending { stage }.into()),
@@ -103,7 +132,7 @@ fn refuse_interrupted(servers: &ServerDirs, directory: &Path) -> Result<(), dir:
 }
 
 /// Fails if the output `directory` is inside one of the server directories.
-fn refuse_inside(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> {
+fn refuse_output_inside_server(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> {
     let inspect_error = IoError::context("inspecting", directory);
     for dir in dirs {
         let copied: Vec<PathBuf> = dir.directories();
@@ -120,7 +149,7 @@ fn refuse_inside(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> 
 }
 
 /// Fails if the output `directory` already contains the name of one of the servers.
-fn refuse_existing(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> {
+fn refuse_existing_servers(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> {
     for dir in dirs {
         let path = directory.join(dir.id());
         if path.symlink_metadata().is_ok() {

@@ -24,6 +24,15 @@ const MAX_LISTED_NAMES: usize = 10_000;
 
 /// The first bytes of a SQLite database. (sqlite.org/fileformat2.html, The Database Header)
 const SQLITE_MAGIC: &[u8; 16] = b"SQLite format 3\0";
+/// The number of bytes that are read to decide whether a file contains text.
+const TEXT_SAMPLE_LEN: u64 = 512;
+
+/// The length of the name of a raft-wal segment, `<20 digits>-<16 digits>.wal`.
+const RAFT_WAL_SEGMENT_NAME_LEN: usize = 41;
+
+/// The length of the name of an etcd segment, `<16 digits>-<16 digits>.wal`.
+const ETCD_SEGMENT_NAME_LEN: usize = 37;
+
 /// The control character that starts a terminal color code in a program's log.
 const ESCAPE: u8 = 0x1b;
 
@@ -172,7 +181,7 @@ fn is_human_readable(path: &Path) -> bool {
 
     let mut prefix = Vec::new();
     let is_readable = open_file(path)
-        .and_then(|file| file.take(512).read_to_end(&mut prefix))
+        .and_then(|file| file.take(TEXT_SAMPLE_LEN).read_to_end(&mut prefix))
         .is_ok();
     let is_text = prefix
         .iter()
@@ -221,16 +230,24 @@ pub(super) fn has_named_store(path: &Path) -> bool {
 }
 
 /// Returns whether `path` is a store with one of the [`FOREIGN_STORE_NAMES`].
-///
-/// A server directory with such a name is not a store. An empty store counts only if there is no
-/// raft-log.db next to it, because it may then be the mount point of a missing volume.
 pub(super) fn is_named_store(path: &Path) -> bool {
-    matches!(
-        path.file_name().map(PathKind::from_path),
-        Some(PathKind::OtherStore)
-    ) && path.exists()
-        && !has_database(path)
-        && !(is_empty_file_or_dir(path) && path.with_file_name(LOG_FILE).exists())
+    let has_store_name = path
+        .file_name()
+        .is_some_and(|name| PathKind::from_path(name) == PathKind::OtherStore);
+    if !has_store_name || !path.exists() {
+        return false;
+    }
+
+    // This is the directory of a server whose id happens to be the name of a store.
+    if has_database(path) {
+        return false;
+    }
+
+    // An empty store may be the mount point of a missing volume, unless the log is next to it.
+    if is_empty_file_or_dir(path) {
+        return !path.with_file_name(LOG_FILE).exists();
+    }
+    true
 }
 
 fn is_empty_file_or_dir(path: &Path) -> bool {
@@ -270,14 +287,14 @@ fn writer_from_file_names(names: &BTreeSet<OsString>) -> Option<StoreWriter> {
     if names.contains(&"wal-meta.db")
         || names
             .iter()
-            .any(|name| name.len() == 41 && name.ends_with(".wal"))
+            .any(|name| name.len() == RAFT_WAL_SEGMENT_NAME_LEN && name.ends_with(".wal"))
     {
         return Some(StoreWriter::RaftWal);
     }
     // etcd server/storage/wal/util.go walName
     if names
         .iter()
-        .any(|name| name.len() == 37 && name.ends_with(".wal"))
+        .any(|name| name.len() == ETCD_SEGMENT_NAME_LEN && name.ends_with(".wal"))
     {
         return Some(StoreWriter::Etcd);
     }

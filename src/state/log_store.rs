@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::Error;
 use super::entries::{self, Entries};
-use super::store::{CheckLevel, ReadEvent, Store, read_store};
+use super::store::{CheckLevel, CheckedStore, ReadEvent, Store, read_store};
 use crate::bolt::Reader;
 use crate::durable::{IoError, open_file};
 use crate::payload::{PayloadChecker, StoredHead, Version};
@@ -94,7 +94,7 @@ pub(super) fn read_log_store(
         }
     });
     match result {
-        Ok((store, findings)) => Ok(analyzer.finish(store, findings)),
+        Ok(CheckedStore { store, findings }) => Ok(analyzer.finish(store, findings)),
         Err(Error::Moving { .. }) => read_in_chunks(path, level, visit),
         Err(error) => Err(error),
     }

@@ -82,12 +82,12 @@ impl PathKind {
     }
 
     /// Returns whether this is a state file: one that Raft reads, or the salvage mark.
-    pub fn is_file(self) -> bool {
+    pub fn is_state_file(self) -> bool {
         self.is_database() || matches!(self, PathKind::SnapshotFile | PathKind::SalvageMark)
     }
 
     /// Returns whether this is a directory that holds state files.
-    pub fn is_directory(self) -> bool {
+    pub fn is_state_directory(self) -> bool {
         matches!(
             self,
             PathKind::Server | PathKind::Snapshots | PathKind::Snapshot

@@ -224,8 +224,9 @@ impl Replacement {
         }
         let deadline = Instant::now() + lock_timeout;
         let result = lock(&all_dirs, lock_timeout);
+        // A writer is looked for even if a lock is taken, because that error names the process.
         if matches!(result, Ok(_) | Err(dir::Error::Locked { .. })) {
-            refuse_writer(&all_dirs, deadline)?;
+            wait_until_no_writer(&all_dirs, deadline)?;
         }
         self.locks.lock = Some(result?);
         self.locks.dirs = dirs;
@@ -280,7 +281,7 @@ impl Replacement {
 
 /// Waits until no other process writes to the databases in `dirs`, and fails if one still does at
 /// the `deadline`. Locks cannot detect a process that writes to a deleted file.
-fn refuse_writer(dirs: &[StateDir], deadline: Instant) -> Result<(), dir::Error> {
+fn wait_until_no_writer(dirs: &[StateDir], deadline: Instant) -> Result<(), dir::Error> {
     while let Some(writer) = Processes::local().find_writer(dirs.iter().map(StateDir::path)) {
         if Instant::now() >= deadline {
             return Err(dir::Error::InUse {

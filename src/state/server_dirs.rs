@@ -257,6 +257,7 @@ fn is_cluster_root(path: &Path, children: &[StateDir]) -> bool {
         return member_child_count > 1 && children.iter().any(|child| child.id() == own_name);
     }
     if members.is_empty() {
+        // No configuration is readable, so only several complete servers suggest a cluster.
         let with_databases = children
             .iter()
             .filter(|child| child.log_path().exists() && child.stable_path().exists());

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::Error;
 use super::dir::STABLE_FILE;
-use super::store::{CheckLevel, ReadEvent, Store, read_store};
+use super::store::{CheckLevel, CheckedStore, ReadEvent, Store, read_store};
 use crate::bolt::{self, BulkWriter};
 use crate::raft::{
     CONF_BUCKET, CURRENT_TERM, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, StableState,
@@ -36,7 +36,10 @@ pub(super) fn read_stable_store(
 ) -> Result<StableStoreReport, Error> {
     let mut state = StableState::default();
     let mut key_findings = Findings::default();
-    let (store, mut findings) = read_store(path, level, CONF_BUCKET, |event| match event {
+    let CheckedStore {
+        store,
+        mut findings,
+    } = read_store(path, level, CONF_BUCKET, |event| match event {
         ReadEvent::Pair { key, value } => {
             if let Err(error) = state.insert(key, value) {
                 let message = format!("{error}, so Raft fails or reads a wrong value");

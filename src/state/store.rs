@@ -20,6 +20,12 @@ use crate::report::{Finding, FindingId, Severity};
 /// than it needs. (bbolt db.go grow, `DefaultAllocSize`)
 const MAX_PREALLOCATED_LEN: u64 = 32 << 20;
 
+/// The root page of a new file, which follows two meta pages and the freelist. (bbolt db.go init)
+const NEW_FILE_ROOT: PageId = PageId(3);
+
+/// The first unallocated page of a new file.
+const NEW_FILE_HIGH_WATER: PageId = PageId(4);
+
 /// A reader of a database that a running server may be writing to.
 pub type Database = Reader<LiveSource<File>>;
 
@@ -58,11 +64,11 @@ impl PageWriter {
         let [Ok(first), Ok(second)] = metas.slots else {
             return None;
         };
+        // A file starts with these two transaction ids, and each commit overwrites one of them.
         if first.txid != TxId(0) || second.txid != TxId(1) {
             return Some(PageWriter::Transactions);
         }
-        // This is the layout of a new file. (bbolt db.go init)
-        if first.high_water == PageId(4) && first.root.root == PageId(3) {
+        if first.high_water == NEW_FILE_HIGH_WATER && first.root.root == NEW_FILE_ROOT {
             Some(PageWriter::Created)
         } else {
             Some(PageWriter::Packed)
@@ -169,6 +175,13 @@ pub(super) enum ReadEvent<'a> {
     Restart,
 }
 
+/// The facts and the findings about one database.
+#[derive(Debug, Default)]
+pub(super) struct CheckedStore {
+    pub(super) store: Store,
+    pub(super) findings: Vec<Finding>,
+}
+
 /// A callback that receives a key and its value.
 type PairVisitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
 
@@ -179,13 +192,13 @@ pub(super) fn read_store(
     level: CheckLevel,
     bucket: &[u8],
     mut on_event: impl FnMut(ReadEvent<'_>),
-) -> Result<(Store, Vec<Finding>), Error> {
+) -> Result<CheckedStore, Error> {
     let mut attempts = Attempts::new(Limits::ALL_PAGES);
     loop {
         let reader = match attempts.next(|| open_file(path)) {
             Ok(reader) => reader,
             Err(bolt::Error::Open(error)) if error.kind() == io::ErrorKind::NotFound => {
-                return Ok((Store::default(), Vec::new()));
+                return Ok(CheckedStore::default());
             }
             // A retry cannot help, because a commit of bbolt never invalidates both meta pages.
             Err(bolt::Error::Empty | bolt::Error::NoMeta { .. }) => {
@@ -208,7 +221,7 @@ pub(super) fn read_store(
 }
 
 /// Returns the length and the findings of a file that has no valid meta page.
-fn check_without_meta(path: &Path) -> Result<(Store, Vec<Finding>), Error> {
+fn check_without_meta(path: &Path) -> Result<CheckedStore, Error> {
     let file = open_file(path).map_err(IoError::context("opening", path))?;
     let metadata = file
         .metadata()
@@ -218,7 +231,10 @@ fn check_without_meta(path: &Path) -> Result<(Store, Vec<Finding>), Error> {
         file_len: Some(metadata.len()),
         ..Store::default()
     };
-    Ok((store, page_findings(&check)))
+    Ok(CheckedStore {
+        store,
+        findings: page_findings(&check),
+    })
 }
 
 /// Makes one attempt to visit all pairs of `bucket` and to check the database.
@@ -227,7 +243,7 @@ fn read_bucket(
     level: CheckLevel,
     bucket: &[u8],
     visit: PairVisitor<'_>,
-) -> Result<(Store, Vec<Finding>), bolt::Error> {
+) -> Result<CheckedStore, bolt::Error> {
     let mut store = Store::from_reader(reader);
     let mut findings = Vec::new();
     if level == CheckLevel::Structure {
@@ -236,6 +252,7 @@ fn read_bucket(
 
     let bucket_finding = if level == CheckLevel::Content {
         let failure = visit_readable_pairs(reader, bucket, visit)?;
+        // Truncation is reported at every level, because the meta page alone reveals it.
         if store.is_truncated() {
             findings.extend(page_findings(&reader.check()?));
         }
@@ -258,7 +275,7 @@ fn read_bucket(
     {
         findings.extend(bucket_finding);
     }
-    Ok((store, findings))
+    Ok(CheckedStore { store, findings })
 }
 
 /// Visits the pairs of `bucket`. Returns a finding if the bucket is missing or corruption ends the

@@ -97,7 +97,7 @@ fn stage_server(
     for file in [LOG_FILE, STABLE_FILE] {
         let from = dir.path().join(file);
         let to = stage.path(dir.id(), file);
-        let (before, after) = rewrite(
+        let lengths = rewrite(
             &from,
             &dir.snapshots_path(),
             &to,
@@ -107,8 +107,8 @@ fn stage_server(
         files.push(Compacted {
             id: dir.id().to_owned(),
             file,
-            before,
-            after,
+            before: lengths.before,
+            after: lengths.after,
         });
     }
 
@@ -346,26 +346,41 @@ mod tests {
     }
 
     #[test]
-    fn running_server_and_corrupt_file_are_refused_without_leftovers() {
+    fn running_server_is_refused_without_leftovers() {
         let dir = create_state();
         let directory = dir.path().join("a");
-        let held = crate::state::lock(&[StateDir::new(&directory)], Duration::ZERO).unwrap();
+        let _lock = crate::state::lock(&[StateDir::new(&directory)], Duration::ZERO).unwrap();
+
         let error = compact(&directory, Destination::InPlace, Duration::ZERO, &()).unwrap_err();
         assert!(matches!(error, Error::Locked { .. }), "{error}");
-        drop(held);
+        let names = StateDir::new(dir.path()).contents().unwrap().unwrap();
+        assert_eq!(names, ["a"]);
+    }
 
-        // Corrupt the flags of a leaf page.
-        let mut bytes = fs::read(directory.join(LOG_FILE)).unwrap();
-        let reader = Reader::open(&bytes[..]).unwrap();
-        let page = reader
+    /// Gives the first leaf page of `database` a page type that bolt does not define.
+    fn corrupt_leaf_flags(database: &mut [u8]) {
+        const FLAGS_OFFSET: usize = 8;
+        const UNKNOWN_PAGE_TYPE: u8 = 0x40;
+
+        let reader = Reader::open(&*database).unwrap();
+        let page_size = reader.metas().page_size;
+        let (_, leaf, ..) = reader
             .survey()
             .unwrap()
             .runs()
             .find(|(kind, ..)| *kind == crate::bolt::PageUse::Leaf)
-            .unwrap()
-            .1;
-        bytes[usize::try_from(page.0).unwrap() * 4096 + 8] = 0x40;
+            .unwrap();
+        database[usize::try_from(leaf.0).unwrap() * page_size + FLAGS_OFFSET] = UNKNOWN_PAGE_TYPE;
+    }
+
+    #[test]
+    fn corrupt_file_is_refused_without_leftovers() {
+        let dir = create_state();
+        let directory = dir.path().join("a");
+        let mut bytes = fs::read(directory.join(LOG_FILE)).unwrap();
+        corrupt_leaf_flags(&mut bytes);
         fs::write(directory.join(LOG_FILE), &bytes).unwrap();
+
         let error = compact(&directory, Destination::InPlace, Duration::ZERO, &()).unwrap_err();
         assert!(matches!(error, Error::Damaged { .. }), "{error}");
         let names = StateDir::new(dir.path()).contents().unwrap().unwrap();

@@ -34,15 +34,23 @@ fn bolt_error(path: &Path) -> impl Fn(bolt::Error) -> Error {
     }
 }
 
-/// Rewrites a database and verifies the copy. Returns the file lengths before and after.
+/// The lengths of a database file in bytes, before and after it was rewritten.
+pub(super) struct FileLengths {
+    pub(super) before: u64,
+    pub(super) after: u64,
+}
+
+/// Writes a compact copy of the database `from` to the staged path `to`, and verifies the copy.
 pub(super) fn rewrite(
     from: &Path,
     snapshots_dir: &Path,
     to: &Path,
     staging: &mut Staging,
     progress: &dyn Progress,
-) -> Result<(u64, u64), Error> {
+) -> Result<FileLengths, Error> {
     let original = open_for_rewrite(from, snapshots_dir, KEEP_ALL)?;
+    // A nested bucket cannot be copied as a pair, so nothing is copied from the first one on. That
+    // error takes precedence over any error of the copy.
     let mut parent_of_nested = None;
     let copy = copy_pairs(
         &original,
@@ -64,7 +72,10 @@ pub(super) fn rewrite(
     let copy = copy.and_then(Reader::open).map_err(bolt_error(from))?;
     verify_copy(from, &original, &copy, KEEP_ALL, progress)?;
     staging.copy_attributes(to, &read_metadata(from)?)?;
-    Ok((original.file_len(), copy.file_len()))
+    Ok(FileLengths {
+        before: original.file_len(),
+        after: copy.file_len(),
+    })
 }
 
 /// Fails unless `copy` has valid pages and the content of the database at `path`, without the

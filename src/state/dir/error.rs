@@ -25,30 +25,38 @@ pub enum Error {
         path: PathBuf,
         lock_timeout: Duration,
     },
+    /// The process that `by` describes has a database open for writing.
     #[error("{} {}", .path.display(), describe_use(by, *is_deleted))]
     InUse {
         path: PathBuf,
         by: String,
         is_deleted: bool,
     },
+    /// The file system does not support locks, so a running server cannot be ruled out.
     #[error("cannot lock {} because its file system does not support locks", .path.display())]
     NoLocks {
         path: PathBuf,
         #[source]
         source: io::Error,
     },
+    /// A server has created the database `path` since the locks were taken.
     #[error("{} changed while this command was running", .path.display())]
     Changed { path: PathBuf },
+    /// The server keeps its log in the store of an op-conductor fork.
     #[error(
         "found a Raft log in {store}, which this tool cannot read. Nothing was changed, because the bolt databases may be outdated"
     )]
     OtherStore { store: ForeignStore },
+    /// The output `path` is inside the directory of an existing `server`.
     #[error("cannot write to {}, because {} is the directory of an existing server", path.display(), server.display())]
     Inside { path: PathBuf, server: PathBuf },
+    /// The directory to be modified belongs to a backup.
     #[error("{} is a backup, and backups cannot be modified", path.display())]
     Backup { path: PathBuf },
+    /// The name of a server directory is not valid UTF-8.
     #[error("the name of {} is not valid UTF-8", path.display())]
     Name { path: PathBuf },
+    /// The output directory already contains an entry with the name of a server.
     #[error("{} already exists", path.display())]
     Existing { path: PathBuf },
     #[error(transparent)]
@@ -57,13 +65,16 @@ pub enum Error {
     Read(#[from] crate::state::Error),
     #[error("{}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
+    /// The database is corrupt, so rewriting it could lose data.
     #[error("{} is corrupt: {}", path.display(), describe_corruption(problem))]
     Damaged {
         path: PathBuf,
         problem: Box<bolt::Problem>,
     },
+    /// The database has a bucket inside `bucket`, which Raft never creates.
     #[error("{} is not a Raft store, because its bucket {bucket:?} contains another bucket", path.display())]
     Nested { path: PathBuf, bucket: String },
+    /// The rewritten database failed the comparison with its original.
     #[error("the rewritten copy of {} differs from the original, so nothing was replaced", path.display())]
     Differs { path: PathBuf },
     #[error("not enough disk space in {} ({needed} bytes required, {free} bytes free)", path.display())]

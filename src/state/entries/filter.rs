@@ -58,16 +58,21 @@ pub struct Filter {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum FilterError {
+    /// The text after `~` is not a positive number.
     #[error("expected a number after ~, such as ~10 for the last 10 entries")]
     Last,
+    /// The text is neither a number nor a range.
     #[error("expected a number, or a range such as 10..20, 10.. or ..20")]
     Span,
+    /// The range ends before it starts.
     #[error("the start of the range ({start}) is greater than its end ({end})")]
     Backwards { start: u64, end: u64 },
+    /// The text is neither a block number, a range nor a hash.
     #[error(
         "expected a block number, a range such as 10..20, or a hash that starts with 0x. To list the latest entries, pass ~10 as RANGE instead"
     )]
     WantedBlock,
+    /// The text looks like a hash, but is malformed.
     #[error("expected a block hash (0x followed by up to 64 hexadecimal digits)")]
     Hash,
 }
@@ -153,33 +158,35 @@ impl FromStr for WantedBlock {
             return Ok(WantedBlock::Shortened(prefix.to_owned(), suffix.to_owned()));
         }
 
-        let has_hex_prefix = text.starts_with("0x");
-        let digits = text.strip_prefix("0x").unwrap_or(&text);
-        if digits.len() > HASH_DIGITS && !digits.contains("..") {
-            return Err(FilterError::Hash);
-        }
-        let min_digits = if has_hex_prefix {
-            1
-        } else {
-            MIN_BARE_HASH_DIGITS
-        };
-        let may_be_hash = digits.len() >= min_digits && is_hash_part(digits);
+        parse_number_or_hash(&text)
+    }
+}
 
-        match text.parse::<Span>() {
-            Ok(Span(numbers)) if has_hex_prefix && may_be_hash => {
-                // JSON-RPC writes numbers without leading zeros.
-                if digits.len() > 1 && digits.starts_with('0') {
-                    Ok(WantedBlock::Hash(digits.to_owned()))
-                } else {
-                    Ok(WantedBlock::Either(*numbers.start(), digits.to_owned()))
-                }
-            }
-            Ok(numbers) => Ok(WantedBlock::Numbers(numbers)),
-            Err(FilterError::Span) if may_be_hash => Ok(WantedBlock::Hash(digits.to_owned())),
-            Err(FilterError::Span) if has_hex_prefix => Err(FilterError::Hash),
-            Err(FilterError::Span) => Err(FilterError::WantedBlock),
-            Err(error) => Err(error),
-        }
+/// Parses lowercase text that is a block number, a range, or a hash prefix without an ellipsis.
+fn parse_number_or_hash(text: &str) -> Result<WantedBlock, FilterError> {
+    let has_hex_prefix = text.starts_with("0x");
+    let digits = text.strip_prefix("0x").unwrap_or(text);
+    if digits.len() > HASH_DIGITS && !digits.contains("..") {
+        return Err(FilterError::Hash);
+    }
+
+    let min_digits = if has_hex_prefix {
+        1
+    } else {
+        MIN_BARE_HASH_DIGITS
+    };
+    let may_be_hash = digits.len() >= min_digits && is_hash_part(digits);
+    // JSON-RPC writes numbers without leading zeros, so such digits can only be a hash.
+    let has_leading_zero = digits.len() > 1 && digits.starts_with('0');
+
+    match text.parse::<Span>() {
+        Ok(numbers) if !has_hex_prefix || !may_be_hash => Ok(WantedBlock::Numbers(numbers)),
+        Ok(_) if has_leading_zero => Ok(WantedBlock::Hash(digits.to_owned())),
+        Ok(Span(numbers)) => Ok(WantedBlock::Either(*numbers.start(), digits.to_owned())),
+        Err(FilterError::Span) if may_be_hash => Ok(WantedBlock::Hash(digits.to_owned())),
+        Err(FilterError::Span) if has_hex_prefix => Err(FilterError::Hash),
+        Err(FilterError::Span) => Err(FilterError::WantedBlock),
+        Err(error) => Err(error),
     }
 }
 

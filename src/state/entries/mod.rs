@@ -39,14 +39,17 @@ pub enum Error {
     Io(#[from] IoError),
     #[error("{}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
+    /// The entry at `index` cannot be decoded.
     #[error("{}: cannot decode the entry at index {index}", path.display())]
     Entry {
         path: PathBuf,
         index: Index,
         source: raft::Error,
     },
+    /// A new leader overwrote entries that had already been read.
     #[error("{}: the server replaced the entries from index {index} onwards while they were being read; run the command again", path.display())]
     Replaced { path: PathBuf, index: Index },
+    /// A running server committed during every attempt to read a chunk.
     #[error("cannot read entries from {} because the file changed during each of {attempts} attempts", path.display())]
     Moving { path: PathBuf, attempts: u32 },
 }
@@ -174,8 +177,8 @@ impl Entries {
             while low <= high {
                 let middle = low + (high - low) / 2;
                 match next_block(&mut cursor, middle)? {
-                    Some((index, found)) if found == number => return Ok(Some(index)),
-                    Some((index, found)) if found < number => low = index.0.saturating_add(1),
+                    Some(found) if found.number == number => return Ok(Some(found.index)),
+                    Some(found) if found.number < number => low = found.index.0.saturating_add(1),
                     _ if middle == 0 => break,
                     _ => high = middle - 1,
                 }
@@ -248,15 +251,19 @@ impl Entries {
             let initial_last_index = self
                 .initial_last_index
                 .or_else(|| self.current_last_index());
-            if initial_last_index
-                .is_some_and(|initial| index >= initial && self.has_grown_too_far(initial))
+            // Once the log as it first was has been read, stop if the server is outrunning us.
+            if let Some(initial) = initial_last_index
+                && index >= initial
+                && self.has_grown_too_far(initial)
             {
                 return Ok(false);
             }
+
             self.next_start = ChunkStart::After(index, term);
             self.initial_last_index = initial_last_index;
         }
 
+        // The chunk is moved out, so that its buffers are reused while `self` is borrowed.
         let mut chunk = std::mem::take(&mut self.chunk);
         let outcome = self.read_consistently(|reader, target_len| {
             chunk.fill(reader, self.next_start, target_len)
@@ -397,12 +404,18 @@ fn term_or_zero(value: &[u8]) -> Term {
     decode_log(value).map_or(Term(0), |log| log.term)
 }
 
-/// Returns the index and the block number of the first entry at or after `from` that contains a
-/// block. Leaders append few entries of other types.
+/// The index of a log entry, and the number of the block in it.
+struct IndexedBlock {
+    index: Index,
+    number: u64,
+}
+
+/// Returns the first entry at or after the index `from` that contains a block. Leaders append few
+/// entries of other types.
 fn next_block<R: bolt::ReadAt>(
     cursor: &mut Cursor<'_, R>,
     from: u64,
-) -> Result<Option<(Index, u64)>, bolt::Error> {
+) -> Result<Option<IndexedBlock>, bolt::Error> {
     let mut entry = cursor.seek(&from.to_be_bytes())?;
     for _ in 0..MAX_ENTRIES_WITHOUT_BLOCK {
         let Some(found) = entry else { return Ok(None) };
@@ -410,7 +423,10 @@ fn next_block<R: bolt::ReadAt>(
             .ok()
             .and_then(|log| block_head(&log));
         if let (Ok(index), Some(head)) = (Index::from_key(found.key), head) {
-            return Ok(Some((index, head.number)));
+            return Ok(Some(IndexedBlock {
+                index,
+                number: head.number,
+            }));
         }
         entry = cursor.next()?;
     }

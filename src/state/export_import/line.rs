@@ -131,24 +131,32 @@ impl From<Time> for AppendedAt {
 pub enum LineError {
     #[error("the line is not a valid JSON log entry: {}", without_position(cause))]
     Json { cause: serde_json::Error },
+    /// The line comes from `log --format json`, which omits the data.
     #[error(
         "the entry has no data because it comes from `log --format json`; use the output of `log export` instead"
     )]
     Listing,
+    /// The input is a JSON array instead of one object per line.
     #[error(
         "expected one entry per line, but found a JSON array; convert the array with `jq -c '.[]'`"
     )]
     List,
+    /// The line has a format version that this release does not know.
     #[error(transparent)]
     Newer(#[from] UnsupportedVersion),
+    /// The JSON `field` is not valid hexadecimal.
     #[error("the field {field} must consist of hexadecimal digits")]
     Digits { field: &'static str },
+    /// The line has both `data` and `data_file`.
     #[error("the entry has both data and data_file, but only one of them is allowed")]
     TwiceData,
+    /// The line is longer than `most` bytes.
     #[error("the line is too long (the limit is {most} bytes)")]
     TooLong { most: u64 },
+    /// The line refers to a payload file, but there is no payload directory.
     #[error("the entry has a data_file, but no payload directory was given")]
     NoPayloads,
+    /// The `data_file` is not a plain file name.
     #[error("data_file must name a file in the payload directory, but is {name:?}")]
     OutsidePayloads { name: String },
     #[error("cannot read the data_file")]
@@ -165,6 +173,7 @@ pub enum LineError {
     Repeated { index: Index },
     #[error("index {missing} is missing before index {index}")]
     Gap { index: Index, missing: u64 },
+    /// The term decreases at `index`. `before` is the term of the previous entry.
     #[error(
         "index {index} has term {term}, which is lower than the term of the previous entry ({before})"
     )]

@@ -40,6 +40,7 @@ pub enum Error {
     Line { line: u64, source: LineError },
     #[error("the input contains no entries")]
     Empty,
+    /// The directory for the scratch database cannot be created.
     #[error("cannot create the temporary database (set TMPDIR to use another directory)")]
     Directory(#[from] IoError),
     #[error("cannot use the temporary database in {} (set TMPDIR to use another directory)", path.display())]
@@ -82,7 +83,7 @@ pub fn import(
 
     let mut value = Vec::new();
     while let Some(entry) = reader.next_entry(&mut value)? {
-        match sorter.place(entry)? {
+        match sorter.admit(entry)? {
             Placement::Append => logs.push(&entry.index.to_key(), &value)?,
             Placement::Defer => sorter.defer(entry.index, entry.line, &value)?,
             Placement::Restart => {

@@ -97,7 +97,7 @@ pub(super) struct EntrySorter {
 
 impl EntrySorter {
     /// Decides what to do with `entry`. For [`Placement::Append`], records the entry as written.
-    pub(super) fn place(&mut self, entry: LineEntry) -> Result<Placement, Error> {
+    pub(super) fn admit(&mut self, entry: LineEntry) -> Result<Placement, Error> {
         if entry.index == Index(0) {
             return Err(Error::Line {
                 line: entry.line,
@@ -113,7 +113,8 @@ impl EntrySorter {
         }
 
         self.written = Some(WrittenRange::extend(self.written, entry)?);
-        if self.line_number(entry.index) != entry.line {
+        let continues_line_run = self.line_number(entry.index) == entry.line;
+        if !continues_line_run {
             self.line_runs.push(LineRun {
                 first_index: entry.index,
                 first_line: entry.line,

@@ -84,18 +84,9 @@ fn check_path_usable(directory: &Path, name: &str) -> Option<Finding> {
     let path = directory.join(name);
     let finding = match path.metadata() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            let target = fs::read_link(&path).ok()?;
-            // bbolt creates the file that a link points to, but not its parent directory.
-            if name != SNAPSHOTS_DIR && directory.join(&target).parent().is_some_and(Path::is_dir) {
-                return None;
-            }
-            let message = format!(
-                "the symbolic link points to {}, which does not exist, so op-conductor cannot start",
-                target.display()
-            );
-            Finding::error(FindingId::DanglingSymlink, message)
-                .hint("mount the volume that the link points to")
+            check_dangling_link(directory, name)?
         }
+
         Ok(metadata) if name == SNAPSHOTS_DIR && !metadata.is_dir() => {
             let message = "the path is a file instead of a directory, so op-conductor cannot start";
             let hint = "move the file away. If the server had a snapshots directory, put that directory back";
@@ -104,6 +95,26 @@ fn check_path_usable(directory: &Path, name: &str) -> Option<Finding> {
         _ => return None,
     };
     Some(finding.in_file(name))
+}
+
+/// Reports the missing path `name` if it is a symbolic link whose target cannot be created.
+fn check_dangling_link(directory: &Path, name: &str) -> Option<Finding> {
+    let target = fs::read_link(directory.join(name)).ok()?;
+
+    // bbolt creates the file that a link points to, but not its parent directory.
+    let is_database = name != SNAPSHOTS_DIR;
+    if is_database && directory.join(&target).parent().is_some_and(Path::is_dir) {
+        return None;
+    }
+
+    let message = format!(
+        "the symbolic link points to {}, which does not exist, so op-conductor cannot start",
+        target.display()
+    );
+    Some(
+        Finding::error(FindingId::DanglingSymlink, message)
+            .hint("mount the volume that the link points to"),
+    )
 }
 
 /// Reports a missing database, unless its path has already been reported as unusable.

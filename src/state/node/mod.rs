@@ -39,6 +39,9 @@ pub(crate) fn is_ahead_of_recovery(last: (Index, Term), snapshot: (Index, Term))
 }
 
 /// The Raft state that was read from one server directory.
+///
+/// A node is what a server has on disk, whereas a [`Server`](crate::raft::Server) is a member that
+/// a configuration lists.
 #[derive(Debug, Clone, Default)]
 pub struct Node {
     /// The name of the directory, which must be the server id.

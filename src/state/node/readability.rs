@@ -12,6 +12,9 @@ use crate::report::{Finding, FindingId};
 use crate::state::Validity;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 
+/// The length of a tar header, which also covers the magic numbers of compressed files.
+const ARCHIVE_HEADER_LEN: u64 = 512;
+
 impl Node {
     /// Returns the finding that explains why the database `file` could not be read completely.
     pub fn read_failure(&self, file: &str) -> Option<&Finding> {
@@ -73,7 +76,7 @@ impl Node {
         }
         let mut prefix = Vec::new();
         let read = File::open(self.path.join(file))
-            .and_then(|file| file.take(512).read_to_end(&mut prefix));
+            .and_then(|file| file.take(ARCHIVE_HEADER_LEN).read_to_end(&mut prefix));
         read.is_ok() && is_packed(&prefix)
     }
 
