@@ -5,8 +5,16 @@
 
 use std::collections::BTreeSet;
 
-/// The lower-case hash and the name of each listed file.
-pub(super) type Checksums = BTreeSet<(String, String)>;
+/// The files that a checksum file lists.
+pub(super) type Checksums = BTreeSet<ListedFile>;
+
+/// One line of a checksum file.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ListedFile {
+    /// The hash in lowercase hexadecimal digits.
+    sha256: String,
+    name: String,
+}
 
 /// Formats one line like `sha256sum`, which starts it with a backslash if the name has escapes.
 /// (coreutils sha256sum print_filename)
@@ -31,7 +39,7 @@ pub(super) fn parse(text: &str) -> Option<Checksums> {
 }
 
 /// Parses `HASH  NAME`, `HASH *NAME` or `SHA256 (NAME) = HASH`. (coreutils digest.c split_3)
-fn parse_line(line: &str) -> Option<(String, String)> {
+fn parse_line(line: &str) -> Option<ListedFile> {
     // A leading backslash means that the name contains escapes. Names are compared in that form.
     let line = line.strip_prefix('\\').unwrap_or(line);
     let (hash, name) = if let Some(tagged) = line.strip_prefix("SHA256 (") {
@@ -42,7 +50,10 @@ fn parse_line(line: &str) -> Option<(String, String)> {
         (hash, rest.strip_prefix([' ', '*']).unwrap_or(rest))
     };
     let name = name.strip_prefix("./").unwrap_or(name);
-    Some((hash.to_ascii_lowercase(), name.to_owned()))
+    Some(ListedFile {
+        sha256: hash.to_ascii_lowercase(),
+        name: name.to_owned(),
+    })
 }
 
 #[cfg(test)]

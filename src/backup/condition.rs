@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::NO_PROGRESS;
 use super::error::Error;
 use super::verification::verify;
 use crate::report::with_sources;
@@ -13,11 +14,18 @@ pub(super) enum Grade {
     /// The backup differs from its manifest, or Raft cannot start from it.
     Unusable,
     /// Raft can start from the backup, but a block in it has a wrong hash.
-    Usable,
+    WrongBlockHash,
     /// Nothing is corrupt, but there is an error about the cluster that was backed up.
-    Intact,
+    ClusterError,
     /// The backup passes `backups verify`.
     Valid,
+}
+
+impl Grade {
+    /// Returns whether nothing in the backup is corrupt.
+    pub(super) fn is_intact(self) -> bool {
+        matches!(self, Grade::ClusterError | Grade::Valid)
+    }
 }
 
 /// The grade of a backup, and the reason if it is corrupt.
@@ -41,7 +49,7 @@ impl Condition {
     /// # Errors
     /// Fails on an I/O error, which says nothing about the backup itself.
     pub(super) fn check(path: &Path) -> Result<Condition, Error> {
-        match verify(path, None, &()) {
+        match verify(path, None, NO_PROGRESS) {
             Ok(verified) => Ok(Condition::from_validity(Validity::new(
                 &verified.report.findings,
             ))),
@@ -64,9 +72,9 @@ impl Condition {
         let grade = if validity.passes() {
             Grade::Valid
         } else if validity.is_intact() {
-            Grade::Intact
+            Grade::ClusterError
         } else if validity.is_usable() {
-            Grade::Usable
+            Grade::WrongBlockHash
         } else {
             Grade::Unusable
         };

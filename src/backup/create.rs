@@ -11,7 +11,7 @@ use super::manifest::{Layout, MANIFEST_FILE, Manifest, SUMS_FILE};
 use super::names::{backup_name, candidate_names};
 use super::open::{Backup, BackupFormat};
 use super::writer::{BackupWriter, STAGED_DIR};
-use super::{BACKUP_DIR_MODE, METADATA_FILE_MODE};
+use super::{BACKUP_DIR_MODE, METADATA_FILE_MODE, NO_PROGRESS};
 use crate::durable::{self, AtomicCreate, Directory, Flock, IoError, sha256};
 use crate::report::{Finding, Progress};
 use crate::state::{CLUSTER_FILE, Node, PathKind, ServerDirs, StateDir, Store};
@@ -303,7 +303,7 @@ fn convert_to_archive(
     archive::pack(&directory, name, manifest, file)
         .map_err(IoError::context("writing", &archive_path))?;
 
-    let findings = Backup::open(&archive_path)?.check_files(&mut |_| Ok(None), &())?;
+    let findings = Backup::open(&archive_path)?.check_files_in_place(NO_PROGRESS)?;
     output.remove(STAGED_DIR)?;
     if !findings.is_empty() {
         return Err(Error::NotSound { findings });

@@ -45,8 +45,91 @@ pub struct PruneReport {
     pub cleaned: Vec<String>,
 }
 
-/// The id and the address of each server in a backup. Ids alone do not distinguish two clusters.
-type ServerSet = BTreeSet<(String, Option<String>)>;
+impl PruneReport {
+    /// Adds a backup to the lists that apply to it. `best_grade` is the best grade among the
+    /// backups of its servers.
+    fn record(&mut self, name: String, verdict: Retention, best_grade: Grade) {
+        match verdict {
+            Retention::Remove => {
+                self.removed.push(name);
+                return;
+            }
+            Retention::KeepWithinLimit => {}
+            Retention::KeepBetterThanNewer => self.last_sound.push(name.clone()),
+            Retention::KeepBecauseAllUnusable => self.none_sound.push(name.clone()),
+        }
+        if best_grade != Grade::Valid {
+            self.none_valid.push(name.clone());
+        }
+        self.kept.push(name);
+    }
+}
+
+/// The decision of the retention policy about one backup.
+#[derive(Debug, Clone, Copy)]
+enum Retention {
+    Remove,
+    /// The backup is one of the newest `keep`.
+    KeepWithinLimit,
+    /// The backup is in better condition than every newer one. That preserves the newest backup
+    /// that passes verification, and the one that `restore` chooses.
+    KeepBetterThanNewer,
+    /// Raft cannot start from any backup of these servers, so any of them may be needed for
+    /// salvage.
+    KeepBecauseAllUnusable,
+}
+
+/// The result of verifying the backups of one set of servers.
+struct Ranking {
+    best_grade: Grade,
+    /// The positions of the usable backups that are in better condition than every newer one.
+    better_than_newer: Vec<usize>,
+}
+
+impl Ranking {
+    /// Verifies backups from newest to oldest, until one is valid. `names` is sorted oldest first.
+    fn verify(directory: &Path, names: &[String]) -> Result<Ranking, Error> {
+        let mut best_grade = Grade::Unusable;
+        let mut better_than_newer = Vec::new();
+        for (position, name) in names.iter().enumerate().rev() {
+            let grade = Condition::check(&directory.join(name))?.grade;
+            if grade > best_grade {
+                best_grade = grade;
+                better_than_newer.push(position);
+            }
+            if best_grade == Grade::Valid {
+                break;
+            }
+        }
+        Ok(Ranking {
+            best_grade,
+            better_than_newer,
+        })
+    }
+
+    /// Decides about the backup at `position`. The oldest `excess_count` backups exceed the limit.
+    fn decide(&self, position: usize, excess_count: usize) -> Retention {
+        if position >= excess_count {
+            Retention::KeepWithinLimit
+        } else if self.best_grade == Grade::Unusable {
+            Retention::KeepBecauseAllUnusable
+        } else if self.better_than_newer.contains(&position) {
+            Retention::KeepBetterThanNewer
+        } else {
+            Retention::Remove
+        }
+    }
+}
+
+/// The id and the address of a server. Ids alone do not distinguish two clusters.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ServerIdentity {
+    id: String,
+    address: Option<String>,
+}
+
+/// The servers in a backup.
+type ServerSet = BTreeSet<ServerIdentity>;
 
 /// A backup to which the retention policy applies.
 struct PruneCandidate {
@@ -56,7 +139,7 @@ struct PruneCandidate {
 }
 
 /// Removes all but the newest `keep` backups of each set of servers, but never the newest one of a
-/// set that passes [`verify`](super::verify).
+/// set that passes [`verify`](super::verify). With `dry_run`, only reports what would be removed.
 ///
 /// # Errors
 /// Fails without removing anything if a backup cannot be read because of an I/O error. A corrupt
@@ -70,7 +153,7 @@ pub fn prune(directory: &Path, keep: usize, dry_run: bool) -> Result<PruneReport
 
     let mut report = PruneReport::default();
     for names in group_by_servers(directory, &mut report)?.into_values() {
-        apply_retention(directory, names, keep, &mut report)?;
+        plan_retention(directory, names, keep, &mut report)?;
     }
     report.kept.extend_from_slice(&report.from_the_future);
 
@@ -97,7 +180,7 @@ fn group_by_servers(
     let mut candidates = Vec::new();
     for name in names_in(directory)? {
         match Backup::open(&directory.join(&name)) {
-            Ok(backup) if backup.by_go_tool() => report.left.push(name),
+            Ok(backup) if !backup.has_checksums() => report.left.push(name),
             Ok(backup) => {
                 let created = creation_time(&name, &backup);
                 if created > latest_plausible {
@@ -131,7 +214,10 @@ fn server_set(manifest: &Manifest) -> ServerSet {
     manifest
         .nodes
         .iter()
-        .map(|node| (node.id.clone(), own_address(node)))
+        .map(|node| ServerIdentity {
+            id: node.id.clone(),
+            address: own_address(node),
+        })
         .collect()
 }
 
@@ -142,12 +228,9 @@ fn own_address(node: &NodeEntry) -> Option<String> {
     Some(member.address.clone())
 }
 
-/// Decides which backups of one set of servers are removed. `names` is sorted oldest first.
-///
-/// Beyond the newest `keep`, a usable backup is kept if it is in better condition than every newer
-/// one. That preserves the newest backup that passes verification, and the one that `restore`
-/// chooses.
-fn apply_retention(
+/// Adds the decision about each backup of one set of servers to `report`, and removes nothing.
+/// `names` is sorted oldest first.
+fn plan_retention(
     directory: &Path,
     names: Vec<String>,
     keep: usize,
@@ -159,35 +242,13 @@ fn apply_retention(
         return Ok(());
     }
 
-    // Verify from newest to oldest, until a valid backup is found.
-    let mut best_grade = Grade::Unusable;
-    let mut better_than_newer = Vec::new();
-    for (position, name) in names.iter().enumerate().rev() {
-        let grade = Condition::check(&directory.join(name))?.grade;
-        if grade > best_grade {
-            best_grade = grade;
-            better_than_newer.push(position);
-        }
-        if best_grade == Grade::Valid {
-            break;
-        }
-    }
-
+    let ranking = Ranking::verify(directory, &names)?;
     for (position, name) in names.into_iter().enumerate() {
-        if position < excess_count {
-            if best_grade == Grade::Unusable {
-                report.none_sound.push(name.clone());
-            } else if better_than_newer.contains(&position) {
-                report.last_sound.push(name.clone());
-            } else {
-                report.removed.push(name);
-                continue;
-            }
-        }
-        if best_grade != Grade::Valid {
-            report.none_valid.push(name.clone());
-        }
-        report.kept.push(name);
+        report.record(
+            name,
+            ranking.decide(position, excess_count),
+            ranking.best_grade,
+        );
     }
     Ok(())
 }

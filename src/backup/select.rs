@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
+use std::slice;
 
 use serde::Serialize;
 
@@ -90,86 +91,122 @@ fn choose_backups<'a>(
     candidates: &'a [BackupInfo],
     only_server: Option<&str>,
 ) -> Result<BackupChoice<'a>, Error> {
-    let mut conditions = ConditionCache {
+    let mut chooser = BackupChooser {
         directory,
-        checked: HashMap::new(),
+        only_server,
+        remaining: candidates.iter(),
+        conditions: HashMap::new(),
+        choice: BackupChoice::default(),
     };
-    let mut choice = BackupChoice::default();
-    // These are the ids that no chosen backup holds yet. Without `only_server`, they are unknown
-    // until the first backup is chosen.
-    let mut wanted_ids: Option<Vec<String>> = only_server.map(|id| vec![id.to_owned()]);
 
-    for (position, backup) in candidates.iter().enumerate() {
-        if let Some(wanted_ids) = &wanted_ids {
-            if wanted_ids.is_empty() {
-                break;
+    let wanted_ids = if let Some(id) = only_server {
+        vec![id.to_owned()]
+    } else if let Some(newest) = chooser.choose_newest()? {
+        let mut voters = voter_ids(newest);
+        voters.retain(|id| !holds_server(newest, id));
+        voters
+    } else {
+        Vec::new()
+    };
+    chooser.cover_servers(wanted_ids)?;
+    Ok(chooser.choice)
+}
+
+/// Makes one pass over the backups of a directory, from newest to oldest.
+struct BackupChooser<'a, 'b> {
+    directory: &'b Path,
+    only_server: Option<&'b str>,
+    /// The backups that have not been considered yet.
+    remaining: slice::Iter<'a, BackupInfo>,
+    /// The conditions of the backups that have been verified, by name.
+    conditions: HashMap<String, Condition>,
+    choice: BackupChoice<'a>,
+}
+
+impl<'a> BackupChooser<'a, '_> {
+    /// Chooses the newest acceptable backup, whichever servers it holds.
+    fn choose_newest(&mut self) -> Result<Option<&'a BackupInfo>, Error> {
+        while let Some(backup) = self.remaining.next() {
+            if let Some(corruption) = self.reason_to_skip(backup)? {
+                self.choice
+                    .rejected
+                    .push(RejectedBackup { backup, corruption });
+            } else {
+                self.choice.chosen.push(backup);
+                return Ok(Some(backup));
             }
+        }
+        Ok(None)
+    }
+
+    /// Chooses the newest acceptable backup of each of the servers `wanted_ids`.
+    fn cover_servers(&mut self, mut wanted_ids: Vec<String>) -> Result<(), Error> {
+        while !wanted_ids.is_empty()
+            && let Some(backup) = self.remaining.next()
+        {
             if let Some(problem) = &backup.problem {
                 // Without its manifest, we cannot rule out that the backup holds a wanted server.
                 let corruption = Corruption {
                     finding: None,
                     description: problem.clone(),
                 };
-                choice.rejected.push(RejectedBackup { backup, corruption });
+                self.choice
+                    .rejected
+                    .push(RejectedBackup { backup, corruption });
                 continue;
             }
             if !wanted_ids.iter().any(|id| holds_server(backup, id)) {
                 continue;
             }
-        }
 
-        let condition = conditions.get(backup)?;
-        if let Some(corruption) = condition.corruption {
-            let older = &candidates[position + 1..];
-            if condition.grade == Grade::Unusable
-                || conditions.has_intact_substitute(backup, older, only_server)?
-            {
-                choice.rejected.push(RejectedBackup { backup, corruption });
-                continue;
+            if let Some(corruption) = self.reason_to_skip(backup)? {
+                self.choice
+                    .rejected
+                    .push(RejectedBackup { backup, corruption });
+            } else {
+                wanted_ids.retain(|id| !holds_server(backup, id));
+                self.choice.chosen.push(backup);
             }
         }
-        wanted_ids
-            .get_or_insert_with(|| voter_ids(backup))
-            .retain(|id| !holds_server(backup, id));
-        choice.chosen.push(backup);
+        Ok(())
     }
-    Ok(choice)
-}
 
-/// Verifies the backups of a directory on demand, each at most once.
-struct ConditionCache<'a> {
-    directory: &'a Path,
-    checked: HashMap<String, Condition>,
-}
-
-impl ConditionCache<'_> {
-    /// Returns the condition of `backup`, and verifies it on first use.
-    fn get(&mut self, backup: &BackupInfo) -> Result<Condition, Error> {
-        if let Some(condition) = self.checked.get(&backup.name) {
-            return Ok(condition.clone());
+    /// Returns the corruption of `backup` if it is unusable, or if an older backup is a better
+    /// choice.
+    fn reason_to_skip(&mut self, backup: &BackupInfo) -> Result<Option<Corruption>, Error> {
+        let condition = self.verify_once(backup)?;
+        let Some(corruption) = condition.corruption else {
+            return Ok(None);
+        };
+        if condition.grade == Grade::Unusable || self.has_intact_substitute(backup)? {
+            return Ok(Some(corruption));
         }
-        let condition = Condition::check(&self.directory.join(&backup.name))?;
-        self.checked.insert(backup.name.clone(), condition.clone());
-        Ok(condition)
+        Ok(None)
     }
 
-    /// Returns whether one of the `older` backups is intact and can take the place of `corrupt`.
-    fn has_intact_substitute(
-        &mut self,
-        corrupt: &BackupInfo,
-        older: &[BackupInfo],
-        only_server: Option<&str>,
-    ) -> Result<bool, Error> {
-        for backup in older {
-            let is_substitute = match only_server {
-                Some(id) => holds_server(backup, id),
-                None => holds_same_servers(backup, corrupt),
+    /// Returns whether one of the remaining backups is intact and can take the place of `corrupt`.
+    fn has_intact_substitute(&mut self, corrupt: &BackupInfo) -> Result<bool, Error> {
+        for older in self.remaining.as_slice() {
+            let is_substitute = match self.only_server {
+                Some(id) => holds_server(older, id),
+                None => can_substitute_for(older, corrupt),
             };
-            if is_substitute && self.get(backup)?.grade >= Grade::Intact {
+            if is_substitute && self.verify_once(older)?.grade.is_intact() {
                 return Ok(true);
             }
         }
         Ok(false)
+    }
+
+    /// Returns the condition of `backup`, and verifies it if that has not happened yet.
+    fn verify_once(&mut self, backup: &BackupInfo) -> Result<Condition, Error> {
+        if let Some(condition) = self.conditions.get(&backup.name) {
+            return Ok(condition.clone());
+        }
+        let condition = Condition::check(&self.directory.join(&backup.name))?;
+        self.conditions
+            .insert(backup.name.clone(), condition.clone());
+        Ok(condition)
     }
 }
 
@@ -183,15 +220,18 @@ fn retain_newest_cluster(backups: &mut Vec<BackupInfo>) {
     backups.retain(|backup| backup.problem.is_some() || !server_ids(backup).is_disjoint(&cluster));
 }
 
-/// Returns whether `older` holds the servers of `newer`, except those that were not voters yet.
-fn holds_same_servers(older: &BackupInfo, newer: &BackupInfo) -> bool {
+/// Returns whether `older` can be restored in place of `newer`.
+///
+/// It must hold at least one server of `newer`. It may lack the others only if they were not voters
+/// yet when it was created.
+fn can_substitute_for(older: &BackupInfo, newer: &BackupInfo) -> bool {
     let voters = voter_ids(older);
     let shares_a_server = newer.nodes.iter().any(|node| holds_server(older, &node.id));
-    shares_a_server
-        && newer
-            .nodes
-            .iter()
-            .all(|node| holds_server(older, &node.id) || !voters.contains(&node.id))
+    let lacks_a_voter = newer
+        .nodes
+        .iter()
+        .any(|node| voters.contains(&node.id) && !holds_server(older, &node.id));
+    shares_a_server && !lacks_a_voter
 }
 
 /// Returns whether `backup` has the state of the server that `id` refers to.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
+use super::NO_PROGRESS;
 use super::copy::{CopyError, copy_and_hash};
 use super::error::Error;
 use super::manifest::{FileEntry, Manifest, NodeEntry, NodeInfo};
@@ -35,22 +36,25 @@ pub fn verify(
 ) -> Result<Verified, Error> {
     let backup = Backup::open(path)?;
     progress.expect(backup.manifest().total_size());
-    let content = BackupContent::read(&backup, "verify", progress)?;
+    let temp_dir_label = "verify";
+    let content = BackupContent::read(&backup, temp_dir_label, progress)?;
     let has_corrupt_files = content.findings.iter().any(|finding| {
         finding.is_any(&[FindingId::BackupFileMissing, FindingId::BackupFileChanged])
     });
 
-    let mut report = match verify_copies(&content.root, CheckLevel::Structure, release, &()) {
+    let mut report = match verify_copies(&content.root, CheckLevel::Structure, release, NO_PROGRESS)
+    {
         Ok(report) => report,
         // The corrupt files explain the failure, and they are reported below.
         Err(_) if has_corrupt_files => Report::from_findings(Vec::new()),
         Err(error) => return Err(error.into()),
     };
-    if !has_corrupt_files && !backup.by_go_tool() {
+    if !has_corrupt_files && backup.has_checksums() {
         report.add(compare_nodes(backup.manifest(), &report));
     }
     report.add(content.findings);
-    suppress_log_end_findings(&backup.manifest().nodes, &mut report);
+    // Servers that were copied while running are expected to differ in their last entries.
+    ignore_log_ends_of_running_servers(&backup.manifest().nodes, &mut report);
     Ok(Verified { backup, report })
 }
 
@@ -65,22 +69,30 @@ pub(crate) struct BackupContent {
 
 impl BackupContent {
     /// Checks every file against the manifest. An archive, or a backup of the Go tool, is unpacked
-    /// in the same pass, to a temporary directory that has `purpose` in its name.
+    /// in the same pass, to a temporary directory that has `temp_dir_label` in its name.
     pub(crate) fn read(
         backup: &Backup,
-        purpose: &str,
+        temp_dir_label: &str,
         progress: &dyn Progress,
     ) -> Result<BackupContent, Error> {
-        if backup.format() == BackupFormat::Directory && !backup.by_go_tool() {
-            let findings = backup.check_files(&mut |_| Ok(None), progress)?;
+        if backup.format() == BackupFormat::Directory && backup.has_checksums() {
+            let findings = backup.check_files_in_place(progress)?;
             return Ok(BackupContent {
                 root: backup.path().to_owned(),
                 findings,
                 unpacked: None,
             });
         }
+        BackupContent::unpack(backup, temp_dir_label, progress)
+    }
 
-        let unpacked = temp_dir(purpose)?;
+    /// Copies the files of `backup` to a new temporary directory, and checks them in the same pass.
+    fn unpack(
+        backup: &Backup,
+        temp_dir_label: &str,
+        progress: &dyn Progress,
+    ) -> Result<BackupContent, Error> {
+        let unpacked = temp_dir(temp_dir_label)?;
         let root = unpacked.path().to_owned();
         let needed = backup.manifest().total_size();
         ensure_free_space(&root, needed, |free| Error::NoTempSpace {
@@ -114,6 +126,14 @@ impl BackupContent {
 pub(crate) type CreateTarget<'a> = &'a mut dyn FnMut(&FileEntry) -> Result<Option<File>, Error>;
 
 impl Backup {
+    /// Checks every file against the manifest, without copying it.
+    pub(super) fn check_files_in_place(
+        &self,
+        progress: &dyn Progress,
+    ) -> Result<Vec<Finding>, Error> {
+        self.check_files(&mut |_| Ok(None), progress)
+    }
+
     /// Checks every file against the manifest, and copies it in the same pass to the file that
     /// `create_target` returns. The findings include those about the manifest itself.
     ///
@@ -176,7 +196,7 @@ impl Backup {
             &source_path,
             target,
             Path::new(&entry.path),
-            &(),
+            NO_PROGRESS,
         ) {
             Ok(digest) => digest,
             Err(CopyError::Read(error)) if self.format() == BackupFormat::Archive => {
@@ -191,7 +211,7 @@ impl Backup {
                 describe_len(digest.len, entry.size),
                 entry.size
             )
-        } else if !self.by_go_tool() && digest.sha256 != entry.sha256 {
+        } else if self.has_checksums() && digest.sha256 != entry.sha256 {
             format!(
                 "checksum mismatch (the file's SHA-256 is {}, but the manifest records {})",
                 digest.sha256, entry.sha256
@@ -246,7 +266,7 @@ pub(crate) fn compare_nodes(manifest: &Manifest, report: &Report) -> Vec<Finding
 
 /// Removes the finding that the last log entries are on one server only, if that server was running
 /// during the backup. It appended those entries after the other servers had been copied.
-pub(super) fn suppress_log_end_findings(nodes: &[NodeEntry], report: &mut Report) {
+pub(super) fn ignore_log_ends_of_running_servers(nodes: &[NodeEntry], report: &mut Report) {
     report.findings.retain(|finding| {
         let server_id = finding.place.node.as_ref();
         let was_running = nodes
@@ -286,7 +306,7 @@ mod tests {
             warning("NODE-001", "running"),
         ]);
 
-        suppress_log_end_findings(&nodes, &mut report);
+        ignore_log_ends_of_running_servers(&nodes, &mut report);
 
         let remaining: Vec<_> = report
             .findings

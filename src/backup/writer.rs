@@ -11,10 +11,11 @@ use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::Duration;
 
+use super::NO_PROGRESS;
 use super::copy::{FileDigest, copy_and_hash, hash_content};
 use super::error::Error;
 use super::manifest::{DirectoryEntry, FileEntry, Manifest, NodeEntry, NodeInfo, permission_bits};
-use super::verification::suppress_log_end_findings;
+use super::verification::ignore_log_ends_of_running_servers;
 use crate::durable::{AtomicCreate, IoError, open_file, open_file_no_follow, try_reflink};
 use crate::report::Progress;
 use crate::state::copy::{CopiedAs, visit_state_files};
@@ -94,7 +95,7 @@ impl<'a> BackupWriter<'a> {
                 &self.output.path().join(STAGED_DIR),
                 CheckLevel::Structure,
                 None,
-                &(),
+                NO_PROGRESS,
             )?;
 
             dirs_to_copy = self.servers_to_copy_again(dirs, &report);
@@ -144,7 +145,7 @@ impl<'a> BackupWriter<'a> {
             let node = report.nodes.iter().find(|node| node.id == entry.id);
             entry.info = node.map(NodeInfo::from).unwrap_or_default();
         }
-        suppress_log_end_findings(&manifest.nodes, &mut report);
+        ignore_log_ends_of_running_servers(&manifest.nodes, &mut report);
 
         manifest.nodes.sort_by(|left, right| left.id.cmp(&right.id));
         manifest
@@ -156,44 +157,53 @@ impl<'a> BackupWriter<'a> {
         Ok(report)
     }
 
-    /// Copies one server, and retries with backoff if it changes during the copy.
+    /// Copies one server, and adds it to the manifest.
     fn add_server(&mut self, dir: &StateDir) -> Result<(), Error> {
         // The lock is available only if the server is stopped. It is held until the copy is done.
         let lock = lock_shared(dir)?;
         let is_running = lock.is_none();
 
-        let mut attempts = 1;
-        let mut delay = INITIAL_RETRY_DELAY;
-        let rewritten = loop {
-            let result = if is_running {
-                self.copy_running_server(dir)
-            } else {
-                self.copy_stopped_server(dir).map(|()| Vec::new())
-            };
-            match result {
-                Ok(rewritten) => break rewritten,
-                Err(Error::Moving { .. }) if attempts < MAX_ATTEMPTS => {}
-                Err(Error::Moving { last, .. }) => {
-                    return Err(Error::Moving {
-                        path: dir.path().to_owned(),
-                        attempts,
-                        last,
-                    });
-                }
-                Err(error) => return Err(error),
-            }
-            self.remove_server(dir.id())?;
-            sleep(delay);
-            attempts += 1;
-            delay = (2 * delay).min(MAX_RETRY_DELAY);
+        let rewritten = if is_running {
+            self.retry_while_changing(dir, Self::copy_running_server)?
+        } else {
+            self.retry_while_changing(dir, Self::copy_stopped_server)?;
+            Vec::new()
         };
-
         self.manifest.nodes.push(NodeEntry {
             running: is_running,
             rewritten,
             ..NodeEntry::new(dir.id())
         });
         Ok(())
+    }
+
+    /// Calls `copy`. If the server changes during the call, discards the partial copy and retries
+    /// with backoff.
+    fn retry_while_changing<T>(
+        &mut self,
+        dir: &StateDir,
+        copy: fn(&mut Self, &StateDir) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let mut attempts = 1;
+        let mut delay = INITIAL_RETRY_DELAY;
+        loop {
+            let last = match copy(self, dir) {
+                Err(Error::Moving { last, .. }) => last,
+                result => return result,
+            };
+            if attempts == MAX_ATTEMPTS {
+                return Err(Error::Moving {
+                    path: dir.path().to_owned(),
+                    attempts,
+                    last,
+                });
+            }
+
+            self.remove_server(dir.id())?;
+            sleep(delay);
+            attempts += 1;
+            delay = (2 * delay).min(MAX_RETRY_DELAY);
+        }
     }
 
     /// Discards the complete or partial copy of the server `id`.

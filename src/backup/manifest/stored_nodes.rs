@@ -94,10 +94,12 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(
 /// Returns the position of `info` in `table`, and adds it, as a delta if possible, if it is new.
 fn intern(table: &mut Vec<Configuration>, info: ConfigurationInfo) -> usize {
     let stored = match find_delta(table, &info) {
-        Some((base, servers)) if servers.is_empty() && table[base].info.index == info.index => {
+        Some(Delta { base, servers })
+            if servers.is_empty() && table[base].info.index == info.index =>
+        {
             return base;
         }
-        Some((base, servers)) => Configuration {
+        Some(Delta { base, servers }) => Configuration {
             info: ConfigurationInfo {
                 index: info.index,
                 servers,
@@ -113,19 +115,26 @@ fn intern(table: &mut Vec<Configuration>, info: ConfigurationInfo) -> usize {
     table.len() - 1
 }
 
-/// Finds a full configuration that is similar to `info`. Returns its position and the members of
-/// `info` that differ from it.
-fn find_delta(
-    table: &[Configuration],
-    info: &ConfigurationInfo,
-) -> Option<(usize, Vec<Arc<Server>>)> {
+/// The difference between a configuration and a full one in the table.
+struct Delta {
+    /// The position of the full configuration.
+    base: usize,
+    /// The members that differ from it.
+    servers: Vec<Arc<Server>>,
+}
+
+/// Returns the difference between `info` and the first full configuration that is similar to it.
+fn find_delta(table: &[Configuration], info: &ConfigurationInfo) -> Option<Delta> {
     let full_configurations = table
         .iter()
         .enumerate()
         .filter(|(_, stored)| stored.base.is_none());
     for (position, base) in full_configurations.take(MAX_DELTA_BASES) {
         if let Some(changed) = changed_members(&base.info.servers, &info.servers) {
-            return Some((position, changed));
+            return Some(Delta {
+                base: position,
+                servers: changed,
+            });
         }
     }
     None

@@ -10,6 +10,7 @@ use std::io::{ErrorKind, Read, Seek};
 use std::path::{Path, PathBuf};
 
 use super::{BackupWriter, STAGED_DIR};
+use crate::backup::NO_PROGRESS;
 use crate::backup::copy::{copy_and_hash, hash_content};
 use crate::backup::error::{ConcurrentChange, Error};
 use crate::bolt::{self, Attempts, BulkWriter, Limits};
@@ -123,7 +124,7 @@ impl BackupWriter<'_> {
         target
             .rewind()
             .map_err(IoError::context("reading", &target_path))?;
-        let digest = hash_content(&mut target, &target_path, &())?;
+        let digest = hash_content(&mut target, &target_path, NO_PROGRESS)?;
         self.record_file(path, &metadata, digest);
         Ok(())
     }
@@ -303,8 +304,8 @@ fn bolt_error(path: &Path) -> impl Fn(bolt::Error) -> Error {
     }
 }
 
-/// Returns the error that makes `add_server` retry. That method fills in the path and the number of
-/// attempts when it gives up.
+/// Returns the error that makes `retry_while_changing` retry. That method fills in the path and the
+/// number of attempts when it gives up.
 fn changed_during_copy(change: ConcurrentChange) -> Error {
     Error::Moving {
         path: PathBuf::new(),
