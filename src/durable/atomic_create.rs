@@ -13,7 +13,7 @@ use rustix::fs::FileType;
 use rustix::process::geteuid;
 
 use super::create_dirs::CreatedDirs;
-use super::creator_process::{STAGING_IDLE_TIMEOUT, StageCreator, may_be_in_use};
+use super::creator_process::{CreatorProcess, STAGING_IDLE_TIMEOUT, may_be_in_use};
 use super::directory::{Directory, is_directory};
 use super::disk::{Disk, EntryRef};
 use super::error::{Error, IoError};
@@ -238,8 +238,8 @@ struct AbandonedStage {
 
 /// Finds and locks the abandoned stages in `directory`. Stages of other users are ignored.
 fn lock_abandoned_stages(directory: &Directory) -> Result<Vec<AbandonedStage>, Error> {
-    let current =
-        StageCreator::current(directory).map_err(IoError::context("reading", directory.path()))?;
+    let current = CreatorProcess::current(directory)
+        .map_err(IoError::context("reading", directory.path()))?;
     let mut abandoned = Vec::new();
     for (name, file_type) in directory.entries()? {
         if file_type != FileType::Directory || !has_prefix(&name, HIDDEN_PREFIX) {

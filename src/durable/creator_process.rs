@@ -40,7 +40,7 @@ const MAX_DEPTH: u32 = 8;
 
 /// A process that creates stages. `Display` formats it as the suffix of a stage's name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct StageCreator {
+pub(super) struct CreatorProcess {
     /// The name of the host or container.
     pub(super) host: String,
     /// The process id on that host.
@@ -53,15 +53,15 @@ pub(super) struct StageCreator {
     is_local: bool,
 }
 
-impl StageCreator {
+impl CreatorProcess {
     /// Describes the current process as the creator of a stage in `directory`.
-    pub(super) fn current(directory: &Directory) -> io::Result<StageCreator> {
+    pub(super) fn current(directory: &Directory) -> io::Result<CreatorProcess> {
         let boot_id = read_boot_id();
         let host = sanitized_host_name();
         let pid = std::process::id();
-        let (device, _inode) = directory.id()?;
+        let device = directory.id()?.device;
         let is_local = is_local_file_system(directory)?;
-        Ok(StageCreator {
+        Ok(CreatorProcess {
             host,
             pid,
             boot_id,
@@ -71,7 +71,7 @@ impl StageCreator {
     }
 
     /// Parses the creator from a stage's name. Releases up to 0.2.0 did not record one.
-    pub(super) fn from_stage_name(name: &OsStr) -> Option<StageCreator> {
+    pub(super) fn from_stage_name(name: &OsStr) -> Option<CreatorProcess> {
         let mut fields = name.to_str()?.split('.').rev();
         let is_local = match fields.next()? {
             "disk" => true,
@@ -85,7 +85,7 @@ impl StageCreator {
         };
         let pid = fields.next()?.parse().ok()?;
         let host = fields.next()?.to_owned();
-        Some(StageCreator {
+        Some(CreatorProcess {
             host,
             pid,
             boot_id,
@@ -96,7 +96,7 @@ impl StageCreator {
 
     /// Returns whether both processes see the same locks, because they use the same mounted file
     /// system under the same kernel.
-    fn shares_locks_with(&self, other: &StageCreator) -> bool {
+    fn shares_locks_with(&self, other: &CreatorProcess) -> bool {
         // Without boot ids, only a local file system rules out a second kernel.
         let is_kernel_identifiable = self.boot_id.is_some() || (self.is_local && other.is_local);
         is_kernel_identifiable && self.boot_id == other.boot_id && self.device == other.device
@@ -104,12 +104,12 @@ impl StageCreator {
 
     /// Returns whether this process ran under a kernel that has since stopped. That is certain if
     /// `current` accesses the same local disk under a different boot id.
-    fn is_from_earlier_boot(&self, current: &StageCreator) -> bool {
+    fn is_from_earlier_boot(&self, current: &CreatorProcess) -> bool {
         self.is_local && current.is_local && self.boot_id != current.boot_id
     }
 }
 
-impl fmt::Display for StageCreator {
+impl fmt::Display for CreatorProcess {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let boot_id = self.boot_id.as_deref().unwrap_or_default();
         let kind = if self.is_local { "disk" } else { "shared" };
@@ -149,13 +149,15 @@ fn sanitized_host_name() -> String {
 /// The `current` process must hold the lock that a running creator would hold.
 pub(super) fn may_be_in_use(
     stage: &Directory,
-    current: &StageCreator,
+    current: &CreatorProcess,
     idle_timeout: Duration,
 ) -> io::Result<bool> {
-    let has_creator_exited = match StageCreator::from_stage_name(stage.name()) {
+    // A creator that shares our locks would still hold its lock if it were running.
+    let has_creator_exited = match CreatorProcess::from_stage_name(stage.name()) {
         Some(creator) => {
             creator.shares_locks_with(current) || creator.is_from_earlier_boot(current)
         }
+        // The name has no creator, so only a local file system rules out another host.
         None => current.is_local,
     };
     Ok(!has_creator_exited && !is_idle(stage, idle_timeout)?)
@@ -199,8 +201,8 @@ mod tests {
     use super::*;
 
     /// Returns a process that uses a local disk.
-    fn on_local_disk(boot_id: Option<&str>, device: u64) -> StageCreator {
-        StageCreator {
+    fn on_local_disk(boot_id: Option<&str>, device: u64) -> CreatorProcess {
+        CreatorProcess {
             host: "seq-1".to_owned(),
             pid: 42,
             boot_id: boot_id.map(str::to_owned),
@@ -210,14 +212,14 @@ mod tests {
     }
 
     /// Returns a process that uses a network mount.
-    fn on_network(boot_id: Option<&str>, device: u64) -> StageCreator {
-        StageCreator {
+    fn on_network(boot_id: Option<&str>, device: u64) -> CreatorProcess {
+        CreatorProcess {
             is_local: false,
             ..on_local_disk(boot_id, device)
         }
     }
 
-    fn create_stage(parent: &Path, creator: &StageCreator) -> Directory {
+    fn create_stage(parent: &Path, creator: &CreatorProcess) -> Directory {
         let path = parent.join(format!("x.{creator}"));
         fs::create_dir(&path).unwrap();
         Directory::open(&path).unwrap()
@@ -236,13 +238,16 @@ mod tests {
     fn creator_round_trips_through_stage_name() {
         for creator in [on_local_disk(Some("7f3a9c0e"), 0xfe01), on_network(None, 0)] {
             let name = format!(".op-conductor-init-x7rq2w.{creator}");
-            assert_eq!(StageCreator::from_stage_name(name.as_ref()), Some(creator));
+            assert_eq!(
+                CreatorProcess::from_stage_name(name.as_ref()),
+                Some(creator)
+            );
         }
         for legacy_name in [
             ".op-conductor-init-x7Rq2w",
             ".op-conductor-init~new-raft-backup-20260131-235959.tar.zst",
         ] {
-            assert_eq!(StageCreator::from_stage_name(legacy_name.as_ref()), None);
+            assert_eq!(CreatorProcess::from_stage_name(legacy_name.as_ref()), None);
         }
     }
 

@@ -26,7 +26,11 @@ const TRAVERSE_FLAGS: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
 const TRAVERSE_FLAGS: OFlags = READ_FLAGS;
 
 /// The device and inode numbers of a directory, which are the same through every path and mount.
-pub(crate) type DirectoryId = (u64, u64);
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct DirectoryId {
+    pub(super) device: u64,
+    pub(super) inode: u64,
+}
 
 /// An open directory.
 ///
@@ -132,7 +136,10 @@ impl Directory {
     )]
     pub(crate) fn id(&self) -> io::Result<DirectoryId> {
         let stat = self.stat()?;
-        Ok((stat.st_dev as u64, stat.st_ino as u64))
+        Ok(DirectoryId {
+            device: stat.st_dev as u64,
+            inode: stat.st_ino as u64,
+        })
     }
 
     /// Returns whether the directory has not been removed since it was opened.

@@ -27,12 +27,12 @@ pub(crate) struct Journal {
     /// is taken.
     pub replaced: String,
     /// The entries, in the order in which they are swapped.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<JournalEntry>,
 }
 
 /// A file or directory that a replacement creates, replaces or removes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Entry {
+pub(crate) struct JournalEntry {
     /// The path relative to the output directory: `name`, or `parent/name` for an entry in a
     /// subdirectory that is not replaced itself.
     pub name: String,
@@ -44,7 +44,7 @@ pub(crate) struct Entry {
     pub old: Option<EntryFingerprint>,
 }
 
-impl Entry {
+impl JournalEntry {
     /// Returns whether the entry is the directory of the server `id`, or lies in that directory.
     pub(crate) fn belongs_to(&self, id: &str) -> bool {
         self.name == id || self.parent_name() == Some(id)
@@ -69,7 +69,7 @@ impl Entry {
 }
 
 impl Journal {
-    pub(super) fn new(replaced: String, entries: Vec<Entry>) -> Journal {
+    pub(super) fn new(replaced: String, entries: Vec<JournalEntry>) -> Journal {
         Journal {
             version: VERSION,
             replaced,
@@ -128,7 +128,7 @@ mod tests {
             total_len: 0,
             written_ns: None,
         };
-        let entry = Entry {
+        let entry = JournalEntry {
             name: entry_name.to_owned(),
             new: Some(new),
             old: None,

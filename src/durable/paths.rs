@@ -17,7 +17,8 @@ pub(crate) fn parent(path: &Path) -> &Path {
 /// Returns whether `path` is one of `directories` or lies inside one of them.
 ///
 /// Directories are compared by device and inode, so symbolic links, `..` and bind mounts cannot
-/// hide the relation. The last components of `path` need not exist.
+/// hide the relation. The last components of `path` need not exist. Those of `directories` that
+/// cannot be opened for reading are ignored.
 pub(crate) fn is_within<'a>(
     path: &Path,
     directories: impl IntoIterator<Item = &'a Path>,

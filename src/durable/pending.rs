@@ -25,6 +25,9 @@ const STAGE_LAYOUT: [(&str, FileType); 5] = [
     (RECORD_FILE, FileType::RegularFile),
 ];
 
+/// The number of random characters in the name of a stage of release 0.1.0.
+const LEGACY_RANDOM_LEN: usize = 6;
+
 /// A replacement that was interrupted or is still in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -254,10 +257,10 @@ fn state_without_journal(stage: &Directory) -> Result<JournalState, Error> {
 
 /// Returns whether release 0.1.0 left `stage` before the commit point.
 ///
-/// That release created an empty `old/` together with the stage. Its stage names end in 6 random
-/// characters, whereas later releases use 12.
+/// That release created an empty `old/` together with the stage. The names of its stages are
+/// shorter than those of later releases.
 fn is_uncommitted_legacy_stage(stage: &Directory) -> bool {
-    let has_legacy_name = stage.name().len() == STAGE_PREFIX.len() + 6;
+    let has_legacy_name = stage.name().len() == STAGE_PREFIX.len() + LEGACY_RANDOM_LEN;
     has_legacy_name
         && stage
             .child(OLD_DIR)

@@ -8,19 +8,19 @@ use rustix::fs::FileType;
 use super::directory::Directory;
 use super::error::{Error, IoError};
 
-/// Returns whether a symbolic link of the given name prevents its directory from being replaced,
-/// because the link's target is state that would be left behind.
-pub(crate) type LinkGuard = fn(&OsStr) -> bool;
+/// A predicate that receives the name of a symbolic link, and returns whether the link leads to
+/// state. Replacing the directory that contains such a link would leave that state behind.
+pub(crate) type StateLinkFilter = fn(&OsStr) -> bool;
 
 /// Checks that the entry `name` can be replaced as a unit.
 ///
 /// The entry must not be a symbolic link or a mount point, and must not directly contain a mount
-/// point or a guarded link. The rename would move these away with the directory, but the next
+/// point or a link to state. The rename would move these away with the directory, but the next
 /// mount, or whoever created the link, would put the old state back on top of the new state.
 pub(super) fn check_replaceable(
     parent: &Directory,
     name: &OsStr,
-    is_guarded: LinkGuard,
+    is_state_link: StateLinkFilter,
 ) -> Result<(), Error> {
     reject_link_or_mount(parent, name)?;
 
@@ -37,9 +37,11 @@ pub(super) fn check_replaceable(
         Err(error) => return Err(error.into()),
     };
     for (child_name, file_type) in directory.entries()? {
-        if file_type != FileType::Symlink || is_guarded(&child_name) {
-            reject_link_or_mount(&directory, &child_name)?;
+        let is_harmless_link = file_type == FileType::Symlink && !is_state_link(&child_name);
+        if is_harmless_link {
+            continue;
         }
+        reject_link_or_mount(&directory, &child_name)?;
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use super::directory::Directory;
 use super::disk::{Disk, EntryRef, Owner};
 use super::error::{Error, IoError};
 use super::fingerprint::EntryFingerprint;
-use super::journal::{Entry, Journal};
+use super::journal::{Journal, JournalEntry};
 use super::names::{
     JOURNAL_FILE, JOURNAL_TEMP_FILE, NEW_DIR, RECORD_FILE, STAGE_PREFIX, new_replaced_dir_name,
 };
@@ -146,7 +146,7 @@ impl Staging {
     /// a replaced one.
     pub(crate) fn remove(&mut self, name: &str) -> Result<(), Error> {
         let name = self.entry_name(Path::new(name))?;
-        let old_inode = self.root.effective_inode(&name)?;
+        let old_inode = self.root.inode_after_recovery(&name)?;
         if old_inode.is_some() {
             self.entries.push(StagedEntry {
                 name,
@@ -188,7 +188,7 @@ impl Staging {
         if let Ok(target) = fd_link.metadata()
             && new_dir
                 .id()
-                .is_ok_and(|id| id == (target.dev(), target.ino()))
+                .is_ok_and(|id| id.device == target.dev() && id.inode == target.ino())
         {
             return fd_link.join(path);
         }
@@ -306,7 +306,7 @@ impl Staging {
         let name = self.entry_name(path)?;
         // Consecutive paths usually belong to the same entry, so the search starts at the end.
         if !self.entries.iter().rev().any(|entry| entry.name == name) {
-            let old_inode = self.root.effective_inode(&name)?;
+            let old_inode = self.root.inode_after_recovery(&name)?;
             self.entries.push(StagedEntry {
                 name,
                 old_inode,
@@ -371,11 +371,12 @@ impl Staging {
 
     /// Fingerprints both versions of each entry. Fails if a version has appeared, disappeared or
     /// been replaced since the entry was staged.
-    fn journal_entries(&self) -> Result<Vec<Entry>, Error> {
+    fn journal_entries(&self) -> Result<Vec<JournalEntry>, Error> {
         let mut entries = Vec::new();
         for staged in &self.entries {
             let new = fingerprint_entry(self.new_tree.top(), &staged.name)?;
-            if new.is_none() != staged.is_removal {
+            let expects_new_version = !staged.is_removal;
+            if new.is_some() != expects_new_version {
                 return Err(Error::Changed {
                     path: self.staged_path(&staged.name),
                 });
@@ -386,7 +387,7 @@ impl Staging {
                     path: self.root.path().join(&staged.name),
                 });
             }
-            entries.push(Entry {
+            entries.push(JournalEntry {
                 name: staged.name.clone(),
                 new,
                 old,

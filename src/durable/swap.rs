@@ -16,7 +16,7 @@ use super::directory::Directory;
 use super::disk::{Disk, EntryRef};
 use super::error::{Error, IoError};
 use super::fingerprint::EntryFingerprint;
-use super::journal::{Entry, Journal};
+use super::journal::{Journal, JournalEntry};
 use super::names::{ASIDE_DIR, JOURNAL_FILE, NEW_DIR, OLD_DIR, RECORD_FILE};
 use super::swap_state::{EntryLocations, Occupant, SwapState};
 
@@ -81,22 +81,31 @@ impl<'a> Swap<'a> {
     /// Fails with [`Error::Unfinished`] if the journal remains for the next command.
     pub(super) fn run(&self, disk: &mut Disk) -> Result<SwapOutcome, Error> {
         let rollback_cause = match self.choose_direction()? {
-            SwapDirection::RollForward => self.roll_forward(disk).err(),
-            SwapDirection::RollBack => Some(Error::Changed {
+            SwapDirection::RollForward => match self.roll_forward(disk) {
+                Ok(()) => return self.finish_completed(disk),
+                Err(error) => error,
+            },
+            SwapDirection::RollBack => Error::Changed {
                 path: self.find_obstacle()?,
-            }),
+            },
         };
+        self.roll_back_and_finish(disk, rollback_cause)
+    }
 
-        let Some(cause) = rollback_cause else {
-            let replaced_dir = self
-                .clean_up(disk, SwapDirection::RollForward)
-                .map_err(|error| self.unfinished_error(error))?;
-            return Ok(SwapOutcome {
+    /// Cleans up after all entries have been swapped in.
+    fn finish_completed(&self, disk: &mut Disk) -> Result<SwapOutcome, Error> {
+        match self.clean_up(disk, SwapDirection::RollForward) {
+            Ok(replaced_dir) => Ok(SwapOutcome {
                 replaced_dir,
                 rollback_cause: None,
-            });
-        };
+            }),
+            Err(error) => Err(self.unfinished_error(error)),
+        }
+    }
 
+    /// Rolls all entries back and cleans up. `cause` is the reason why the swap cannot be
+    /// completed.
+    fn roll_back_and_finish(&self, disk: &mut Disk, cause: Error) -> Result<SwapOutcome, Error> {
         let rollback = self
             .roll_back(disk)
             .and_then(|()| self.clean_up(disk, SwapDirection::RollBack));
@@ -160,11 +169,15 @@ impl<'a> Swap<'a> {
         Ok(self.stage.path().join(NEW_DIR).join(name))
     }
 
-    /// Returns the current path of the version that will be at `name` once the swap has run in
-    /// `direction`. If nothing will be there, the returned path does not exist.
+    /// Finds the version of the entry `name` that running the swap in `direction` would leave in
+    /// place. If there is no such version, the returned path does not exist.
     ///
     /// Returns `None` if the journal does not list the entry, or the entry cannot be inspected.
-    pub(super) fn effective_path(&self, name: &str, direction: SwapDirection) -> Option<PathBuf> {
+    pub(super) fn locate_surviving_version(
+        &self,
+        name: &str,
+        direction: SwapDirection,
+    ) -> Option<PathBuf> {
         let entry = self
             .journal
             .entries
@@ -200,7 +213,7 @@ impl<'a> Swap<'a> {
                 });
             }
             if entry.is_removal() {
-                self.remove_entry(disk, entry, &state)?;
+                self.move_removed_entry(disk, entry, &state)?;
             } else {
                 self.swap_in_entry(disk, entry, &state)?;
             }
@@ -213,7 +226,7 @@ impl<'a> Swap<'a> {
     fn swap_in_entry(
         &self,
         disk: &mut Disk,
-        entry: &Entry,
+        entry: &JournalEntry,
         state: &SwapState,
     ) -> Result<(), Error> {
         if state.in_new.is_none() {
@@ -230,20 +243,7 @@ impl<'a> Swap<'a> {
         let in_old = EntryRef::new(&old_parent, entry.file_name());
 
         match state.occupant() {
-            Occupant::Old => {
-                if disk
-                    .try_exchange(in_new, live)
-                    .map_err(classify_rename_error)?
-                {
-                    // A crash here leaves the new version live, and the old version in `new/`.
-                    disk.rename_no_replace(in_new, in_old)
-                } else {
-                    disk.rename_no_replace(live, in_old)
-                        .map_err(classify_rename_error)?;
-                    // A crash here leaves the live path vacant, and both versions in the stage.
-                    disk.rename_no_replace(in_new, live)
-                }
-            }
+            Occupant::Old => replace_live_version(disk, in_new, live, in_old),
             Occupant::Vacant => disk.rename_no_replace(in_new, live),
             // The exchange has already happened, so `new/` holds the old version.
             Occupant::New | Occupant::Foreign => disk.rename_no_replace(in_new, in_old),
@@ -251,7 +251,12 @@ impl<'a> Swap<'a> {
     }
 
     /// Moves an entry that has no new version to `old/`, unless that has already happened.
-    fn remove_entry(&self, disk: &mut Disk, entry: &Entry, state: &SwapState) -> Result<(), Error> {
+    fn move_removed_entry(
+        &self,
+        disk: &mut Disk,
+        entry: &JournalEntry,
+        state: &SwapState,
+    ) -> Result<(), Error> {
         if state.in_old.is_some() || state.live.is_none() {
             return Ok(());
         }
@@ -278,7 +283,7 @@ impl<'a> Swap<'a> {
     }
 
     /// Vacates the live path of `entry` and moves the old version back, if there was one.
-    fn roll_back_entry(&self, disk: &mut Disk, entry: &Entry) -> Result<(), Error> {
+    fn roll_back_entry(&self, disk: &mut Disk, entry: &JournalEntry) -> Result<(), Error> {
         let state = self.inspect_entry(entry)?;
         let is_old_in_stage = state.is_exchanged() || state.in_old.is_some();
         let is_new_live = state.occupant() == Occupant::New;
@@ -319,15 +324,15 @@ impl<'a> Swap<'a> {
     /// Syncs every directory that the renames may have changed. Without this, a power failure could
     /// revert a rename after the journal is gone, and nothing would detect the mixed state.
     fn sync_renames(&self, disk: &mut Disk) -> Result<(), Error> {
-        let mut subdirs: Vec<PathBuf> = self
+        let mut retained_dirs: Vec<PathBuf> = self
             .journal
             .entries
             .iter()
-            .filter_map(Entry::parent_name)
+            .filter_map(JournalEntry::parent_name)
             .map(PathBuf::from)
             .collect();
-        subdirs.dedup();
-        disk.sync_paths(self.root, &subdirs)?;
+        retained_dirs.dedup();
+        disk.sync_paths(self.root, &retained_dirs)?;
 
         let mut stage_dirs = Vec::new();
         for area in [StageArea::New, StageArea::Old, StageArea::Aside] {
@@ -335,7 +340,7 @@ impl<'a> Swap<'a> {
                 continue;
             };
             let area_path = Path::new(area.dir_name());
-            for subdir in &subdirs {
+            for subdir in &retained_dirs {
                 if area_dir.child(subdir).is_ok() {
                     stage_dirs.push(area_path.join(subdir));
                 }
@@ -423,7 +428,10 @@ impl<'a> Swap<'a> {
     }
 
     /// Returns the first entry whose state satisfies `predicate`.
-    fn find_entry(&self, predicate: impl Fn(&SwapState) -> bool) -> Result<Option<&Entry>, Error> {
+    fn find_entry(
+        &self,
+        predicate: impl Fn(&SwapState) -> bool,
+    ) -> Result<Option<&JournalEntry>, Error> {
         for entry in &self.journal.entries {
             if predicate(&self.inspect_entry(entry)?) {
                 return Ok(Some(entry));
@@ -433,7 +441,7 @@ impl<'a> Swap<'a> {
     }
 
     /// Inspects the three locations at which a version of `entry` may be.
-    fn inspect_entry(&self, entry: &Entry) -> Result<SwapState, Error> {
+    fn inspect_entry(&self, entry: &JournalEntry) -> Result<SwapState, Error> {
         let in_new = self.fingerprint_in_area(StageArea::New, entry)?;
         let live = EntryFingerprint::compute(EntryRef::new(
             &self.open_live_parent(entry)?,
@@ -454,7 +462,7 @@ impl<'a> Swap<'a> {
     fn fingerprint_in_area(
         &self,
         area: StageArea,
-        entry: &Entry,
+        entry: &JournalEntry,
     ) -> Result<Option<EntryFingerprint>, Error> {
         let Some(area_dir) = open_subdir(self.stage, area.dir_name())? else {
             return Ok(None);
@@ -466,17 +474,17 @@ impl<'a> Swap<'a> {
     }
 
     /// Returns the path at which op-conductor reads `entry`.
-    fn live_path(&self, entry: &Entry) -> PathBuf {
+    fn live_path(&self, entry: &JournalEntry) -> PathBuf {
         self.root.path().join(&entry.name)
     }
 
     /// Returns the path of `entry` in an area of the stage.
-    fn area_path(&self, area: StageArea, entry: &Entry) -> PathBuf {
+    fn area_path(&self, area: StageArea, entry: &JournalEntry) -> PathBuf {
         self.stage.path().join(area.dir_name()).join(&entry.name)
     }
 
     /// Opens the parent of the live path of `entry`. Fails with [`Error::Altered`] if it is gone.
-    fn open_live_parent(&self, entry: &Entry) -> Result<Directory, Error> {
+    fn open_live_parent(&self, entry: &JournalEntry) -> Result<Directory, Error> {
         let Some(parent) = open_entry_parent(self.root.try_clone()?, entry)? else {
             let missing = self
                 .root
@@ -492,7 +500,7 @@ impl<'a> Swap<'a> {
         &self,
         disk: &mut Disk,
         area: StageArea,
-        entry: &Entry,
+        entry: &JournalEntry,
     ) -> Result<Directory, Error> {
         let area_dir = ensure_subdir(disk, self.stage, area.dir_name())?;
         match entry.parent_name() {
@@ -500,6 +508,28 @@ impl<'a> Swap<'a> {
             None => Ok(area_dir),
         }
     }
+}
+
+/// Moves the old version from `live` to `in_old`, and the new version from `in_new` to `live`. If
+/// the file system can exchange entries, `live` is never vacant.
+fn replace_live_version(
+    disk: &mut Disk,
+    in_new: EntryRef<'_>,
+    live: EntryRef<'_>,
+    in_old: EntryRef<'_>,
+) -> Result<(), Error> {
+    let was_exchanged = disk
+        .try_exchange(in_new, live)
+        .map_err(classify_rename_error)?;
+    if was_exchanged {
+        // A crash here leaves the new version live, and the old version in `new/`.
+        return disk.rename_no_replace(in_new, in_old);
+    }
+
+    disk.rename_no_replace(live, in_old)
+        .map_err(classify_rename_error)?;
+    // A crash here leaves the live path vacant, and both versions in the stage.
+    disk.rename_no_replace(in_new, live)
 }
 
 /// The content of an area of the stage, apart from empty directories.
@@ -529,7 +559,7 @@ fn remove_empty_subdirs(disk: &mut Disk, area_dir: &Directory) -> Result<AreaCon
 }
 
 /// Opens the directory that directly contains `entry`, which is `top` or a subdirectory of it.
-fn open_entry_parent(top: Directory, entry: &Entry) -> Result<Option<Directory>, Error> {
+fn open_entry_parent(top: Directory, entry: &JournalEntry) -> Result<Option<Directory>, Error> {
     match entry.parent_name() {
         Some(name) => open_subdir(&top, name),
         None => Ok(Some(top)),

@@ -20,7 +20,7 @@
 //! swap rolls forward if it is the new one, and rolls back if it is the old one.
 
 use super::fingerprint::EntryFingerprint;
-use super::journal::Entry;
+use super::journal::JournalEntry;
 
 /// The fingerprints of whatever exists at each of the three locations of an entry.
 #[derive(Debug)]
@@ -71,7 +71,7 @@ pub(super) enum Occupant {
 impl VersionMatch {
     /// Identifies `actual` as a version of `entry`: by content if that is unambiguous, and
     /// otherwise by inode.
-    fn new(entry: &Entry, actual: &EntryFingerprint) -> VersionMatch {
+    fn new(entry: &JournalEntry, actual: &EntryFingerprint) -> VersionMatch {
         let has_new_content = entry
             .new
             .as_ref()
@@ -117,7 +117,7 @@ impl VersionMatch {
 
 impl SwapState {
     /// Identifies the versions of `entry` that were found at its `locations`.
-    pub(super) fn new(entry: &Entry, locations: EntryLocations) -> SwapState {
+    pub(super) fn new(entry: &JournalEntry, locations: EntryLocations) -> SwapState {
         SwapState {
             in_new: locations
                 .in_new
@@ -248,7 +248,7 @@ mod tests {
     }
 
     /// Evaluates a layout of three symbols: the content of `new/`, the live path, and `old/`.
-    fn allowed_directions(entry: &Entry, layout: &str) -> Allowed {
+    fn allowed_directions(entry: &JournalEntry, layout: &str) -> Allowed {
         let symbols: Vec<char> = layout.chars().collect();
         let locations = EntryLocations {
             in_new: fingerprint(symbols[0]),
@@ -266,7 +266,7 @@ mod tests {
 
     #[test]
     fn locations_of_versions_determine_allowed_directions() {
-        let entry = Entry {
+        let entry = JournalEntry {
             name: "a".to_owned(),
             new: fingerprint('n'),
             old: fingerprint('o'),
@@ -301,7 +301,7 @@ mod tests {
 
     #[test]
     fn removal_neither_moves_nor_overwrites_modified_entry() {
-        let entry = Entry {
+        let entry = JournalEntry {
             name: "a".to_owned(),
             new: None,
             old: fingerprint('o'),

@@ -424,7 +424,7 @@ fn read_entry(path: &Path) -> Option<FileTree> {
 
 /// Commands run their safety checks before recovery, so they must see the state that it produces.
 #[test]
-fn effective_path_predicts_the_result_of_recovery() {
+fn located_version_is_the_result_of_recovery() {
     let names = [
         "a",
         "b",

@@ -8,7 +8,7 @@ fn mode_of(path: &Path) -> u32 {
 
 #[test]
 fn only_guarded_symlinks_prevent_replacement() {
-    fn is_guarded(name: &std::ffi::OsStr) -> bool {
+    fn is_state_link(name: &std::ffi::OsStr) -> bool {
         name != "notes"
     }
 
@@ -17,13 +17,13 @@ fn only_guarded_symlinks_prevent_replacement() {
     let root = open_root(dir.path()).unwrap();
     assert!(root.contains("a").unwrap());
     assert!(!root.contains("b").unwrap());
-    root.check_replaceable("a", is_guarded).unwrap();
+    root.check_replaceable("a", is_state_link).unwrap();
 
     fs::remove_dir(dir.path().join("a/snapshots")).unwrap();
     for name in ["raft-log.db", "raft-stable.db", "snapshots"] {
         let link = dir.path().join("a").join(name);
         symlink("db", &link).unwrap();
-        let result = root.check_replaceable("a", is_guarded);
+        let result = root.check_replaceable("a", is_state_link);
         assert!(
             matches!(result, Err(Error::Symlink { path }) if path == link),
             "{name}"
