@@ -62,7 +62,10 @@ mod tests {
 
     #[test]
     fn spelling_does_not_change_the_list() {
-        let expected = Checksums::from([("0a1b".to_owned(), "a/Log *1".to_owned())]);
+        let expected = Checksums::from([ListedFile {
+            sha256: "0a1b".to_owned(),
+            name: "a/Log *1".to_owned(),
+        }]);
         for text in [
             "0a1b  a/Log *1\n",
             "0A1B  a/Log *1",

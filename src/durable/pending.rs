@@ -38,8 +38,8 @@ pub(crate) struct PendingReplacement {
     pub uid: u32,
     /// Whether the stage passes [`is_trusted_stage`]. An untrusted stage is never recovered.
     pub is_trusted: bool,
-    /// Whether the replacement reached its commit point.
-    pub decided: JournalState,
+    /// The journal, which shows whether the replacement reached its commit point.
+    pub journal: JournalState,
 }
 
 /// The state of a replacement according to the journal in its stage.
@@ -57,7 +57,7 @@ pub(crate) enum JournalState {
 impl PendingReplacement {
     /// Returns whether the replacement may have moved the directory `name` or an entry in it.
     pub(crate) fn may_have_moved(&self, name: &str) -> bool {
-        match &self.decided {
+        match &self.journal {
             JournalState::Absent => false,
             JournalState::Committed(journal) => {
                 journal.entries.iter().any(|entry| entry.belongs_to(name))
@@ -68,7 +68,7 @@ impl PendingReplacement {
 
     /// Returns whether the replacement may have left a mix of old and new entries.
     pub(crate) fn may_be_partial(&self) -> bool {
-        self.decided != JournalState::Absent
+        self.journal != JournalState::Absent
     }
 
     /// Returns the error for a replacement that cannot be recovered, because its stage is not
@@ -144,7 +144,7 @@ fn inspect_stage(root: &Directory, name: &OsStr) -> Result<Option<PendingReplace
         stage: root.path().join(name),
         uid: stat.st_uid,
         is_trusted: false,
-        decided: JournalState::Unknown,
+        journal: JournalState::Unknown,
     };
     let stage = match root.child(name) {
         Ok(stage) => stage,
@@ -157,9 +157,9 @@ fn inspect_stage(root: &Directory, name: &OsStr) -> Result<Option<PendingReplace
 
     let is_trusted = is_trusted_stage(root, &stage)?;
     match read_journal(&stage) {
-        Ok(decided) => Ok(Some(PendingReplacement {
+        Ok(journal) => Ok(Some(PendingReplacement {
             is_trusted,
-            decided,
+            journal,
             ..unreadable
         })),
         // An untrusted stage may contain anything, so a malformed journal in it is not an error.

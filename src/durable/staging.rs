@@ -160,7 +160,7 @@ impl Staging {
     /// Links an entry that is not replaced into the stage, so that the stage can be read as the
     /// complete future state. The link is not committed.
     pub(crate) fn link_unchanged(&mut self, name: &str) -> Result<(), Error> {
-        let current = self.root.effective_path(name);
+        let current = self.root.locate_after_recovery(name);
         let target =
             std::path::absolute(&current).map_err(IoError::context("resolving", &current))?;
         let (parent, file_name) = self.new_tree.top().open_parent(Path::new(name))?;

@@ -9,7 +9,7 @@ use crate::cluster::ClusterFile;
 use crate::durable::IoError;
 use crate::plan::NodePlan;
 use crate::state::dir::{self, StateDir};
-use crate::state::{PathKind, is_empty_dir, read_cluster_file};
+use crate::state::{PathKind, StoredClusterFile, is_empty_dir, read_cluster_file};
 
 /// How the content of a path compares with the plan.
 pub(super) enum Comparison {
@@ -80,8 +80,8 @@ pub(super) fn compare_cluster_file(
     accepted: &[ClusterFile],
 ) -> Result<Comparison, Error> {
     match read_cluster_file(path) {
-        Ok(None) => Ok(Comparison::Absent),
-        Ok(Some(Ok(existing)))
+        Ok(StoredClusterFile::Missing) => Ok(Comparison::Absent),
+        Ok(StoredClusterFile::Valid(existing))
             if accepted
                 .iter()
                 .any(|planned| existing.is_same_state(planned)) =>

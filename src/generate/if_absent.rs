@@ -13,7 +13,8 @@ use crate::durable::{self, IoError, JournalState};
 use crate::raft::{Configuration, Suffrage};
 use crate::report::{Finding, Severity};
 use crate::state::{
-    self, CheckLevel, Node, PathKind, ServerDirs, StateDir, has_state, is_server, read_cluster_file,
+    self, CheckLevel, Node, PathKind, ServerDirs, StateDir, StoredClusterFile, has_state,
+    is_server, read_cluster_file,
 };
 
 const MOVE_AWAY_HINT: &str = "if the contents of this path are no longer needed, move them elsewhere and run this command again";
@@ -173,7 +174,7 @@ fn has_interrupted_first_generate(id: &str, root: &Path) -> Result<bool, Error> 
     replacements.extend(durable::find_pending_replacements(&root.join(id)).unwrap_or_default());
 
     for replacement in replacements {
-        let journal = match &replacement.decided {
+        let journal = match &replacement.journal {
             JournalState::Absent => continue,
             JournalState::Unknown => return Err(replacement.refusal().into()),
             JournalState::Committed(journal) => journal,
@@ -326,7 +327,7 @@ impl Configurations<'_> {
 /// is ignored if it cannot be read.
 fn check_network(spec: &ClusterSpec, root: &Path) -> Result<(), Error> {
     let path = root.join(CLUSTER_FILE);
-    if let Ok(Some(Ok(cluster_file))) = read_cluster_file(&path)
+    if let Ok(StoredClusterFile::Valid(cluster_file)) = read_cluster_file(&path)
         && let (Some(stored), Some(expected)) = (cluster_file.network.as_deref(), spec.network())
         && stored != expected
     {

@@ -135,7 +135,7 @@ impl PlanComparer<'_> {
             return Ok(Change::Skipped);
         }
 
-        let directory = self.root.effective_path(id);
+        let directory = self.root.locate_after_recovery(id);
         match self.compare_with_either_plan(&directory, server, role)? {
             Comparison::Identical => return Ok(Change::Unchanged),
             Comparison::Absent | Comparison::Incomplete => {}
@@ -183,7 +183,7 @@ impl PlanComparer<'_> {
     fn cluster_file_change(&self, conflicts: &mut Conflicts) -> Result<Change, Error> {
         let accepted =
             [self.plan, self.legacy_plan].map(|plan| planned_cluster_file(plan, self.options));
-        match compare_cluster_file(&self.root.effective_path(CLUSTER_FILE), &accepted)? {
+        match compare_cluster_file(&self.root.locate_after_recovery(CLUSTER_FILE), &accepted)? {
             Comparison::Identical => return Ok(Change::Unchanged),
             Comparison::Absent | Comparison::Incomplete => {}
             Comparison::Different(_) => conflicts.files.push(self.root.path().join(CLUSTER_FILE)),
@@ -245,6 +245,6 @@ fn check_others_are_unused(plan: &Plan<'_>, root: &Root, only_id: &str) -> Resul
 
 /// Returns the used state in the directories `ids` of `root`.
 fn find_used_state<'a>(root: &Root, ids: impl Iterator<Item = &'a str>) -> Vec<UsedState> {
-    ids.filter_map(|id| UsedState::detect(id, &root.effective_path(id)))
+    ids.filter_map(|id| UsedState::detect(id, &root.locate_after_recovery(id)))
         .collect()
 }

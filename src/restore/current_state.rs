@@ -8,7 +8,9 @@ use super::destination::Destinations;
 use crate::durable::{self, IoError, Root};
 use crate::report::with_sources;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::state::{CheckLevel, Node, ReplacementTargets, ServerDirs, StateDir, has_state};
+use crate::state::{
+    CheckLevel, Node, ReplacementTargets, RootKind, ServerDirs, StateDir, has_state,
+};
 
 /// The state that a server has before the restore.
 pub(super) enum CurrentState {
@@ -29,7 +31,7 @@ impl CurrentState {
         targets: &ReplacementTargets,
         name: &str,
     ) -> Result<CurrentState, Error> {
-        let mut current = if targets.is_inside_server && root.is_interrupted() {
+        let mut current = if targets.root_kind == RootKind::Server && root.is_interrupted() {
             CurrentState::read_half_replaced(root)?
         } else {
             CurrentState::read_directory(targets.dir_after_recovery(root, name).path())?
@@ -68,7 +70,8 @@ impl CurrentState {
         let links = durable::temp_dir("restore")?;
         let link_error = IoError::context("creating a directory in", links.path());
         for name in [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR] {
-            let target = std::path::absolute(root.effective_path(name)).map_err(&link_error)?;
+            let target =
+                std::path::absolute(root.locate_after_recovery(name)).map_err(&link_error)?;
             symlink(target, links.path().join(name)).map_err(&link_error)?;
         }
         CurrentState::read_directory(links.path())

@@ -8,7 +8,7 @@ use super::{Error, RestoreOptions};
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::{self, IoError, Owner};
 use crate::state::dir::parent_and_name;
-use crate::state::{PathKind, ReplacementTargets, ServerDirs, StateDir, is_server};
+use crate::state::{PathKind, ReplacementTargets, RootKind, ServerDirs, StateDir, is_server};
 
 /// The directories to which the selected servers are restored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +69,11 @@ impl Destinations {
         Ok(Destinations {
             targets: ReplacementTargets {
                 root,
-                is_inside_server: replaces_contents,
+                root_kind: if replaces_contents {
+                    RootKind::Server
+                } else {
+                    RootKind::Cluster
+                },
                 names: vec![directory_name.clone()],
             },
             is_cluster_root: false,
@@ -93,7 +97,7 @@ impl Destinations {
         Destinations {
             targets: ReplacementTargets {
                 root: options.state_dir.to_owned(),
-                is_inside_server: false,
+                root_kind: RootKind::Cluster,
                 names,
             },
             is_cluster_root: true,
@@ -104,7 +108,7 @@ impl Destinations {
 
     /// Returns the destinations of an undo, which restores the servers `ids` to `root` under their
     /// own names.
-    pub(super) fn for_undo(root: &Path, is_inside_server: bool, ids: Vec<String>) -> Destinations {
+    pub(super) fn for_undo(root: &Path, root_kind: RootKind, ids: Vec<String>) -> Destinations {
         let servers = ids
             .iter()
             .map(|id| ServerDestination {
@@ -115,10 +119,10 @@ impl Destinations {
         Destinations {
             targets: ReplacementTargets {
                 root: root.to_owned(),
-                is_inside_server,
+                root_kind,
                 names: ids,
             },
-            is_cluster_root: !is_inside_server,
+            is_cluster_root: root_kind == RootKind::Cluster,
             // The undo stages cluster.json itself, like any other entry of the record.
             restores_cluster_file: false,
             servers,
@@ -173,7 +177,7 @@ impl Destinations {
             None if backup_path == CLUSTER_FILE && self.restores_cluster_file => {
                 Some(PathBuf::from(CLUSTER_FILE))
             }
-            Some((_, relative_path)) if PathKind::from_path(relative_path).is_file() => {
+            Some((_, relative_path)) if PathKind::from_path(relative_path).is_state_file() => {
                 self.target(backup_path)
             }
             _ => None,
@@ -184,7 +188,7 @@ impl Destinations {
     /// file.
     pub(super) fn directory_target(&self, backup_path: &str) -> Option<PathBuf> {
         let (_, relative_path) = split_server_path(backup_path);
-        if !PathKind::from_path(relative_path).is_directory() {
+        if !PathKind::from_path(relative_path).is_state_directory() {
             return None;
         }
         self.target(backup_path)

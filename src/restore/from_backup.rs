@@ -13,7 +13,7 @@ use crate::cluster::find_member_id;
 use crate::durable::{self, IoError};
 use crate::raft::Configuration;
 use crate::report::Progress;
-use crate::state::{Replacement, StateDir, is_raft_storage};
+use crate::state::{Replacement, RootKind, StateDir, is_raft_storage};
 
 /// Stages and verifies the backup, and runs the safety checks. The current state is not changed.
 pub(super) fn prepare(
@@ -142,7 +142,7 @@ fn refuse_nested_paths(backup: &Path, destinations: &Destinations) -> Result<(),
         });
     }
 
-    let moved_dirs = if targets.is_inside_server {
+    let moved_dirs = if targets.root_kind == RootKind::Server {
         Vec::new()
     } else {
         targets.dirs()
@@ -161,7 +161,7 @@ fn check_directories_replaceable(
     replacement: &Replacement,
     destinations: &Destinations,
 ) -> Result<(), Error> {
-    if destinations.targets.is_inside_server {
+    if destinations.targets.root_kind == RootKind::Server {
         return Ok(());
     }
     for name in &destinations.targets.names {

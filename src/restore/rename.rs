@@ -12,7 +12,7 @@ use crate::cluster::{
 use crate::durable::IoError;
 use crate::raft::{Configuration, Server};
 use crate::report::trim_pasted;
-use crate::state::read_cluster_file;
+use crate::state::{StoredClusterFile, read_cluster_file};
 
 /// New ids and addresses for restored servers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -147,7 +147,7 @@ impl Rename {
     pub(super) fn rewrite_cluster_file(&self, root: &Path) -> Result<(), Error> {
         let path = root.join(CLUSTER_FILE);
         // An invalid file stays as it is, because no state is ever compared with it.
-        let Some(Ok(mut file)) = read_cluster_file(&path)? else {
+        let StoredClusterFile::Valid(mut file) = read_cluster_file(&path)? else {
             return Ok(());
         };
 

@@ -9,21 +9,27 @@ use crate::durable::{IoError, ReadError, read_file};
 /// Maximum length of cluster.json. A file for 10,000 servers with the longest names is shorter.
 pub(crate) const MAX_CLUSTER_FILE_LEN: u64 = 16 << 20;
 
-/// Reads the cluster.json at `path`.
-///
-/// Returns `None` if the file does not exist, and `Some(Err(reason))` if it is invalid or too
-/// large.
-pub(crate) fn read_cluster_file(
-    path: &Path,
-) -> Result<Option<Result<ClusterFile, String>>, IoError> {
-    match read_file(path, MAX_CLUSTER_FILE_LEN) {
-        Ok(bytes) => Ok(Some(
-            ClusterFile::decode(&bytes).map_err(|error| error.to_string()),
-        )),
-        Err(error) if error.is_not_found() => Ok(None),
-        Err(ReadError::Io(error)) => Err(error),
-        Err(too_large) => Ok(Some(Err(too_large.to_string()))),
-    }
+/// The content of the path at which a cluster.json is expected.
+#[derive(Debug)]
+pub(crate) enum StoredClusterFile {
+    Missing,
+    /// The file is malformed or too large, for the given reason.
+    Invalid(String),
+    Valid(ClusterFile),
+}
+
+/// Reads the cluster.json at `path`. Only an I/O error is an error.
+pub(crate) fn read_cluster_file(path: &Path) -> Result<StoredClusterFile, IoError> {
+    let bytes = match read_file(path, MAX_CLUSTER_FILE_LEN) {
+        Ok(bytes) => bytes,
+        Err(error) if error.is_not_found() => return Ok(StoredClusterFile::Missing),
+        Err(ReadError::Io(error)) => return Err(error),
+        Err(too_large) => return Ok(StoredClusterFile::Invalid(too_large.to_string())),
+    };
+    Ok(match ClusterFile::decode(&bytes) {
+        Ok(file) => StoredClusterFile::Valid(file),
+        Err(error) => StoredClusterFile::Invalid(error.to_string()),
+    })
 }
 
 #[cfg(test)]
@@ -33,14 +39,20 @@ mod tests {
     use super::*;
 
     fn rejection_reason(path: &Path) -> String {
-        read_cluster_file(path).unwrap().unwrap().unwrap_err()
+        match read_cluster_file(path).unwrap() {
+            StoredClusterFile::Invalid(reason) => reason,
+            other => panic!("expected an invalid file, found {other:?}"),
+        }
     }
 
     #[test]
     fn invalid_or_oversized_file_is_rejected_with_a_reason() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("cluster.json");
-        assert!(read_cluster_file(&path).unwrap().is_none());
+        assert!(matches!(
+            read_cluster_file(&path).unwrap(),
+            StoredClusterFile::Missing
+        ));
 
         fs::write(&path, "[]").unwrap();
         let reason = rejection_reason(&path);

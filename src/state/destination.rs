@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::dir::{self, StateDir};
 use super::replacement::{Replacement, ReplacementTargets};
+use super::replacement_record::RootKind;
 use super::server_dirs::ServerDirs;
 use crate::durable::{self, IoError, Root};
 
@@ -73,12 +74,12 @@ impl Destination<'_> {
             }
         }
 
-        let (root, is_inside_server) = match self {
+        let (root, root_kind) = match self {
             Destination::InPlace if must_keep_directory(servers)? => {
-                (servers.dirs()[0].path(), true)
+                (servers.dirs()[0].path(), RootKind::Server)
             }
-            Destination::InPlace => (servers.root(), false),
-            Destination::Directory(directory) => (directory, false),
+            Destination::InPlace => (servers.root(), RootKind::Cluster),
+            Destination::Directory(directory) => (directory, RootKind::Cluster),
         };
         let names = servers
             .dirs()
@@ -87,7 +88,7 @@ impl Destination<'_> {
             .collect();
         Ok(ReplacementTargets {
             root: root.to_owned(),
-            is_inside_server,
+            root_kind,
             names,
         })
     }

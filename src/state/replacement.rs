@@ -16,7 +16,7 @@ use super::fingerprint::StateFingerprint;
 use super::lock::{StateLock, lock};
 use super::path_kind::{SALVAGE_FILE, is_raft_storage};
 use super::replacement_record::{
-    OldEntry, ReplacedEntry, ReplacementRecord, ServerRecord, is_replaced_by,
+    OldEntry, ReplacedEntry, ReplacementRecord, RootKind, ServerRecord, is_replaced_by,
 };
 use super::server_dirs::refuse_inside_server;
 use crate::durable::{
@@ -32,9 +32,7 @@ const WRITER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub(crate) struct ReplacementTargets {
     /// The directory whose entries are replaced.
     pub root: PathBuf,
-    /// Whether `root` is the directory of the only server. That directory then stays, and its
-    /// content is replaced. Otherwise `root` contains the server directories.
-    pub is_inside_server: bool,
+    pub root_kind: RootKind,
     /// The names of the server directories.
     pub names: Vec<String>,
 }
@@ -42,7 +40,7 @@ pub(crate) struct ReplacementTargets {
 impl ReplacementTargets {
     /// Returns the directory of the server `name`.
     pub(crate) fn dir(&self, name: &str) -> StateDir {
-        StateDir::new(if self.is_inside_server {
+        StateDir::new(if self.root_kind == RootKind::Server {
             self.root.clone()
         } else {
             self.root.join(name)
@@ -71,24 +69,28 @@ impl ReplacementTargets {
     /// Returns the current location of the directory that will be the server's after the
     /// interrupted replacements in `root` have been recovered.
     pub(crate) fn dir_after_recovery(&self, root: &Root, name: &str) -> StateDir {
-        if self.is_inside_server {
+        if self.root_kind == RootKind::Server {
             self.dir(name)
         } else {
-            StateDir::new(root.effective_path(name))
+            StateDir::new(root.locate_after_recovery(name))
         }
     }
 
     /// Converts the path `inside` the directory of the server `name` to a path relative to the
     /// root.
     pub(crate) fn path(&self, name: &str, inside: impl AsRef<Path>) -> PathBuf {
-        let name = if self.is_inside_server { "" } else { name };
+        let name = if self.root_kind == RootKind::Server {
+            ""
+        } else {
+            name
+        };
         // Joining an empty path would add a slash.
         Path::new(name).iter().chain(inside.as_ref()).collect()
     }
 
     /// Returns the name of the entry `part` of a server's directory, relative to the root.
     pub(crate) fn entry_name(&self, name: &str, part: &str) -> String {
-        if self.is_inside_server {
+        if self.root_kind == RootKind::Server {
             part.to_owned()
         } else {
             format!("{name}/{part}")
@@ -103,7 +105,7 @@ impl ReplacementTargets {
             });
         }
         let parent = durable::parent(&self.root);
-        if self.is_inside_server && is_backup(parent) {
+        if self.root_kind == RootKind::Server && is_backup(parent) {
             return Err(dir::Error::Backup {
                 path: parent.to_owned(),
             });
@@ -119,7 +121,7 @@ impl ReplacementTargets {
             .iter()
             .map(|dir| dir.path().to_owned())
             .collect();
-        if self.is_inside_server {
+        if self.root_kind == RootKind::Server {
             let (parent, _) =
                 parent_and_name(&self.root).map_err(IoError::context("inspecting", &self.root))?;
             paths.push(parent);
@@ -183,7 +185,7 @@ impl Replacement {
 
     /// Begins a replacement in a `root` that is already open.
     pub(crate) fn from_root(mut root: Root, targets: ReplacementTargets) -> Replacement {
-        root.guard_links(is_raft_storage);
+        root.set_state_link_filter(is_raft_storage);
         Replacement {
             targets,
             root,
@@ -314,7 +316,7 @@ impl Stage {
 
     /// Keeps the directory of the server `name`, so that only the staged files in it are replaced.
     pub(crate) fn keep_directory(&mut self, name: &str) -> Result<(), durable::Error> {
-        if self.targets.is_inside_server {
+        if self.targets.root_kind == RootKind::Server {
             Ok(())
         } else {
             self.files.replace_within(name)
@@ -324,7 +326,7 @@ impl Stage {
     /// Stages a new directory that replaces that of the server `name`. Does nothing if that
     /// directory is the root.
     pub(crate) fn create_directory(&mut self, name: &str) -> Result<(), durable::Error> {
-        if self.targets.is_inside_server {
+        if self.targets.root_kind == RootKind::Server {
             Ok(())
         } else {
             self.files.create_dir(name, dir::DIR_MODE)
@@ -436,11 +438,7 @@ fn describe_replacement(
             after,
         });
     }
-    Ok(ReplacementRecord::new(
-        targets.is_inside_server,
-        entries,
-        servers,
-    ))
+    Ok(ReplacementRecord::new(targets.root_kind, entries, servers))
 }
 
 #[cfg(test)]
@@ -456,7 +454,7 @@ mod tests {
     fn targets_in(root: &Path) -> ReplacementTargets {
         ReplacementTargets {
             root: root.to_owned(),
-            is_inside_server: false,
+            root_kind: RootKind::Cluster,
             names: vec!["a".to_owned()],
         }
     }
@@ -467,7 +465,7 @@ mod tests {
         assert_eq!(targets.path("a", "raft-log.db"), Path::new("a/raft-log.db"));
         assert_eq!(targets.path("a", ""), Path::new("a"));
 
-        targets.is_inside_server = true;
+        targets.root_kind = RootKind::Server;
         assert_eq!(targets.path("a", "raft-log.db"), Path::new("raft-log.db"));
         assert_eq!(targets.path("a", ""), Path::new(""));
     }

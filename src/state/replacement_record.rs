@@ -16,14 +16,23 @@ const FORMAT_VERSION: u32 = 1;
 /// Length of the longest record that is read. A server takes about 1 KiB.
 const MAX_RECORD_LEN: u64 = 64 << 20;
 
+/// The kind of directory whose entries a replacement swaps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum RootKind {
+    /// A directory that contains the server directories.
+    #[default]
+    Cluster,
+    /// The directory of the only server. That directory stays, and its content is replaced.
+    Server,
+}
+
 /// The description of one replacement: its entries, and the state of its servers before and after.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplacementRecord {
     format_version: u32,
     tool_version: String,
-    /// Whether the entries are those of one server's own directory, and not of the directory that
-    /// holds the servers.
-    pub is_inside_server: bool,
+    /// The stored form of [`ReplacementRecord::root_kind`].
+    is_inside_server: bool,
     /// The entries that were replaced, created or removed.
     pub entries: Vec<ReplacedEntry>,
     /// Every server of the operation.
@@ -96,7 +105,7 @@ pub(crate) enum RecordError {
 
 impl ReplacementRecord {
     pub(super) fn new(
-        is_inside_server: bool,
+        root_kind: RootKind,
         entries: Vec<ReplacedEntry>,
         servers: Vec<ServerRecord>,
     ) -> ReplacementRecord {
@@ -104,9 +113,18 @@ impl ReplacementRecord {
         ReplacementRecord {
             format_version: FORMAT_VERSION,
             tool_version,
-            is_inside_server,
+            is_inside_server: root_kind == RootKind::Server,
             entries,
             servers,
+        }
+    }
+
+    /// Returns the kind of directory to which the names of the entries are relative.
+    pub(crate) fn root_kind(&self) -> RootKind {
+        if self.is_inside_server {
+            RootKind::Server
+        } else {
+            RootKind::Cluster
         }
     }
 

@@ -445,7 +445,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("raft-log.db");
         std::fs::write(&path, bytes).unwrap();
-        let (_, findings) = read_store(&path, CheckLevel::Content, LOGS_BUCKET, |_| {}).unwrap();
+        let CheckedStore { findings, .. } =
+            read_store(&path, CheckLevel::Content, LOGS_BUCKET, |_| {}).unwrap();
         findings.iter().any(|finding| finding.id == "BOLT-006")
     }
 

@@ -442,7 +442,7 @@ fn located_version_is_the_result_of_recovery() {
             }
 
             let mut root = open_root(dir.path()).unwrap();
-            let predicted = names.map(|name| read_entry(&root.effective_path(name)));
+            let predicted = names.map(|name| read_entry(&root.locate_after_recovery(name)));
             root.recover(&mut lock_nothing).unwrap();
             let actual = names.map(|name| read_entry(&dir.path().join(name)));
             assert_eq!(predicted, actual, "{point:?}, rollback {forces_rollback}");

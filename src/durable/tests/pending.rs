@@ -11,7 +11,7 @@ fn assert_untrusted_and_unknown(root: &Path) {
         panic!("{replacements:?}")
     };
     assert!(!pending.is_trusted);
-    assert_eq!(pending.decided, JournalState::Unknown);
+    assert_eq!(pending.journal, JournalState::Unknown);
 }
 
 #[test]
@@ -32,7 +32,7 @@ fn committed_replacement_is_inspected_without_changes() {
     let replacements = find_pending_replacements(dir.path()).unwrap();
     let [
         PendingReplacement {
-            decided: JournalState::Committed(journal),
+            journal: JournalState::Committed(journal),
             is_trusted: true,
             ..
         },
@@ -59,10 +59,19 @@ fn committed_replacement_is_inspected_without_changes() {
 
     let root = open_root(dir.path()).unwrap();
     assert!(root.is_interrupted());
-    assert_eq!(read_text(&root.effective_path("a").join("db")), "new");
+    assert_eq!(
+        read_text(&root.locate_after_recovery("a").join("db")),
+        "new"
+    );
     // The new version of `b` is still in the stage.
-    assert_eq!(read_text(&root.effective_path("b").join("db")), "new");
-    assert_eq!(root.effective_path("foreign"), dir.path().join("foreign"));
+    assert_eq!(
+        read_text(&root.locate_after_recovery("b").join("db")),
+        "new"
+    );
+    assert_eq!(
+        root.locate_after_recovery("foreign"),
+        dir.path().join("foreign")
+    );
     drop(root);
 
     assert_eq!(read_tree(dir.path()), before);
@@ -129,7 +138,7 @@ fn refusal_depends_on_owner_and_trust() {
         stage: PathBuf::from("/root/.op-conductor-init-x"),
         uid: own_uid,
         is_trusted: false,
-        decided: JournalState::Unknown,
+        journal: JournalState::Unknown,
     };
     let foreign = PendingReplacement {
         uid: own_uid + 1,

@@ -12,7 +12,9 @@ use crate::recover::Error;
 use crate::recover::applied_state::{AppliedState, applied_state};
 use crate::recover::input::Input;
 use crate::recover::plan_file::PlanFile;
-use crate::state::{CheckLevel, Node, ReplacementTargets, StateDir, has_state, is_server};
+use crate::state::{
+    CheckLevel, Node, ReplacementTargets, RootKind, StateDir, has_state, is_server,
+};
 
 /// Servers that share a root directory, so that one atomic replacement can write them all.
 pub(super) struct TargetGroup {
@@ -67,7 +69,11 @@ impl TargetGroup {
 
         let targets = ReplacementTargets {
             root: path.to_owned(),
-            is_inside_server: is_server_dir,
+            root_kind: if is_server_dir {
+                RootKind::Server
+            } else {
+                RootKind::Cluster
+            },
             names: ids,
         };
         Ok(TargetGroup {
@@ -95,7 +101,7 @@ impl TargetGroup {
             if is_mount_point(&server_dir)? {
                 groups.push(self.with_targets(ReplacementTargets {
                     root: server_dir,
-                    is_inside_server: true,
+                    root_kind: RootKind::Server,
                     names: vec![id.clone()],
                 }));
             } else {
@@ -128,7 +134,7 @@ impl TargetGroup {
 
     /// Returns whether the root is the directory of the group's only server.
     pub(super) fn is_server_dir(&self) -> bool {
-        self.targets.is_inside_server
+        self.targets.root_kind == RootKind::Server
     }
 
     /// Returns the value of `--raft.storage.dir` with which op-conductor finds these servers, if
@@ -147,7 +153,7 @@ impl TargetGroup {
     /// Returns the owner of the first existing server directory, or else the owner of the root.
     pub(super) fn default_owner(&self) -> Option<Owner> {
         let root_itself = ReplacementTargets {
-            is_inside_server: true,
+            root_kind: RootKind::Server,
             ..self.targets.clone()
         };
         self.targets.owner().or_else(|| root_itself.owner())

@@ -18,14 +18,19 @@ use crate::restore::Error;
 use crate::state::entries::Entries;
 use crate::state::fingerprint::STATE_PARTS;
 use crate::state::replacement_record::{Attributes, OldEntry, ReplacedEntry, is_replaced_by};
-use crate::state::{CLUSTER_FILE, CheckLevel, Node, PathKind, ReplacementTargets, StateDir};
+use crate::state::{
+    CLUSTER_FILE, CheckLevel, Node, PathKind, ReplacementTargets, RootKind, StateDir,
+};
 
 /// Infers the entries that a replacement moved to the directory `path`.
 pub(super) fn infer_kept_state(path: &Path, provenance: Provenance) -> Result<KeptState, Error> {
     let backup = Backup::open_replaced(path)?;
     let root = parent(path);
-    let is_inside_server = backup.manifest().layout == Layout::Node;
-    let ids = if is_inside_server {
+    let root_kind = match backup.manifest().layout {
+        Layout::Node => RootKind::Server,
+        Layout::Nodes => RootKind::Cluster,
+    };
+    let ids = if root_kind == RootKind::Server {
         vec![directory_name(root)?]
     } else {
         backup
@@ -37,7 +42,7 @@ pub(super) fn infer_kept_state(path: &Path, provenance: Provenance) -> Result<Ke
     };
     let targets = ReplacementTargets {
         root: root.to_owned(),
-        is_inside_server,
+        root_kind,
         names: ids.clone(),
     };
 
@@ -45,7 +50,7 @@ pub(super) fn infer_kept_state(path: &Path, provenance: Provenance) -> Result<Ke
     for id in &ids {
         entries.extend(infer_server_entries(path, &targets, id)?);
     }
-    if !is_inside_server && path.join(CLUSTER_FILE).is_file() {
+    if root_kind == RootKind::Cluster && path.join(CLUSTER_FILE).is_file() {
         entries.push(ReplacedEntry {
             name: CLUSTER_FILE.to_owned(),
             old: OldEntry::Kept,
@@ -53,7 +58,7 @@ pub(super) fn infer_kept_state(path: &Path, provenance: Provenance) -> Result<Ke
     }
     Ok(KeptState {
         path: path.to_owned(),
-        is_inside_server,
+        root_kind,
         ids,
         entries,
         provenance,
@@ -74,7 +79,7 @@ fn infer_server_entries(
         let name = entry.map_err(&read_error)?.file_name();
         has_only_databases &= PathKind::from_path(&name).is_database() || name == RECORD_FILE;
     }
-    if !has_only_databases && !targets.is_inside_server {
+    if !has_only_databases && targets.root_kind == RootKind::Cluster {
         return Ok(vec![ReplacedEntry {
             name: id.to_owned(),
             old: OldEntry::Kept,
@@ -108,7 +113,7 @@ fn infer_server_entries(
 /// inside a server's directory does not keep an empty one, and op-conductor always creates it.
 fn missing_snapshots_entry(targets: &ReplacementTargets) -> OldEntry {
     match targets.root.join(SNAPSHOTS_DIR).metadata() {
-        Ok(metadata) if targets.is_inside_server => {
+        Ok(metadata) if targets.root_kind == RootKind::Server => {
             OldEntry::EmptyDirectory(Attributes::from(&metadata))
         }
         _ => OldEntry::Absent,

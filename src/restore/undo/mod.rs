@@ -30,7 +30,7 @@ use crate::durable::{IoError, RECORD_FILE, REPLACED_PREFIX, parent};
 use crate::report::{Progress, with_sources};
 use crate::state::dir::parent_and_name;
 use crate::state::replacement_record::{ReplacedEntry, ReplacementRecord, ServerRecord};
-use crate::state::{CLUSTER_FILE, Replacement, ServerDirs, Stage};
+use crate::state::{CLUSTER_FILE, Replacement, RootKind, ServerDirs, Stage};
 use crate::verify::Report;
 
 /// Returns whether `path` has the name of a directory that keeps replaced state.
@@ -51,8 +51,8 @@ pub(crate) fn has_record(path: &Path) -> bool {
 #[derive(Debug)]
 struct KeptState {
     path: PathBuf,
-    /// Whether the directory is inside the directory of its only server.
-    is_inside_server: bool,
+    /// The kind of directory in which the entries were replaced.
+    root_kind: RootKind,
     /// The servers that had entries replaced.
     ids: Vec<String>,
     entries: Vec<ReplacedEntry>,
@@ -96,19 +96,19 @@ impl KeptState {
     }
 
     fn from_record(path: &Path, record: ReplacementRecord) -> Result<KeptState, Error> {
+        let root_kind = record.root_kind();
         let ReplacementRecord {
-            is_inside_server,
             entries,
             mut servers,
             ..
         } = record;
         let mut ids = Vec::new();
         for server in &mut servers {
-            if is_inside_server {
+            if root_kind == RootKind::Server {
                 // The volume may be mounted under another name by now.
                 server.id = directory_name(parent(path))?;
             }
-            if is_inside_server
+            if root_kind == RootKind::Server
                 || entries
                     .iter()
                     .any(|entry| entry_server_id(entry) == server.id)
@@ -118,7 +118,7 @@ impl KeptState {
         }
         Ok(KeptState {
             path: path.to_owned(),
-            is_inside_server,
+            root_kind,
             ids,
             entries,
             provenance: Provenance::Recorded(servers),
@@ -155,7 +155,10 @@ impl KeptState {
         let (parent_dir, name) =
             parent_and_name(state_dir).map_err(IoError::context("resolving", state_dir))?;
         let is_only_server = matches!(selected_ids, [id] if name == id.as_str());
-        if self.is_inside_server || !is_only_server || !is_same_directory(&parent_dir, origin) {
+        if self.root_kind == RootKind::Server
+            || !is_only_server
+            || !is_same_directory(&parent_dir, origin)
+        {
             return Ok(None);
         }
         Ok(Some(parent_dir))
@@ -192,14 +195,14 @@ impl Undo {
             return Ok(None);
         };
 
-        if !kept.is_inside_server {
+        if kept.root_kind == RootKind::Cluster {
             let restores_cluster_file = options.node.is_none();
             kept.entries.retain(|entry| {
                 ids.iter().any(|id| id == entry_server_id(entry))
                     || (restores_cluster_file && entry.name == CLUSTER_FILE)
             });
         }
-        let destinations = Destinations::for_undo(&root, kept.is_inside_server, ids);
+        let destinations = Destinations::for_undo(&root, kept.root_kind, ids);
         Ok(Some(Undo { kept, destinations }))
     }
 

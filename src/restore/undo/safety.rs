@@ -82,7 +82,7 @@ impl UndoEvidence {
         let all_records = recorded_servers_in(root);
         for server in servers {
             let current = StateFingerprint::read(|part| {
-                root.effective_path(&targets.entry_name(&server.id, part))
+                root.locate_after_recovery(&targets.entry_name(&server.id, part))
             });
             self.servers.push(ServerEvidence {
                 id: server.id.clone(),
@@ -231,7 +231,7 @@ fn lost_files(
         if is_replaced_by(&kept.entries, &name) {
             kept.path.join(name)
         } else {
-            root.effective_path(&name)
+            root.locate_after_recovery(&name)
         }
     });
     let mut lost = Vec::new();

@@ -16,7 +16,7 @@ use crate::restore::stage::WRITABLE_DIR_MODE;
 use crate::state::dir::DIR_MODE;
 use crate::state::fingerprint::{STATE_PARTS, StateFingerprint};
 use crate::state::replacement_record::{Attributes, OldEntry, is_replaced_by};
-use crate::state::{PathKind, ReplacementTargets, Stage};
+use crate::state::{PathKind, ReplacementTargets, RootKind, Stage};
 
 /// Maximum number of components in the path of an entry that is copied.
 const MAX_DEPTH: usize = 32;
@@ -28,8 +28,8 @@ const FILE_PERMISSIONS: u32 = 0o777;
 /// are replaced.
 #[derive(Debug, Default)]
 pub(super) struct StagePlan {
-    /// Whether paths are relative to the directory of one server, and so do not begin with its id.
-    is_inside_server: bool,
+    /// The kind of directory in which the entries were replaced.
+    root_kind: RootKind,
     /// Server directories that stay, and in which single entries are replaced.
     retained_directories: Vec<String>,
     /// Server directories that have gone missing, and of which only single entries were kept.
@@ -65,7 +65,7 @@ impl StagePlan {
     /// Plans to reverse each entry of the replacement.
     pub(super) fn from_kept_entries(kept: &KeptState) -> Result<StagePlan, IoError> {
         let mut plan = StagePlan {
-            is_inside_server: kept.is_inside_server,
+            root_kind: kept.root_kind,
             ..StagePlan::default()
         };
         for entry in &kept.entries {
@@ -102,7 +102,7 @@ impl StagePlan {
         root: &Root,
     ) -> Result<(), IoError> {
         for id in &targets.names {
-            if !targets.is_inside_server {
+            if targets.root_kind == RootKind::Cluster {
                 if is_replaced_by(&kept.entries, id) {
                     continue;
                 }
@@ -114,7 +114,7 @@ impl StagePlan {
             }
             for part in STATE_PARTS {
                 let name = targets.entry_name(id, part);
-                let current = root.effective_path(&name);
+                let current = root.locate_after_recovery(&name);
                 if is_replaced_by(&kept.entries, &name) || current.symlink_metadata().is_err() {
                     continue;
                 }
@@ -281,12 +281,12 @@ impl StagePlan {
     /// Returns whether `path` names one of Raft's files, or a directory that holds them.
     fn is_raft_state(&self, path: &Path) -> bool {
         let mut path_in_server = path.iter();
-        if !self.is_inside_server {
+        if self.root_kind == RootKind::Cluster {
             // Skip the name of the server's directory.
             path_in_server.next();
         }
         let kind = PathKind::from_path(path_in_server.as_path());
-        kind.is_file() || kind.is_directory()
+        kind.is_state_file() || kind.is_state_directory()
     }
 }
 

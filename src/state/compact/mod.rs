@@ -130,9 +130,9 @@ fn refuse_corrupt(servers: &ServerDirs, root: &Root) -> Result<(), Error> {
         } else {
             format!("{}/", dir.id())
         };
-        let snapshots_dir = root.effective_path(&format!("{prefix}{SNAPSHOTS_DIR}"));
+        let snapshots_dir = root.locate_after_recovery(&format!("{prefix}{SNAPSHOTS_DIR}"));
         for file in [LOG_FILE, STABLE_FILE] {
-            let database = root.effective_path(&format!("{prefix}{file}"));
+            let database = root.locate_after_recovery(&format!("{prefix}{file}"));
             open_for_rewrite(&database, &snapshots_dir, KEEP_ALL)?;
         }
     }

@@ -251,7 +251,7 @@ impl Entries {
             let initial_last_index = self
                 .initial_last_index
                 .or_else(|| self.current_last_index());
-            // Once the log as it first was has been read, stop if the server is outrunning us.
+            // Past the initial end of the log, stop if the server appends faster than we read.
             if let Some(initial) = initial_last_index
                 && index >= initial
                 && self.has_grown_too_far(initial)

@@ -59,7 +59,7 @@ impl Growth {
 
     /// Returns the combined growth of two logs on the same volume.
     #[must_use]
-    pub(crate) fn plus(self, other: Growth) -> Growth {
+    pub(crate) fn saturating_add(self, other: Growth) -> Growth {
         Growth {
             bytes_per_hour: self.bytes_per_hour.saturating_add(other.bytes_per_hour),
             bytes_to_come: self.bytes_to_come.saturating_add(other.bytes_to_come),

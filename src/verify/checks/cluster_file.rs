@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::cluster::{CLUSTER_FILE, ClusterFile, Election};
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
-use crate::state::{Error, Node, ServerDirs, read_cluster_file};
+use crate::state::{Error, Node, ServerDirs, StoredClusterFile, read_cluster_file};
 
 /// Compares `nodes` and the forecast `winners` of the election with the `cluster.json` in `path`.
 /// If `path` is a single server's directory, the file may also be beside it.
@@ -16,20 +16,20 @@ pub(crate) fn check(
     winners: Option<&[String]>,
 ) -> Result<Vec<Finding>, Error> {
     let mut parsed = read_cluster_file(&path.join(CLUSTER_FILE))?;
-    if parsed.is_none() && servers.is_single_server() {
+    if matches!(parsed, StoredClusterFile::Missing) && servers.is_single_server() {
         parsed = read_cluster_file(&servers.root().join(CLUSTER_FILE))?;
     }
     let mut findings = Vec::new();
     match parsed {
-        None => {}
-        Some(Err(reason)) => {
+        StoredClusterFile::Missing => {}
+        StoredClusterFile::Invalid(reason) => {
             let message =
                 format!("the file is invalid, so the state was not compared with it: {reason}");
             findings.push(
                 Finding::warning(FindingId::ClusterFileUnusable, message).in_file(CLUSTER_FILE),
             );
         }
-        Some(Ok(file)) if predates_recovery(&file, nodes) => {
+        StoredClusterFile::Valid(file) if predates_recovery(&file, nodes) => {
             let message = "the file describes the cluster before its recovery, so the state was not compared with it";
             let hint = "delete the file, or replace it with the one that `recover apply` wrote";
             findings.push(
@@ -38,7 +38,7 @@ pub(crate) fn check(
                     .hint(hint),
             );
         }
-        Some(Ok(file)) => {
+        StoredClusterFile::Valid(file) => {
             findings.extend(check_initial_members(&file, nodes));
             findings
                 .extend(winners.and_then(|winners| check_initial_leader(&file, nodes, winners)));

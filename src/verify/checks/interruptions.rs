@@ -53,7 +53,7 @@ fn check_directory(path: &Path, server_id: Option<&str>) -> Vec<Finding> {
 
 /// Returns an error if the command had begun to replace state, and otherwise a warning.
 fn interruption_finding(pending: &PendingReplacement) -> Finding {
-    let finding = match &pending.decided {
+    let finding = match &pending.journal {
         JournalState::Unknown if pending.is_trusted => Finding::error(
             FindingId::ReplacementInterrupted,
             "a command was interrupted while it was replacing the state, and its journal has been deleted",

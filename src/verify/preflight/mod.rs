@@ -70,7 +70,7 @@ impl VolumeForecast {
     fn add_server(&mut self, node: &Node) {
         self.nodes.push(node.id.clone());
         self.growth = match (self.growth, node.growth()) {
-            (Some(total), Some(own)) => Some(total.plus(own)),
+            (Some(total), Some(own)) => Some(total.saturating_add(own)),
             (total, own) => total.or(own),
         };
     }

@@ -25,7 +25,7 @@ use crate::durable::Root;
 use crate::generate::{self, Error, Generated, WriteOptions};
 use crate::plan::Plan;
 use crate::report::one_line;
-use crate::state::ReplacementTargets;
+use crate::state::{ReplacementTargets, RootKind};
 
 /// The usage lines. clap cannot express that one of two groups of flags is required.
 const USAGE: &str = "\
@@ -206,7 +206,7 @@ impl Options {
     fn write(&self, plan: &Plan<'_>) -> Result<Generated, Error> {
         let destination = ReplacementTargets {
             root: self.output_dir.clone(),
-            is_inside_server: false,
+            root_kind: RootKind::Cluster,
             names: plan.nodes().map(|node| node.server.id.clone()).collect(),
         };
         let owner = self.owner.get().or_else(|| destination.owner());

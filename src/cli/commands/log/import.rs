@@ -18,7 +18,7 @@ use crate::durable::{LOCK_TIMEOUT, find_interrupted_stage, open_input};
 use crate::report::{Progress, one_line, utf8_reader};
 use crate::state::dir::{self, FILE_MODE, LOG_FILE, STABLE_FILE};
 use crate::state::export_import::{self, Error, Imported, LineError};
-use crate::state::{Replacement, ReplacementTargets, Stage};
+use crate::state::{Replacement, ReplacementTargets, RootKind, Stage};
 
 /// Create a server directory from the output of `log export`. The lines can be in any order
 #[derive(Debug, clap::Args)]
@@ -155,7 +155,7 @@ impl Options {
 fn lock_destination(root: &Path, name: &str) -> Result<Replacement, dir::Error> {
     let destination = ReplacementTargets {
         root: root.to_owned(),
-        is_inside_server: false,
+        root_kind: RootKind::Cluster,
         names: vec![name.to_owned()],
     };
     let mut replacement = Replacement::begin(destination, None, LOCK_TIMEOUT)?;
