@@ -5,13 +5,18 @@
 //! entry of the previous chunk still has the same term. By Raft's log matching property, all chunks
 //! together are then a prefix of one consistent log.
 
+mod block_lookup;
+mod compare;
 mod filter;
+mod statistics;
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+pub(crate) use compare::{Comparison, Divergence, compare_logs, range_to_compare};
 pub(crate) use filter::block_head;
 pub use filter::{Filter, FilterError, Indexes, Span, WantedBlock};
+pub(crate) use statistics::{EntryTotals, LogStatistics};
 
 use crate::bolt::{self, Cursor, Limits, LiveSource, Reader, read_committed};
 use crate::durable::{IoError, open_file};

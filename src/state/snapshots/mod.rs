@@ -2,6 +2,7 @@
 //! file_snapshot.go)
 
 mod check;
+mod usability;
 
 use std::fs;
 use std::io::{self, Read};

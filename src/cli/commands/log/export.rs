@@ -116,11 +116,7 @@ fn report_gap(directory: &Path, first: u64, last: u64) -> Result<(), Failure> {
         "the export is incomplete. Its last gap is at entries {first} to {last}, so `log import` accepts only the entries from index {next} onwards"
     );
     let snapshots = snapshots::list(&directory.join(SNAPSHOTS_DIR)).map_err(Failure::new)?;
-    if snapshots
-        .listed
-        .first()
-        .is_none_or(|newest| newest.index.0 < last)
-    {
+    if !snapshots.covers_index(Index(last)) {
         return Err(Failure::new(anyhow!(text)).hint(MISSING_ENTRIES_HINT));
     }
     notice(format_args!(

@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::open::read_failure;
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
-use crate::raft::{Index, LogType};
+use crate::raft::LogType;
 use crate::state::entries::{Entries, Filter, Span, WantedBlock};
 
 /// The length of a Unix time in seconds, for any date from 2001 to 2286.
@@ -90,14 +90,13 @@ impl FilterOptions {
     }
 
     /// Resolves a hexadecimal `--block` value, which can be a block number or a hash prefix.
-    ///
-    /// The value is a number only if the log has that block, and no hash with that prefix.
     fn resolve_block(&self, entries: &Entries) -> Result<Option<WantedBlock>, Failure> {
         let Some(WantedBlock::Either(number, digits)) = self.block.clone() else {
             return Ok(self.block.clone());
         };
-        let has_number = entries.find_block(number).map_err(read_failure)?.is_some();
-        let is_number = has_number && !has_hash_prefix(entries, &digits)?;
+        let is_number = entries
+            .is_block_number(number, &digits)
+            .map_err(read_failure)?;
         if is_number {
             notice(format_args!(
                 "note: {number:#x} is treated as block number {number}. To search for a hash prefix instead, append two dots (..) to the value"
@@ -107,21 +106,6 @@ impl FilterOptions {
             WantedBlock::Either(number, digits).disambiguate(is_number),
         ))
     }
-}
-
-/// Returns whether the log has a block whose hash starts with `digits`.
-fn has_hash_prefix(entries: &Entries, digits: &str) -> Result<bool, Failure> {
-    let filter = Filter {
-        block: Some(WantedBlock::Hash(digits.to_owned())),
-        ..Filter::default()
-    };
-    let mut entries = Entries::open_file(entries.path(), Index(0)).map_err(read_failure)?;
-    while let Some(log) = entries.next_log().map_err(read_failure)? {
-        if filter.matches(&log) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 /// Parses the value of `--since`, which is a point in time or a duration before now.

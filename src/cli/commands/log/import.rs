@@ -1,7 +1,5 @@
 //! `log import`, which creates a server directory from the output of `log export`.
 
-use std::fs::File;
-use std::io::BufRead;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
@@ -14,11 +12,10 @@ use crate::cli::render::json::log::ImportOutput;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::replacement_notices::report_interrupted_replacement;
 use crate::cli::render::text::{ResultWord, fields, paragraph, pluralize, result_line};
-use crate::durable::{LOCK_TIMEOUT, find_interrupted_stage, open_input};
+use crate::durable::open_input;
 use crate::report::{Progress, one_line, utf8_reader};
-use crate::state::dir::{self, FILE_MODE, LOG_FILE, STABLE_FILE};
-use crate::state::export_import::{self, Error, Imported, LineError};
-use crate::state::{Replacement, ReplacementTargets, RootKind, Stage};
+use crate::state::export_import::{Error, Imported, LineError};
+use crate::state::{ImportedServer, ServerImport, ServerImportError, dir};
 
 /// Create a server directory from the output of `log export`. The lines can be in any order
 #[derive(Debug, clap::Args)]
@@ -67,8 +64,20 @@ impl Options {
             );
             return Err(Failure::new(error));
         };
+
+        let import = ServerImport {
+            root: &root,
+            name,
+            payload_dir: self.payloads.as_deref(),
+            page_size: self.page_size,
+        };
         if directory.symlink_metadata().is_ok() {
-            finish_interrupted_import(&root, name)?;
+            let recovered = import
+                .finish_interrupted()
+                .map_err(|error| self.import_failure(error, directory))?;
+            for recovery in &recovered {
+                report_interrupted_replacement(recovery);
+            }
             return Err(already_exists(directory));
         }
 
@@ -76,12 +85,15 @@ impl Options {
             .and_then(utf8_reader)
             .with_context(|| self.input_name())
             .map_err(Failure::new)?;
-        let replacement = lock_destination(&root, name)?;
-        // Another import may have created the directory while this one waited for the lock.
-        if replacement.root().contains(name)? {
-            return Err(already_exists(directory));
+        let ImportedServer {
+            log: imported,
+            recovered,
+        } = import
+            .run(lines, || self.start_progress_bar())
+            .map_err(|error| self.import_failure(error, directory))?;
+        for recovery in &recovered {
+            report_interrupted_replacement(recovery);
         }
-        let imported = self.create_server(replacement.stage()?, name, lines)?;
 
         self.format
             .print(
@@ -92,37 +104,11 @@ impl Options {
         Ok(Verdict::Passed)
     }
 
-    /// Stages both databases of the server `name`, and moves them into place atomically.
-    fn create_server(
-        &self,
-        mut stage: Stage,
-        name: &str,
-        lines: impl BufRead,
-    ) -> Result<Imported, Failure> {
-        stage.create_directory(name)?;
-
+    fn start_progress_bar(&self) -> ProgressBar {
         let bar = ProgressBar::bytes("import");
         // The length is only an estimate, because a compressed file yields more bytes.
         bar.expect(self.file.metadata().map_or(0, |metadata| metadata.len()));
-        let log_file = create_staged_file(&mut stage, name, LOG_FILE)?;
-        let result = export_import::import(
-            lines,
-            self.payloads.as_deref(),
-            log_file,
-            self.page_size,
-            &bar,
-        );
-        drop(bar);
-        let imported = result.map_err(|error| self.import_failure(error))?;
-
-        let stable_file = create_staged_file(&mut stage, name, STABLE_FILE)?;
-        export_import::write_term_only_store(imported.last_term, stable_file, self.page_size)
-            .map_err(Failure::new)?;
-
-        for recovery in &stage.commit()?.recovered {
-            report_interrupted_replacement(recovery);
-        }
-        Ok(imported)
+        bar
     }
 
     /// Returns the name of the input for error messages.
@@ -134,8 +120,18 @@ impl Options {
         }
     }
 
-    /// Converts an import error into a failure that names the input.
-    fn import_failure(&self, error: Error) -> Failure {
+    fn import_failure(&self, error: ServerImportError, directory: &Path) -> Failure {
+        match error {
+            ServerImportError::AlreadyExists => already_exists(directory),
+            ServerImportError::Log(error) => self.input_failure(error),
+            ServerImportError::StableStore(error) => Failure::new(error),
+            ServerImportError::Directory(error) => error.into(),
+            ServerImportError::Durable(error) => error.into(),
+        }
+    }
+
+    /// Converts an error from importing the lines into a failure that names the input.
+    fn input_failure(&self, error: Error) -> Failure {
         let needs_payloads = matches!(
             error,
             Error::Line {
@@ -149,37 +145,6 @@ impl Options {
             .context(self.input_name())
             .optional_hint(hint)
     }
-}
-
-/// Takes the locks for creating the server directory `name` in `root`.
-fn lock_destination(root: &Path, name: &str) -> Result<Replacement, dir::Error> {
-    let destination = ReplacementTargets {
-        root: root.to_owned(),
-        root_kind: RootKind::Cluster,
-        names: vec![name.to_owned()],
-    };
-    let mut replacement = Replacement::begin(destination, None, LOCK_TIMEOUT)?;
-    replacement.lock(LOCK_TIMEOUT)?;
-    Ok(replacement)
-}
-
-/// Finishes an import that was killed after it had renamed the directory into place. No other
-/// command would do so.
-fn finish_interrupted_import(root: &Path, name: &str) -> Result<(), Failure> {
-    if find_interrupted_stage([root])?.is_some() {
-        for recovery in &lock_destination(root, name)?.finish_unchanged()?.recovered {
-            report_interrupted_replacement(recovery);
-        }
-    }
-    Ok(())
-}
-
-/// Creates an empty database file in the staged directory of `server`.
-fn create_staged_file(stage: &mut Stage, server: &str, file_name: &str) -> Result<File, Failure> {
-    let path = stage.path(server, file_name);
-    let file = stage.files.create_file(&path)?;
-    stage.files.set_mode(path, FILE_MODE)?;
-    Ok(file)
 }
 
 fn already_exists(directory: &Path) -> Failure {

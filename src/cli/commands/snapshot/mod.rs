@@ -2,7 +2,6 @@
 
 mod text;
 
-use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
@@ -13,9 +12,9 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::summarize_for_quiet;
 use crate::cli::render::json::snapshot::{SnapshotCheckOutput, SnapshotJson, SnapshotListOutput};
-use crate::report::{Finding, Severity, one_line};
+use crate::report::one_line;
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::snapshots::{self, Ignored, Snapshots, StateFile, parse_snapshot_name};
+use crate::state::snapshots::{self, Snapshots, StateFile};
 
 /// The maximum number of times that the snapshots are read if a running server keeps removing them.
 const MAX_ATTEMPTS: u32 = 10;
@@ -109,8 +108,11 @@ impl Options {
         let (snapshots, mut findings) = read_with_retry(directory, |directory, snapshots| {
             snapshots::check_all(directory, &snapshots.listed)
         })?;
-        findings.extend(ignored_snapshot_findings(&snapshots)?);
-        let verdict = if is_latest_unusable(&snapshots, &findings) {
+        let ignored = snapshots
+            .findings_for_ignored()
+            .map_err(|error| Failure::new(anyhow!("{error}")))?;
+        findings.extend(ignored);
+        let verdict = if snapshots.is_latest_unusable(&findings) {
             Verdict::Failed
         } else {
             Verdict::Passed
@@ -162,42 +164,6 @@ fn read_state_files(directory: &Path, snapshots: &Snapshots) -> Vec<Option<State
         .iter()
         .map(|meta| StateFile::read(&directory.join(&meta.directory)).ok())
         .collect()
-}
-
-/// Returns a finding for each finished snapshot that Raft ignores.
-///
-/// Fails if a meta.json exists but cannot be read, because its snapshot may be valid.
-fn ignored_snapshot_findings(snapshots: &Snapshots) -> Result<Vec<Finding>, Failure> {
-    let mut findings = Vec::new();
-    for (name, reason) in &snapshots.ignored {
-        match reason {
-            Ignored::Unfinished => {}
-            Ignored::Unreadable(error) if error.source.kind() != io::ErrorKind::NotFound => {
-                return Err(Failure::new(anyhow!("{error}")));
-            }
-            _ => findings.push(reason.finding(name)),
-        }
-    }
-    Ok(findings)
-}
-
-/// Returns whether a finding is an error, or Raft ignores a finished snapshot that is newer than
-/// all listed ones.
-fn is_latest_unusable(snapshots: &Snapshots, findings: &[Finding]) -> bool {
-    let latest_listed = snapshots
-        .listed
-        .first()
-        .map(|meta| (meta.term.0, meta.index.0));
-    let is_latest_ignored = snapshots
-        .ignored
-        .iter()
-        .filter(|(_, reason)| !matches!(reason, Ignored::Unfinished))
-        .filter_map(|(name, _)| parse_snapshot_name(name))
-        .any(|[term, index, _]| Some((term, index)) > latest_listed);
-    is_latest_ignored
-        || findings
-            .iter()
-            .any(|finding| finding.severity == Severity::Error)
 }
 
 /// Returns the failure for a snapshot that does not exist. The hint lists those that do.

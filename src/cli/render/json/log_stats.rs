@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::raft::{Index, Term};
+use crate::state::entries::EntryTotals;
 
 /// The output of `log stats`.
 #[derive(Serialize)]
@@ -24,25 +25,6 @@ pub(crate) struct StatsOutput<'a> {
     pub(crate) hours_to_fill: Option<u64>,
     pub(crate) lowest_block: Option<u64>,
     pub(crate) highest_block: Option<u64>,
-}
-
-/// The number and size of a group of entries.
-#[derive(Debug, Default, Clone, Copy, Serialize)]
-pub(crate) struct EntryTotals {
-    pub(crate) entries: u64,
-    /// The total size of the entries' data, in bytes.
-    pub(crate) data_len: u64,
-    /// The size of the largest entry's data, in bytes.
-    pub(crate) largest: u64,
-}
-
-impl EntryTotals {
-    /// Counts an entry with `data_len` bytes of data.
-    pub(crate) fn add(&mut self, data_len: u64) {
-        self.entries += 1;
-        self.data_len += data_len;
-        self.largest = self.largest.max(data_len);
-    }
 }
 
 /// The number and size of the entries of one term.

@@ -1,19 +1,16 @@
 //! `log diff`, which finds the first index at which two logs diverge.
 
-mod compare;
 mod text;
 
 use std::path::{Path, PathBuf};
 
-use self::compare::{Comparison, compare_logs};
 use super::completeness::ensure_complete;
 use super::open::{open_log, read_bounds, read_failure};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::log::{ComparedLogJson, DiffOutput, DivergenceJson};
 use crate::cli::render::progress::ProgressBar;
-use crate::raft::Index;
-use crate::state::entries::Bounds;
+use crate::state::entries::{Bounds, Comparison, compare_logs, range_to_compare};
 
 /// Compare the logs of two servers and show the first entry that differs
 #[derive(Debug, clap::Args)]
@@ -59,9 +56,10 @@ impl Options {
             directory: &self.b,
             bounds: read_bounds("second directory", &self.b)?,
         };
-        let (first, last) = range_to_compare(a.bounds, b.bounds);
+        let range = range_to_compare(a.bounds, b.bounds);
+        let first = *range.start();
 
-        let bar = ProgressBar::entries("diff", last.0.saturating_sub(first.0));
+        let bar = ProgressBar::entries("diff", range.end().0.saturating_sub(first.0));
         let entries_a = open_log("first directory", &self.a, first)?;
         let entries_b = open_log("second directory", &self.b, first)?;
         let comparison = compare_logs(entries_a, entries_b, &bar).map_err(read_failure)?;
@@ -69,9 +67,11 @@ impl Options {
 
         let logs_match = comparison.divergence.is_none();
         if logs_match {
-            // An entry that could not be read may be the one that differs.
-            ensure_complete(&self.a, &(first..=last), 0)?;
-            ensure_complete(&self.b, &(first..=last), 0)?;
+            // An entry that could not be read may be the one that differs. The comparison does not
+            // count the entries of each log, so both files are always checked.
+            let read_count = 0;
+            ensure_complete(&self.a, &range, read_count)?;
+            ensure_complete(&self.b, &range, read_count)?;
         }
 
         self.format.print(
@@ -83,18 +83,6 @@ impl Options {
         } else {
             Verdict::Failed
         })
-    }
-}
-
-/// Returns the first and last index that both logs cover. If a log is empty, the range extends from
-/// index 0 to the end of the other log.
-fn range_to_compare(a: Bounds, b: Bounds) -> (Index, Index) {
-    match (a, b) {
-        (Some((first_a, last_a)), Some((first_b, last_b))) => {
-            (first_a.max(first_b), last_a.min(last_b))
-        }
-        (Some((_, last)), None) | (None, Some((_, last))) => (Index(0), last),
-        (None, None) => (Index(0), Index(0)),
     }
 }
 

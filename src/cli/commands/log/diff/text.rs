@@ -1,7 +1,6 @@
 //! The text output of `log diff`.
 
 use super::ComparedLog;
-use super::compare::{Comparison, Divergence};
 use crate::cli::commands::log::entry_text::{describe_data, type_name};
 use crate::cli::render::text::{
     ResultWord, format_bytes, or_dash, paragraph, pluralize, result_line, table, wrap,
@@ -9,6 +8,7 @@ use crate::cli::render::text::{
 use crate::raft::codec::decode_log;
 use crate::raft::{Index, Log};
 use crate::report::one_line;
+use crate::state::entries::{Comparison, Divergence};
 
 /// Renders the result, the range of each log, and the first entries that differ.
 pub(super) fn render(a: ComparedLog<'_>, b: ComparedLog<'_>, comparison: &Comparison) -> String {

@@ -1,9 +1,7 @@
 //! `log stats`, which reports the number, size and growth rate of a log's entries.
 
-mod statistics;
 mod text;
 
-use self::statistics::LogStatistics;
 use super::StateDirOption;
 use super::completeness::ensure_complete;
 use super::open::{open_log, read_failure};
@@ -14,7 +12,7 @@ use crate::cli::render::progress::ProgressBar;
 use crate::durable::{free_space, parent};
 use crate::raft::Index;
 use crate::report::Progress;
-use crate::state::entries::Entries;
+use crate::state::entries::{Entries, LogStatistics};
 use crate::state::{ALL_INDEXES, Growth, Store};
 
 /// Show the number and size of log entries by type and term, and the growth rate of the log

@@ -1,9 +1,8 @@
 //! The text output of `log stats`.
 
-use super::statistics::LogStatistics;
-use crate::cli::render::json::log_stats::EntryTotals;
 use crate::cli::render::text::{fields, format_bytes, pluralize, table};
 use crate::state::Growth;
+use crate::state::entries::{EntryTotals, LogStatistics};
 
 /// The maximum number of terms in the table.
 const MAX_LISTED_TERMS: usize = 20;

@@ -1,32 +1,46 @@
 //! Compares two logs entry by entry.
 
 use std::cmp::Ordering;
+use std::ops::RangeInclusive;
 
+use super::{Bounds, Entries, Error};
 use crate::raft::Index;
 use crate::report::Progress;
-use crate::state::entries::{Bounds, Entries, Error};
 
 /// The result of comparing two logs.
 #[derive(Debug, Default)]
-pub(super) struct Comparison {
+pub(crate) struct Comparison {
     /// The first and last index at which both logs have the same entry.
-    pub(super) matching: Bounds,
-    pub(super) divergence: Option<Divergence>,
+    pub(crate) matching: Bounds,
+    pub(crate) divergence: Option<Divergence>,
     /// The number of entries that only one log has. A log gets such a gap when its server installs
     /// a snapshot from the leader.
-    pub(super) unpaired_count: u64,
+    pub(crate) unpaired_count: u64,
 }
 
 /// The first index at which two logs have different entries.
 #[derive(Debug)]
-pub(super) struct Divergence {
-    pub(super) index: Index,
-    pub(super) encoded_a: Vec<u8>,
-    pub(super) encoded_b: Vec<u8>,
+pub(crate) struct Divergence {
+    pub(crate) index: Index,
+    pub(crate) encoded_a: Vec<u8>,
+    pub(crate) encoded_b: Vec<u8>,
+}
+
+/// Returns the indexes that both logs cover, which is an empty range if the logs do not overlap.
+///
+/// If a log is empty, the range extends from index 0 to the end of the other log.
+pub(crate) fn range_to_compare(a: Bounds, b: Bounds) -> RangeInclusive<Index> {
+    match (a, b) {
+        (Some((first_a, last_a)), Some((first_b, last_b))) => {
+            first_a.max(first_b)..=last_a.min(last_b)
+        }
+        (Some((_, last)), None) | (None, Some((_, last))) => Index(0)..=last,
+        (None, None) => Index(0)..=Index(0),
+    }
 }
 
 /// Compares the encoded entries of two logs until they differ or one log ends.
-pub(super) fn compare_logs(
+pub(crate) fn compare_logs(
     mut a: Entries,
     mut b: Entries,
     progress: &dyn Progress,
