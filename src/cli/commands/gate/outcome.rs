@@ -6,7 +6,9 @@ use super::state_source::StateOrigin;
 use crate::cli::failure::Verdict;
 use crate::cli::render::json::gate::GateOutput;
 use crate::cli::render::text::ResultWord;
-use crate::gate::{Check, CheckKind, Fault, StateCopy, Status, TargetReport, Upgrade};
+use crate::gate::{
+    Check, CheckKind, Fault, StateCopy, Status, TargetReport, Upgrade, overall_status,
+};
 
 /// The state that was tested, and the report of each target.
 #[derive(Debug, Clone, Copy)]
@@ -52,12 +54,9 @@ impl GateOutcome<'_> {
         self.summarize(Detail::Reason)
     }
 
-    /// Returns the overall status. A failure outweighs an inconclusive target.
+    /// Returns the status of the entire run.
     pub(super) fn status(&self) -> Status {
-        [Status::Failed, Status::Unknown]
-            .into_iter()
-            .find(|status| self.reports.iter().any(|report| report.outcome == *status))
-            .unwrap_or(Status::Passed)
+        overall_status(self.reports)
     }
 
     /// Returns the verdict that determines the exit status.

@@ -2,13 +2,10 @@
 
 use std::fmt::Write;
 
-use crate::bolt::{ElementView, PageKind, PageView};
+use crate::bolt::PageView;
 use crate::cli::render::json::pages::ShowFlags;
 
 const BYTES_PER_LINE: usize = 16;
-const PAGE_HEADER_LEN: usize = 16;
-const ELEMENT_HEADER_LEN: usize = 16;
-const BUCKET_HEADER_LEN: usize = 16;
 
 /// Renders a page with an offset, hexadecimal digits and ASCII characters on each line.
 ///
@@ -21,7 +18,7 @@ pub(super) fn render(view: &PageView, flags: ShowFlags) -> String {
         let start = line_number * BYTES_PER_LINE;
         let mut visible_bytes = Vec::with_capacity(BYTES_PER_LINE);
         for (offset, byte) in (start..).zip(line) {
-            let is_hidden = flags.redact && !is_structural(view, offset);
+            let is_hidden = flags.redact && !view.is_structural(offset);
             visible_bytes.push(if is_hidden { None } else { Some(*byte) });
         }
 
@@ -55,26 +52,4 @@ fn render_line(offset: usize, bytes: &[Option<u8>]) -> String {
         }
     }
     format!("{offset:08x}  {digits:<48} {characters}\n")
-}
-
-/// Returns whether the byte at `offset` belongs to a header or a key, and is therefore safe to
-/// share. Any other byte may belong to a current or former value.
-fn is_structural(view: &PageView, offset: usize) -> bool {
-    match view.header.kind() {
-        Some(PageKind::Meta | PageKind::Freelist) => true,
-        Some(PageKind::Branch | PageKind::Leaf) => {
-            let headers_end = PAGE_HEADER_LEN + ELEMENT_HEADER_LEN * view.elements.len();
-            offset < headers_end
-                || view
-                    .elements
-                    .iter()
-                    .any(|element| is_in_key_or_bucket_header(element, offset))
-        }
-        None => offset < PAGE_HEADER_LEN,
-    }
-}
-
-fn is_in_key_or_bucket_header(element: &ElementView, offset: usize) -> bool {
-    let bucket_header = element.value.start..element.value.start + BUCKET_HEADER_LEN;
-    element.key.contains(&offset) || (element.is_bucket && bucket_header.contains(&offset))
 }
