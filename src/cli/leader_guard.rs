@@ -17,11 +17,16 @@ pub(crate) fn check_no_other_leader(
     dirs: &[&Path],
     fallback_members: &[Arc<Server>],
 ) -> Option<Finding> {
+    find_other_leader(dirs, fallback_members).map(other_leader_finding)
+}
+
+/// Returns the error finding that refuses to replace state while `other_leader` is the leader.
+pub(crate) fn other_leader_finding(other_leader: OtherLeader) -> Finding {
     let OtherLeader {
         local_id,
         leader_id,
         leader_rpc,
-    } = find_other_leader(dirs, fallback_members)?;
+    } = other_leader;
     let id = one_line(&local_id);
     let leader = one_line(&leader_id);
     let rpc = one_line(&leader_rpc);
@@ -32,5 +37,5 @@ pub(crate) fn check_no_other_leader(
     let hint = format!(
         "start {id} with its existing state. If that state is lost or corrupt, call conductor_removeServer at {rpc}, start {id} with an empty directory, and call conductor_addServerAsVoter"
     );
-    Some(Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint))
+    Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint)
 }

@@ -24,6 +24,7 @@ mod membership;
 mod mixed_clusters;
 mod recovery;
 mod recovery_dry_run;
+mod refused_restore;
 mod rejoin;
 mod repair_plan;
 mod situation;
@@ -41,6 +42,10 @@ use context::RepairContext;
 pub(crate) use context::{DEFAULT_RPC_PORT, Invocation};
 pub(crate) use dispatch::{Diagnosis, plan_repair};
 pub(crate) use leader_guard::{OtherLeader, find_other_leader};
+pub(crate) use refused_restore::{
+    RestartMethod, RestoreRemedy, choose_restart_method, choose_restore_remedy,
+    find_leader_preventing_restore,
+};
 pub(crate) use rejoin::plan_for_empty_directory;
 use repair_plan::only_if;
 pub(crate) use repair_plan::{RepairPlan, RepairStep};

@@ -6,6 +6,7 @@
 //! 3. [`PreparedRestore::commit`] swaps the directories in, using the journal of
 //!    [`durable`](crate::durable). If the value is dropped instead, nothing changes.
 
+mod backup_choice;
 mod comparison;
 mod compat;
 mod current_state;
@@ -14,6 +15,7 @@ mod error;
 mod file_changes;
 mod from_backup;
 mod plan;
+mod plan_summary;
 mod regression;
 mod rename;
 pub(crate) mod rewrite_members;
@@ -24,6 +26,7 @@ mod undo;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub(crate) use backup_choice::{BackupChoice, LatestBackup, choose_backup};
 #[allow(deprecated)]
 pub use compat::Prepared;
 #[doc(hidden)]

@@ -2,74 +2,40 @@
 
 use std::path::{Path, PathBuf};
 
-use super::is_refused_by;
-use crate::backup;
 use crate::cli::leader_guard;
 use crate::cli::render::shell::plan_command;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
-use crate::durable::parent;
-use crate::report::{FindingId, flag_with_value};
-use crate::restore::{Rename, RestorePlan};
-use crate::verify::{Lead, Report, Sequence, StartupForecast, verify_all};
-
-/// The safety checks which report that the restore could lose data.
-const DATA_LOSS_CHECKS: [FindingId; 5] = [
-    FindingId::RestoreLowersTerm,
-    FindingId::RestoreLosesVote,
-    FindingId::RestoreLosesEntries,
-    FindingId::RestoreSingleServer,
-    FindingId::RestoreCurrentStateUnreadable,
-];
-
-/// A way to restart the servers without the refused restore.
-enum RestartMethod {
-    /// Repair the one server from the rest of its cluster.
-    RepairServer,
-    /// Start on the current state, which is healthy.
-    StartUnchanged,
-    RecoverFromCurrentState,
-    RecoverFromBackups,
-}
+use crate::remediation::{RestartMethod, RestoreRemedy};
+use crate::report::flag_with_value;
+use crate::restore::RestorePlan;
 
 /// Returns the hint for a plan that at least one safety check refused.
-///
-/// `rename` maps the backup's ids and addresses to those in `state_dir`, if that directory belongs
-/// to another cluster.
 pub(super) fn refusal_hint(
+    remedy: &RestoreRemedy<'_>,
     plan: &RestorePlan,
-    rename: Option<&Rename>,
     state_dir: &Path,
 ) -> String {
-    if is_refused_by(plan, FindingId::RestoreClusterHasLeader) {
-        return leader_guard::OTHER_LEADER_HINT.to_owned();
-    }
-    if let Some(rename) = rename {
-        return format!(
+    match remedy {
+        RestoreRemedy::RepairFromLeader => leader_guard::OTHER_LEADER_HINT.to_owned(),
+        RestoreRemedy::RestoreWithRename(rename) => format!(
             "the state directory belongs to another cluster. To replace that cluster with the backup and keep its ids and addresses, run:\n  op-conductor-init restore {} {}{}{}",
             shell_quote_path(&plan.backup),
             shell_quote_path(state_dir),
             rename_flag("--rename-server", &rename.servers),
             rename_flag("--rename-address", &rename.addresses),
-        );
+        ),
+        RestoreRemedy::Restart(method) => restart_hint(method, plan, state_dir),
+        RestoreRemedy::ExplainCheck => format!(
+            "to learn about this safety check, run:\n  op-conductor-init explain {}",
+            plan.refused_by[0]
+        ),
     }
-    if DATA_LOSS_CHECKS
-        .iter()
-        .any(|check| is_refused_by(plan, *check))
-    {
-        return restart_hint(plan, state_dir);
-    }
-    format!(
-        "to learn about this safety check, run:\n  op-conductor-init explain {}",
-        plan.refused_by[0]
-    )
 }
 
-/// Verifies the current state, and returns a hint on how to restart the servers without the
-/// restore.
-pub(super) fn restart_hint(plan: &RestorePlan, state_dir: &Path) -> String {
-    let current_state = verify_all(&[state_dir], None, &()).ok();
+/// Returns the hint on how to restart the servers without the restore.
+pub(super) fn restart_hint(method: &RestartMethod, plan: &RestorePlan, state_dir: &Path) -> String {
     let verify = format!("op-conductor-init verify {}", shell_quote_path(state_dir));
-    match choose_restart_method(plan, current_state.as_ref()) {
+    match method {
         RestartMethod::RepairServer => {
             format!("to see how to repair this server without a restore, run:\n  {verify}")
         }
@@ -80,47 +46,12 @@ pub(super) fn restart_hint(plan: &RestorePlan, state_dir: &Path) -> String {
             "create a recovery plan from the current state:\n  {}",
             plan_command(&[state_dir])
         ),
-        RestartMethod::RecoverFromBackups => backup_recovery_hint(plan),
+        RestartMethod::RecoverFromBackup => format!(
+            "the current state is missing or unreadable. Create a recovery plan from the backup:\n  {}",
+            plan_command(&[&plan.backup])
+        ),
+        RestartMethod::RecoverFromServerBackups(backups) => recover_from_backups(backups),
     }
-}
-
-/// Chooses how to restart the servers. Backups are used only if no current log is readable.
-fn choose_restart_method(plan: &RestorePlan, current_state: Option<&Report>) -> RestartMethod {
-    let Some(report) = current_state else {
-        return RestartMethod::RecoverFromBackups;
-    };
-    if is_refused_by(plan, FindingId::RestoreSingleServer) && !report.nodes.is_empty() {
-        RestartMethod::RepairServer
-    } else if is_healthy(report) {
-        RestartMethod::StartUnchanged
-    } else if report.nodes.iter().any(|node| node.known_log().is_some()) {
-        RestartMethod::RecoverFromCurrentState
-    } else {
-        RestartMethod::RecoverFromBackups
-    }
-}
-
-/// Returns whether the state has no errors, elects a leader, and lets that leader sequence.
-fn is_healthy(report: &Report) -> bool {
-    let StartupForecast { lead, sequence, .. } = &report.outlook;
-    report.counts().errors == 0
-        && matches!(lead, Lead::One(_))
-        && matches!(sequence, Sequence::On { .. })
-}
-
-/// Suggests a recovery from the plan's backup. If that holds a single server, the backups of the
-/// other servers in the same directory are included.
-fn backup_recovery_hint(plan: &RestorePlan) -> String {
-    if let Ok(selection) = backup::select(parent(&plan.backup), None)
-        && is_refused_by(plan, FindingId::RestoreSingleServer)
-        && selection.backups.len() > 1
-    {
-        return recover_from_backups(&selection.backups);
-    }
-    format!(
-        "the current state is missing or unreadable. Create a recovery plan from the backup:\n  {}",
-        plan_command(&[&plan.backup])
-    )
 }
 
 /// Suggests a recovery from several backups that each hold different servers.

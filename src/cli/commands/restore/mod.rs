@@ -14,7 +14,7 @@ use clap::builder::PossibleValuesParser;
 pub(crate) use self::positional::assign_backup_argument;
 use super::backups::report_skipped;
 use super::replaced_state::discard_replaced;
-use crate::backup::{self, Selection, SkippedBackup};
+use crate::backup::SkippedBackup;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption, StateDirOption};
 use crate::cli::args::unsafe_head::ClientOptions;
 use crate::cli::args::values::{self, Format};
@@ -29,10 +29,13 @@ use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_other_entries,
 };
 use crate::cli::render::text::name_list;
-use crate::payload::Head;
 use crate::recover::explain_head_mismatch;
-use crate::report::{Finding, FindingId, one_line};
-use crate::restore::{self, Error, GUARDS, PreparedRestore, Rename, RestoreOptions, RestorePlan};
+use crate::remediation;
+use crate::report::{FindingId, one_line};
+use crate::restore::{
+    self, BackupChoice, Error, GUARDS, LatestBackup, PreparedRestore, Rename, RestoreOptions,
+    RestorePlan,
+};
 use crate::state::Validity;
 
 const HELP: &str = "\
@@ -167,29 +170,14 @@ impl Options {
     }
 
     /// Returns the backup to restore, and the corrupt backups that were skipped in favor of it.
-    ///
-    /// Backups that each host made of its own server are refused, because they are from different
-    /// moments. If they were restored together, the older ones could elect a leader without the
-    /// newest blocks.
     fn select_backup(&self) -> Result<(PathBuf, Vec<SkippedBackup>), Failure> {
-        if restore::has_record(&self.backup_dir) {
-            return Ok((self.backup_dir.clone(), Vec::new()));
-        }
-        match restore::open_backup(&self.backup_dir) {
-            Ok(_) => return Ok((self.backup_dir.clone(), Vec::new())),
-            // The path is a directory of backups.
-            Err(Error::Backup(backup::Error::Parent { .. })) => {}
-            Err(error) => return Err(error.into()),
-        }
-
-        let Selection {
-            mut backups,
-            skipped,
-        } = backup::select(&self.backup_dir, self.node.as_deref())?;
+        let BackupChoice { latest, skipped } =
+            restore::choose_backup(&self.backup_dir, self.node.as_deref())?;
         report_skipped(&skipped);
-        if backups.len() == 1 {
-            return Ok((backups.remove(0), skipped));
-        }
+        let backups = match latest {
+            LatestBackup::Restorable(backup) => return Ok((backup, skipped)),
+            LatestBackup::SplitByServer(backups) => backups,
+        };
         let error = anyhow!(
             "the latest backups cannot be restored together, because they cover different servers and were created at different times (nothing was changed)"
         );
@@ -239,16 +227,13 @@ impl Options {
     /// Runs the safety checks that query the running cluster and the execution client, and applies
     /// `--allow` to the plan's findings.
     fn run_live_checks(&self, prepared: &mut PreparedRestore) -> Result<(), Failure> {
+        let leader = remediation::find_leader_preventing_restore(prepared);
         let plan = &mut prepared.plan;
-        // No server loses data in a lossless undo, so it does not matter whether another server is
-        // the leader.
-        if !prepared.is_lossless_undo {
-            let active_leader = find_active_leader(plan);
-            plan.findings.extend(active_leader);
-        }
+        plan.findings
+            .extend(leader.map(leader_guard::other_leader_finding));
         plan.apply_overrides(&self.allow);
 
-        if is_refused_by(plan, FindingId::RestoreClusterHasLeader) {
+        if plan.is_refused_by(FindingId::RestoreClusterHasLeader) {
             return Ok(());
         }
         self.check_execution_client(plan)
@@ -258,7 +243,7 @@ impl Options {
     /// the execution client's latest block.
     fn check_execution_client(&self, plan: &RestorePlan) -> Result<(), Failure> {
         let client_head = self.client.fetch_latest()?;
-        if let (Some(restored_head), Some(client_head)) = (restored_head(plan), client_head)
+        if let (Some(restored_head), Some(client_head)) = (plan.restored_head(), client_head)
             && let Some(reason) = explain_head_mismatch(
                 &restored_head,
                 &client_head,
@@ -266,9 +251,9 @@ impl Options {
             )
         {
             let error = anyhow!("{reason} (nothing was changed)");
-            return Err(
-                Failure::refused(error).hint(hints::restart_hint(plan, self.state_dir.path()))
-            );
+            let state_dir = self.state_dir.path();
+            let method = remediation::choose_restart_method(plan, state_dir);
+            return Err(Failure::refused(error).hint(hints::restart_hint(&method, plan, state_dir)));
         }
         Ok(())
     }
@@ -290,11 +275,9 @@ impl Options {
             "refused by {}: nothing was changed",
             plan.refused_by.join(", ")
         );
-        let hint = hints::refusal_hint(
-            plan,
-            prepared.suggested_rename.as_ref(),
-            self.state_dir.path(),
-        );
+        let state_dir = self.state_dir.path();
+        let remedy = remediation::choose_restore_remedy(prepared, state_dir);
+        let hint = hints::refusal_hint(&remedy, plan, state_dir);
         Err(Failure::refused(error).hint(hint).after_printed_result())
     }
 
@@ -343,38 +326,9 @@ impl Options {
     }
 }
 
-fn is_refused_by(plan: &RestorePlan, safety_check: FindingId) -> bool {
-    plan.refused_by.contains(&safety_check.code())
-}
-
-/// Returns the highest unsafe head that any server has after the restore.
-fn restored_head(plan: &RestorePlan) -> Option<Head> {
-    plan.nodes
-        .iter()
-        .filter_map(|node| node.head)
-        .max_by_key(|head| head.number)
-}
-
-/// Returns a finding if a server to restore belongs to a running cluster that has a leader.
-fn find_active_leader(plan: &RestorePlan) -> Option<Finding> {
-    let directories: Vec<&Path> = plan
-        .nodes
-        .iter()
-        .map(|node| node.directory.as_path())
-        .collect();
-    let configuration = plan
-        .nodes
-        .iter()
-        .find_map(|node| node.after.as_ref()?.configuration.as_ref());
-    leader_guard::check_no_other_leader(
-        &directories,
-        configuration.map_or(&[], |configuration| &configuration.servers),
-    )
-}
-
 /// Refuses `--discard-replaced` if the current state of a server is unreadable.
 fn ensure_old_state_is_readable(plan: &RestorePlan) -> Result<(), Failure> {
-    let Some(node) = plan.nodes.iter().find(|node| node.now_unreadable.is_some()) else {
+    let Some(node) = plan.server_preventing_discard() else {
         return Ok(());
     };
     let error = anyhow!(

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use super::restored_head;
 use crate::backup::NodeInfo;
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::replacement_notices::undo_instructions;
@@ -96,7 +95,7 @@ pub(super) fn confirmation_question(plan: &RestorePlan) -> String {
         .iter()
         .filter_map(|node| Some(node.now.as_ref()?.unsafe_head.as_ref()?.number))
         .max();
-    let restored_block = restored_head(plan).map(|head| head.number);
+    let restored_block = plan.restored_head().map(|head| head.number);
     let servers = server_count(plan);
     match (current_block, restored_block) {
         (Some(current), Some(restored)) if current > restored => {
@@ -166,7 +165,7 @@ fn comparison_text(plan: &RestorePlan) -> String {
 
 /// Renders the block that the execution clients must be at, if the backup has an unsafe head.
 fn unsafe_head_text(plan: &RestorePlan) -> String {
-    let Some(Head { number, hash, .. }) = restored_head(plan) else {
+    let Some(Head { number, hash, .. }) = plan.restored_head() else {
         return String::new();
     };
     paragraph(&format!(

@@ -1,0 +1,115 @@
+//! Decides whether a running cluster forbids a restore, and what to do after a refused restore.
+
+use std::path::{Path, PathBuf};
+
+use super::leader_guard::{OtherLeader, find_other_leader};
+use crate::backup;
+use crate::durable::parent;
+use crate::report::FindingId;
+use crate::restore::{PreparedRestore, Rename, RestorePlan};
+use crate::verify::{Lead, Report, Sequence, StartupForecast, verify_all};
+
+/// The next step after a safety check has refused a restore.
+#[derive(Debug)]
+pub(crate) enum RestoreRemedy<'a> {
+    /// Repair the server from the leader that its cluster still has.
+    RepairFromLeader,
+    /// The destination holds another cluster. Restore with this mapping to its ids and addresses.
+    RestoreWithRename(&'a Rename),
+    /// The restore could lose data, so restart the servers without it.
+    Restart(RestartMethod),
+    /// Read about the first safety check that failed.
+    ExplainCheck,
+}
+
+/// A way to restart the servers without the refused restore.
+#[derive(Debug)]
+pub(crate) enum RestartMethod {
+    /// Repair the one server from the rest of its cluster.
+    RepairServer,
+    /// Start on the current state, which is healthy.
+    StartUnchanged,
+    RecoverFromCurrentState,
+    /// Recover from the backup that was to be restored.
+    RecoverFromBackup,
+    /// Recover from these backups, which each hold different servers.
+    RecoverFromServerBackups(Vec<PathBuf>),
+}
+
+/// Returns the leader, if a server to restore belongs to a running cluster that has one.
+pub(crate) fn find_leader_preventing_restore(prepared: &PreparedRestore) -> Option<OtherLeader> {
+    // No server loses data in a lossless undo, so it does not matter whether another server is the
+    // leader.
+    if prepared.is_lossless_undo {
+        return None;
+    }
+    let servers = &prepared.plan.nodes;
+    let directories: Vec<&Path> = servers
+        .iter()
+        .map(|server| server.directory.as_path())
+        .collect();
+    let configuration = servers
+        .iter()
+        .find_map(|server| server.after.as_ref()?.configuration.as_ref());
+    find_other_leader(
+        &directories,
+        configuration.map_or(&[], |configuration| &configuration.servers),
+    )
+}
+
+/// Chooses the next step for a refused restore into `state_dir`. This may verify the current state.
+pub(crate) fn choose_restore_remedy<'a>(
+    refused: &'a PreparedRestore,
+    state_dir: &Path,
+) -> RestoreRemedy<'a> {
+    let plan = &refused.plan;
+    if plan.is_refused_by(FindingId::RestoreClusterHasLeader) {
+        RestoreRemedy::RepairFromLeader
+    } else if let Some(rename) = &refused.suggested_rename {
+        RestoreRemedy::RestoreWithRename(rename)
+    } else if plan.is_refused_for_data_loss() {
+        RestoreRemedy::Restart(choose_restart_method(plan, state_dir))
+    } else {
+        RestoreRemedy::ExplainCheck
+    }
+}
+
+/// Verifies the current state in `state_dir`, and chooses how to restart the servers without the
+/// restore.
+///
+/// Backups are used only if no current log is readable. Any error that prevents the verification
+/// counts as that.
+pub(crate) fn choose_restart_method(plan: &RestorePlan, state_dir: &Path) -> RestartMethod {
+    let Ok(report) = verify_all(&[state_dir], None, &()) else {
+        return choose_backups_to_recover(plan);
+    };
+    if plan.is_refused_by(FindingId::RestoreSingleServer) && !report.nodes.is_empty() {
+        RestartMethod::RepairServer
+    } else if is_healthy(&report) {
+        RestartMethod::StartUnchanged
+    } else if report.nodes.iter().any(|node| node.known_log().is_some()) {
+        RestartMethod::RecoverFromCurrentState
+    } else {
+        choose_backups_to_recover(plan)
+    }
+}
+
+/// Returns whether the state has no errors, elects a leader, and lets that leader sequence.
+fn is_healthy(report: &Report) -> bool {
+    let StartupForecast { lead, sequence, .. } = &report.outlook;
+    report.counts().errors == 0
+        && matches!(lead, Lead::One(_))
+        && matches!(sequence, Sequence::On { .. })
+}
+
+/// Chooses a recovery from the plan's backup. If that holds a single server, the backups of the
+/// other servers in the same directory are included.
+fn choose_backups_to_recover(plan: &RestorePlan) -> RestartMethod {
+    if let Ok(selection) = backup::select(parent(&plan.backup), None)
+        && plan.is_refused_by(FindingId::RestoreSingleServer)
+        && selection.backups.len() > 1
+    {
+        return RestartMethod::RecoverFromServerBackups(selection.backups);
+    }
+    RestartMethod::RecoverFromBackup
+}

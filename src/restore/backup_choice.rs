@@ -1,0 +1,57 @@
+//! Chooses the backup to restore from a path that may be a directory of backups.
+
+use std::path::{Path, PathBuf};
+
+use super::{Error, has_record, open_backup};
+use crate::backup::{self, Selection, SkippedBackup};
+
+/// The result of [`choose_backup`].
+#[derive(Debug)]
+pub(crate) struct BackupChoice {
+    pub latest: LatestBackup,
+    /// The corrupt backups that were skipped in favor of older ones.
+    pub skipped: Vec<SkippedBackup>,
+}
+
+/// The latest intact backup of the servers to restore.
+#[derive(Debug)]
+pub(crate) enum LatestBackup {
+    Restorable(PathBuf),
+    /// Each host made a backup of its own server, at a different moment. These must not be restored
+    /// together, because the older ones could elect a leader without the newest blocks.
+    SplitByServer(Vec<PathBuf>),
+}
+
+/// Returns `path` if it is a backup or replaced state. For a directory of backups, returns the
+/// latest intact backup of `server_id`, or by default of all servers.
+pub(crate) fn choose_backup(path: &Path, server_id: Option<&str>) -> Result<BackupChoice, Error> {
+    if !is_directory_of_backups(path)? {
+        return Ok(BackupChoice {
+            latest: LatestBackup::Restorable(path.to_owned()),
+            skipped: Vec::new(),
+        });
+    }
+
+    let Selection {
+        mut backups,
+        skipped,
+    } = backup::select(path, server_id)?;
+    let latest = if backups.len() == 1 {
+        LatestBackup::Restorable(backups.remove(0))
+    } else {
+        LatestBackup::SplitByServer(backups)
+    };
+    Ok(BackupChoice { latest, skipped })
+}
+
+/// Returns whether `path` contains backups. Fails if it is neither that nor restorable itself.
+fn is_directory_of_backups(path: &Path) -> Result<bool, Error> {
+    if has_record(path) {
+        return Ok(false);
+    }
+    match open_backup(path) {
+        Ok(_) => Ok(false),
+        Err(Error::Backup(backup::Error::Parent { .. })) => Ok(true),
+        Err(error) => Err(error),
+    }
+}
