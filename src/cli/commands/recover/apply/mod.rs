@@ -19,11 +19,8 @@ use crate::cli::render::replacement_notices::{
 use crate::cli::render::shell::{move_aside_command, plan_command};
 use crate::cli::render::text::{name_list, wrap};
 use crate::durable::read_input;
-use crate::recover::{
-    self, AppliedState, ApplyOptions, ApplyOutcome, Destination, FormatError, PlanFile,
-};
+use crate::recover::{self, ApplyOptions, ApplyOutcome, Destination, FormatError, PlanFile};
 use crate::report::{FindingId, apply_allow_list, one_line};
-use crate::state::{CheckLevel, Node, ServerDirs, StateDir};
 
 /// The maximum size of a plan file. The unsafe head takes a few MiB, and twice that in hexadecimal.
 const MAX_PLAN_LEN: u64 = 1 << 30;
@@ -149,15 +146,7 @@ impl Options {
         plan: &PlanFile,
         directory: &Path,
     ) -> Result<(), Failure> {
-        let ids = match &self.only {
-            Some(id) => vec![id.clone()],
-            None => plan.ids(),
-        };
-        let pending_dirs: Vec<PathBuf> = ids
-            .iter()
-            .map(|id| server_directory(directory, id))
-            .filter(|dir| !is_plan_applied(plan, dir))
-            .collect();
+        let pending_dirs = recover::pending_directories(plan, directory, self.only.as_deref());
         let pending_dirs: Vec<&Path> = pending_dirs.iter().map(PathBuf::as_path).collect();
 
         let mut findings = Vec::from_iter(leader_guard::check_no_other_leader(
@@ -226,36 +215,13 @@ fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
     })
 }
 
-/// Returns the directory of the server `id`, which is either `directory` itself or a subdirectory.
-fn server_directory(directory: &Path, id: &str) -> PathBuf {
-    let subdirectory = directory.join(id);
-    if directory.ends_with(id) && !subdirectory.exists() {
-        directory.to_owned()
-    } else {
-        subdirectory
-    }
-}
-
-/// Returns whether the server in `directory` has the planned state, or was started from it.
-fn is_plan_applied(plan: &PlanFile, directory: &Path) -> bool {
-    let Ok(node) = Node::load(&StateDir::new(directory), CheckLevel::Content) else {
-        return false;
-    };
-    matches!(
-        recover::applied_state(plan, &node),
-        Ok(AppliedState::Planned | AppliedState::GoneOn)
-    )
-}
-
 /// Converts an error to a failure. If a server's state differs from the plan's input, the hint
 /// holds the command to run next.
 fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
     let recover::Error::RanAgain { id, path } = &error else {
         return error.into();
     };
-    let is_readable = Node::load(&StateDir::new(path), CheckLevel::Content)
-        .is_ok_and(|node| node.known_log().is_some());
-    let hint = if is_readable {
+    let hint = if recover::has_readable_log(path) {
         format!(
             "server {} may have newer blocks. Create a new plan from the current state:\n  {}",
             one_line(id),
@@ -273,28 +239,8 @@ fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
 /// Warns about other servers in the directory that still have their old state, in case `--only`
 /// named the wrong one.
 fn warn_about_unrecovered_servers(outcome: &ApplyReport<'_>) {
-    let Ok(servers) = ServerDirs::find(outcome.directory) else {
-        return;
-    };
-
-    let mut unrecovered = Vec::new();
-    for dir in servers.dirs() {
-        let is_in_plan = outcome
-            .plan
-            .servers
-            .iter()
-            .any(|server| server.id == dir.id());
-        let was_selected = outcome.applied.servers.iter().any(|(id, _)| id == dir.id());
-        if !is_in_plan || was_selected {
-            continue;
-        }
-        if let Ok(node) = Node::load(dir, CheckLevel::Content)
-            && let Ok(AppliedState::Other(_)) = recover::applied_state(outcome.plan, &node)
-        {
-            unrecovered.push(node.id);
-        }
-    }
-
+    let unrecovered =
+        recover::unrecovered_servers(outcome.plan, outcome.applied, outcome.directory);
     if !unrecovered.is_empty() {
         notice(format_args!(
             "warning: the plan has not been applied to {}. Apply the plan before starting any server",

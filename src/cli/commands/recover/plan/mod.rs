@@ -6,7 +6,6 @@ mod next_steps;
 mod text;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use anyhow::anyhow;
 use clap::ValueEnum;
@@ -25,11 +24,11 @@ use crate::cli::render::output::notice;
 use crate::cli::render::stray_files;
 use crate::cli::render::text::name_list;
 use crate::payload::Release;
-use crate::raft::{Index, Server};
 use crate::recover::{
-    self, Assessment, ExecutionClient, GUARDS, HeadChoice, Inputs, PlanFile, PlanOptions, WhichHead,
+    self, Assessment, ExecutionClient, GUARDS, HeadChoice, Inputs, PlanOptions, PlanRemedy,
+    WhichHead,
 };
-use crate::report::{FindingId, Severity};
+use crate::report::Severity;
 
 const HELP: &str = "\
 Examples:
@@ -165,7 +164,10 @@ impl Options {
 
         let hint = match active_leader {
             Some(_) => leader_guard::OTHER_LEADER_HINT.to_owned(),
-            None => refusal_hint(&planned.refused_by, replay_from),
+            None => remedy_hint(&recover::choose_plan_remedy(
+                &planned.refused_by,
+                replay_from,
+            )),
         };
         let error = anyhow!(
             "refused by {}: no plan was written",
@@ -238,35 +240,15 @@ impl Options {
     }
 }
 
-/// Returns the next step after a refusal. It never suggests discarding blocks that can be replayed.
-fn refusal_hint(refused_by: &[&'static str], replay_from: Option<Index>) -> String {
-    if let Some(index) = replay_from
-        && refused_by.contains(&FindingId::RecoveryChangesHead.code())
-    {
-        return format!(
-            "replay the blocks from index {index} to the execution clients, and run this command again"
-        );
+fn remedy_hint(remedy: &PlanRemedy) -> String {
+    match remedy {
+        PlanRemedy::ReplayBlocks { from } => format!(
+            "replay the blocks from index {from} to the execution clients, and run this command again"
+        ),
+        PlanRemedy::StopServers => "stop every op-conductor, and run this command again".to_owned(),
+        PlanRemedy::FixOrAllow { checks } => format!(
+            "fix the errors above. To accept these risks instead, add --allow {}",
+            checks.join(",")
+        ),
     }
-    let allowable = recover::suggested_overrides(refused_by);
-    if allowable.is_empty() {
-        return "stop every op-conductor, and run this command again".to_owned();
-    }
-    format!(
-        "fix the errors above. To accept these risks instead, add --allow {}",
-        allowable.join(",")
-    )
-}
-
-/// Returns the ids of those of `members` that were in the old cluster and have no input.
-fn missing_members<'a>(file: &PlanFile, members: &'a [Arc<Server>]) -> Vec<&'a str> {
-    members
-        .iter()
-        .map(|server| server.id.as_str())
-        .filter(|id| find_server(&file.members_before, id).is_some())
-        .filter(|id| file.inputs.iter().all(|input| input.facts.id != *id))
-        .collect()
-}
-
-fn find_server<'a>(servers: &'a [Arc<Server>], id: &str) -> Option<&'a Arc<Server>> {
-    servers.iter().find(|server| server.id == id)
 }

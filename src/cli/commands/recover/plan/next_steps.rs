@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use super::missing_members;
 use crate::cli::render::next_steps::NextStep;
 use crate::cli::render::output_file::unused_plan_name;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
@@ -46,7 +45,7 @@ pub(super) fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<NextStep
 
 /// Returns a step if the plan keeps members whose state is missing.
 fn missing_members_step(file: &PlanFile) -> Option<NextStep> {
-    let missing = missing_members(file, &file.members);
+    let missing = file.missing_members(&file.members);
     if missing.is_empty() {
         return None;
     }

@@ -1,9 +1,9 @@
 //! The text output of `recover plan`.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use super::next_steps::plan_steps;
-use super::{find_server, missing_members};
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::next_steps::next_steps;
 use crate::cli::render::text::{
@@ -65,7 +65,7 @@ fn source_line(file: &PlanFile) -> String {
         "Source: {} (last index {} in term {}).",
         source.id, source.index, source.term
     );
-    let missing = missing_members(file, &file.members_before);
+    let missing = file.missing_members(&file.members_before);
     if !missing.is_empty() {
         line += &format!(" Missing: {}.", name_list(&missing));
     }
@@ -176,4 +176,8 @@ fn describe_change(file: &PlanFile, server: &Server) -> String {
             format!("was {suffrage} at {}", before.address)
         }
     }
+}
+
+fn find_server<'a>(servers: &'a [Arc<Server>], id: &str) -> Option<&'a Arc<Server>> {
+    servers.iter().find(|server| server.id == id)
 }
