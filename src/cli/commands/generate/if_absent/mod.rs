@@ -17,12 +17,12 @@ use crate::cli::render::replacement_notices::report_interrupted_replacement;
 use crate::cluster::{ClusterSpec, check_id};
 use crate::durable::Root;
 use crate::generate::{
-    self, ExistingState, Join, PeerEvidence, inspect_existing_state, read_sibling_servers,
+    self, ClusterSearch, ClusterSearchError, EmptyServer, EmptyServerDecision, ExistingState,
+    PeerLocations, inspect_existing_state,
 };
 use crate::head::Endpoint;
-use crate::raft::Configuration;
-use crate::report::{one_line, with_sources};
-use crate::state::{self, CheckLevel, Node, ServerDirs};
+use crate::report::one_line;
+use crate::state::Node;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Init containers")]
@@ -97,21 +97,27 @@ impl Options {
         };
 
         // The other servers are queried only if this one has no state of its own.
-        if let Some(join) = self.find_existing_cluster(id, members)? {
-            let message = text::joining_message(&join, id, members);
-            return Ok(Some(SkippedServer {
-                reason: SkipReason::Empty,
-                node: empty_node,
-                leader: join.leader,
-                message,
-            }));
-        }
-
-        match empty_node {
-            Some(node) if self.absent.first_start => Err(started_too_early(&node.path)),
-            Some(node) => Ok(Some(SkippedServer { reason: SkipReason::Waiting, node: Some(node), leader: None, message: text::waiting_message(id) })),
-            None if members.server(id).is_some() => Ok(None),
-            None => Err(unknown_server_failure(id).hint(format!(
+        let server = EmptyServer {
+            id,
+            members,
+            root: &self.output_dir,
+            is_first_start: self.absent.first_start,
+        };
+        let search = self.absent.find_cluster(&server)?;
+        match server.decide(search, empty_node) {
+            EmptyServerDecision::Generate => Ok(None),
+            EmptyServerDecision::Join { join, node } => {
+                let message = text::joining_message(&join, id, members);
+                Ok(Some(SkippedServer { reason: SkipReason::Empty, node, leader: join.leader, message }))
+            }
+            EmptyServerDecision::WaitForLeader(node) => Ok(Some(SkippedServer {
+                reason: SkipReason::Waiting,
+                node: Some(node),
+                leader: None,
+                message: text::waiting_message(id),
+            })),
+            EmptyServerDecision::StartedTooEarly(node) => Err(started_too_early(&node.path)),
+            EmptyServerDecision::NotAMember => Err(unknown_server_failure(id).hint(format!(
                 "--server-ids must list all servers for the first start. To add a server to a running cluster, pass --peer-rpc URL, and call {ADD_VOTER_METHOD} on the leader"
             ))),
         }
@@ -155,55 +161,34 @@ impl Options {
         }
         inspect_existing_state(id, spec, &self.output_dir)
     }
-
-    /// Queries the other servers and reads their state. Returns how the server `id` joins their
-    /// cluster, if that already exists.
-    fn find_existing_cluster(
-        &self,
-        id: &str,
-        members: &Configuration,
-    ) -> Result<Option<Join>, Failure> {
-        let options = &self.absent;
-        let mut peers = PeerEvidence::query(&options.peer_endpoints()?, !options.first_start);
-        peers.nodes = read_sibling_servers(id, &self.output_dir)?;
-        for path in &options.peer_state {
-            match read_servers(path) {
-                Ok(nodes) => peers
-                    .nodes
-                    .extend(nodes.into_iter().filter(|node| node.id != id)),
-                Err(error) if is_missing_state(&error) => {
-                    peers.without_state.push(with_sources(&error))
-                }
-                Err(error) => return Err(Failure::new(error).context("--peer-state")),
-            }
-        }
-
-        // With --peer-rpc or --peer-state there are other servers, even if the flags list only this
-        // one.
-        let is_only_server = members.servers.len() < 2
-            && options.peer_rpc.is_empty()
-            && options.peer_state.is_empty();
-        let history = if is_only_server || options.first_start {
-            generate::ClusterHistory::FirstStart
-        } else {
-            generate::ClusterHistory::MayHaveRun
-        };
-        let join = match peers.decide(id, members, history)? {
-            generate::StartDecision::Join(join) => Some(join),
-            generate::StartDecision::Generate => None,
-        };
-
-        // A misspelled directory would look like a first start, so missing state is reported.
-        if join.is_none() {
-            for error in &peers.without_state {
-                notice(format_args!("note: --peer-state: {}", one_line(error)));
-            }
-        }
-        Ok(join)
-    }
 }
 
 impl IfAbsentOptions {
+    /// Searches for the cluster of `server` at `--peer-rpc` and `--peer-state`.
+    fn find_cluster(&self, server: &EmptyServer<'_>) -> Result<ClusterSearch, Failure> {
+        let endpoints = self.peer_endpoints()?;
+        let peers = PeerLocations {
+            endpoints: if self.peer_rpc.is_empty() {
+                None
+            } else {
+                Some(&endpoints)
+            },
+            state_dirs: &self.peer_state,
+        };
+        let search = server.find_cluster(peers).map_err(|error| match error {
+            ClusterSearchError::PeerState(error) => Failure::new(error).context("--peer-state"),
+            ClusterSearchError::Other(error) => error.into(),
+        })?;
+
+        // A misspelled directory would look like a first start, so missing state is reported.
+        if let ClusterSearch::NotFound { missing_state } = &search {
+            for error in missing_state {
+                notice(format_args!("note: --peer-state: {}", one_line(error)));
+            }
+        }
+        Ok(search)
+    }
+
     /// Returns the endpoints of `--peer-rpc`, including those that are listed in files.
     fn peer_endpoints(&self) -> Result<Vec<Endpoint>, Failure> {
         let mut urls = Vec::new();
@@ -216,25 +201,6 @@ impl IfAbsentOptions {
                     .map_err(|error| Failure::new(error).context("--peer-rpc"))
             })
             .collect()
-    }
-}
-
-/// Reads the state of every server in `path`.
-fn read_servers(path: &Path) -> Result<Vec<Node>, state::Error> {
-    let servers = ServerDirs::find(path)?;
-    servers
-        .dirs()
-        .iter()
-        .map(|dir| Node::load(dir, CheckLevel::Content))
-        .collect()
-}
-
-/// Returns whether an error means that a directory does not exist or holds no state.
-fn is_missing_state(error: &state::Error) -> bool {
-    match error {
-        state::Error::Io(error) => error.is_not_found(),
-        state::Error::NoState { .. } => true,
-        _ => false,
     }
 }
 
