@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use super::args::argv::Argv;
 use super::args::redact::{escape_arguments, redact_arguments};
 use super::failure::Failure;
+use super::failure_report_files;
 use super::render::{github, output};
-use super::report_files;
 use crate::payload::Release;
 
 /// Reports a failure on stderr and in every requested format, and returns its exit status.
@@ -32,7 +32,7 @@ pub(crate) fn write_requested_formats(failure: &Failure, argv: &Argv<'_>) {
     let json = failure.to_json();
     // If gate fails after it has a result, only printing has failed, and its reports are correct.
     if json.is_some() || !is_gate {
-        report_files::write_failure(argv, failure);
+        failure_report_files::write_failure(argv, failure);
     }
 
     let Some(json) = json else { return };

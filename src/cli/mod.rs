@@ -17,11 +17,11 @@ mod args;
 mod commands;
 mod failure;
 mod failure_report;
+mod failure_report_files;
 mod leader_guard;
 #[cfg(test)]
 mod reference;
 mod render;
-mod report_files;
 mod resource_limits;
 mod usage_error;
 
@@ -194,7 +194,7 @@ fn run(args: &[OsString]) -> ExitCode {
         Err(error) => return usage_error::report(&error, &argv, &warnings),
     };
 
-    report_files::invalidate(&argv);
+    failure_report_files::invalidate(&argv);
     output::set_quiet(cli.quiet);
     if let Some(default_dir) = &default_dir {
         notice(&default_dir.note);

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 
-use super::replaced_state::discard_replaced;
+use super::discard_replaced::discard_replaced;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, StateDirOption};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::compact::CompactOutput;

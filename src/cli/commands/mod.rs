@@ -4,6 +4,7 @@ pub(crate) mod backup;
 pub(crate) mod backups;
 pub(crate) mod compact;
 pub(crate) mod completions;
+mod discard_replaced;
 pub(crate) mod explain;
 #[cfg(feature = "gate")]
 pub(crate) mod gate;
@@ -14,7 +15,6 @@ pub(crate) mod log;
 pub(crate) mod man;
 pub(crate) mod pages;
 pub(crate) mod recover;
-mod replaced_state;
 pub(crate) mod restore;
 pub(crate) mod salvage;
 pub(crate) mod snapshot;

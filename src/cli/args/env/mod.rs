@@ -9,7 +9,7 @@
 //! feature reads only one variable per flag, does not trim it, knows no config files, and fails if
 //! a variable conflicts with a flag that should override it.
 
-mod definition;
+mod clap_adapter;
 mod names;
 mod suggest;
 #[cfg(test)]
@@ -22,7 +22,7 @@ use std::path::Path;
 
 use anyhow::anyhow;
 use clap::{Arg, ArgGroup, Command};
-pub(crate) use definition::{add_env_vars_to_help, allow_switch_values};
+pub(crate) use clap_adapter::{add_env_vars_to_help, allow_switch_values};
 use names::{ENV_PREFIX, FlagNames, all_flag_names, env_var_for_key, flag_names, to_env_case};
 
 use super::argv::{Argv, is_repeatable};

@@ -2,7 +2,7 @@
 //! symptom.
 
 mod lookup;
-mod markdown;
+mod markdown_to_text;
 mod text;
 
 use anyhow::anyhow;

@@ -1,7 +1,7 @@
 //! The text output of `explain`.
 
 use super::lookup::{Lookup, distinct};
-use super::markdown;
+use super::markdown_to_text;
 use crate::cli::render::text::table;
 use crate::report::explain::Explanation;
 use crate::report::symptoms::{Symptom, rpc_function};
@@ -45,7 +45,7 @@ fn explanation_text(explanation: &Explanation) -> String {
         format!("Fix: {}", explanation.cure),
     ];
     paragraphs
-        .map(|text| markdown::render_paragraph(&text, ERROR_CODES))
+        .map(|text| markdown_to_text::render_paragraph(&text, ERROR_CODES))
         .join("\n")
 }
 
@@ -102,7 +102,7 @@ fn title(symptom: &Symptom) -> &'static str {
 fn symptom_text(symptom: &Symptom) -> String {
     // A topic has nothing to check, and only points to a guide.
     if symptom.look.is_empty() {
-        return markdown::render_paragraph(
+        return markdown_to_text::render_paragraph(
             &format!("{}:\n- {}", symptom.meaning, symptom.cure),
             LOG_MESSAGES,
         );
@@ -114,7 +114,7 @@ fn symptom_text(symptom: &Symptom) -> String {
         format!("Fix: {}", symptom.cure),
     ];
     paragraphs
-        .map(|text| markdown::render_paragraph(&text, LOG_MESSAGES))
+        .map(|text| markdown_to_text::render_paragraph(&text, LOG_MESSAGES))
         .join("\n")
 }
 
@@ -132,7 +132,9 @@ fn procedure_text(section: &str) -> String {
                 .split("\n\n")
                 .map(str::trim)
                 .filter(|text| !text.is_empty());
-            parts.extend(paragraphs.map(|text| markdown::render_paragraph(text, OPERATIONS_GUIDE)));
+            parts.extend(
+                paragraphs.map(|text| markdown_to_text::render_paragraph(text, OPERATIONS_GUIDE)),
+            );
         }
     }
     parts.join("\n")

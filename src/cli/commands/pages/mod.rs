@@ -1,12 +1,6 @@
 //! The `pages` subcommand, which inspects a bolt database page by page.
 
-mod hex_dump;
-mod labels;
-mod list;
-mod map;
-mod meta;
-mod show;
-mod tree;
+mod text;
 
 use std::path::PathBuf;
 
@@ -81,7 +75,7 @@ impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         match self.command {
             None | Some(PagesCommand::List) => {
-                self.read_and_print(list::render, PageListOutput::read)?
+                self.read_and_print(text::list::render, PageListOutput::read)?
             }
             Some(PagesCommand::Show { id, hex }) => {
                 let flags = ShowFlags {
@@ -89,17 +83,19 @@ impl Options {
                     redact: self.redact,
                 };
                 self.read_and_print(
-                    |database| show::render(database, PageId(id), flags),
+                    |database| text::show::render(database, PageId(id), flags),
                     |database| PageOutput::read(database, PageId(id), flags),
                 )?;
             }
-            Some(PagesCommand::Tree) => self.read_and_print(tree::render, TreeOutput::read)?,
+            Some(PagesCommand::Tree) => {
+                self.read_and_print(text::tree::render, TreeOutput::read)?
+            }
             Some(PagesCommand::Meta) => self.read_and_print(
-                |database| Ok(meta::render(database.metas(), database.file_len())),
+                |database| Ok(text::meta::render(database.metas(), database.file_len())),
                 |database| Ok(MetaOutput::new(database.metas(), database.file_len())),
             )?,
             Some(PagesCommand::Map) => self.read_and_print(
-                |database| Ok(map::render(&database.survey()?)),
+                |database| Ok(text::map::render(&database.survey()?)),
                 |database| Ok(MapOutput::new(&database.survey()?)),
             )?,
         }

@@ -13,7 +13,7 @@ use clap::builder::PossibleValuesParser;
 
 pub(crate) use self::positional::assign_backup_argument;
 use super::backups::report_skipped;
-use super::replaced_state::discard_replaced;
+use super::discard_replaced::discard_replaced;
 use crate::backup::SkippedBackup;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption, StateDirOption};
 use crate::cli::args::unsafe_head::ClientOptions;

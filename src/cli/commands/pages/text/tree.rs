@@ -8,7 +8,7 @@ use crate::cli::render::text::pluralize;
 use crate::state::Database;
 
 /// Renders the B+ tree with one line per page or inline bucket, indented by its depth.
-pub(super) fn render(database: &Database) -> Result<String, bolt::Error> {
+pub(crate) fn render(database: &Database) -> Result<String, bolt::Error> {
     let mut text = String::new();
     database.walk_tree(&mut |item| {
         let (depth, line) = match item {

@@ -28,7 +28,7 @@ const ALWAYS_SHOWN_PRIORITY: usize = 5;
 type UseCounts = [u64; SYMBOLS.len()];
 
 /// Renders the grid, its legend, and the errors of corrupt pages.
-pub(super) fn render(survey: &Survey) -> String {
+pub(crate) fn render(survey: &Survey) -> String {
     let pages_per_cell = survey.page_count().div_ceil(MAX_CELLS).max(1);
     let symbols: Vec<char> = count_pages_per_cell(survey, pages_per_cell)
         .iter()

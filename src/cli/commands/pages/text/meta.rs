@@ -6,7 +6,7 @@ use crate::bolt::{Meta, Metas};
 use crate::cli::render::text::{fields, format_bytes, paragraph};
 
 /// Renders both meta pages, and explains which one bbolt uses.
-pub(super) fn render(metas: &Metas, file_len: u64) -> String {
+pub(crate) fn render(metas: &Metas, file_len: u64) -> String {
     let reason = match &metas.slots {
         [Ok(first), Ok(second)] if first.txid == second.txid => {
             "both meta pages have the same transaction id"

@@ -7,7 +7,7 @@ use crate::cli::render::text::table;
 use crate::state::Database;
 
 /// Renders one row for each run of consecutive pages with the same use.
-pub(super) fn render(database: &Database) -> Result<String, bolt::Error> {
+pub(crate) fn render(database: &Database) -> Result<String, bolt::Error> {
     let survey = database.survey()?;
     let fills = read_page_fills(database)?;
 

@@ -10,7 +10,7 @@ use crate::cli::render::text::{fields, format_bytes, pluralize, table};
 use crate::state::Database;
 
 /// Renders the header and the content of one page.
-pub(super) fn render(
+pub(crate) fn render(
     database: &Database,
     id: PageId,
     flags: ShowFlags,
