@@ -27,6 +27,8 @@ impl FindingGroup {
                     Some(file) => format!("{file} on servers {}", name_list(&servers)),
                     None => format!("servers {}", name_list(&servers)),
                 };
+                // A location holds only one server, so this copy for display has the list in its
+                // place.
                 finding.in_node(&location)
             }
         }
@@ -75,7 +77,8 @@ pub(crate) fn finding_text(finding: &Finding) -> String {
     text + "\n"
 }
 
-/// Returns the flags that carry out the hint of a finding. The library's hints never name flags.
+/// Returns the flags that carry out the hint of a finding. The library's hints never name the flags
+/// of this program.
 fn flags_for_hint(id: FindingId) -> Option<&'static str> {
     match id {
         FindingId::RecoveryRisksSplitBrain => Some("--set ID=HOST:PORT"),
@@ -99,9 +102,9 @@ pub(crate) fn most_severe<'a>(findings: impl IntoIterator<Item = &'a Finding>) -
         .collect()
 }
 
-/// Chooses what `--quiet` prints if the command fails: the most severe findings, followed by
+/// Stores what `--quiet` prints if the command fails: the most severe findings, followed by
 /// `verdict_line`.
-pub(crate) fn summarize_for_quiet<'a>(
+pub(crate) fn set_quiet_findings<'a>(
     findings: impl IntoIterator<Item = &'a Finding>,
     verdict_line: &str,
 ) {

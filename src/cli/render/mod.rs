@@ -17,3 +17,4 @@ pub(crate) mod server_lists;
 pub(crate) mod shell;
 pub(crate) mod stray_files;
 pub(crate) mod text;
+pub(crate) mod verbosity;

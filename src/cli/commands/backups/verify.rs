@@ -10,7 +10,7 @@ use crate::cli::commands::backup::UNUSED_STATE_NOTE;
 use crate::cli::commands::backup::text::server_table;
 use crate::cli::commands::verify::result_word;
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::findings::{findings_text, summarize_for_quiet};
+use crate::cli::render::findings::{findings_text, set_quiet_findings};
 use crate::cli::render::json::backups::BackupVerifyOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::progress::ProgressBar;
@@ -46,7 +46,7 @@ impl VerifyOptions {
 
         let server_count = verified.backup.manifest().nodes.len();
         let result = verification_result(result_word(report, verdict), server_count);
-        summarize_for_quiet(&report.findings, &result);
+        set_quiet_findings(&report.findings, &result);
         self.format.print(
             || self.render_text(&result, &verified),
             || BackupVerifyOutput::new(&self.backup, &verified, verdict),

@@ -3,7 +3,7 @@
 use clap::builder::Resettable;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 
-use super::state_source::StateOrigin;
+use super::state_source::TestedState;
 use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::commands::generate;
 use crate::cli::failure::Failure;
@@ -87,11 +87,11 @@ impl ClusterOptions {
     pub(super) fn generate_state(
         &self,
         head_options: &HeadOptions,
-    ) -> Result<(StateOrigin, StateCopy), Failure> {
+    ) -> Result<(TestedState, StateCopy), Failure> {
         let (origin, text) = if self.is_given() {
-            (StateOrigin::Generated, self.spec_text())
+            (TestedState::Generated, self.spec_text())
         } else {
-            (StateOrigin::Sample, SAMPLE_CLUSTER)
+            (TestedState::Sample, SAMPLE_CLUSTER)
         };
         let spec =
             ClusterSpec::parse(&text).map_err(|errors| generate::spec_failure(&errors, None))?;
@@ -100,12 +100,12 @@ impl ClusterOptions {
         let mut plan = Plan::new(&spec);
         if let Some(head) = &head {
             plan = plan.with_payload(&head.bytes);
-        } else if origin == StateOrigin::Sample {
+        } else if origin == TestedState::Sample {
             plan = plan.with_payload(SAMPLE_HEAD);
         }
 
-        let staged = StateCopy::from_plan(&plan).map_err(Failure::new)?;
-        Ok((origin, staged))
+        let copy = StateCopy::from_plan(&plan).map_err(Failure::new)?;
+        Ok((origin, copy))
     }
 
     /// Returns the unparsed description of the cluster, with the defaults of `generate`.

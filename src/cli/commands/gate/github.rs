@@ -34,7 +34,7 @@ pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
                 .map(|note| (Severity::Note, report.target.clone(), note)),
         );
     }
-    for warning in &outcome.staged.warnings {
+    for warning in &outcome.copy.warnings {
         let title = format!("{} {}", warning.id, warning.place)
             .trim_end()
             .to_owned();
@@ -47,7 +47,7 @@ pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
     } else {
         Severity::Error
     };
-    annotations.insert(0, (severity, "gate".to_owned(), outcome.verdict()));
+    annotations.insert(0, (severity, "gate".to_owned(), outcome.verdict_sentence()));
     let mut text = format!(
         "{}{}\n",
         render_annotations(annotations),
@@ -66,13 +66,19 @@ pub(super) fn outputs(outcome: &GateOutcome<'_>) -> [(&'static str, String); 2] 
         .iter()
         .filter(|report| report.outcome != Status::Passed);
     let failed: Vec<&str> = failed.map(|report| report.target.as_str()).collect();
-    [("verdict", outcome.verdict()), ("failed", failed.join(","))]
+    [
+        ("verdict", outcome.verdict_sentence()),
+        ("failed", failed.join(",")),
+    ]
 }
 
 /// Returns the job summary, in Markdown.
 pub(super) fn summary(outcome: &GateOutcome<'_>) -> String {
-    let mut text = format!("## gate: {}\n", escape_markdown(&outcome.verdict()));
-    for warning in &outcome.staged.warnings {
+    let mut text = format!(
+        "## gate: {}\n",
+        escape_markdown(&outcome.verdict_sentence())
+    );
+    for warning in &outcome.copy.warnings {
         _ = writeln!(text, "\n{}", escape_markdown(&describe_warning(warning)));
     }
     text.extend(outcome.reports.iter().map(target_summary));

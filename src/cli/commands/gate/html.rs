@@ -25,20 +25,20 @@ pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
 
 /// Renders the verdict and the tested state as a definition list.
 fn summary_list(outcome: &GateOutcome<'_>) -> String {
-    let staged = outcome.staged;
-    let servers: Vec<String> = staged
+    let copy = outcome.copy;
+    let servers: Vec<String> = copy
         .members
         .servers
         .iter()
         .map(|server| format!("{} ({})", server.id, server.suffrage))
         .collect();
     let mut fields = vec![
-        ("Verdict", outcome.verdict()),
-        ("State", one_line(&outcome.source.to_string())),
+        ("Verdict", outcome.verdict_sentence()),
+        ("State", one_line(&outcome.tested_state.to_string())),
         ("Servers", one_line(&servers.join(", "))),
     ];
-    fields.extend(forecast_lines(&staged.outlook));
-    for warning in &staged.warnings {
+    fields.extend(forecast_lines(&copy.outlook));
+    for warning in &copy.warnings {
         fields.push(("Warning", describe_warning(warning)));
     }
 

@@ -24,7 +24,7 @@ use tokio::runtime::Runtime;
 use self::cluster_options::ClusterOptions;
 use self::outcome::GateOutcome;
 use self::progress::ProgressPrinter;
-use self::state_source::StateOrigin;
+use self::state_source::TestedState;
 use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::args::values;
 use crate::cli::failure::{Failure, Verdict};
@@ -187,8 +187,8 @@ pub(crate) fn restrict_head_flag(arg: clap::Arg) -> clap::Arg {
 
 /// The state that was tested, and the report of each job.
 struct TestRun {
-    source: StateOrigin,
-    staged: StateCopy,
+    tested_state: TestedState,
+    copy: StateCopy,
     reports: Vec<TargetReport>,
 }
 
@@ -209,15 +209,15 @@ impl Options {
         let result = self.test_state(&runtime, interrupt, &progress);
         progress.finish();
         let TestRun {
-            source,
-            staged,
+            tested_state,
+            copy,
             reports,
         } = result?;
 
-        let suggested_commands = self.suggest_commands(&source, &reports);
+        let suggested_commands = self.suggest_commands(&tested_state, &reports);
         let outcome = GateOutcome {
-            source: &source,
-            staged: &staged,
+            tested_state: &tested_state,
+            copy: &copy,
             reports: &reports,
             suggested_commands: &suggested_commands,
         };
@@ -245,31 +245,30 @@ impl Options {
         progress: &ProgressPrinter,
     ) -> Result<TestRun, Failure> {
         let settings = self.read_settings()?;
-        let (source, staged) = match self.state_dir() {
+        let (tested_state, copy) = match self.state_dir() {
             Some(path) => state_source::copy_state(path)?,
             None => self.cluster.generate_state(&self.head)?,
         };
         for job in self.jobs() {
-            staged
-                .check_for(&job)
+            copy.check_for(&job)
                 .map_err(|error| state_source::state_failure(&error, str::to_owned))?;
         }
-        self.check_stack(&staged)?;
+        self.check_stack(&copy)?;
 
         progress.print_interactive(&format!(
             "Testing {}\n{}\n",
-            one_line(&source.to_string()),
-            text::describe_state(&staged)
+            one_line(&tested_state.to_string()),
+            text::describe_state(&copy)
         ));
         let reports = runtime.block_on(async {
             tokio::select! {
-                reports = self.run_jobs(&staged, &settings, progress) => Ok(reports),
+                reports = self.run_jobs(&copy, &settings, progress) => Ok(reports),
                 failure = interrupt => Err(failure),
             }
         })?;
         Ok(TestRun {
-            source,
-            staged,
+            tested_state,
+            copy,
             reports,
         })
     }
@@ -302,7 +301,7 @@ impl Options {
     }
 
     /// Checks that the real stack, if requested, supports the jobs and the number of servers.
-    fn check_stack(&self, staged: &StateCopy) -> Result<(), Failure> {
+    fn check_stack(&self, copy: &StateCopy) -> Result<(), Failure> {
         if self.stack == Stack::Stub {
             return Ok(());
         }
@@ -315,7 +314,7 @@ impl Options {
                 "--stack real: {job} is Raft alone, which does not use an op-node"
             )));
         }
-        let server_count = staged.nodes.len();
+        let server_count = copy.nodes.len();
         if server_count > MAX_SERVERS {
             let error = anyhow!(
                 "--stack real: expected at most {MAX_SERVERS} servers, found {server_count}"
@@ -349,7 +348,7 @@ impl Options {
     /// Runs the jobs, at most `--parallel` at a time, and returns their reports in order.
     async fn run_jobs(
         &self,
-        staged: &StateCopy,
+        copy: &StateCopy,
         settings: &Settings,
         progress: &ProgressPrinter,
     ) -> Vec<TargetReport> {
@@ -368,7 +367,7 @@ impl Options {
             .map(|job| async move {
                 let target = job.to_string();
                 gate::run_with_settings(
-                    staged,
+                    copy,
                     &job,
                     options,
                     settings,
@@ -387,14 +386,18 @@ impl Options {
     /// Returns commands that test the images of releases which cannot be built from source.
     ///
     /// These are the requested releases, and after a successful default run also the newer ones.
-    fn suggest_commands(&self, source: &StateOrigin, reports: &[TargetReport]) -> Vec<String> {
-        let state_flag = match source {
-            StateOrigin::Directory(path) | StateOrigin::Backup(path) => {
+    fn suggest_commands(
+        &self,
+        tested_state: &TestedState,
+        reports: &[TargetReport],
+    ) -> Vec<String> {
+        let state_flag = match tested_state {
+            TestedState::Directory(path) | TestedState::Backup(path) => {
                 format!(" --state-dir {}", shell_quote_path(path))
             }
-            StateOrigin::Sample => String::new(),
+            TestedState::Sample => String::new(),
             // The flags that describe the state may contain secrets.
-            StateOrigin::Generated => return Vec::new(),
+            TestedState::Generated => return Vec::new(),
         };
         let stack_flag = if self.stack == Stack::Real {
             " --stack real"

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::state_source::StateOrigin;
+use super::state_source::TestedState;
 use crate::cli::failure::Verdict;
 use crate::cli::render::json::gate::GateOutput;
 use crate::cli::render::text::ResultWord;
@@ -13,8 +13,9 @@ use crate::gate::{
 /// The state that was tested, and the report of each target.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct GateOutcome<'a> {
-    pub(super) source: &'a StateOrigin,
-    pub(super) staged: &'a StateCopy,
+    pub(super) tested_state: &'a TestedState,
+    /// The temporary copy of that state, from which the targets were started.
+    pub(super) copy: &'a StateCopy,
     pub(super) reports: &'a [TargetReport],
     /// Commands that test releases which this run did not test.
     pub(super) suggested_commands: &'a [String],
@@ -22,7 +23,7 @@ pub(super) struct GateOutcome<'a> {
 
 /// How much of a failure's cause a verdict contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Detail {
+enum CauseDetail {
     CheckName,
     Reason,
 }
@@ -35,7 +36,7 @@ impl GateOutcome<'_> {
             .reports
             .iter()
             .any(|report| report.untested_checks().next().is_some());
-        let has_warnings = !self.staged.warnings.is_empty();
+        let has_warnings = !self.copy.warnings.is_empty();
         let result_word = match self.status() {
             Status::Passed if has_warnings || has_untested_checks => ResultWord::Warning,
             Status::Passed => ResultWord::Ok,
@@ -45,13 +46,13 @@ impl GateOutcome<'_> {
         format!(
             "{}: {}",
             result_word.as_str(),
-            self.summarize(Detail::CheckName)
+            self.summarize(CauseDetail::CheckName)
         )
     }
 
     /// Returns the verdict in one sentence, with the reason for each failure.
-    pub(super) fn verdict(&self) -> String {
-        self.summarize(Detail::Reason)
+    pub(super) fn verdict_sentence(&self) -> String {
+        self.summarize(CauseDetail::Reason)
     }
 
     /// Returns the status of the entire run.
@@ -69,7 +70,7 @@ impl GateOutcome<'_> {
     }
 
     /// Describes the results of all targets in one sentence.
-    fn summarize(&self, detail: Detail) -> String {
+    fn summarize(&self, detail: CauseDetail) -> String {
         // Targets with the same result share one clause.
         let mut groups: Vec<(&TargetReport, Vec<&str>)> = Vec::new();
         for report in self.reports {
@@ -90,7 +91,12 @@ impl GateOutcome<'_> {
     }
 
     /// Describes the result that the targets `names` have in common.
-    fn describe_result(&self, report: &TargetReport, names: &[&str], detail: Detail) -> String {
+    fn describe_result(
+        &self,
+        report: &TargetReport,
+        names: &[&str],
+        detail: CauseDetail,
+    ) -> String {
         match report.decisive_check() {
             None => self.describe_success(report, names) + &describe_coverage(report),
             Some(check) if report.fault == Some(Fault::State) => {
@@ -119,14 +125,14 @@ impl GateOutcome<'_> {
 
     /// Describes targets whose `check` did not pass because of the state, not because of the
     /// release.
-    fn describe_state_fault(&self, check: &Check, names: &[&str], detail: Detail) -> String {
+    fn describe_state_fault(&self, check: &Check, names: &[&str], detail: CauseDetail) -> String {
         let state = self.describe_state();
         let cause = describe_cause(check, detail);
         match (check.kind, detail) {
-            (CheckKind::State, Detail::CheckName) => {
+            (CheckKind::State, CauseDetail::CheckName) => {
                 format!("{state} has errors, so no release was tested")
             }
-            (CheckKind::State, Detail::Reason) => {
+            (CheckKind::State, CauseDetail::Reason) => {
                 format!("{state} has errors, so no release was tested{cause}")
             }
             _ => format!(
@@ -175,15 +181,15 @@ impl GateOutcome<'_> {
 
     /// Names the state, and the number of its servers if some are missing.
     fn describe_state(&self) -> String {
-        let present_count = self.staged.nodes.len();
-        let member_count = self.staged.members.servers.len();
+        let present_count = self.copy.nodes.len();
+        let member_count = self.copy.members.servers.len();
         if present_count < member_count {
             format!(
                 "{} with {present_count} of {member_count} servers",
-                self.source
+                self.tested_state
             )
         } else {
-            self.source.to_string()
+            self.tested_state.to_string()
         }
     }
 
@@ -192,14 +198,14 @@ impl GateOutcome<'_> {
         GateOutput {
             outcome: self.status(),
             state_dir: state_dir.map(Path::to_string_lossy),
-            state: self.source.to_string(),
-            servers: &self.staged.members.servers,
-            started: &self.staged.nodes,
-            first_leaders: &self.staged.candidates,
-            unsafe_head: self.staged.head.as_ref().map(|(head, _)| head),
-            warnings: &self.staged.warnings,
-            moved: &self.staged.moved,
-            verdict: self.verdict(),
+            state: self.tested_state.to_string(),
+            servers: &self.copy.members.servers,
+            started: &self.copy.nodes,
+            first_leaders: &self.copy.candidates,
+            unsafe_head: self.copy.head.as_ref().map(|(head, _)| head),
+            warnings: &self.copy.warnings,
+            moved: &self.copy.moved,
+            verdict: self.verdict_sentence(),
             next: self.suggested_commands,
             targets: self.reports,
         }
@@ -207,10 +213,10 @@ impl GateOutcome<'_> {
 }
 
 /// Returns the suffix of a clause that names the decisive check or gives its reason.
-fn describe_cause(check: &Check, detail: Detail) -> String {
+fn describe_cause(check: &Check, detail: CauseDetail) -> String {
     match detail {
-        Detail::CheckName => format!(" (check {})", check.name),
-        Detail::Reason => format!(": {}", check.detail),
+        CauseDetail::CheckName => format!(" (check {})", check.name),
+        CauseDetail::Reason => format!(": {}", check.detail),
     }
 }
 
@@ -253,7 +259,7 @@ fn describe_coverage(report: &TargetReport) -> String {
     text
 }
 
-/// Joins names as `a, b and c`.
+/// Joins names as `a, b and c`. Unlike a list of server ids, the list is never abridged.
 fn join_names(names: &[&str]) -> String {
     match names {
         [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),

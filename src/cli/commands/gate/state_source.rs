@@ -12,7 +12,7 @@ use crate::report::with_sources;
 
 /// Where the tested state comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum StateOrigin {
+pub(super) enum TestedState {
     /// A state directory.
     Directory(PathBuf),
     /// A backup, which was either named or is the latest one in a directory of backups.
@@ -23,26 +23,26 @@ pub(super) enum StateOrigin {
     Sample,
 }
 
-impl fmt::Display for StateOrigin {
+impl fmt::Display for TestedState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            StateOrigin::Directory(path) => path.display().fmt(f),
-            StateOrigin::Backup(path) => write!(f, "the backup {}", path.display()),
-            StateOrigin::Generated => f.write_str("the generated state"),
-            StateOrigin::Sample => f.write_str("the sample cluster"),
+            TestedState::Directory(path) => path.display().fmt(f),
+            TestedState::Backup(path) => write!(f, "the backup {}", path.display()),
+            TestedState::Generated => f.write_str("the generated state"),
+            TestedState::Sample => f.write_str("the sample cluster"),
         }
     }
 }
 
 /// Copies the state directory or the backup at `path` to a temporary directory.
-pub(super) fn copy_state(path: &Path) -> Result<(StateOrigin, StateCopy), Failure> {
+pub(super) fn copy_state(path: &Path) -> Result<(TestedState, StateCopy), Failure> {
     let source = state_source::StateSource::open(path)?;
     let copy = StateCopy::copy(source.path())
         .map_err(|error| state_failure(&error, |message| source.replace_temp_path(message)))?;
     let origin = if source.is_unpacked() {
-        StateOrigin::Backup(source.name)
+        TestedState::Backup(source.name)
     } else {
-        StateOrigin::Directory(source.name)
+        TestedState::Directory(source.name)
     };
     Ok((origin, copy))
 }

@@ -15,7 +15,7 @@ pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
     let mut text = format!(
         "{}\n\n{}",
         one_line(&outcome.headline()),
-        describe_state(outcome.staged)
+        describe_state(outcome.copy)
     );
     for report in outcome.reports {
         text += &target_heading(report);
@@ -43,9 +43,9 @@ pub(super) fn render_after_progress(outcome: &GateOutcome<'_>) -> String {
 }
 
 /// Describes the state under test, with `verify`'s warnings.
-pub(super) fn describe_state(staged: &StateCopy) -> String {
-    let members = &staged.members;
-    let head = match (&staged.head, &staged.head_error) {
+pub(super) fn describe_state(copy: &StateCopy) -> String {
+    let members = &copy.members;
+    let head = match (&copy.head, &copy.head_error) {
         (Some((head, _)), _) => format!("unsafe head {}", head.number),
         (None, Some(_)) => "undecodable unsafe head".to_owned(),
         (None, None) => "no unsafe head (op-conductor runs with --paused)".to_owned(),
@@ -54,9 +54,9 @@ pub(super) fn describe_state(staged: &StateCopy) -> String {
     let voters = pluralize(members.voters().count() as u64, "voter", "voters");
     let mut text = format!("State: {servers} ({voters}), {head}\n");
 
-    if !staged.moved.is_empty() {
+    if !copy.moved.is_empty() {
         text += "Addresses replaced in the test copy:\n";
-        let rows = staged.moved.iter().map(|server| {
+        let rows = copy.moved.iter().map(|server| {
             vec![
                 server.id.clone(),
                 server.from.clone(),
@@ -65,11 +65,10 @@ pub(super) fn describe_state(staged: &StateCopy) -> String {
         });
         text += &table(&["SERVER", "ADDRESS", "REASON"], rows);
     }
-    if !staged.warnings.is_empty() {
+    if !copy.warnings.is_empty() {
         text += "\n";
         text.extend(
-            staged
-                .warnings
+            copy.warnings
                 .iter()
                 .map(|warning| wrap("", 2, &one_line(&describe_warning(warning)))),
         );

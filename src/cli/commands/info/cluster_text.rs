@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::InspectedServer;
 use super::server_text::{findings_line, role_name, vote_text};
-use super::{Detail, InspectedServer};
 use crate::cli::render::text::{index_range, narrow_table, or_dash, or_unreadable, paragraph};
+use crate::cli::render::verbosity::Verbosity;
 use crate::generate::stored_role;
 use crate::raft::StableState;
 use crate::state::Node;
@@ -15,7 +16,11 @@ const HEADER: [&str; 6] = ["SERVER", "ROLE", "TERM", "LOG", "LAST TERM", "UNSAFE
 const FIRST_COMPARED_COLUMN: usize = 2;
 
 /// Renders one row for each of the servers in `directory`.
-pub(super) fn render(directory: &Path, servers: &[InspectedServer], detail: Detail) -> String {
+pub(super) fn render(
+    directory: &Path,
+    servers: &[InspectedServer],
+    verbosity: Verbosity,
+) -> String {
     let mut text = paragraph(&format!(
         "{} servers in {}",
         servers.len(),
@@ -32,7 +37,7 @@ pub(super) fn render(directory: &Path, servers: &[InspectedServer], detail: Deta
         text += "\n* This value differs from that of the majority of servers.\n";
     }
 
-    if detail == Detail::Verbose {
+    if verbosity == Verbosity::Verbose {
         let rows = servers.iter().map(|server| election_row(&server.node));
         text += "\n";
         text += &narrow_table(&["SERVER", "STARTS ELECTIONS", "LAST VOTE"], rows);

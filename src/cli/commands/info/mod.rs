@@ -13,6 +13,7 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::info::{EntrySummary, InfoOutput, ServerInfo};
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::stray_files;
+use crate::cli::render::verbosity::Verbosity;
 use crate::raft::{Index, Log};
 use crate::report::{Progress, one_line};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
@@ -53,13 +54,6 @@ pub(crate) struct Options {
     format: FormatOption,
 }
 
-/// How much the text output shows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Detail {
-    Normal,
-    Verbose,
-}
-
 /// The state of a server, and the last entries of its log.
 struct InspectedServer {
     node: Node,
@@ -96,14 +90,14 @@ impl Options {
     }
 
     fn render_text(&self, servers: &[InspectedServer]) -> String {
-        let detail = if self.verbose {
-            Detail::Verbose
+        let verbosity = if self.verbose {
+            Verbosity::Verbose
         } else {
-            Detail::Normal
+            Verbosity::Normal
         };
         match servers {
-            [server] => server_text::render(server, detail),
-            _ => cluster_text::render(self.state_dir.path(), servers, detail),
+            [server] => server_text::render(server, verbosity),
+            _ => cluster_text::render(self.state_dir.path(), servers, verbosity),
         }
     }
 }

@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 
-use super::{Detail, InspectedServer};
+use super::InspectedServer;
 use crate::cli::render::json::info::EntrySummary;
 use crate::cli::render::json::server::truncate_members;
 use crate::cli::render::text::{format_bytes, narrow_table, or_unreadable, pluralize, wrap};
+use crate::cli::render::verbosity::Verbosity;
 use crate::generate::{StoredRole, stored_role, voted_for};
 use crate::host::Processes;
 use crate::payload::{Release, StoredHead};
@@ -17,17 +18,17 @@ use crate::state::{Node, PageWriter, Store};
 const LABEL_WIDTH: usize = 14;
 
 /// Renders the fields of a server, its members and its last log entries.
-pub(super) fn render(server: &InspectedServer, detail: Detail) -> String {
+pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
     let InspectedServer { node, last_entries } = server;
     let mut text = summary_fields(node);
-    if detail == Detail::Verbose {
+    if verbosity == Verbosity::Verbose {
         text += &verbose_fields(node);
     }
 
     if let Some(members) = node.members() {
-        text += &match detail {
-            Detail::Normal => format!("\n{}", member_table(&members.configuration)),
-            Detail::Verbose => members_text(members.index, &members.configuration),
+        text += &match verbosity {
+            Verbosity::Normal => format!("\n{}", member_table(&members.configuration)),
+            Verbosity::Verbose => members_text(members.index, &members.configuration),
         };
     }
     if !last_entries.is_empty() {
@@ -39,7 +40,7 @@ pub(super) fn render(server: &InspectedServer, detail: Detail) -> String {
                 node.log.count
             );
         }
-        text += &entry_table(last_entries, detail);
+        text += &entry_table(last_entries, verbosity);
     }
     text + &findings_line(node.findings.len())
 }
@@ -237,9 +238,9 @@ fn store_text(store: &Store) -> String {
 }
 
 /// Renders one row per entry. An entry without content shows its append time instead.
-fn entry_table(entries: &VecDeque<EntrySummary>, detail: Detail) -> String {
+fn entry_table(entries: &VecDeque<EntrySummary>, verbosity: Verbosity) -> String {
     let mut header = vec!["INDEX", "TERM", "TYPE"];
-    if detail == Detail::Verbose {
+    if verbosity == Verbosity::Verbose {
         header.push("SIZE");
     }
     header.push("CONTENT");
@@ -250,7 +251,7 @@ fn entry_table(entries: &VecDeque<EntrySummary>, detail: Detail) -> String {
             entry.term.to_string(),
             entry.kind.to_lowercase(),
         ];
-        if detail == Detail::Verbose {
+        if verbosity == Verbosity::Verbose {
             row.push(format_bytes(entry.data_len as u64));
         }
         row.push(match (&entry.content, &entry.appended_at) {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 
-use super::StateDirOption;
+use super::ServerDirOption;
 use super::completeness::{MISSING_ENTRIES_HINT, ensure_complete};
 use super::open::{has_corrupt_meta_page, open_log, read_bounds, read_failure};
 use crate::cli::failure::{Failure, Verdict};
@@ -31,7 +31,7 @@ Exit status:
      or an I/O error occurred")]
 pub(crate) struct Options {
     #[command(flatten)]
-    directory: StateDirOption,
+    directory: ServerDirOption,
 
     /// Log indexes to export: 10..20 (inclusive), 10.., ..20, 15, or ~10 for the last 10 entries
     /// [default: all]

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 
-use super::StateDirOption;
+use super::ServerDirOption;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values;
 use crate::cli::failure::{Failure, Verdict};
@@ -35,7 +35,7 @@ Exit status:
      an I/O error occurred; nothing was created")]
 pub(crate) struct Options {
     #[command(flatten)]
-    directory: StateDirOption,
+    directory: ServerDirOption,
 
     /// File with the output of `log export` [default: - for standard input]
     #[arg(value_name = "FILE", default_value = "-", hide_default_value = true)]

@@ -1,6 +1,6 @@
 //! `log` without a subcommand, which lists entries as a table or as one JSON object per line.
 
-use super::StateDirOption;
+use super::ServerDirOption;
 use super::completeness::ensure_complete;
 use super::entry_text::{EntryTable, payload_json};
 use super::filter::FilterOptions;
@@ -18,7 +18,7 @@ use crate::state::entries::{Entries, Indexes};
 #[derive(Debug, clap::Args)]
 pub(crate) struct ListOptions {
     #[command(flatten)]
-    directory: StateDirOption,
+    directory: ServerDirOption,
 
     /// Log indexes to show: 10..20 (inclusive), 10.., ..20, 15, or ~10 for the last 10 entries
     /// [default: all]

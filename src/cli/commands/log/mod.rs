@@ -79,14 +79,14 @@ impl Options {
 
 /// The `--state-dir` flag of `log` and its subcommands.
 #[derive(Debug, Args)]
-struct StateDirOption {
+struct ServerDirOption {
     /// Directory of one server (<storage dir>/<server id>)
     // The flag of `log` itself is absent when a subcommand is given, so the field is optional.
     #[arg(long, value_name = "DIR", required = true)]
     state_dir: Option<PathBuf>,
 }
 
-impl StateDirOption {
+impl ServerDirOption {
     fn path(&self) -> Result<&Path, Failure> {
         self.state_dir
             .as_deref()

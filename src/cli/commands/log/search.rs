@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use clap::ArgGroup;
 
-use super::StateDirOption;
+use super::ServerDirOption;
 use super::completeness::ensure_complete;
 use super::entry_text::EntryTable;
 use super::filter::FilterOptions;
@@ -41,7 +41,7 @@ Exit status:
   2  the log could not be searched completely")]
 pub(crate) struct Options {
     #[command(flatten)]
-    directory: StateDirOption,
+    directory: ServerDirOption,
 
     /// Select the entry at this index, or the entries in a range such as 10..20
     #[arg(long, value_name = "INDEX")]

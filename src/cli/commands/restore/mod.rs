@@ -20,7 +20,7 @@ use crate::cli::args::unsafe_head::ClientOptions;
 use crate::cli::args::values::{self, Format};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::leader_guard;
-use crate::cli::render::findings::summarize_for_quiet;
+use crate::cli::render::findings::set_quiet_findings;
 use crate::cli::render::json::restore::{RestoreOutput, RestoreStatus};
 use crate::cli::render::output::{notice, print_even_if_quiet};
 use crate::cli::render::progress::ProgressBar;
@@ -265,7 +265,7 @@ impl Options {
         skipped: &[SkippedBackup],
     ) -> Result<Verdict, Failure> {
         let plan = &prepared.plan;
-        summarize_for_quiet(&plan.findings, "");
+        set_quiet_findings(&plan.findings, "");
         self.format.print(
             || text::render_refusal(plan),
             || RestoreOutput::new(RestoreStatus::Refused, plan, skipped, None),

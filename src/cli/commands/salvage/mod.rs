@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args, ValueEnum};
 
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, StateDirOption};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::findings::summarize_for_quiet;
+use crate::cli::render::findings::set_quiet_findings;
 use crate::cli::render::json::salvage::SalvageOutput;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::replacement_notices::report_interrupted_replacement;
@@ -106,7 +106,7 @@ impl Options {
         for recovery in &salvaged.recovered {
             report_interrupted_replacement(recovery);
         }
-        summarize_for_quiet(salvaged.damage.iter().chain(&salvaged.doubts), "");
+        set_quiet_findings(salvaged.damage.iter().chain(&salvaged.doubts), "");
         self.format
             .print(|| text::render(&salvaged), || SalvageOutput::new(&salvaged))
             .map_err(|failure| failure.after_success("the state was salvaged"))?;

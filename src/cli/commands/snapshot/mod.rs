@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use super::log::open::ensure_single_server;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::findings::summarize_for_quiet;
+use crate::cli::render::findings::set_quiet_findings;
 use crate::cli::render::json::snapshot::{SnapshotCheckOutput, SnapshotJson, SnapshotListOutput};
 use crate::report::one_line;
 use crate::state::dir::SNAPSHOTS_DIR;
@@ -120,7 +120,7 @@ impl Options {
 
         let snapshot_count = snapshots.listed.len();
         let result = text::check_result_line(verdict, snapshot_count, &findings);
-        summarize_for_quiet(&findings, &result);
+        set_quiet_findings(&findings, &result);
         self.format.print(
             || text::render_check(&result, &findings),
             || SnapshotCheckOutput {

@@ -6,8 +6,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use crate::cli::failure::Failure;
-use crate::cli::render::actions::{Detail, RenderedPlan, VerifyCommand};
+use crate::cli::render::actions::{RenderedPlan, VerifyCommand};
 use crate::cli::render::text::name_list;
+use crate::cli::render::verbosity::Verbosity;
 use crate::remediation::plan_for_empty_directory;
 use crate::report::one_line;
 use crate::state::{self, Node, ServerDirs, is_empty_dir};
@@ -32,7 +33,7 @@ pub(super) fn read_failure(error: state::Error) -> Failure {
 /// Returns the steps that replace a server whose directory is empty.
 fn empty_directory_hint(path: &Path) -> Option<String> {
     let plan = plan_for_empty_directory(path)?;
-    let text = RenderedPlan::new(&plan, &VerifyCommand::default()).to_text(Detail::Normal);
+    let text = RenderedPlan::new(&plan, &VerifyCommand::default()).to_text(Verbosity::Normal);
     Some(text.trim_end().to_owned())
 }
 

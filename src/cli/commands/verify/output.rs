@@ -3,14 +3,15 @@
 use std::path::PathBuf;
 
 use super::summary::{Headline, LiveState};
-use super::text::{TextReport, join_sections, summarize_for_quiet};
+use super::text::{TextReport, join_sections, set_quiet_report};
 use super::{Options, html};
 use crate::cli::commands::status::{self, Answer};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::actions::{Detail, RenderedPlan};
+use crate::cli::render::actions::RenderedPlan;
 use crate::cli::render::github::{self, CiFormat};
 use crate::cli::render::output::{print, print_json, print_workflow_commands};
 use crate::cli::render::output_file::write_report;
+use crate::cli::render::verbosity::Verbosity;
 use crate::cli::render::{json, junit};
 use crate::host::StoreUser;
 use crate::remediation::Diagnosis;
@@ -68,7 +69,7 @@ impl StateCheckOutcome {
     }
 
     /// Renders the sections of the text report that precede the next steps.
-    fn files_text(&self, headline: &Headline, detail: Detail) -> String {
+    fn files_text(&self, headline: &Headline, verbosity: Verbosity) -> String {
         let text_report = TextReport {
             headline,
             path: &self.displayed_path(),
@@ -78,7 +79,7 @@ impl StateCheckOutcome {
             volumes: self.volumes.as_deref().unwrap_or_default(),
             ignored_count: self.ignored_count,
         };
-        text_report.render(detail)
+        text_report.render(verbosity)
     }
 
     /// Renders the section on the running clusters, which is empty if there are none.
@@ -108,11 +109,11 @@ pub(super) fn write_outcome(options: &Options, outcome: &StateCheckOutcome) -> R
         outcome.verdict,
         outcome.live_state(),
     );
-    summarize_for_quiet(report, &headline);
+    set_quiet_report(report, &headline);
     if let Some(file) = &options.html {
-        let next_steps = outcome.plan.to_text(Detail::Normal);
+        let next_steps = outcome.plan.to_text(Verbosity::Normal);
         let full_report = join_sections([
-            outcome.files_text(&headline, Detail::Verbose),
+            outcome.files_text(&headline, Verbosity::Verbose),
             outcome.clusters_text(),
         ]);
         write_report(
@@ -132,14 +133,14 @@ fn print_outcome(
 ) -> Result<(), Failure> {
     match options.format.get() {
         CiFormat::Text => {
-            let detail = if options.verbose {
-                Detail::Verbose
+            let verbosity = if options.verbose {
+                Verbosity::Verbose
             } else {
-                Detail::Normal
+                Verbosity::Normal
             };
             print(&join_sections([
-                outcome.files_text(headline, detail),
-                outcome.plan.to_text(detail),
+                outcome.files_text(headline, verbosity),
+                outcome.plan.to_text(verbosity),
                 outcome.clusters_text(),
             ]))
         }

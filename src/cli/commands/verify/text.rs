@@ -5,12 +5,12 @@ use std::path::Path;
 
 use super::forecast::forecast_text;
 use super::summary::{Headline, ServerRow, quorum_text, server_rows};
-use crate::cli::render::actions::Detail;
 use crate::cli::render::findings::{findings_text, most_severe};
 use crate::cli::render::output::set_quiet_summary;
 use crate::cli::render::text::{
     format_bytes, name_list, narrow_table, or_dash, paragraph, pluralize, result_line, wrap,
 };
+use crate::cli::render::verbosity::Verbosity;
 use crate::durable::parent;
 use crate::host::StoreUser;
 use crate::payload::Release;
@@ -48,7 +48,7 @@ pub(super) struct TextReport<'a> {
 
 impl TextReport<'_> {
     /// Renders the sections of the report, separated by empty lines.
-    pub(super) fn render(&self, detail: Detail) -> String {
+    pub(super) fn render(&self, verbosity: Verbosity) -> String {
         let report = self.report;
         let rows = server_rows(report);
         let has_servers = !report.nodes.is_empty();
@@ -56,9 +56,9 @@ impl TextReport<'_> {
         let mut sections = vec![
             self.header_section(),
             servers_table(&rows),
-            self.findings_section(detail),
+            self.findings_section(verbosity),
         ];
-        if detail == Detail::Verbose && has_servers {
+        if verbosity == Verbosity::Verbose && has_servers {
             let members = report
                 .members()
                 .map(|members| members.configuration)
@@ -102,11 +102,11 @@ impl TextReport<'_> {
     }
 
     /// Renders the findings, and refers to the explanation of the most severe one.
-    fn findings_section(&self, detail: Detail) -> String {
+    fn findings_section(&self, verbosity: Verbosity) -> String {
         let findings = &self.report.findings;
-        let mut text = match detail {
-            Detail::Normal => abridged_findings(findings, &advised_servers(self.report)),
-            Detail::Verbose => findings_text(findings),
+        let mut text = match verbosity {
+            Verbosity::Normal => abridged_findings(findings, &advised_servers(self.report)),
+            Verbosity::Verbose => findings_text(findings),
         };
         if let Some(worst) = main_findings(findings)
             .into_iter()
@@ -137,8 +137,8 @@ pub(super) fn join_sections(sections: impl IntoIterator<Item = String>) -> Strin
     sections.join("\n")
 }
 
-/// Chooses what `--quiet` prints if the check fails: the result line and the most severe findings.
-pub(super) fn summarize_for_quiet(report: &Report, headline: &Headline) {
+/// Stores what `--quiet` prints if the check fails: the result line and the most severe findings.
+pub(super) fn set_quiet_report(report: &Report, headline: &Headline) {
     let worst = most_severe(&report.findings);
     if !worst.is_empty() {
         let findings = abridged_findings(&worst, &BTreeSet::new());

@@ -73,6 +73,6 @@ pub(super) fn salvage_output_dir() -> String {
 }
 
 /// Returns the command that moves a server's directory aside.
-pub(super) fn move_aside_command(dir: &ServerDir) -> String {
+pub(super) fn move_server_aside_command(dir: &ServerDir) -> String {
     shell::move_aside_command(&dir.path, &dir.id)
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::Instruction;
-use super::arguments::{dir_or_placeholder, move_aside_command};
+use super::arguments::{dir_or_placeholder, move_server_aside_command};
 use crate::cli::render::server_lists::ids_with_noun;
 use crate::cli::render::shell;
 use crate::cli::render::text::{format_bytes, shell_quote, shell_quote_path};
@@ -121,7 +121,7 @@ fn move_aside(dir: &ServerDir, reason: MoveReason) -> Instruction {
             format!("Stop op-conductor on {id}, and move its directory aside.")
         }
     };
-    Instruction::with_command(text, move_aside_command(dir))
+    Instruction::with_command(text, move_server_aside_command(dir))
 }
 
 fn move_aside_for_rejoin(dir: &ServerDir, peers: &[String]) -> Instruction {
@@ -129,7 +129,10 @@ fn move_aside_for_rejoin(dir: &ServerDir, peers: &[String]) -> Instruction {
         "Stop op-conductor on server {}, and move its directory aside.",
         one_line(&dir.id)
     );
-    Instruction::with_command(text + &running_peers_suffix(peers), move_aside_command(dir))
+    Instruction::with_command(
+        text + &running_peers_suffix(peers),
+        move_server_aside_command(dir),
+    )
 }
 
 /// Renders the step without a command, because moving the files would take them from another
@@ -159,7 +162,7 @@ fn rename_and_restart(
     unused_dir: Option<&ServerDir>,
 ) -> Instruction {
     let mut commands = Vec::new();
-    commands.extend(unused_dir.map(move_aside_command));
+    commands.extend(unused_dir.map(move_server_aside_command));
     commands.push(shell::rename_command(&dir.path, member));
     Instruction::with_command(
         format!(
@@ -240,7 +243,7 @@ fn restore_replaced_state(dir: &ServerDir, previous: &Path, block: u64) -> Instr
         ),
         format!(
             "{} && mv {} {}",
-            move_aside_command(dir),
+            move_server_aside_command(dir),
             shell_quote_path(previous),
             shell_quote_path(&dir.path)
         ),

@@ -24,19 +24,13 @@ pub(crate) use step::{Instruction, RenderedStep};
 use step::{RpcCall, condition_prefix};
 
 use super::text::{paragraph, wrap};
+use crate::cli::render::verbosity::Verbosity;
 use crate::remediation::{Action, RepairPlan, RepairStep};
 
 /// Indentation of the continuation lines of a numbered step.
 const STEP_INDENT: usize = 5;
 /// Indentation of the command below a numbered step.
 const COMMAND_INDENT: usize = 7;
-
-/// How much a text report shows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Detail {
-    Normal,
-    Verbose,
-}
 
 /// A [`RepairPlan`] in words and commands. It serializes as the `what_to_do` object of `verify`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -72,11 +66,11 @@ impl RenderedPlan {
     /// that it applies to.
     ///
     /// At normal detail, optional steps are left out. The text is empty if no step remains.
-    pub(crate) fn to_text(&self, detail: Detail) -> String {
+    pub(crate) fn to_text(&self, verbosity: Verbosity) -> String {
         let steps: Vec<&RenderedStep> = self
             .steps
             .iter()
-            .filter(|step| detail == Detail::Verbose || !step.is_optional)
+            .filter(|step| verbosity == Verbosity::Verbose || !step.is_optional)
             .collect();
         if steps.is_empty() {
             return String::new();
@@ -215,7 +209,7 @@ mod tests {
             "Only if c is lost: Remove server c from the cluster."
         );
 
-        let text = plan.to_text(Detail::Normal);
+        let text = plan.to_text(Verbosity::Normal);
         assert_eq!(text.matches("c is lost").count(), 1, "{text}");
         assert!(
             text.find("c is lost") < text.find("op-conductor-init verify"),

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::arguments::{
-    address_or_placeholder, dir_or_placeholder, move_aside_command, salvage_output_dir,
+    address_or_placeholder, dir_or_placeholder, move_server_aside_command, salvage_output_dir,
 };
 use super::{Instruction, VerifyCommand};
 use crate::cli::render::output_file::unused_plan_name;
@@ -40,7 +40,10 @@ pub(super) fn render(action: &RecoveryAction, verify_command: &VerifyCommand<'_>
             Instruction::with_command(proposal_text(proposal), proposal_command(proposal))
         }
         RecoveryAction::CreatePlanFromChecked { inputs, flags } => {
-            create_plan_without_lost_servers(plan_command(&quote_paths(inputs), &plan_flags(flags)))
+            create_plan_without_lost_servers(plan_command_with_flags(
+                &quote_paths(inputs),
+                &plan_flags(flags),
+            ))
         }
         RecoveryAction::CreatePlanFromBackups { backup_dir } => {
             create_plan_without_lost_servers(shell::plan_command(&[backup_dir]))
@@ -52,11 +55,11 @@ pub(super) fn render(action: &RecoveryAction, verify_command: &VerifyCommand<'_>
         RecoveryAction::CreatePlanWithExpectedMembers { inputs } => Instruction::with_command(
             "Stop every op-conductor, and create a recovery plan with the expected members. \
              Replace FILE with the file given to --expect.",
-            plan_command(&quote_paths(inputs), &["--members FILE".to_owned()]),
+            plan_command_with_flags(&quote_paths(inputs), &["--members FILE".to_owned()]),
         ),
         RecoveryAction::ReplacePlan { inputs, flags } => Instruction::with_command(
             "Create a new plan, and apply it to all servers.",
-            plan_command(&quote_paths(inputs), &plan_flags(flags)),
+            plan_command_with_flags(&quote_paths(inputs), &plan_flags(flags)),
         ),
         RecoveryAction::ReplacePlanIfRefused => Instruction::new(
             "If `recover apply` refuses because a server has run since the plan was created, \
@@ -88,7 +91,7 @@ pub(super) fn render(action: &RecoveryAction, verify_command: &VerifyCommand<'_>
                 shell_quote_path(plan_file.as_deref().unwrap_or(Path::new("plan.json")));
             let mut command = apply_command(&plan_file, state_dir.as_deref(), Some(&dir.id));
             if *must_move_aside {
-                command = format!("{} && {command}", move_aside_command(dir));
+                command = format!("{} && {command}", move_server_aside_command(dir));
             }
             let text = format!(
                 "Stop op-conductor on server {}, and apply the plan to its directory.",
@@ -180,7 +183,7 @@ fn proposal_command(proposal: &RecoveryProposal) -> String {
     if !proposal.partly_salvaged.is_empty() {
         inputs.push("DAMAGED".to_owned());
     }
-    plan_command(&inputs, &plan_flags(&proposal.flags))
+    plan_command_with_flags(&inputs, &plan_flags(&proposal.flags))
 }
 
 fn create_plan_without_lost_servers(command: String) -> Instruction {
@@ -195,12 +198,12 @@ fn create_plan_with_members(inputs: &[PathBuf], members_file: Option<&Path>) -> 
     Instruction::with_command(
         "Create a recovery plan with the members of your cluster. The plan starts from the latest \
          stored block.",
-        plan_command(&quote_paths(inputs), &[members]),
+        plan_command_with_flags(&quote_paths(inputs), &[members]),
     )
 }
 
 /// Returns a `recover plan` command. The `inputs` and `flags` are already quoted.
-fn plan_command(inputs: &[String], flags: &[String]) -> String {
+fn plan_command_with_flags(inputs: &[String], flags: &[String]) -> String {
     let mut command = format!(
         "op-conductor-init recover plan {} --output {}",
         inputs.join(" "),

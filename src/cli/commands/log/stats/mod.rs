@@ -2,7 +2,7 @@
 
 mod text;
 
-use super::StateDirOption;
+use super::ServerDirOption;
 use super::completeness::ensure_complete;
 use super::open::{open_log, read_failure};
 use crate::cli::args::shared::FormatOption;
@@ -27,7 +27,7 @@ Exit status:
   2  the log could not be read completely")]
 pub(crate) struct Options {
     #[command(flatten)]
-    directory: StateDirOption,
+    directory: ServerDirOption,
 
     #[command(flatten)]
     format: FormatOption,

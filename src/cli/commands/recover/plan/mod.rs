@@ -18,7 +18,7 @@ use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::commands::backups::report_skipped;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::leader_guard;
-use crate::cli::render::findings::summarize_for_quiet;
+use crate::cli::render::findings::set_quiet_findings;
 use crate::cli::render::json::recover::PlanOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::stray_files;
@@ -153,7 +153,7 @@ impl Options {
             finding.severity = Severity::Warning;
             planned.findings.insert(0, finding);
         }
-        summarize_for_quiet(&planned.findings, "");
+        set_quiet_findings(&planned.findings, "");
         self.format.print(
             || text::render(&planned, output),
             || PlanOutput::new(&planned, output),
