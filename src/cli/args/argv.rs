@@ -14,20 +14,8 @@ use std::slice;
 
 use clap::{Arg, ArgAction, Command};
 
-/// The flags whose values begin with a server id, and may therefore begin with two dashes. clap's
-/// `allow_hyphen_values` would also consume a known flag if the value is missing.
-const SERVER_ID_FLAGS: [&str; 10] = [
-    "only",
-    "initial-leader",
-    "server-ids",
-    "nonvoters",
-    "nodes",
-    "set",
-    "add",
-    "remove",
-    "rename-server",
-    "rename-address",
-];
+use super::special_flags::{PATH_LIST_ALIAS, SERVER_ID_FLAGS};
+
 /// The flags that request the help or the version.
 const HELP_FLAGS: [&str; 4] = ["-h", "--help", "-V", "--version"];
 /// Flags of the Go tool of the same name that are accepted and ignored. They are not declared to
@@ -276,6 +264,19 @@ impl<'a> Token<'a> {
     }
 }
 
+/// What a flag means to the invoked command.
+enum FlagKind<'a> {
+    /// One of [`IGNORED_SWITCHES`].
+    IgnoredSwitch,
+    /// One of [`IGNORED_FLAGS_WITH_VALUE`].
+    IgnoredWithValue,
+    Declared(&'a Arg),
+    /// [`PATH_LIST_ALIAS`], whose value belongs to this positional.
+    AliasOfPositional(&'a Arg),
+    /// A flag that clap will reject or, like `--help`, handle itself.
+    Unknown,
+}
+
 /// The state of [`Argv::tokenize`].
 struct Tokenizer<'a, 'args> {
     argv: Argv<'a>,
@@ -310,41 +311,55 @@ impl<'a, 'args> Tokenizer<'a, 'args> {
         self.argv
     }
 
-    /// Reads a flag, and also the next argument if that is its value.
+    /// Reads a flag, and also the next argument if that is its value. A flag of the Go tool yields
+    /// no token.
     fn read_flag(&mut self, argument: &'args OsStr) {
         let (name, inline_value) = split_flag(argument);
-        if is_one_of(name, &IGNORED_SWITCHES) {
-            return;
-        }
-        if is_one_of(name, &IGNORED_FLAGS_WITH_VALUE) {
-            if inline_value.is_none() {
-                self.remaining.next();
-            }
-            return;
-        }
         self.argv.requests_help |= is_one_of(argument, &HELP_FLAGS);
 
-        let token = if let Some(arg) = self.argv.flag(name) {
-            Token::flag(arg, inline_value.or_else(|| self.take_value_for(arg)))
-        } else if name == "--state-dir"
+        match self.classify_flag(name) {
+            FlagKind::IgnoredSwitch => {}
+            FlagKind::IgnoredWithValue => {
+                if inline_value.is_none() {
+                    self.take_next();
+                }
+            }
+            FlagKind::Declared(arg) => {
+                let value = inline_value.or_else(|| self.take_value_for(arg));
+                self.argv.tokens.push(Token::flag(arg, value));
+            }
+            FlagKind::AliasOfPositional(arg) => {
+                let value = inline_value.or_else(|| self.take_next());
+                self.argv.tokens.push(Token::flag(arg, value));
+            }
+            FlagKind::Unknown => {
+                // The next argument is not consumed, because the flag may be a switch.
+                if let Some(value) = inline_value.or_else(|| self.peek()) {
+                    self.argv.unknown_flags.push(UnknownFlag {
+                        name: name.to_owned(),
+                        possible_value: value.to_owned(),
+                    });
+                }
+                self.argv.tokens.push(Token::verbatim(argument));
+            }
+        }
+    }
+
+    /// Returns what the flag `name` means to the invoked command.
+    fn classify_flag(&self, name: &OsStr) -> FlagKind<'a> {
+        if is_one_of(name, &IGNORED_SWITCHES) {
+            FlagKind::IgnoredSwitch
+        } else if is_one_of(name, &IGNORED_FLAGS_WITH_VALUE) {
+            FlagKind::IgnoredWithValue
+        } else if let Some(arg) = self.argv.flag(name) {
+            FlagKind::Declared(arg)
+        } else if name == PATH_LIST_ALIAS
             && let Some(arg) = self.path_list_positional()
         {
-            // `recover plan` declares its directories as positionals, but also accepts the flag
-            // that the other subcommands use.
-            Token::flag(
-                arg,
-                inline_value.or_else(|| self.remaining.next().map(OsString::as_os_str)),
-            )
+            FlagKind::AliasOfPositional(arg)
         } else {
-            if let Some(value) = inline_value.or_else(|| self.peek()) {
-                self.argv.unknown_flags.push(UnknownFlag {
-                    name: name.to_owned(),
-                    possible_value: value.to_owned(),
-                });
-            }
-            Token::verbatim(argument)
-        };
-        self.argv.tokens.push(token);
+            FlagKind::Unknown
+        }
     }
 
     /// Reads a positional argument, and links it to the positional that is declared at its index.
@@ -372,6 +387,10 @@ impl<'a, 'args> Tokenizer<'a, 'args> {
 
     fn peek(&mut self) -> Option<&'args OsStr> {
         self.remaining.peek().copied().map(OsString::as_os_str)
+    }
+
+    fn take_next(&mut self) -> Option<&'args OsStr> {
+        self.remaining.next().map(OsString::as_os_str)
     }
 
     /// Consumes the next argument if it is the value of `flag`.

@@ -29,6 +29,7 @@ mod positional_directories;
 pub(crate) mod redact;
 pub(crate) mod secret;
 pub(crate) mod shared;
+mod special_flags;
 pub(crate) mod state_source;
 pub(crate) mod unsafe_head;
 pub(crate) mod values;

@@ -26,7 +26,7 @@ const CHECKS_SKIPPED_FOR_COPY: [FindingId; 3] = [
 /// The state that `--state-dir` names. For a directory of backups, this is the latest backup.
 pub(crate) struct StateSource {
     /// The path that messages show: that of the state directory, or of the backup.
-    pub(crate) name: PathBuf,
+    pub(crate) display_path: PathBuf,
     /// The temporary directory to which the backup was unpacked, if it was.
     unpacked: Option<TempDir>,
 }
@@ -41,7 +41,7 @@ impl StateSource {
     pub(crate) fn open(path: &Path) -> Result<StateSource, Failure> {
         match find_backup(path) {
             Some(backup) => StateSource::unpack(backup),
-            None => StateSource::open_in_place(path),
+            None => StateSource::open_unpacking_archive(path),
         }
     }
 
@@ -50,15 +50,15 @@ impl StateSource {
     /// # Errors
     /// Fails if the archive cannot be restored. An older backup is not tried, because that would
     /// hide the problem.
-    pub(crate) fn open_in_place(path: &Path) -> Result<StateSource, Failure> {
+    pub(crate) fn open_unpacking_archive(path: &Path) -> Result<StateSource, Failure> {
         match find_backup(path) {
             Some(archive) if !archive.is_dir() => StateSource::unpack(archive),
             Some(backup) => Ok(StateSource {
-                name: backup,
+                display_path: backup,
                 unpacked: None,
             }),
             None => Ok(StateSource {
-                name: path.to_owned(),
+                display_path: path.to_owned(),
                 unpacked: None,
             }),
         }
@@ -67,14 +67,16 @@ impl StateSource {
     fn unpack(backup: PathBuf) -> Result<StateSource, Failure> {
         let copy = restore_to_temp_dir(&backup)?;
         Ok(StateSource {
-            name: backup,
+            display_path: backup,
             unpacked: Some(copy),
         })
     }
 
     /// Returns the directory that contains the state.
     pub(crate) fn path(&self) -> &Path {
-        self.unpacked.as_ref().map_or(&self.name, TempDir::path)
+        self.unpacked
+            .as_ref()
+            .map_or(&self.display_path, TempDir::path)
     }
 
     /// Returns whether [`Self::path`] is a temporary copy of a backup.
@@ -87,7 +89,7 @@ impl StateSource {
     pub(crate) fn replace_temp_path(&self, text: &str) -> String {
         text.replace(
             &*self.path().to_string_lossy(),
-            &self.name.to_string_lossy(),
+            &self.display_path.to_string_lossy(),
         )
     }
 
@@ -98,13 +100,16 @@ impl StateSource {
         };
         for node in nodes {
             if let Ok(relative) = node.path.strip_prefix(temp_dir) {
-                node.path = self.name.join(relative);
+                node.path = self.display_path.join(relative);
             }
         }
     }
 }
 
 /// Returns `path` if it is an archive, or the latest backup in it if it contains no server.
+///
+/// A directory that cannot be listed has no backup here. The caller then reads it as a state
+/// directory, and reports that error.
 fn find_backup(path: &Path) -> Option<PathBuf> {
     if path.is_file() {
         // A corrupt archive is recognized by its name, and a renamed one by its content.
@@ -128,12 +133,13 @@ fn restore_to_temp_dir(backup: &Path) -> Result<TempDir, Failure> {
         ..RestoreOptions::new(backup, directory.path())
     };
 
-    let prepared = restore::prepare(&options, &ProgressBar::bytes("unpacking"));
-    let (plan, committed) = prepared.map_err(restore_failure)?.commit();
-    committed.map_err(restore_failure)?;
-    if !plan.refused_by.is_empty() {
-        return Err(refusal(backup, &plan));
+    let prepared =
+        restore::prepare(&options, &ProgressBar::bytes("unpacking")).map_err(restore_failure)?;
+    if !prepared.plan.refused_by.is_empty() {
+        return Err(refusal(backup, &prepared.plan));
     }
+    let (_, committed) = prepared.commit();
+    committed.map_err(restore_failure)?;
     Ok(directory)
 }
 

@@ -97,6 +97,9 @@ fn parse_group(text: &str) -> Result<u32, String> {
 }
 
 /// Returns the primary group of a user, followed by the supplementary groups.
+///
+/// Only the primary group is returned if the others cannot be listed, or on systems other than
+/// Linux.
 fn group_ids(user: &PasswdEntry) -> Vec<u32> {
     #[cfg(target_os = "linux")]
     if let Ok(name) = std::ffi::CString::new(user.name.as_str())

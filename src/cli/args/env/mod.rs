@@ -28,6 +28,7 @@ use names::{ENV_PREFIX, FlagNames, all_flag_names, env_var_for_key, flag_names, 
 use super::argv::{Argv, is_repeatable};
 use super::config::{self, ConfigEntry};
 use super::normalize::split_flag_value;
+use super::special_flags::{FORCE_FLAG, HEADER_FLAG, MEMBER_LIST_FLAGS, MEMBERS_FILE_FLAG};
 use crate::cli::failure::Failure;
 
 /// Variables of the Go tool of the same name that are accepted and have no effect.
@@ -161,7 +162,7 @@ impl Environment {
         let setting = self.get(&general_name)?;
         let force = flag_names(argv.commands())
             .into_iter()
-            .find(|flag| flag.arg.get_long() == Some("force"))?;
+            .find(|flag| flag.arg.get_long() == Some(FORCE_FLAG))?;
         if argv.has(force.arg) || force.env_vars.contains(&general_name) {
             return None;
         }
@@ -286,8 +287,10 @@ fn overrides(command: &Command, given: &Arg, other: &Arg) -> bool {
 /// Returns whether `first` declares a conflict with `second`, or is the file that replaces it.
 fn excludes(command: &Command, first: &Arg, second: &Arg) -> bool {
     // clap allows these flags together, but a leftover list must not be mixed with a members file.
-    let is_members_file_and_list =
-        first.get_id() == "members" && matches!(second.get_id().as_str(), "nodes" | "server_ids");
+    let is_members_file_and_list = first.get_long() == Some(MEMBERS_FILE_FLAG)
+        && second
+            .get_long()
+            .is_some_and(|long| MEMBER_LIST_FLAGS.contains(&long));
     is_members_file_and_list
         || command
             .get_arg_conflicts_with(first)
@@ -307,8 +310,7 @@ fn split_setting(arg: &Arg, value: &OsStr) -> Vec<OsString> {
     let Some(text) = value.to_str() else {
         return vec![value.to_owned()];
     };
-    let items = if arg.get_long() == Some("rpc-header") {
-        // A header may contain commas and `#`, so each line is one header.
+    let items = if arg.get_long() == Some(HEADER_FLAG) {
         text.lines().map(str::trim).collect()
     } else if is_repeatable(arg) {
         split_flag_value(arg, strip_comment(text))
@@ -323,7 +325,8 @@ fn split_setting(arg: &Arg, value: &OsStr) -> Vec<OsString> {
 }
 
 /// Removes a trailing ` # comment`, which the environment files of Docker and systemd leave in the
-/// value. Values with several lines and existing paths are left unchanged.
+/// value. Values with several lines and existing paths are left unchanged, so the result depends on
+/// the file system. Values from config files are treated in the same way.
 fn strip_comment(text: &str) -> &str {
     match text.split_once(" # ") {
         Some((value, _comment)) if !text.contains('\n') && !Path::new(text).exists() => {

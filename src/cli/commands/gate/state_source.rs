@@ -40,9 +40,9 @@ pub(super) fn copy_state(path: &Path) -> Result<(TestedState, StateCopy), Failur
     let copy = StateCopy::copy(source.path())
         .map_err(|error| state_failure(&error, |message| source.replace_temp_path(message)))?;
     let origin = if source.is_unpacked() {
-        TestedState::Backup(source.name)
+        TestedState::Backup(source.display_path)
     } else {
-        TestedState::Directory(source.name)
+        TestedState::Directory(source.display_path)
     };
     Ok((origin, copy))
 }

@@ -93,7 +93,7 @@ pub(super) fn check(
 fn open_sources(options: &Options, dirs: &[PathBuf]) -> Result<Vec<StateSource>, Failure> {
     let sources = dirs
         .iter()
-        .map(|dir| StateSource::open_in_place(dir))
+        .map(|dir| StateSource::open_unpacking_archive(dir))
         .collect::<Result<Vec<_>, _>>()?;
     if options.preflight && sources.iter().any(StateSource::is_unpacked) {
         let error = anyhow::anyhow!(
@@ -207,7 +207,10 @@ fn conclude(
     conductors: &[ConductorProcess],
     processes: &Processes,
 ) -> StateCheckOutcome {
-    let state_dirs: Vec<PathBuf> = sources.iter().map(|source| source.name.clone()).collect();
+    let state_dirs: Vec<PathBuf> = sources
+        .iter()
+        .map(|source| source.display_path.clone())
+        .collect();
     let clusters = query_clusters(conductors, processes);
     let has_live_priority = running_cluster_takes_priority(&state.report, conductors, &clusters);
 
