@@ -151,7 +151,7 @@ pub(crate) struct Options {
     lock_timeout: LockTimeoutOption,
 
     #[command(flatten)]
-    absent: if_absent::IfAbsentOptions,
+    init_container: if_absent::IfAbsentOptions,
 
     #[command(flatten)]
     head: HeadOptions,
@@ -163,7 +163,7 @@ impl Options {
         for warning in spec.warnings() {
             notice(format_args!("warning: {}", one_line(&warning.to_string())));
         }
-        if self.absent.if_absent
+        if self.init_container.if_absent
             && let Some(id) = &self.only
             && let Some(skipped) = self.check_if_absent(id, &spec)?
         {
@@ -235,11 +235,14 @@ impl Options {
     fn generate_failure(&self, error: Error) -> Failure {
         match error {
             Error::UnknownServer { id } => unknown_server_failure(&id),
-            Error::Unreached(errors) if self.nodes.is_some() => spec_failure(&errors, None),
-            Error::Unreached(errors) => spec_failure(&errors, self.members.as_deref()),
+            Error::Unreached(unsuitable_members) => {
+// --nodes overrides the addresses in a members file, so the file is not blamed then.
+let members_file = if self.nodes.is_some() { None } else { self.members.as_deref() };
+spec_failure(&unsuitable_members, members_file)
+}
             // The server had no state when it was inspected, so the conflict is with cluster.json
             // or with files that appeared since.
-            Error::Existing { .. } if self.absent.if_absent => Failure::from(error).hint(
+            Error::Existing { .. } if self.init_container.if_absent => Failure::from(error).hint(
                 "pass the flags that generated the existing files. If the files are no longer needed, move them elsewhere",
             ),
             error => error.into(),

@@ -197,7 +197,7 @@ fn diagnostics(plan: &Plan<'_>, options: &Options) -> Vec<String> {
 /// chain.
 fn missing_head_warning(plan: &Plan<'_>, options: &Options) -> String {
     // An init container runs again at every start, so it must never be given --force.
-    let stopped_chain = if options.absent.if_absent {
+    let stopped_chain = if options.init_container.if_absent {
         "move the generated state of all servers elsewhere, and generate again with --execution-rpc URL"
     } else {
         "run generate again with --execution-rpc URL --force"

@@ -11,13 +11,21 @@ use crate::verify::{
 const MAX_NAMED_SERVERS: usize = 3;
 /// Maximum length of an address in a line.
 const MAX_ADDRESS_LEN: usize = 40;
+/// The width to which the label of a line is padded.
+const LABEL_WIDTH: usize = 13;
+/// The column at which a prediction starts, after the indentation and the label.
+const PREDICTION_COLUMN: usize = "  ".len() + LABEL_WIDTH;
 
 /// Renders the forecast as a section of the text report.
 pub(super) fn forecast_text(forecast: &StartupForecast) -> String {
     let mut text = "Startup forecast:\n".to_owned();
     for (label, prediction) in forecast_lines(forecast) {
         let label = format!("{label}:");
-        text += &wrap(&format!("  {label:<13}"), 15, &prediction);
+        text += &wrap(
+            &format!("  {label:<LABEL_WIDTH$}"),
+            PREDICTION_COLUMN,
+            &prediction,
+        );
     }
     text
 }

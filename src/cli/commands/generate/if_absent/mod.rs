@@ -84,7 +84,7 @@ impl Options {
 
         let empty_node = match self.inspect_server(id, spec)? {
             ExistingState::Own { node, is_outdated } => {
-                let message = text::kept_message(&node, members, &self.absent, is_outdated);
+                let message = text::kept_message(&node, members, &self.init_container, is_outdated);
                 return Ok(Some(SkippedServer {
                     reason: SkipReason::Kept,
                     node: Some(node),
@@ -101,9 +101,9 @@ impl Options {
             id,
             members,
             root: &self.output_dir,
-            is_first_start: self.absent.first_start,
+            is_first_start: self.init_container.first_start,
         };
-        let search = self.absent.find_cluster(&server)?;
+        let search = self.init_container.find_cluster(&server)?;
         match server.decide(search, empty_node) {
             EmptyServerDecision::Generate => Ok(None),
             EmptyServerDecision::Join { join, node } => {
