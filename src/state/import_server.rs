@@ -67,8 +67,9 @@ impl ServerImport<'_> {
 
         let progress = start_progress();
         let log_file = self.create_staged_file(&mut stage, LOG_FILE)?;
-        let log = export_import::import(lines, self.payload_dir, log_file, self.page_size, &progress)
-            .map_err(ServerImportError::Log)?;
+        let log =
+            export_import::import(lines, self.payload_dir, log_file, self.page_size, &progress)
+                .map_err(ServerImportError::Log)?;
         drop(progress);
 
         let stable_file = self.create_staged_file(&mut stage, STABLE_FILE)?;
