@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use super::args::argv::Argv;
-use super::args::redact::{escape_arguments, redact_arguments};
+use super::args::redact::redact_arguments;
 use super::failure::Failure;
 use super::failure_report_files;
 use super::render::{github, output};
@@ -14,7 +14,7 @@ use crate::payload::Release;
 pub(crate) fn report(failure: Failure, argv: &Argv<'_>) -> ExitCode {
     let failure = failure.map_text(|text| redact_arguments(text, argv));
     write_requested_formats(&failure, argv);
-    output::print_error(escape_arguments(&failure.to_string(), argv));
+    output::print_error(&failure);
     ExitCode::from(failure.exit_code())
 }
 

@@ -4,12 +4,18 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::cli::failure::Message;
 use crate::raft::Server;
 use crate::remediation::{OtherLeader, find_other_leader};
-use crate::report::{Finding, FindingId, one_line};
+use crate::report::{Finding, FindingId};
 
-/// The hint that ends a refusal by [`check_no_other_leader`].
-pub(crate) const OTHER_LEADER_HINT: &str = "the cluster still has a leader. To see how to repair this server, run:\n  op-conductor-init verify";
+/// Returns the hint for a command that [`check_no_other_leader`] refused.
+pub(crate) fn other_leader_hint() -> Message {
+    Message::with_command(
+        "the cluster still has a leader. To see how to repair this server, run:",
+        "op-conductor-init verify",
+    )
+}
 
 /// Returns an error finding if a local op-conductor uses one of `dirs` and another member is the
 /// leader. See [`find_other_leader`] for the details.
@@ -23,13 +29,7 @@ pub(crate) fn check_no_other_leader(
 /// Returns the error finding that refuses to replace state while `other_leader` is the leader.
 pub(crate) fn other_leader_finding(other_leader: OtherLeader) -> Finding {
     let OtherLeader {
-        local_id,
-        leader_id,
-        leader_rpc,
-    } = other_leader;
-    let id = one_line(&local_id);
-    let leader = one_line(&leader_id);
-    let rpc = one_line(&leader_rpc);
+local_id: id, leader_id: leader, leader_rpc: rpc, } = other_leader;
 
     let message = format!(
         "the cluster is running with {leader} as its leader. If the state of {id} were replaced, {id} would lose votes and log entries but still take part in elections"

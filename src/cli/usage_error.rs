@@ -7,7 +7,7 @@ use clap::error::{ContextKind, ErrorKind};
 use super::args::argv::Argv;
 use super::args::help;
 use super::args::redact::{escape_arguments, redact_arguments};
-use super::failure::{EXIT_INCOMPLETE, Failure};
+use super::failure::{EXIT_INCOMPLETE, Failure, Message};
 use super::failure_report;
 use super::render::output::{self, notice, notice_after_blank_line};
 
@@ -34,8 +34,7 @@ fn report_invalid_usage(error: &clap::Error, argv: &Argv<'_>, warnings: &[String
     for warning in warnings {
         notice(warning);
     }
-    let failure = to_failure(error).map_text(|text| redact_arguments(text, argv));
-    failure_report::write_requested_formats(&failure, argv);
+    failure_report::write_requested_formats(&to_failure(&safe_text(error, argv)), argv);
     print_redacted(error, argv);
     if let Some(origin) = origin_of_invalid_value(error, argv) {
         notice_after_blank_line(format_args!("note: the value comes from {origin}"));
@@ -43,21 +42,25 @@ fn report_invalid_usage(error: &clap::Error, argv: &Argv<'_>, warnings: &[String
 }
 
 fn print_redacted(error: &clap::Error, argv: &Argv<'_>) {
+    output::print_clap_error(error, &safe_text(error, argv));
+}
+
+/// Renders a clap error, with the arguments that it quotes redacted and escaped.
+fn safe_text(error: &clap::Error, argv: &Argv<'_>) -> String {
     let redacted = redact_arguments(&error.render().to_string(), argv);
-    output::print_clap_error(error, &escape_arguments(&redacted, argv));
+    escape_arguments(&redacted, argv)
 }
 
 /// Converts a usage error to a failure, with clap's first tip as the hint.
 ///
 /// clap offers its message only as a part of the rendered error, in which the message is the first
 /// paragraph. Tips, the usage and a pointer to `--help` follow.
-fn to_failure(error: &clap::Error) -> Failure {
-    let rendered = error.render().to_string();
-    let text = rendered.strip_prefix("error: ").unwrap_or(&rendered);
+fn to_failure(rendered: &str) -> Failure {
+    let text = rendered.strip_prefix("error: ").unwrap_or(rendered);
     let mut paragraphs = text.split("\n\n").map(str::trim);
-    let message = paragraphs.next().unwrap_or_default().to_owned();
+    let message = paragraphs.next().unwrap_or_default();
     let tip = paragraphs.find_map(|paragraph| paragraph.strip_prefix("tip: "));
-    Failure::new(anyhow::Error::msg(message)).optional_hint(tip)
+    Failure::new(Message::from_rendered(message)).optional_hint(tip.map(Message::from_rendered))
 }
 
 /// Returns the environment variable or config key that set the value which clap rejected.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterSpec, Election};
 use crate::raft::{Index, Server, Term};
-use crate::report::{check_version, decode_text, remember};
+use crate::report::{check_version, decode_text};
 
 /// The name of the file.
 pub const CLUSTER_FILE: &str = "cluster.json";
@@ -91,9 +91,7 @@ impl ClusterFile {
         let text = decode_text(bytes);
         let bytes = text.as_ref().map_or(bytes, |text| text.as_bytes());
         check_version(bytes, FORMAT_VERSION).map_err(serde_json::Error::custom)?;
-        let file: ClusterFile = serde_json::from_slice(bytes)?;
-        remember(file.network.as_deref().unwrap_or_default());
-        Ok(file)
+        serde_json::from_slice(bytes)
     }
 
     /// Encodes the file as indented JSON.

@@ -15,7 +15,7 @@ use super::state_copy::{StateCopy, describe_finding};
 use super::target::Target;
 use super::timeline::TimelineEvent;
 use crate::payload::Head;
-use crate::report::junit;
+use crate::report::{junit, one_line};
 
 /// Outcome of a check, or of a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -311,16 +311,17 @@ impl TargetReport {
                 Status::Skipped => TestCaseStatus::skipped(),
                 Status::Unknown => TestCaseStatus::non_success(NonSuccessKind::Error),
             };
-            let mut case = junit::test_case(&self.target, &check.name, status, &check.detail);
+            let mut case =
+                junit::test_case(&self.target, &check.name, status, &one_line(&check.detail));
             case.set_time(Duration::from_secs_f64(check.seconds));
             suite.add_test_case(case);
         }
         let mut output: Vec<String> = self
             .state_warnings
             .iter()
-            .map(|warning| format!("warning: {warning}"))
+            .map(|warning| one_line(&format!("warning: {warning}")))
             .collect();
-        output.extend(self.notes());
+        output.extend(self.notes().iter().map(|note| one_line(note)));
         if !output.is_empty() {
             suite.system_out = Some(output.join("\n").into());
         }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use super::UsedState;
 use crate::cluster::SpecErrors;
+use crate::report::{indented_lines, one_line};
 use crate::state::dir;
 use crate::{bolt, durable, state};
 
@@ -61,8 +62,23 @@ pub enum Error {
 
 impl Error {
     /// Returns an [`Error::Unfit`], which refuses to let a server start.
-    pub(super) fn refusal(reason: String, hint: &'static str) -> Error {
-        Error::Unfit { reason, hint }
+    pub(super) fn refusal(reason: &str, hint: &'static str) -> Error {
+        Error::Unfit {
+            reason: one_line(reason),
+            hint,
+        }
+    }
+
+    /// Returns an [`Error::Unfit`] that lists `details` below the reason, one on each line.
+    pub(super) fn refusal_with_details(
+        reason: &str,
+        details: &[impl fmt::Display],
+        hint: &'static str,
+    ) -> Error {
+        Error::Unfit {
+            reason: one_line(reason) + &indented_lines(details),
+            hint,
+        }
     }
 
     /// Returns the user's next step, if one is known. Following it loses no further data.
@@ -89,6 +105,19 @@ impl Error {
         })
     }
 
+    /// Returns whether the message may have several lines. Such a message escapes the names in it.
+    pub(crate) fn is_multiline(&self) -> bool {
+        match self {
+            Error::Existing { .. }
+            | Error::BesideRun { .. }
+            | Error::Unreached(_)
+            | Error::Unfit { .. } => true,
+            Error::State(error) => error.is_multiline(),
+            Error::Durable(error) => error.is_multiline(),
+            _ => false,
+        }
+    }
+
     /// Returns whether the operation was refused because of the existing state, as opposed to
     /// having failed.
     pub fn is_refusal(&self) -> bool {
@@ -101,11 +130,6 @@ impl Error {
             ),
         }
     }
-}
-
-/// Formats each item as an indented line, to be appended to a message.
-pub(super) fn indented_lines(items: &[impl fmt::Display]) -> String {
-    items.iter().map(|item| format!("\n  {item}")).collect()
 }
 
 /// Formats the first [`MAX_LISTED_FILES`] files as indented lines, followed by the number of the

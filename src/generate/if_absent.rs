@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use super::error::{Error, indented_lines};
+use super::error::Error;
 use crate::cluster::{CLUSTER_FILE, ClusterSpec, canonical_address, have_common_member};
 use crate::durable::{self, IoError, JournalState};
 use crate::raft::{Configuration, Suffrage};
@@ -57,7 +57,7 @@ pub(crate) fn inspect_existing_state(
     }
     if is_server(root)? {
         return Err(Error::refusal(
-            format!(
+            &format!(
                 "found Raft databases directly in {}, but expected them in {}",
                 root.display(),
                 path.display()
@@ -69,7 +69,7 @@ pub(crate) fn inspect_existing_state(
     match path.metadata() {
         Ok(metadata) if metadata.is_dir() => inspect_directory(&dir, spec, root),
         Ok(_) => Err(Error::refusal(
-            format!("{} exists but is not a directory", path.display()),
+            &format!("{} exists but is not a directory", path.display()),
             MOVE_AWAY_HINT,
         )),
         Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => {
@@ -87,7 +87,7 @@ fn inspect_directory(
 ) -> Result<ExistingState, Error> {
     if let Some(store) = dir.foreign_store() {
         return Err(Error::refusal(
-            format!("the Raft log is stored in {store}, a format that this tool cannot read"),
+            &format!("the Raft log is stored in {store}, a format that this tool cannot read"),
             "a fork of op-conductor uses this log format, and can start with this state. If the log is no longer needed, move it elsewhere and run this command again",
         ));
     }
@@ -106,7 +106,7 @@ fn inspect_directory(
         dir.path().display(),
         foreign_names.join(", ")
     );
-    Err(Error::refusal(reason, MOVE_AWAY_HINT))
+    Err(Error::refusal(&reason, MOVE_AWAY_HINT))
 }
 
 /// Reads the state of the other servers in `root`, which exists if all servers share one directory.
@@ -146,7 +146,7 @@ fn check_volume_is_shared(id: &str, root: &Path, sibling: &Node) -> Result<(), E
             return Ok(());
         }
         return Err(Error::refusal(
-            format!("{observation}, and server {id} is not a member of that server's cluster"),
+            &format!("{observation}, and server {id} is not a member of that server's cluster"),
             "mount this server's own volume. If the server was renamed, use its old id, because the cluster knows it by that id. If the server is new, give it a separate volume",
         ));
     }
@@ -157,7 +157,7 @@ fn check_volume_is_shared(id: &str, root: &Path, sibling: &Node) -> Result<(), E
         return Ok(());
     }
     Err(Error::refusal(
-        format!("{observation}, which has already run, but no state for server {id}"),
+        &format!("{observation}, which has already run, but no state for server {id}"),
         OWN_VOLUME_HINT,
     ))
 }
@@ -185,7 +185,7 @@ fn has_interrupted_first_generate(id: &str, root: &Path) -> Result<bool, Error> 
         }
         if is_inside_server_dir || journal.entries.iter().any(|entry| entry.old.is_some()) {
             return Err(Error::refusal(
-                format!(
+                &format!(
                     "a command was interrupted while it was replacing this state, and left {}",
                     replacement.stage.display()
                 ),
@@ -216,7 +216,7 @@ fn validate_state(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Existin
             node.path.display(),
             node.id
         );
-        return Err(Error::refusal(reason, OWN_VOLUME_HINT));
+        return Err(Error::refusal(&reason, OWN_VOLUME_HINT));
     }
     // The log may no longer have an entry that lists this server, and all founding members may have
     // been replaced. So both configurations count.
@@ -252,12 +252,12 @@ fn check_intact(node: &Node) -> Result<(), Error> {
     if errors.is_empty() && node.is_readable() {
         return Ok(());
     }
-    Err(Error::refusal(
-        format!(
-            "the state in {} is corrupt or incomplete:{}",
-            node.path.display(),
-            indented_lines(&errors)
+    Err(Error::refusal_with_details(
+        &format!(
+            "the state in {} is corrupt or incomplete:",
+            node.path.display()
         ),
+        &errors,
         "if the cluster has a leader, remove and re-add this server: call conductor_removeServer on the leader, move this directory elsewhere, start op-conductor with an empty directory, and call conductor_addServerAsVoter. If the cluster has no leader, change nothing and see `recover --help`. Run `verify` for details",
     ))
 }
@@ -285,7 +285,7 @@ impl Configurations<'_> {
             .map(|server| server.id.as_str())
             .collect();
         Err(Error::refusal(
-            format!(
+            &format!(
                 "{} contains the state of a cluster that does not include server {id} (members: {})",
                 node.path.display(),
                 member_ids.join(", ")
@@ -312,7 +312,7 @@ impl Configurations<'_> {
             return Ok(());
         }
         Err(Error::refusal(
-            format!(
+            &format!(
                 "the state in {} lists server {id} at {}, but the flags specify {}",
                 node.path.display(),
                 stored.address,
@@ -332,7 +332,7 @@ fn check_network(spec: &ClusterSpec, root: &Path) -> Result<(), Error> {
         && stored != expected
     {
         return Err(Error::refusal(
-            format!(
+            &format!(
                 "according to {}, this state belongs to the network {stored:?}, not to {expected:?}",
                 path.display()
             ),

@@ -9,7 +9,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::error::{Error, indented_lines};
+use super::error::Error;
 use crate::cluster::{canonical_address, have_common_member};
 use crate::host::threads;
 use crate::raft::Configuration;
@@ -214,7 +214,7 @@ impl PeerEvidence {
             .map(|server| format!("{} at {}", server.id, server.address))
             .collect();
         Err(Error::refusal(
-            format!(
+            &format!(
                 "{} belongs to another cluster (members: {})",
                 foreign.url,
                 members.join(", ")
@@ -236,12 +236,11 @@ impl PeerEvidence {
         if self.unreachable.is_empty() {
             return Ok(());
         }
-        Err(must_wait(
-            id,
+        Err(Error::refusal_with_details(
             &format!(
-                "and the cluster may be running, because these servers are unreachable:{}",
-                indented_lines(&self.unreachable)
+                "server {id} has no state, and the cluster may be running, because these servers are unreachable:"
             ),
+            &self.unreachable,
             "check --peer-rpc, the firewall, http_proxy and no_proxy, then run this command again. If a server no longer exists, remove it from --peer-rpc",
         ))
     }
@@ -267,12 +266,11 @@ impl PeerEvidence {
             );
         }
         let reasons = [&self.down[..], &self.unreachable, &self.without_state].concat();
-        must_wait(
-            id,
+        Error::refusal_with_details(
             &format!(
-                "and no other server can confirm whether the cluster has already run{}",
-                indented_lines(&reasons)
+                "server {id} has no state, and no other server can confirm whether the cluster has already run"
             ),
+            &reasons,
             "if the cluster has never run, add --first-start. Otherwise, first start the servers that still have state. If no server has state, restore a backup (see `recover --help`)",
         )
     }
@@ -312,7 +310,7 @@ fn join_leader(
 
 /// Returns the refusal for server `id`, which has no state. `clause` completes the message.
 fn must_wait(id: &str, clause: &str, hint: &'static str) -> Error {
-    Error::refusal(format!("server {id} has no state, {clause}"), hint)
+    Error::refusal(&format!("server {id} has no state, {clause}"), hint)
 }
 
 /// Queries one op-conductor for its members and its leader, concurrently.

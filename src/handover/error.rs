@@ -5,6 +5,7 @@ use std::fmt;
 use serde_json::json;
 
 use crate::payload::Hash;
+use crate::report::one_line;
 use crate::rpc::{RpcError, StartRejection, encode_request};
 
 /// The failure that ended a handover after its preconditions had been checked.
@@ -344,6 +345,7 @@ impl Error {
                 "to transfer leadership within a cluster, call conductor_transferLeaderToServer on the leader. To move sequencing to another cluster, pass the op-conductor of --to with --conductor, and every other op-conductor of both clusters with --follower"
             }
             Error::BothWait { from } => {
+                let from = one_line(from);
                 return format!(
                     "if the chain is halted, restart the op-node at {from} without --conductor.enabled and without --sequencer.stopped, so that it resumes sequencing. Then run `handover` again"
                 );
@@ -387,6 +389,7 @@ impl Error {
             Error::Unclear {
                 url, other, block, ..
             } => {
+                let url = one_line(url);
                 let start = curl_command(other, "admin_startSequencer", Some(block));
                 return format!(
                     "if {url} responds again, run `handover` again to complete the handover. Otherwise, shut down that op-node first, because two active sequencers fork the chain. Then start the other sequencer:\n{start}"
@@ -453,5 +456,8 @@ fn curl_command(url: &str, method: &str, block: Option<&Hash>) -> String {
         None => json!([]),
     };
     let request = encode_request(method, &params);
-    format!("  curl -sS -H 'content-type: application/json' -d '{request}' {url}")
+    format!(
+        "  curl -sS -H 'content-type: application/json' -d '{request}' {}",
+        one_line(url)
+    )
 }

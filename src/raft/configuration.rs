@@ -7,8 +7,6 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::report;
-
 /// Whether a server's vote counts. (hashicorp/raft configuration.go ServerSuffrage)
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -64,10 +62,8 @@ pub struct Server {
     /// Whether the server's vote counts.
     pub suffrage: Suffrage,
     /// op-conductor's `--raft.server.id`.
-    #[serde(deserialize_with = "report::name")]
     pub id: String,
     /// `host:port` that the other members dial.
-    #[serde(deserialize_with = "report::name")]
     pub address: String,
 }
 
@@ -134,8 +130,6 @@ pub enum ConfigurationError {
 impl Server {
     /// Creates a member from fields that were read from a file.
     pub(super) fn read(suffrage: Suffrage, id: String, address: String) -> Server {
-        report::remember(&id);
-        report::remember(&address);
         Server {
             suffrage,
             id,

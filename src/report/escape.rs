@@ -1,82 +1,70 @@
-//! Names that come from elsewhere, as text: ids, addresses, paths. What they hold must not look
-//! like lines of ours, move the cursor or turn the writing around.
+//! Escapes untrusted text, such as server ids, addresses and paths, for display.
 //!
-//! A text for people is made in a hundred places, and has line ends of its own. So a name with a
-//! line end is remembered where it comes in, and escaped where text goes out.
+//! Such text must not start an output line of its own, move the cursor, or change the direction of
+//! writing. Values are stored as they are, and escaped when they are rendered. Escaping is
+//! idempotent, so text may pass through several renderers.
 
-use std::sync::{Mutex, PoisonError};
+use std::fmt::Display;
 
-use serde::{Deserialize, Deserializer};
-
-/// Names that are remembered; nobody reads more of them.
-const MOST: usize = 1000;
-
-static WITH_LINES: Mutex<Vec<String>> = Mutex::new(Vec::new());
-
-/// Whether a character can't be seen, though it isn't a blank: it is copied from pages without
-/// anybody noticing. Among them are those that change the direction of what follows.
-pub(crate) fn is_invisible(letter: char) -> bool {
-    matches!(letter,
+/// Returns whether a character is invisible or changes the direction of writing. Such characters
+/// are often pasted from web pages unnoticed.
+pub(crate) fn is_invisible(character: char) -> bool {
+    matches!(character,
         '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{180e}' | '\u{200b}'..='\u{200f}'
         | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{3164}' | '\u{feff}' | '\u{ffa0}'
         | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}')
 }
 
-/// Remembers a name that has a line end, so that [`printable`] knows it. One at its end leads to no
-/// line of its own.
-pub(crate) fn remember(name: &str) {
-    let name = name.trim_matches('\n');
-    if !name.contains('\n') {
-        return;
+/// Escapes newlines, other control characters and invisible characters, so that `text` is displayed
+/// as a single line.
+pub(crate) fn one_line(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        push_escaped(&mut escaped, character);
     }
-    // Of a path, the last name also stands alone.
-    if let Some((_, last)) = name.rsplit_once('/') {
-        remember(last);
-    }
-    let mut names = WITH_LINES.lock().unwrap_or_else(PoisonError::into_inner);
-    if names.len() < MOST && !names.iter().any(|known| known == name) {
-        names.push(name.to_owned());
-        // One may be part of another.
-        names.sort_by_key(|name| std::cmp::Reverse(name.len()));
-    }
+    escaped
 }
 
-/// Deserializes a name, which is remembered.
-pub(crate) fn name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    String::deserialize(deserializer).inspect(|name| remember(name))
-}
-
-/// A text of several lines, in which names are one line each and nothing is invisible.
-pub(crate) fn printable(text: &str) -> String {
-    let names = WITH_LINES.lock().unwrap_or_else(PoisonError::into_inner);
-    let text = names.iter().fold(text.to_owned(), |text, name| {
-        text.replace(name.as_str(), &one_line(name))
-    });
-    escaped(&text, |letter| letter != '\n')
-}
-
-/// A name as one line.
-pub(crate) fn one_line(name: &str) -> String {
-    escaped(name, |_| true)
-}
-
-fn escaped(text: &str, but: fn(char) -> bool) -> String {
-    let mut shown = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match (letter.is_control() || is_invisible(letter)) && but(letter) {
-            true => shown.extend(letter.escape_default()),
-            false => shown.push(letter),
+/// Escapes the same characters as [`one_line`], except newlines.
+///
+/// This is for rendered text, whose untrusted parts have already passed through [`one_line`].
+pub(crate) fn escape_except_newlines(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if character == '\n' {
+            escaped.push(character);
+        } else {
+            push_escaped(&mut escaped, character);
         }
     }
-    shown
+    escaped
 }
 
-/// At most so many letters of a text that can be as long as somebody liked.
-pub(crate) fn shortened(text: &str, letters: usize) -> String {
-    text.char_indices().nth(letters).map_or_else(
-        || text.to_owned(),
-        |(end, _)| format!("{}...", &text[..end]),
-    )
+/// Formats each item as an indented, escaped line, to be appended to an error message.
+pub(crate) fn indented_lines(items: impl IntoIterator<Item = impl Display>) -> String {
+    let mut text = String::new();
+    for item in items {
+        text += "\n  ";
+        text += &one_line(&item.to_string());
+    }
+    text
+}
+
+/// Appends a character, or its escape sequence if it is a control character or invisible.
+fn push_escaped(text: &mut String, character: char) {
+    if character.is_control() || is_invisible(character) {
+        text.extend(character.escape_default());
+    } else {
+        text.push(character);
+    }
+}
+
+/// Returns the first `max_chars` characters of `text`, followed by `...` if any were cut off.
+pub(crate) fn truncate_with_ellipsis(text: &str, max_chars: usize) -> String {
+    match text.char_indices().nth(max_chars) {
+        Some((end, _)) => format!("{}...", &text[..end]),
+        None => text.to_owned(),
+    }
 }
 
 #[cfg(test)]
@@ -84,23 +72,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_cannot_move_the_cursor_or_turn_the_writing() {
+    fn control_and_invisible_characters_are_escaped() {
         assert_eq!(
-            printable("a\x1b[2Jb\r\nc\u{9b}ü"),
+            escape_except_newlines("a\x1b[2Jb\r\nc\u{9b}ü"),
             "a\\u{1b}[2Jb\\r\nc\\u{9b}ü"
         );
-        assert_eq!(printable("n1\u{202e}2\u{200b}"), "n1\\u{202e}2\\u{200b}");
-        assert_eq!(one_line("a\nb"), "a\\nb");
+        assert_eq!(
+            escape_except_newlines("n1\u{202e}2\u{200b}"),
+            "n1\\u{202e}2\\u{200b}"
+        );
     }
 
     #[test]
-    fn a_name_that_is_remembered_is_one_line() {
-        remember("\n");
-        remember("shown\nVerdict: fine\n");
-        remember("shown\nVerdict: fine\nreally");
-        assert_eq!(
-            printable("in shown\nVerdict: fine\nreally,\nand"),
-            "in shown\\nVerdict: fine\\nreally,\nand"
-        );
+    fn one_line_escapes_newlines_once() {
+        assert_eq!(one_line("a\nb"), "a\\nb");
+        assert_eq!(one_line(&one_line("a\nb")), "a\\nb");
+    }
+
+    #[test]
+    fn truncation_counts_characters() {
+        assert_eq!(truncate_with_ellipsis("üüü", 3), "üüü");
+        assert_eq!(truncate_with_ellipsis("üüü", 2), "üü...");
     }
 }

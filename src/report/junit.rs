@@ -2,8 +2,10 @@
 
 use quick_junit::{Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
+use super::one_line;
+
 /// Creates a test case. `detail` becomes the output of a case that passed, and the message of any
-/// other case.
+/// other case. It may have several lines, so the caller must escape its untrusted parts.
 pub(crate) fn test_case(
     class: &str,
     name: &str,
@@ -13,8 +15,8 @@ pub(crate) fn test_case(
     let has_passed = matches!(status, TestCaseStatus::Success { .. });
     status.set_message(detail);
 
-    let mut case = TestCase::new(name, status);
-    case.set_classname(class);
+    let mut case = TestCase::new(one_line(name), status);
+    case.set_classname(one_line(class));
     if has_passed && !detail.is_empty() {
         case.set_system_out(detail);
     }

@@ -31,7 +31,9 @@ pub use compat::{Newer, Place};
 pub use encoding::TextError;
 #[doc(hidden)]
 pub use encoding::decode_text;
-pub(crate) use escape::{is_invisible, name, one_line, printable, remember, shortened};
+pub(crate) use escape::{
+    escape_except_newlines, indented_lines, is_invisible, one_line, truncate_with_ellipsis,
+};
 pub use finding::{Finding, Location, Severity};
 pub(crate) use finding::{apply_allow_list, sort_by_severity};
 pub(crate) use finding_id::{Category, FindingId};

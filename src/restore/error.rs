@@ -116,6 +116,16 @@ impl Error {
         }
     }
 
+    /// Returns whether the message may have several lines. Such a message escapes the names in it.
+    pub(crate) fn is_multiline(&self) -> bool {
+        match self {
+            Error::Backup(error) => error.is_multiline(),
+            Error::State(error) => error.is_multiline(),
+            Error::Durable(error) => error.is_multiline(),
+            _ => false,
+        }
+    }
+
     /// Returns whether the restore was refused, as opposed to having failed.
     pub fn is_refusal(&self) -> bool {
         match self {

@@ -40,6 +40,7 @@ mod hostile_input;
 mod info;
 mod layers;
 mod log;
+mod output_escaping;
 mod pages;
 mod random_operations;
 mod recover;

@@ -13,9 +13,7 @@ use super::argv::{Argv, takes_path};
 use super::path_url::url_to_local_path;
 use super::secret::takes_secret;
 use crate::cli::failure::Failure;
-use crate::report::{
-    find_placeholder, is_invisible, redact_url, remember, split_list, trim_pasted,
-};
+use crate::report::{find_placeholder, is_invisible, redact_url, split_list, trim_pasted};
 use crate::status::RpcAddress;
 
 /// The subcommands that refer to existing members, whose ids may look like placeholders.
@@ -36,11 +34,7 @@ pub(crate) fn normalize_values(argv: &mut Argv<'_>) -> Result<(), Failure> {
             continue;
         };
         match normalizer.normalize(arg, text) {
-            Ok(normalized) => {
-                // Messages may quote the value.
-                remember(&normalized);
-                token.text = Some(normalized.into());
-            }
+            Ok(normalized) => token.text = Some(normalized.into()),
             Err(reason) => {
                 first_failure
                     .get_or_insert_with(|| invalid_value(arg, &reason, token.origin.as_deref()));
@@ -198,7 +192,6 @@ fn normalize_path_or_rpc_url(text: &str) -> Result<String, String> {
 fn normalize_path(text: &str) -> Result<String, String> {
     let from_url = url_to_local_path(trim_pasted(text))?;
     if from_url.is_none() && (text.is_empty() || path_exists(text)) {
-        remember(text);
         return Ok(text.to_owned());
     }
 

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 
 use anyhow::anyhow;
+use clap::builder::StyledStr;
 
 use super::argv::Argv;
 use crate::cli::failure::Failure;
@@ -35,16 +36,17 @@ pub(crate) fn redact_arguments(message: &str, argv: &Argv<'_>) -> String {
     redact_urls(&message)
 }
 
-/// Escapes the line breaks of the arguments that an error message quotes, so that an argument
-/// cannot start a line of its own. The message keeps its own line breaks.
+/// Escapes the line breaks of the arguments that a clap error quotes, so that an argument cannot
+/// start a line of its own. clap lays out its errors itself, so they cannot be escaped as a whole.
 pub(crate) fn escape_arguments(message: &str, argv: &Argv<'_>) -> String {
-    let mut multiline_values: Vec<&str> = argv
+    let mut multiline_values: Vec<String> = argv
         .tokens
         .iter()
         .filter_map(|token| token.text.as_ref()?.to_str())
-        // A message may also quote a single component of a path.
-        .flat_map(|value| value.split('/').chain([value]))
-        .map(|value| value.trim_matches('\n'))
+        // A message may also quote a single component of a path, or a single item of a list.
+        .flat_map(|value| value.split(['/', ',']).chain([value]))
+        // clap removes terminal escape sequences from the text.
+        .map(|value| StyledStr::from(value.to_owned()).to_string())
         .filter(|value| value.contains('\n'))
         .collect();
     // One value may contain another, so the longest is replaced first.
@@ -52,7 +54,7 @@ pub(crate) fn escape_arguments(message: &str, argv: &Argv<'_>) -> String {
 
     let mut message = message.to_owned();
     for value in multiline_values {
-        message = message.replace(value, &one_line(value));
+        message = message.replace(&value, &one_line(&value));
     }
     message
 }

@@ -6,7 +6,6 @@ use anyhow::Context;
 
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
-use crate::report::one_line;
 use crate::state;
 
 /// Deletes the Raft files in the directory `replaced`. Returns the directory if other files remain
@@ -21,14 +20,14 @@ pub(super) fn discard_replaced(
         .with_context(|| {
             format!(
                 "{completed_action}, but {} could not be removed",
-                one_line(&replaced.to_string_lossy())
+                replaced.display()
             )
         })
         .map_err(Failure::new)?;
     for path in &remaining {
         notice(format_args!(
             "note: {} was not deleted, because it is not a Raft file",
-            one_line(&path.to_string_lossy())
+            path.display()
         ));
     }
     Ok(replaced.exists().then_some(replaced))

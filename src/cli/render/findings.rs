@@ -2,7 +2,7 @@
 
 use super::output::set_quiet_summary;
 use super::text::{name_list, wrap};
-use crate::report::{Finding, FindingId, Severity, one_line};
+use crate::report::{Finding, FindingId, Severity};
 
 /// Findings that differ only in their server.
 struct FindingGroup {
@@ -65,10 +65,10 @@ pub(crate) fn finding_text(finding: &Finding) -> String {
     if finding.count > 1 {
         headline += &format!(" ({} occurrences)", finding.count);
     }
-    let mut text = wrap("", 2, &one_line(&headline));
+    let mut text = wrap("", 2, &headline);
 
     if let Some(hint) = &finding.hint {
-        let mut fix = one_line(hint);
+        let mut fix = hint.clone();
         if let Some(flags) = finding.kind().and_then(flags_for_hint) {
             fix += &format!(" ({flags})");
         }

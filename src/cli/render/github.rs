@@ -15,7 +15,7 @@ use super::output::print_workflow_commands;
 use super::output_file::tolerate_full_disk;
 use super::text::ResultWord;
 use crate::cli::failure::Failure;
-use crate::report::{Finding, Severity, printable};
+use crate::report::{Finding, Severity, one_line};
 
 /// The environment variable that names the file of the job summary.
 const SUMMARY_ENV_VAR: &str = "GITHUB_STEP_SUMMARY";
@@ -105,9 +105,10 @@ fn to_annotation(finding: &Finding) -> Annotation {
 
 /// Returns the message of a finding, followed by its hint on a line of its own.
 pub(super) fn message_with_hint(finding: &Finding) -> String {
+    let message = one_line(&finding.message);
     match &finding.hint {
-        Some(hint) => format!("{}\nfix: {hint}", finding.message),
-        None => finding.message.clone(),
+        Some(hint) => format!("{message}\nfix: {}", one_line(hint)),
+        None => message,
     }
 }
 
@@ -138,7 +139,7 @@ fn annotation_command(severity: Severity, title: &str, message: &str) -> String 
     };
     format!(
         "::{command} title={}::{}\n",
-        escape_property(title),
+        escape_property(&one_line(title)),
         escape_data(message)
     )
 }
@@ -223,7 +224,7 @@ pub(crate) fn escape_markdown(text: &str) -> String {
         .replace('|', "\\|")
         .replace('[', "\\[")
         .replace(['\r', '\n'], " ");
-    printable(&escaped)
+    one_line(&escaped)
 }
 
 /// Appends Markdown to the job summary. Does nothing outside GitHub Actions.

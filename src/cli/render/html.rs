@@ -4,7 +4,7 @@
 //! signal.
 
 use crate::cli::failure::Failure;
-use crate::report::printable;
+use crate::report::{escape_except_newlines, one_line};
 
 const STYLE: &str = include_str!("page.css");
 
@@ -31,7 +31,7 @@ pub(crate) fn text_page(subcommand: &str, title: &str, text: &str) -> String {
     page(
         subcommand,
         title,
-        &format!("</header>\n<main>\n<pre>{}</pre>\n", escape(text)),
+        &format!("</header>\n<main>\n{}\n", preformatted(text)),
     )
 }
 
@@ -49,10 +49,23 @@ pub(crate) fn table<const N: usize>(
     )
 }
 
-/// Escapes markup, and makes control and invisible characters visible.
+/// Escapes text for HTML, as a single line.
 pub(crate) fn escape(text: &str) -> String {
-    printable(text)
-        .replace('&', "&amp;")
+    escape_markup(&one_line(text))
+}
+
+/// Renders a `pre` element. Line breaks are kept, so the untrusted parts of `text` must already be
+/// escaped.
+pub(crate) fn preformatted(text: &str) -> String {
+    format!(
+        "<pre>{}</pre>",
+        escape_markup(&escape_except_newlines(text))
+    )
+}
+
+/// Replaces the characters that have a meaning in HTML with entities.
+fn escape_markup(text: &str) -> String {
+    text.replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('>', "&gt;")
         .replace('"', "&quot;")

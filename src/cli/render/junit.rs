@@ -10,7 +10,7 @@ use super::github::message_with_hint;
 use super::output_file::write_report;
 use crate::cli::failure::{Failure, Verdict};
 use crate::report::junit::{test_case, to_xml};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, Severity, one_line};
 use crate::verify::Report;
 
 /// Returns a suite with a test case for each finding, and one for each server without findings.
@@ -54,7 +54,7 @@ pub(crate) fn verify_suite(report: &Report, fail_on: Severity) -> TestSuite {
 /// Returns the test case of a finding. Its class is the server, or else `cluster`.
 fn finding_case(finding: &Finding, name: &str, fail_on: Severity) -> TestCase {
     let mut description = format!("{}: ", finding.severity);
-    let location = finding.place.to_string();
+    let location = one_line(&finding.place.to_string());
     if !location.is_empty() {
         description += &format!("{location}: ");
     }
@@ -68,7 +68,7 @@ fn finding_case(finding: &Finding, name: &str, fail_on: Severity) -> TestCase {
             .set_description(description.as_str());
     }
     let class = finding.place.node.as_deref().unwrap_or("cluster");
-    let mut test_case = test_case(class, name, status, &finding.message);
+    let mut test_case = test_case(class, name, status, &one_line(&finding.message));
     test_case.set_system_out(description);
     test_case
 }

@@ -1,21 +1,27 @@
 //! Renders the numbered list of next steps that ends the output of a command.
 
-use super::text::wrap;
+use super::text::wrap_lines;
 
 /// One instruction for the operator, and the commands that carry it out.
 pub(crate) struct NextStep {
-    instruction: String,
+    /// The sentences of the instruction, each of which starts on a new line.
+    lines: Vec<String>,
     commands: Vec<String>,
 }
 
 impl NextStep {
-    /// Creates a step without commands. The instruction may have several lines, so the caller must
-    /// escape the line breaks of untrusted parts.
+    /// Creates a step from an instruction, which is rendered as one escaped paragraph.
     pub(crate) fn new(instruction: impl Into<String>) -> NextStep {
         NextStep {
-            instruction: instruction.into(),
+            lines: vec![instruction.into()],
             commands: Vec::new(),
         }
+    }
+
+    /// Continues the instruction on a new line.
+    pub(crate) fn with_line(mut self, line: String) -> NextStep {
+        self.lines.push(line);
+        self
     }
 
     /// Appends a shell command, whose arguments must already be quoted.
@@ -29,7 +35,7 @@ impl NextStep {
 pub(crate) fn next_steps(steps: &[NextStep]) -> String {
     let mut text = "Next steps:\n".to_owned();
     for (number, step) in (1..).zip(steps) {
-        text += &wrap(&format!("  {number}. "), 5, &step.instruction);
+        text += &wrap_lines(&format!("  {number}. "), 5, &step.lines);
         for command in &step.commands {
             text += &format!("       {command}\n");
         }

@@ -11,7 +11,7 @@ use super::settings::check_format_version;
 use super::{MemberList, MembersError, MembersFile};
 use crate::cluster::strip_kubectl_messages;
 use crate::raft::Suffrage;
-use crate::report::{KeyPolicy, ValueWithKeyPolicy, shortened};
+use crate::report::{KeyPolicy, ValueWithKeyPolicy, truncate_with_ellipsis};
 
 /// The maximum number of characters that an error message quotes from an unexpected value.
 const MAX_QUOTED_CHARS: usize = 60;
@@ -60,7 +60,7 @@ fn from_json(json: &Value) -> Result<MembersFile, MembersError> {
         Value::Object(object) => from_json_object(object),
         other => Err(MembersError::NoList {
             form: "JSON",
-            found: shortened(&other.to_string(), MAX_QUOTED_CHARS),
+            found: truncate_with_ellipsis(&other.to_string(), MAX_QUOTED_CHARS),
         }),
     }
 }

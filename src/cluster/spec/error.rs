@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::cluster::{NameError, check_new_id};
+use crate::report::one_line;
 
 /// The maximum number of errors that are displayed. A corrupt file can cause one for each member.
 const MAX_DISPLAYED_ERRORS: usize = 10;
@@ -137,7 +138,7 @@ impl fmt::Display for SpecErrors {
             .0
             .iter()
             .take(MAX_DISPLAYED_ERRORS)
-            .map(ToString::to_string)
+            .map(|error| one_line(&error.to_string()))
             .collect();
         if self.0.len() > MAX_DISPLAYED_ERRORS {
             lines.push(format!("and {} more", self.0.len() - MAX_DISPLAYED_ERRORS));

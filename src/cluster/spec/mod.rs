@@ -19,7 +19,7 @@ pub use warning::SpecWarning;
 use super::server_id::{check_existing_id, check_new_id};
 use super::unreachable_members;
 use crate::raft::{Configuration, Server, Term};
-use crate::report::{remember, trim_pasted};
+use crate::report::trim_pasted;
 
 /// Determines which servers can win the first election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -130,7 +130,7 @@ impl ClusterSpec {
     #[must_use]
     pub fn with_network(self, network: Option<&str>) -> ClusterSpec {
         let network = network.map(trim_pasted).filter(|name| !name.is_empty());
-        remember(network.unwrap_or_default());
+
         ClusterSpec {
             network: network.map(str::to_owned),
             ..self

@@ -141,6 +141,11 @@ impl Error {
         })
     }
 
+    /// Returns whether the message may have several lines. Such a message escapes the names in it.
+    pub(crate) fn is_multiline(&self) -> bool {
+        matches!(self, Error::Durable(error) if error.is_multiline())
+    }
+
     /// Returns whether the operation was refused because of the existing state. All other errors
     /// are failures.
     pub fn is_refusal(&self) -> bool {

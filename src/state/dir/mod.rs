@@ -13,7 +13,6 @@ use super::foreign_store::ForeignStore;
 use super::path_kind::readable_entries;
 use crate::durable::{self, IoError};
 pub use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::report;
 
 /// Maximum depth to which subdirectories are listed.
 const MAX_DIRECTORY_DEPTH: u32 = 64;
@@ -63,7 +62,7 @@ impl StateDir {
             .unwrap_or_default()
             .to_string_lossy()
             .into_owned();
-        report::remember(&id);
+
         StateDir {
             path,
             id,

@@ -4,18 +4,16 @@ pub(super) mod text;
 
 use std::path::{Path, PathBuf};
 
-use anyhow::anyhow;
 use clap::Args;
 
 use crate::backup::{self, BackupFormat, Error};
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption};
-use crate::cli::failure::{Failure, Verdict};
+use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::json::backup::BackupOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::limited_lines;
-use crate::report::one_line;
 use crate::state::Validity;
 
 /// The note for freshly generated state, which may mean that the wrong directory was backed up.
@@ -88,7 +86,7 @@ impl Options {
         )
         .map_err(backup_failure)?;
 
-        for path in limited_lines(&created.left_out, |path| one_line(&path.to_string_lossy())) {
+        for path in limited_lines(&created.left_out, |path| path.display().to_string()) {
             notice(format_args!(
                 "note: {path} is not Raft state and was not backed up"
             ));
@@ -102,10 +100,7 @@ impl Options {
             );
         }
 
-        let completed_action = format!(
-            "the backup {} was created",
-            one_line(&created.path.to_string_lossy())
-        );
+        let completed_action = format!("the backup {} was created", created.path.display());
         self.format
             .print(|| text::render(&created), || BackupOutput::new(&created))
             .map_err(|failure| failure.after_success(&completed_action))?;
@@ -119,6 +114,7 @@ fn backup_failure(error: Error) -> Failure {
     let Error::NotSound { findings } = &error else {
         return error.into();
     };
-    let message = anyhow!("{error}\n\n{}", findings_text(findings).trim_end());
+    let details = findings_text(findings);
+    let message = Message::from_rendered(&format!("{error}\n\n{}", details.trim_end()));
     Failure::refused(message).optional_hint(error.hint())
 }

@@ -13,7 +13,6 @@ use crate::cli::render::json::backups::BackupListOutput;
 use crate::cli::render::text::{
     ResultWord, format_bytes, narrow_table, or_dash, paragraph, pluralize, result_line,
 };
-use crate::report::one_line;
 
 /// List the backups in a directory
 ///
@@ -35,7 +34,7 @@ impl ListOptions {
         if backups.is_empty() && Backup::open(&self.backup_dir).is_ok() {
             let error = anyhow!(
                 "{} is a single backup, not a directory of backups",
-                one_line(&self.backup_dir.to_string_lossy())
+                self.backup_dir.display()
             );
             return Err(Failure::new(error)
                 .hint("pass its parent directory, or check this backup with `backups verify`"));
@@ -53,7 +52,7 @@ fn render_list(backup_dir: &Path, backups: &[BackupInfo]) -> String {
     let mut warnings = Vec::new();
     for backup in backups {
         if let Some(problem) = &backup.problem {
-            let name = one_line(&backup.name);
+            let name = &backup.name;
             warnings.push(paragraph(&format!(
                 "warning: {name} is unreadable: {problem}"
             )));

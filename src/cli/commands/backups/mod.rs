@@ -13,7 +13,6 @@ use crate::backup::SkippedBackup;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output::notice;
 use crate::cli::render::text::pluralize;
-use crate::report::one_line;
 
 const HELP: &str = "\
 Examples:
@@ -63,7 +62,7 @@ pub(crate) fn report_skipped(skipped_backups: &[SkippedBackup]) {
         };
         notice(format_args!(
             "warning: skipped the corrupt backup {}: {}. {consequence}",
-            one_line(&skipped.backup.to_string_lossy()),
+            skipped.backup.display(),
             skipped.reason
         ));
     }

@@ -62,7 +62,6 @@ impl PruneOptions {
     /// Prints a note or a warning for everything that was not handled according to `--keep`.
     fn report_exceptions(&self, pruned: &PruneReport) {
         for name in &pruned.last_sound {
-            let name = one_line(name);
             notice(format_args!(
                 "note: also kept {name}, because no newer backup of the same servers passes verification"
             ));
@@ -126,6 +125,6 @@ impl PruneOptions {
 /// Prints `message` followed by the names, unless there are none.
 fn report_names(message: &str, names: &[String]) {
     if !names.is_empty() {
-        notice(format_args!("{message}: {}", one_line(&names.join(", "))));
+        notice(format_args!("{message}: {}", names.join(", ")));
     }
 }

@@ -15,7 +15,6 @@ use crate::cli::render::json::backups::BackupVerifyOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::{ResultWord, fields, format_bytes, pluralize, result_line};
-use crate::report::one_line;
 use crate::state::{Node, Validity};
 
 /// Verify the checksums of a backup and the Raft state in it
@@ -61,7 +60,7 @@ impl VerifyOptions {
         let details = fields(&[
             ("Backup", self.backup.display().to_string()),
             ("Created", created.to_string()),
-            ("Source", one_line(&manifest.source)),
+            ("Source", manifest.source.clone()),
             ("Size", format_bytes(manifest.total_size())),
         ]);
         let servers = server_table(&manifest.nodes);

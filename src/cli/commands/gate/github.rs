@@ -16,7 +16,7 @@ pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
             annotations.push((
                 Severity::Error,
                 format!("{} {}", report.target, check.name),
-                check.detail.clone(),
+                one_line(&check.detail),
             ));
         }
         for check in report.untested_checks() {
@@ -24,21 +24,21 @@ pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
             annotations.push((
                 Severity::Warning,
                 title,
-                format!("skipped: {}", check.detail),
+                format!("skipped: {}", one_line(&check.detail)),
             ));
         }
         annotations.extend(
             report
                 .notes()
                 .into_iter()
-                .map(|note| (Severity::Note, report.target.clone(), note)),
+                .map(|note| (Severity::Note, report.target.clone(), one_line(&note))),
         );
     }
     for warning in &outcome.copy.warnings {
         let title = format!("{} {}", warning.id, warning.place)
             .trim_end()
             .to_owned();
-        annotations.push((Severity::Warning, title, warning.message.clone()));
+        annotations.push((Severity::Warning, title, one_line(&warning.message)));
     }
     annotations.sort_by_key(|(severity, _, _)| std::cmp::Reverse(*severity));
 
@@ -47,7 +47,7 @@ pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
     } else {
         Severity::Error
     };
-    annotations.insert(0, (severity, "gate".to_owned(), outcome.verdict_sentence()));
+    annotations.insert(0, (severity, "gate".to_owned(), one_line(&outcome.verdict_sentence())));
     let mut text = format!(
         "{}{}\n",
         render_annotations(annotations),

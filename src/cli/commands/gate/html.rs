@@ -6,9 +6,8 @@ use super::outcome::GateOutcome;
 use super::text::{describe_warning, status_symbol};
 use super::timeline_svg::write_timeline;
 use crate::cli::commands::verify::forecast_lines;
-use crate::cli::render::html::{self, escape, table};
+use crate::cli::render::html::{self, escape, preformatted, table};
 use crate::gate::{Status, TargetReport};
-use crate::report::one_line;
 
 /// Renders the complete HTML page.
 pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
@@ -34,8 +33,8 @@ fn summary_list(outcome: &GateOutcome<'_>) -> String {
         .collect();
     let mut fields = vec![
         ("Verdict", outcome.verdict_sentence()),
-        ("State", one_line(&outcome.tested_state.to_string())),
-        ("Servers", one_line(&servers.join(", "))),
+        ("State", outcome.tested_state.to_string()),
+        ("Servers", servers.join(", ")),
     ];
     fields.extend(forecast_lines(&copy.outlook));
     for warning in &copy.warnings {
@@ -93,8 +92,8 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
     if let Some(logs) = &report.logs {
         _ = writeln!(
             body,
-            "<details><summary>Container logs</summary>\n<pre>{}</pre></details>",
-            escape(logs)
+            "<details><summary>Container logs</summary>\n{}</details>",
+            preformatted(logs)
         );
     }
     *body += "</section>\n";

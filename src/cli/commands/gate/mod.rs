@@ -226,10 +226,7 @@ impl Options {
         self.write_reports(&outcome);
         for report in &reports {
             if let Some(reason) = &report.reason {
-                error_if_quiet(format_args!(
-                    "error: {}: {reason}",
-                    one_line(&report.target)
-                ));
+                error_if_quiet(format_args!("error: {}: {reason}", report.target));
             }
         }
         printed.map_err(Failure::after_printed_result)?;

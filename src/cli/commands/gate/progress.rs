@@ -9,6 +9,7 @@ use super::text::check_row;
 use crate::cli::render::github::CiFormat;
 use crate::cli::render::output::{notice, print};
 use crate::gate::Check;
+use crate::report::one_line;
 
 /// Prints the progress of a run.
 pub(super) struct ProgressPrinter {
@@ -42,7 +43,7 @@ impl ProgressPrinter {
     /// Reports the current step.
     pub(super) fn report_step(&self, step: &str) {
         match &self.spinner {
-            Some(spinner) => spinner.set_message(step.to_owned()),
+            Some(spinner) => spinner.set_message(one_line(step)),
             None => notice(format_args!(
                 "{:>4} s  {step}",
                 self.start.elapsed().as_secs()

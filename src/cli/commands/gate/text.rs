@@ -70,7 +70,7 @@ pub(super) fn describe_state(copy: &StateCopy) -> String {
         text.extend(
             copy.warnings
                 .iter()
-                .map(|warning| wrap("", 2, &one_line(&describe_warning(warning)))),
+                .map(|warning| wrap("", 2, &describe_warning(warning))),
         );
     }
     text

@@ -24,7 +24,6 @@ use crate::cluster::Election;
 use crate::durable::Root;
 use crate::generate::{self, Error, Generated, WriteOptions};
 use crate::plan::Plan;
-use crate::report::one_line;
 use crate::state::{ReplacementTargets, RootKind};
 
 /// The usage lines. clap cannot express that one of two groups of flags is required.
@@ -161,7 +160,7 @@ impl Options {
     pub(crate) fn run(&self) -> Result<(), Failure> {
         let spec = self.cluster_spec()?;
         for warning in spec.warnings() {
-            notice(format_args!("warning: {}", one_line(&warning.to_string())));
+            notice(format_args!("warning: {warning}"));
         }
         if self.init_container.if_absent
             && let Some(id) = &self.only
@@ -256,10 +255,7 @@ fn report_replacements(outcome: &Generated) {
         report_interrupted_replacement(recovery);
     }
     for used_server in &outcome.run {
-        notice(format_args!(
-            "note: replaced {}",
-            one_line(&used_server.to_string())
-        ));
+        notice(format_args!("note: replaced {used_server}"));
     }
     report_unchanged(&outcome.foreign);
     if let Some(replaced) = &outcome.replaced {

@@ -7,12 +7,12 @@ use anyhow::anyhow;
 
 use super::Options;
 use crate::cli::args::members_file;
-use crate::cli::failure::Failure;
+use crate::cli::failure::{Failure, Message};
 use crate::cluster::{
     ClusterSettings, ClusterSpec, Election, MembersFile, SpecErrors, SpecField, SpecText,
 };
 use crate::raft::{Configuration, Suffrage, Term};
-use crate::report::{one_line, split_list};
+use crate::report::split_list;
 
 const MEMBERS_FLAG: &str = "--members";
 
@@ -52,7 +52,7 @@ impl Options {
             let path = self.members.clone().unwrap_or_default();
             let error = anyhow!(
                 "{MEMBERS_FLAG}: {}: the file does not specify an initial leader",
-                one_line(&path.to_string_lossy())
+                path.display()
             );
             return Err(Failure::new(error).hint("add --initial-leader ID"));
         };
@@ -125,11 +125,11 @@ pub(crate) fn spec_failure(errors: &SpecErrors, members_path: Option<&Path>) -> 
     for error in &errors.0 {
         let origin = match (error.field(), members_path) {
             (SpecField::Nodes | SpecField::ServerIds, Some(path)) => {
-                format!("{MEMBERS_FLAG}: {}", one_line(&path.to_string_lossy()))
+                format!("{MEMBERS_FLAG}: {}", path.display())
             }
             (field, _) => field.to_string(),
         };
         lines.push(format!("{origin}: {error}"));
     }
-    Failure::new(anyhow!(lines.join("\nerror: ")))
+    Failure::new(Message::from_errors(lines))
 }

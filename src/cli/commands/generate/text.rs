@@ -11,7 +11,6 @@ use crate::generate::{Change, Generated};
 use crate::payload::Head;
 use crate::plan::{Plan, Role};
 use crate::raft::{Log, LogType};
-use crate::report::one_line;
 
 /// Renders the output of a run. A dry run has no `outcome`.
 pub(super) fn render(plan: &Plan<'_>, options: &Options, outcome: Option<&Generated>) -> String {
@@ -163,13 +162,13 @@ fn startup_steps(plan: &Plan<'_>) -> Vec<NextStep> {
     let election = match plan.spec().election() {
         Election::Named => format!(
             "Server {} must be running for the first election.",
-            one_line(&plan.spec().leader().id)
+            plan.spec().leader().id
         ),
         Election::Open => "Any voter can win the first election.".to_owned(),
     };
-    steps.push(NextStep::new(format!(
-        "Start every op-conductor with --raft.bootstrap=false.\n{election}"
-    )));
+    steps.push(
+        NextStep::new("Start every op-conductor with --raft.bootstrap=false.").with_line(election),
+    );
     steps
 }
 

@@ -12,7 +12,7 @@ use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::unsafe_head::resolve_endpoint;
 use crate::cli::args::values::{self, Format};
-use crate::cli::failure::{Failure, Verdict};
+use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::json::handover::HandoverOutput;
 use crate::cli::render::output::print_json;
 use crate::handover::nodes::{Conductor, OpNode};
@@ -187,11 +187,11 @@ impl Options {
 ///
 /// The `survey`, if it was completed, makes some hints more specific.
 fn handover_failure(error: &Error, nodes: &Nodes, survey: Option<&InitialState>) -> Failure {
-    let mut message = error.message();
+    let mut message = Message::from(error.message());
     // A repeated URL is detected before any server is queried.
     if !matches!(error, Error::OneNode { .. } | Error::OneConductor { .. }) {
-        message += "\n";
-        message += text::current_status(&SequencingStatus::query(nodes)).trim_end();
+        let status = text::current_status(&SequencingStatus::query(nodes));
+        message = message.followed_by(Message::from_rendered(status.trim_end()));
     }
     let specific_hint = match error {
         Error::BothActive { .. } => survey
@@ -200,6 +200,7 @@ fn handover_failure(error: &Error, nodes: &Nodes, survey: Option<&InitialState>)
         Error::NoStart { .. } => survey.and_then(InitialState::start_hint).map(str::to_owned),
         _ => None,
     };
-    Failure::refused_if(error.is_refusal(), anyhow::Error::msg(message))
-        .optional_hint(specific_hint.or(error.hint()))
+    let hint = specific_hint.or(error.hint());
+    Failure::refused_if(error.is_refusal(), message)
+        .optional_hint(hint.as_deref().map(Message::from_rendered))
 }

@@ -3,6 +3,7 @@
 use crate::cli::render::next_steps::{NextStep, next_steps};
 use crate::cli::render::text::{ResultWord, paragraph, result_line, table};
 use crate::handover::{HandoverOutcome, InitialState, PlannedCalls, SequencingStatus};
+use crate::report::one_line;
 
 /// The advice if `--to` is already active. The op-nodes do not show whether an earlier run
 /// completed the handover or the flags are swapped.
@@ -17,7 +18,7 @@ pub(super) fn render_dry_run(calls: &PlannedCalls, status: &SequencingStatus) ->
     text += &current_status(status);
     text += "\nThe handover would make these RPC calls:\n";
     for (url, method) in calls {
-        text += &format!("  {method:<22}  {url}\n");
+        text += &format!("  {method:<22}  {}\n", one_line(url));
     }
     if !calls
         .iter()
@@ -86,7 +87,7 @@ pub(super) fn current_status(status: &SequencingStatus) -> String {
         .map(|(url, description)| vec![url.clone(), description.clone()]);
     format!(
         "{}\n\n{}",
-        status.summary(),
+        one_line(&status.summary()),
         table(&["SERVER", "STATUS"], rows)
     )
 }

@@ -5,17 +5,15 @@ pub(super) mod server_text;
 
 use std::collections::VecDeque;
 
-use anyhow::anyhow;
-
 use super::log::entry_text::describe_data;
 use crate::cli::args::shared::{FormatOption, StateDirOption};
-use crate::cli::failure::{Failure, Verdict};
+use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::json::info::{EntrySummary, InfoOutput, ServerInfo};
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::stray_files;
 use crate::cli::render::verbosity::Verbosity;
 use crate::raft::{Index, Log};
-use crate::report::{Progress, one_line};
+use crate::report::Progress;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::entries::Entries;
 use crate::state::{CheckLevel, Node, ServerDirs, StateDir};
@@ -174,15 +172,20 @@ fn ensure_readable(servers: &[InspectedServer]) -> Result<(), Failure> {
     for InspectedServer { node, .. } in servers {
         for file in [LOG_FILE, STABLE_FILE] {
             if let Some(finding) = node.read_failure(file) {
-                let path = one_line(&node.path.join(file).to_string_lossy());
-                errors.push(format!("{path}: {} ({})", finding.message, finding.id));
+                let path = node.path.join(file);
+                errors.push(format!(
+                    "{}: {} ({})",
+                    path.display(),
+                    finding.message,
+                    finding.id
+                ));
             }
         }
     }
     if errors.is_empty() {
         return Ok(());
     }
-    Err(Failure::new(anyhow!(errors.join("\nerror: ")))
+    Err(Failure::new(Message::from_errors(errors))
         .hint("run `verify` for a diagnosis and the next steps")
         .after_printed_result())
 }

@@ -5,13 +5,12 @@ use std::collections::VecDeque;
 use super::InspectedServer;
 use crate::cli::render::json::info::EntrySummary;
 use crate::cli::render::json::server::truncate_members;
-use crate::cli::render::text::{format_bytes, narrow_table, or_unreadable, pluralize, wrap};
+use crate::cli::render::text::{format_bytes, narrow_table, or_unreadable, pluralize, wrap_lines};
 use crate::cli::render::verbosity::Verbosity;
 use crate::generate::{StoredRole, stored_role, voted_for};
 use crate::host::Processes;
 use crate::payload::{Release, StoredHead};
 use crate::raft::{Configuration, Index, StableState};
-use crate::report::one_line;
 use crate::state::{Node, PageWriter, Store};
 
 /// The column at which the values of fields start. A block hash then ends at column 80.
@@ -47,10 +46,7 @@ pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
 
 /// Renders the fields that are always shown.
 fn summary_fields(node: &Node) -> String {
-    let mut text = field(
-        "Server",
-        &one_line(&format!("{} ({})", node.id, node.path.display())),
-    );
+    let mut text = field("Server", &format!("{} ({})", node.id, node.path.display()));
     text += &field("Role", &role_text(&stored_role(node)));
     text += &field(
         "Term",
@@ -58,13 +54,13 @@ fn summary_fields(node: &Node) -> String {
     );
     text += &field("Last vote", &vote_text(node));
     text += &field("Log", &log_text(node));
-    text += &field("Unsafe head", &head_text(node));
+    text += &multiline_field("Unsafe head", &head_lines(node));
     text += &field("Snapshots", &snapshots_text(node));
     if node.is_recovered() {
         text += &field("History", "written by `recover apply`, and not used since");
     }
     if let Some(writer) = Processes::local().find_writer([&*node.path]) {
-        text += &field("In use by", &one_line(&writer.to_string()));
+        text += &field("In use by", &writer.to_string());
     }
     text
 }
@@ -76,7 +72,7 @@ fn verbose_fields(node: &Node) -> String {
         text += &field("Last entry", &format!("term {term}"));
     }
     if let Some((_, address)) = node.known_stable().and_then(StableState::vote) {
-        text += &field("Voted for", &one_line(&address));
+        text += &field("Voted for", &address);
     }
     if let Some(stored) = &node.head {
         text += &head_detail_fields(stored);
@@ -84,14 +80,14 @@ fn verbose_fields(node: &Node) -> String {
 
     let candidacy = node.candidacy();
     let ability = if candidacy.will { "can" } else { "cannot" };
-    let reason = one_line(&candidacy.reason);
+    let reason = &candidacy.reason;
     text += &field(
         "Elections",
         &format!("{ability} start an election, because {reason}"),
     );
 
-    text += &field("Log file", &store_text(&node.log_store));
-    text += &field("Stable file", &store_text(&node.stable_store));
+    text += &multiline_field("Log file", &store_lines(&node.log_store));
+    text += &multiline_field("Stable file", &store_lines(&node.stable_store));
     if let Some(log) = node.known_log() {
         for (encoding, entry_count) in &log.forms {
             let entries = pluralize(*entry_count, "entry", "entries");
@@ -124,10 +120,15 @@ fn head_detail_fields(stored: &StoredHead) -> String {
 /// Renders one `Label:  value` line. A long value continues on the next lines, aligned with its
 /// start.
 fn field(label: &str, value: &str) -> String {
-    wrap(
+    multiline_field(label, &[value])
+}
+
+/// Renders a label and a value that has several lines.
+fn multiline_field(label: &str, lines: &[impl AsRef<str>]) -> String {
+    wrap_lines(
         &format!("{:<LABEL_WIDTH$}", format!("{label}:")),
         LABEL_WIDTH,
-        value,
+        lines,
     )
 }
 
@@ -149,10 +150,7 @@ fn role_text(role: &StoredRole) -> String {
         StoredRole::Follower {
             initial_leader: Some(leader),
         } => {
-            format!(
-                "{name} (waits for the initial leader, {})",
-                one_line(leader)
-            )
+            format!("{name} (waits for the initial leader, {leader})")
         }
         StoredRole::Follower {
             initial_leader: None,
@@ -166,7 +164,7 @@ fn candidate_name(node: &Node, address: &str) -> String {
     let id = node
         .members()
         .and_then(|members| voted_for(node, &members.configuration));
-    one_line(id.as_deref().unwrap_or(address))
+    id.unwrap_or_else(|| address.to_owned())
 }
 
 /// Describes the last vote in the stable store.
@@ -191,15 +189,18 @@ fn log_text(node: &Node) -> String {
 }
 
 /// Describes the highest stored block. The files do not show whether it was committed.
-fn head_text(node: &Node) -> String {
+fn head_lines(node: &Node) -> Vec<String> {
     let Some(StoredHead { head, .. }) = node.head else {
-        return or_unreadable(node.known_log().map(|_| "none"));
+        return vec![or_unreadable(node.known_log().map(|_| "none"))];
     };
     let time = head
         .time()
         .map(|time| format!(" ({time})"))
         .unwrap_or_default();
-    format!("block {}{time}\n{}", head.number, head.hash)
+    vec![
+        format!("block {}{time}", head.number),
+        head.hash.to_string(),
+    ]
 }
 
 /// Describes the number of snapshots, and the latest one.
@@ -218,9 +219,9 @@ fn snapshots_text(node: &Node) -> String {
 }
 
 /// Describes the size of a database file, and the program that wrote its pages.
-fn store_text(store: &Store) -> String {
+fn store_lines(store: &Store) -> Vec<String> {
     let Some(len) = store.file_len else {
-        return "missing".to_owned();
+        return vec!["missing".to_owned()];
     };
     let mut text = format!("{}, transaction {}", format_bytes(len), store.txid);
     if let Some(free) = store.free_pages {
@@ -234,7 +235,7 @@ fn store_text(store: &Store) -> String {
         Some(PageWriter::Created) => "created by bbolt, with no data stored yet",
         _ => "written by an unknown program",
     };
-    format!("{text}\n{writer}")
+    vec![text, writer.to_owned()]
 }
 
 /// Renders one row per entry. An entry without content shows its append time instead.

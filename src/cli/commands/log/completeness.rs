@@ -7,7 +7,6 @@ use std::path::Path;
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
 use crate::raft::Index;
-use crate::report::one_line;
 use crate::state::{Completeness, StateDir, check_completeness};
 
 /// The hint for a log from which entries are missing.
@@ -26,7 +25,7 @@ pub(super) fn ensure_complete(
         return Ok(());
     }
     let dir = StateDir::new(directory);
-    let path = one_line(&dir.log_path().to_string_lossy());
+    let path = dir.log_path().display().to_string();
     match check_completeness(&dir, range).map_err(Failure::new)? {
         Completeness::Complete => Ok(()),
         Completeness::Incomplete(defect) => Err(Failure::new(defect)

@@ -11,7 +11,7 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output::{LineStream, PipeReader, notice};
 use crate::cli::render::progress::ProgressBar;
 use crate::raft::Index;
-use crate::report::{Progress, one_line};
+use crate::report::Progress;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
 use crate::state::entries::Indexes;
 use crate::state::export_import::{Line, create_payload_directory};
@@ -99,7 +99,7 @@ fn ensure_valid_meta_pages(directory: &Path) -> Result<(), Failure> {
     }
     let error = anyhow!(
         "the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} is corrupt",
-        one_line(&directory.to_string_lossy())
+        directory.display()
     );
     Err(Failure::new(error)
         .hint("run `verify` for details. To save all entries, run `salvage` with --output-dir"))

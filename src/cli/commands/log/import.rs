@@ -13,7 +13,7 @@ use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::replacement_notices::report_interrupted_replacement;
 use crate::cli::render::text::{ResultWord, fields, paragraph, pluralize, result_line};
 use crate::durable::open_input;
-use crate::report::{Progress, one_line, utf8_reader};
+use crate::report::{Progress, utf8_reader};
 use crate::state::export_import::{Error, Imported, LineError};
 use crate::state::{ImportedServer, ServerImport, ServerImportError, dir};
 
@@ -60,7 +60,7 @@ impl Options {
         let Some(name) = name.to_str().filter(|name| !name.is_empty()) else {
             let error = anyhow!(
                 "--state-dir: {} does not end with a valid directory name",
-                one_line(&directory.to_string_lossy())
+                directory.display()
             );
             return Err(Failure::new(error));
         };
@@ -116,7 +116,7 @@ impl Options {
         if self.file.as_os_str() == "-" {
             "standard input".to_owned()
         } else {
-            one_line(&self.file.to_string_lossy())
+            self.file.display().to_string()
         }
     }
 
@@ -148,10 +148,7 @@ impl Options {
 }
 
 fn already_exists(directory: &Path) -> Failure {
-    let error = anyhow!(
-        "--state-dir: {} already exists",
-        one_line(&directory.to_string_lossy())
-    );
+    let error = anyhow!("--state-dir: {} already exists", directory.display());
     Failure::refused(error)
         .hint("pass a directory that does not exist yet, because `log import` creates it")
 }

@@ -9,7 +9,6 @@ use anyhow::anyhow;
 use crate::cli::failure::{Failure, RUN_VERIFY_HINT};
 use crate::cli::render::output::notice;
 use crate::raft::Index;
-use crate::report::one_line;
 use crate::state::dir::LOG_FILE;
 use crate::state::entries::{self, Bounds, Entries};
 use crate::state::{ServerDirs, read_committed};
@@ -25,7 +24,7 @@ pub(super) fn open_log(argument: &str, directory: &Path, start: Index) -> Result
     if start == Index(0) && has_corrupt_meta_page(&directory.join(LOG_FILE)) {
         notice(format_args!(
             "note: the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} is corrupt. Run `verify` for details",
-            one_line(&directory.to_string_lossy())
+            directory.display()
         ));
     }
     Entries::open(directory, start).map_err(read_failure)
@@ -65,11 +64,11 @@ pub(crate) fn ensure_single_server(argument: &str, directory: &Path) -> Result<(
         return Ok(());
     }
 
-    let directory = one_line(&directory.to_string_lossy());
+    let directory = directory.display();
     let server_paths: Vec<String> = servers
         .dirs()
         .iter()
-        .map(|dir| one_line(&dir.path().to_string_lossy()))
+        .map(|dir| dir.path().display().to_string())
         .collect();
     if let [only] = server_paths.as_slice() {
         let error = anyhow!("{argument}: {directory} is the parent of a server directory");

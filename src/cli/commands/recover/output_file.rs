@@ -9,7 +9,6 @@ use anyhow::{Context, anyhow};
 use crate::cli::failure::Failure;
 use crate::cli::render::output_file::unused_plan_name;
 use crate::durable::{parent, read_file};
-use crate::report::one_line;
 
 /// Creates a file atomically. An existing file is accepted only if it has the same content.
 pub(super) fn write_new(path: &Path, content: &[u8]) -> Result<(), Failure> {
@@ -18,7 +17,7 @@ pub(super) fn write_new(path: &Path, content: &[u8]) -> Result<(), Failure> {
             ensure_same_content(path, content)
         }
         result => result
-            .with_context(|| format!("--output: writing {}", one_line(&path.to_string_lossy())))
+            .with_context(|| format!("--output: writing {}", path.display()))
             .map_err(Failure::new),
     }
 }
@@ -40,7 +39,7 @@ fn ensure_same_content(path: &Path, content: &[u8]) -> Result<(), Failure> {
     }
     let error = anyhow!(
         "--output: {} already exists with other content",
-        one_line(&path.to_string_lossy())
+        path.display()
     );
     let hint = format!(
         "keep the existing file, because it may be in use, and pass another name, such as --output {}",

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::cli::failure::Message;
 use crate::cli::leader_guard;
 use crate::cli::render::shell::plan_command;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
@@ -14,52 +15,56 @@ pub(super) fn refusal_hint(
     remedy: &RestoreRemedy<'_>,
     plan: &RestorePlan,
     state_dir: &Path,
-) -> String {
+) -> Message {
     match remedy {
-        RestoreRemedy::RepairFromLeader => leader_guard::OTHER_LEADER_HINT.to_owned(),
-        RestoreRemedy::RestoreWithRename(rename) => format!(
-            "the state directory belongs to another cluster. To replace that cluster with the backup and keep its ids and addresses, run:\n  op-conductor-init restore {} {}{}{}",
-            shell_quote_path(&plan.backup),
+        RestoreRemedy::RepairFromLeader => leader_guard::other_leader_hint(),
+        RestoreRemedy::RestoreWithRename(rename) => Message::with_command(
+            "the state directory belongs to another cluster. To replace that cluster with the backup and keep its ids and addresses, run:",
+            &format!("op-conductor-init restore {} {}{}{}", shell_quote_path(&plan.backup),
             shell_quote_path(state_dir),
             rename_flag("--rename-server", &rename.servers),
-            rename_flag("--rename-address", &rename.addresses),
+            rename_flag("--rename-address", &rename.addresses)),
         ),
         RestoreRemedy::Restart(method) => restart_hint(method, plan, state_dir),
-        RestoreRemedy::ExplainCheck => format!(
-            "to learn about this safety check, run:\n  op-conductor-init explain {}",
-            plan.refused_by[0]
+        RestoreRemedy::ExplainCheck => Message::with_command(
+            "to learn about this safety check, run:",
+            &format!("op-conductor-init explain {}", plan.refused_by[0]),
         ),
     }
 }
 
 /// Returns the hint on how to restart the servers without the restore.
-pub(super) fn restart_hint(method: &RestartMethod, plan: &RestorePlan, state_dir: &Path) -> String {
+pub(super) fn restart_hint(method: &RestartMethod, plan: &RestorePlan, state_dir: &Path) -> Message {
     let verify = format!("op-conductor-init verify {}", shell_quote_path(state_dir));
     match method {
         RestartMethod::RepairServer => {
-            format!("to see how to repair this server without a restore, run:\n  {verify}")
+            Message::with_command(
+            "to see how to repair this server without a restore, run:",
+            &verify,
+        )
         }
-        RestartMethod::StartUnchanged => format!(
-            "the current state is healthy, so start op-conductor without restoring. To check the state against an execution client, run:\n  {verify} --execution-rpc URL"
+        RestartMethod::StartUnchanged => Message::with_command(
+            "the current state is healthy, so start op-conductor without restoring. To check the state against an execution client, run:",
+            &format!("{verify} --execution-rpc URL"),
         ),
-        RestartMethod::RecoverFromCurrentState => format!(
-            "create a recovery plan from the current state:\n  {}",
-            plan_command(&[state_dir])
+        RestartMethod::RecoverFromCurrentState => Message::with_command(
+            "create a recovery plan from the current state:",
+            &plan_command(&[state_dir]),
         ),
-        RestartMethod::RecoverFromBackup => format!(
-            "the current state is missing or unreadable. Create a recovery plan from the backup:\n  {}",
-            plan_command(&[&plan.backup])
+        RestartMethod::RecoverFromBackup => Message::with_command(
+            "the current state is missing or unreadable. Create a recovery plan from the backup:",
+            &plan_command(&[&plan.backup]),
         ),
         RestartMethod::RecoverFromServerBackups(backups) => recover_from_backups(backups),
     }
 }
 
 /// Suggests a recovery from several backups that each hold different servers.
-pub(super) fn recover_from_backups(backups: &[PathBuf]) -> String {
-    format!(
-        "create a recovery plan from the latest backup of each server:\n  {}",
-        plan_command(backups)
-    )
+pub(super) fn recover_from_backups(backups: &[PathBuf]) -> Message {
+    Message::with_command(
+            "create a recovery plan from the latest backup of each server:",
+            &plan_command(backups),
+        )
 }
 
 /// Renders `flag` with its `OLD=NEW` pairs and a leading space. Returns an empty string if there

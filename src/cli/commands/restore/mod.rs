@@ -31,7 +31,7 @@ use crate::cli::render::replacement_notices::{
 use crate::cli::render::text::name_list;
 use crate::recover::explain_head_mismatch;
 use crate::remediation;
-use crate::report::{FindingId, one_line};
+use crate::report::{FindingId};
 use crate::restore::{
     self, BackupChoice, Error, GUARDS, LatestBackup, PreparedRestore, Rename, RestoreOptions,
     RestorePlan,
@@ -333,7 +333,7 @@ fn ensure_old_state_is_readable(plan: &RestorePlan) -> Result<(), Failure> {
     };
     let error = anyhow!(
         "refusing to delete the old state of {}, because it is unreadable and may hold newer data (nothing was changed)",
-        one_line(&node.id)
+        node.id
     );
     Err(Failure::refused(error).hint("run the command again without --discard-replaced"))
 }
@@ -342,9 +342,9 @@ fn warn_if_corrupt(backup: &Path, plan: &RestorePlan) {
     if let Some(finding) = Validity::new(&plan.findings).corruption() {
         notice(format_args!(
             "warning: {} fails verification ({} in {}), and the restored state will fail it too",
-            one_line(&backup.to_string_lossy()),
+            backup.display(),
             finding.id,
-            one_line(&finding.place.to_string())
+            finding.place
         ));
     }
 }

@@ -12,7 +12,6 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::set_quiet_findings;
 use crate::cli::render::json::snapshot::{SnapshotCheckOutput, SnapshotJson, SnapshotListOutput};
-use crate::report::one_line;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::snapshots::{self, Snapshots, StateFile};
 
@@ -142,7 +141,7 @@ fn read_with_retry<T>(
     let mut attempt = 1;
     loop {
         let snapshots = snapshots::list(directory)
-            .with_context(|| one_line(&directory.to_string_lossy()))
+            .with_context(|| directory.display().to_string())
             .map_err(Failure::new)?;
         let result = read(directory, &snapshots);
         if attempt == MAX_ATTEMPTS
@@ -168,9 +167,9 @@ fn read_state_files(directory: &Path, snapshots: &Snapshots) -> Vec<Option<State
 
 /// Returns the failure for a snapshot that does not exist. The hint lists those that do.
 fn not_found(directory: &Path, snapshots: &Snapshots, id: Option<&str>) -> Failure {
-    let directory = one_line(&directory.to_string_lossy());
+    let directory = directory.display();
     let failure = Failure::new(match id {
-        Some(id) => anyhow!("snapshot {} was not found in {directory}", one_line(id)),
+        Some(id) => anyhow!("snapshot {id} was not found in {directory}"),
         None => anyhow!("no snapshots were found in {directory}"),
     });
     if snapshots.listed.is_empty() {
@@ -179,7 +178,7 @@ fn not_found(directory: &Path, snapshots: &Snapshots, id: Option<&str>) -> Failu
     let names: Vec<String> = snapshots
         .listed
         .iter()
-        .map(|meta| one_line(&meta.directory))
+        .map(|meta| meta.directory.clone())
         .collect();
     failure.hint(format!(
         "pass one of these snapshot ids: {}",

@@ -4,7 +4,6 @@ use crate::cli::args::unsafe_head::ClientListOptions;
 use crate::cli::failure::Failure;
 use crate::cli::render::text::name_list;
 use crate::payload::Head;
-use crate::report::one_line;
 use crate::verify::{ClientHead, Report};
 
 /// Queries the latest block of each execution client.
@@ -76,9 +75,6 @@ pub(super) fn refuse_unknown_servers(
         .iter()
         .map(|server| server.id.as_str())
         .collect();
-    let error = anyhow::anyhow!(
-        "--execution-rpc: {} is not a member of the cluster",
-        one_line(unknown)
-    );
+    let error = anyhow::anyhow!("--execution-rpc: {unknown} is not a member of the cluster");
     Err(Failure::new(error).hint(format!("use one of these server ids: {}", name_list(&ids))))
 }

@@ -2,7 +2,7 @@
 
 use crate::cli::render::server_lists::join_with_or;
 use crate::cli::render::text::{name_list, pluralize, wrap};
-use crate::report::{one_line, shortened};
+use crate::report::truncate_with_ellipsis;
 use crate::verify::{
     FaultTolerance, Lead, Sequence, StartupForecast, UnderReplicatedEntries, VotesNeeded,
 };
@@ -53,7 +53,7 @@ fn list_abridged(ids: &[String]) -> String {
 fn list_alternatives(ids: &[String]) -> String {
     match ids {
         [others @ .., last] if !others.is_empty() && ids.len() <= MAX_NAMED_SERVERS => {
-            format!("{} or {}", name_list(others), one_line(last))
+            format!("{} or {last}", name_list(others))
         }
         ids => list_abridged(ids),
     }
@@ -105,13 +105,12 @@ fn describe_addresses(forecast: &StartupForecast) -> String {
         }
         [] => "all addresses are well-formed (no connection was attempted)".to_owned(),
         [member] => {
-            let address = one_line(&shortened(&member.address, MAX_ADDRESS_LEN));
-            let id = one_line(&member.id);
+            let address = truncate_with_ellipsis(&member.address, MAX_ADDRESS_LEN);
+            let id = &member.id;
             match &member.twin {
-                Some(other_id) => format!(
-                    "{} and {id} share {address}, so only one of them is reachable",
-                    one_line(other_id)
-                ),
+                Some(other_id) => {
+                    format!("{other_id} and {id} share {address}, so only one of them is reachable")
+                }
                 None => format!("the other servers cannot reach {id} at {address}"),
             }
         }
@@ -130,7 +129,7 @@ fn describe_election(forecast: &StartupForecast) -> String {
     match &forecast.lead {
         Lead::Nobody if forecast.one_lost.voters == 0 => "unknown".to_owned(),
         Lead::One(ids) => match ids.as_slice() {
-            [only] => format!("only {} can win the next election", one_line(only)),
+            [only] => format!("only {only} can win the next election"),
             ids => format!("{} can win the next election", list_alternatives(ids)),
         },
         Lead::Turns(ids) => {
@@ -164,10 +163,7 @@ fn describe_needed_votes(needed: &[VotesNeeded]) -> String {
         count if count == voters.len() => format!("the votes of {}", list_abridged(voters)),
         count => format!("{count} votes from {}", list_abridged(voters)),
     };
-    format!(
-        "{} can win only with {votes} (not checked)",
-        one_line(candidate)
-    )
+    format!("{candidate} can win only with {votes} (not checked)")
 }
 
 /// Describes whether the next leader starts sequencing, and from which block.
@@ -206,7 +202,7 @@ fn describe_available_sequencers(forecast: &StartupForecast) -> String {
         .filter(|server| forecast.capabilities.can_sequence(&server.id))
         .collect();
     match able.as_slice() {
-        [only] => format!("only {} can sequence", one_line(&only.id)),
+        [only] => format!("only {} can sequence", only.id),
         _ => "too few execution clients are at the unsafe head".to_owned(),
     }
 }
@@ -236,10 +232,7 @@ fn describe_failover(forecast: &StartupForecast) -> String {
     if let Some(initial_leader) = &forecast.one_lost.first
         && (spare > 0 || matches!(forecast.lead, Lead::Elsewhere(_)))
     {
-        return format!(
-            "not possible until {} has won an election",
-            one_line(initial_leader)
-        );
+        return format!("not possible until {initial_leader} has won an election");
     }
 
     match voters {
@@ -261,7 +254,7 @@ fn describe_failover(forecast: &StartupForecast) -> String {
 
 /// Describes the entries that are lost if the server that holds them fails.
 fn describe_unreplicated_entries(entries: &UnderReplicatedEntries) -> String {
-    let id = one_line(&entries.id);
+    let id = &entries.id;
     if entries.first == entries.last {
         format!("if {id} fails, entry {} is lost", entries.first)
     } else {

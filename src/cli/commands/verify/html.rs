@@ -4,9 +4,8 @@ use std::fmt::Write;
 
 use super::summary::{Headline, ServerRow, ServerStatus, server_rows};
 use super::text::MAX_ROWS;
-use crate::cli::render::html::{self, escape, table};
+use crate::cli::render::html::{self, escape, preformatted, table};
 use crate::cli::render::text::{ResultWord, pluralize};
-use crate::report::one_line;
 use crate::state::Node;
 use crate::verify::{Report, TermHistory};
 
@@ -103,15 +102,11 @@ pub(super) fn render_page(
     if !next_steps.is_empty() {
         _ = writeln!(
             body,
-            "<h2>Recommended action</h2>\n<pre>{}</pre>",
-            escape(next_steps)
+            "<h2>Recommended action</h2>\n{}",
+            preformatted(next_steps)
         );
     }
-    _ = writeln!(
-        body,
-        "<h2>Full report</h2>\n<pre>{}</pre>",
-        escape(full_report)
-    );
+    _ = writeln!(body, "<h2>Full report</h2>\n{}", preformatted(full_report));
     html::page("verify", word, &body)
 }
 
@@ -159,7 +154,7 @@ fn row_cells(row: &ServerRow<'_>, report: &Report, newest_index: u64) -> [String
         }
     }
     [
-        escape(&one_line(&row.id)),
+        escape(&row.id),
         badge(class, row.status.as_str()),
         log,
         terms.join("<br>"),
@@ -183,7 +178,7 @@ fn address_text(row: &ServerRow<'_>, report: &Report) -> String {
         Some(_) => " (unreachable)",
         None => "",
     };
-    format!("{}{remark}", one_line(address))
+    format!("{address}{remark}")
 }
 
 #[cfg(test)]

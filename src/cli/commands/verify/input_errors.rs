@@ -5,12 +5,11 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::cli::failure::Failure;
+use crate::cli::failure::{Failure, Message};
 use crate::cli::render::actions::{RenderedPlan, VerifyCommand};
 use crate::cli::render::text::name_list;
 use crate::cli::render::verbosity::Verbosity;
 use crate::remediation::plan_for_empty_directory;
-use crate::report::one_line;
 use crate::state::{self, Node, ServerDirs, is_empty_dir};
 use crate::verify::Report;
 
@@ -21,9 +20,9 @@ const MAX_SEARCH_DEPTH: u32 = 3;
 pub(super) fn read_failure(error: state::Error) -> Failure {
     let hint = match &error {
         state::Error::NoState { path } if is_empty_dir(path) => empty_directory_hint(path),
-        state::Error::NoState { path } => nested_state_hint(path),
+        state::Error::NoState { path } => nested_state_hint(path).map(Message::from),
         state::Error::Io(error) if error.source.kind() == ErrorKind::PermissionDenied => {
-            permission_hint(&error.path)
+            permission_hint(&error.path).map(Message::from)
         }
         _ => None,
     };
@@ -31,10 +30,10 @@ pub(super) fn read_failure(error: state::Error) -> Failure {
 }
 
 /// Returns the steps that replace a server whose directory is empty.
-fn empty_directory_hint(path: &Path) -> Option<String> {
+fn empty_directory_hint(path: &Path) -> Option<Message> {
     let plan = plan_for_empty_directory(path)?;
     let text = RenderedPlan::new(&plan, &VerifyCommand::default()).to_text(Verbosity::Normal);
-    Some(text.trim_end().to_owned())
+    Some(Message::from_rendered(text.trim_end()))
 }
 
 /// Suggests the state directories below `path`, as when volumes were copied with their mount paths.
@@ -98,9 +97,9 @@ pub(super) fn refuse_duplicate_servers(report: &Report) -> Result<(), Failure> {
         if let Some(earlier) = nodes_by_id.insert(&node.id, node) {
             let error = anyhow::anyhow!(
                 "found two directories for server {}: {} and {}",
-                one_line(&node.id),
-                one_line(&earlier.path.to_string_lossy()),
-                one_line(&node.path.to_string_lossy())
+                node.id,
+                earlier.path.display(),
+                node.path.display()
             );
             return Err(Failure::new(error).hint(duplicate_server_hint(earlier, node, report)));
         }

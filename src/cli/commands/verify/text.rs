@@ -252,9 +252,9 @@ fn table_cells(row: &ServerRow<'_>, non_member_label: &str) -> Vec<String> {
 
 /// Renders the facts about one server that only `--verbose` shows.
 fn server_details(row: &ServerRow<'_>, members: &Configuration) -> String {
-    let mut details = vec![("Server", one_line(&row.id))];
+    let mut details = vec![("Server", row.id.clone())];
     if let Some(member) = &row.member {
-        details.push(("Address", one_line(&member.address)));
+        details.push(("Address", member.address.clone()));
     }
     if let Some(node) = row.node {
         let snapshot = match node.snapshots.listed.first() {
@@ -301,7 +301,7 @@ fn vote_text(node: &Node, members: &Configuration) -> String {
         .find(|server| server.address == address);
     format!(
         "{}, in term {term}",
-        one_line(member.map_or(&address, |server| &server.id))
+        member.map_or(&address, |server| &server.id)
     )
 }
 

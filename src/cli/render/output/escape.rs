@@ -3,7 +3,7 @@
 //! The GitHub runner scans every line that a job prints. It accepts `::command` after leading white
 //! space, and the legacy form `##[command]` anywhere (actions/runner, ActionCommand.cs).
 
-use crate::report::printable;
+use crate::report::escape_except_newlines;
 
 /// Escapes control characters except newlines, and both forms of workflow commands.
 pub(super) fn escape_text(text: &str) -> String {
@@ -18,7 +18,7 @@ pub(super) fn escape_text(text: &str) -> String {
 
 /// Escapes control characters except newlines, and only the legacy form of workflow commands.
 pub(super) fn escape_legacy_commands(text: &str) -> String {
-    printable(text).replace("##[", "#\\u{23}[")
+    escape_except_newlines(text).replace("##[", "#\\u{23}[")
 }
 
 /// Escapes the first colon of a line that starts with `::`.

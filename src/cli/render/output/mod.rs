@@ -1,8 +1,9 @@
 //! Writes results to stdout, and notices and errors to stderr.
 //!
 //! All text is escaped here, so that ids and paths cannot send commands to the terminal or to
-//! GitHub Actions. Only notices also have their line breaks escaped. Results and errors have lines
-//! of their own, so the code that renders them must escape the line breaks of untrusted parts.
+//! GitHub Actions. Notices also have their line breaks escaped. Results and failures have lines of
+//! their own, so the line breaks of untrusted parts are escaped earlier, by the functions in
+//! `text` and by `Failure`.
 
 mod escape;
 mod line_stream;
@@ -22,7 +23,7 @@ use serde::Serialize;
 use super::color;
 use super::text::wrap;
 use crate::cli::failure::Failure;
-use crate::report::{one_line, printable};
+use crate::report::{escape_except_newlines, one_line};
 
 /// The version of the JSON output of all subcommands. While it is 1, keys are only ever added.
 const FORMAT_VERSION: u32 = 1;
@@ -114,30 +115,32 @@ fn check_stdout_write(result: io::Result<()>) -> Result<PipeReader, Failure> {
     }
 }
 
-/// Prints a note or a warning to stderr, unless the run is quiet. Line breaks are escaped, except
-/// in a message that starts with one: that is a paragraph which the caller has laid out.
+/// Prints a note or a warning to stderr as one escaped line, unless the run is quiet.
 pub(crate) fn notice(message: impl Display) {
-    if is_quiet() {
-        return;
-    }
-    let message = message.to_string();
-    if message.starts_with('\n') {
-        print_error(message);
-    } else {
-        print_error(one_line(&message));
+    if !is_quiet() {
+        print_error(one_line(&message.to_string()));
     }
 }
 
 /// Prints a [`notice`] that an empty line separates from the earlier output.
 pub(crate) fn notice_after_blank_line(message: impl Display) {
-    notice(format_args!("\n{}", one_line(&message.to_string())));
+    if !is_quiet() {
+        print_error(format_args!("\n{}", one_line(&message.to_string())));
+    }
+}
+
+/// Prints a [`notice`] as a wrapped paragraph, after an empty line.
+pub(crate) fn notice_paragraph(message: &str) {
+    if !is_quiet() {
+        print_error(wrap("\n", 0, message).trim_end());
+    }
 }
 
 /// Prints an error that is otherwise a part of the result, which a quiet run does not print.
 #[cfg(feature = "gate")]
 pub(crate) fn error_if_quiet(message: impl Display) {
     if is_quiet() {
-        print_error(message);
+        print_error(one_line(&message.to_string()));
     }
 }
 
@@ -161,7 +164,7 @@ pub(crate) fn print_error(message: impl Display) {
 /// paste.
 fn wrap_prose(text: &str) -> String {
     let mut wrapped = String::new();
-    for line in printable(text).lines() {
+    for line in escape_except_newlines(text).lines() {
         if line.starts_with(' ') {
             wrapped += line;
             wrapped += "\n";

@@ -12,7 +12,7 @@ pub(crate) use quoting::{shell_quote, shell_quote_path};
 pub(crate) use tables::{fields, narrow_table, table};
 
 use crate::raft::LogSummary;
-use crate::report::{one_line, printable};
+use crate::report::one_line;
 
 /// The width of the text output.
 pub(crate) const MAX_COLUMNS: usize = 80;
@@ -62,21 +62,25 @@ pub(crate) fn result_line(word: ResultWord, summary: &str) -> String {
 
 /// Wraps text as one unindented paragraph.
 pub(crate) fn paragraph(text: &str) -> String {
-    wrap("", 0, &one_line(text))
+    wrap("", 0, text)
 }
 
 /// Wraps text at [`MAX_COLUMNS`]. The first line starts with `prefix`, and the others with `indent`
 /// spaces. Names, flags and hashes are never split.
-///
-/// Line breaks in `text` are kept, so the caller must escape those of untrusted parts.
 pub(crate) fn wrap(prefix: &str, indent: usize, text: &str) -> String {
+    wrap_lines(prefix, indent, &[text])
+}
+
+/// Wraps text like [`wrap`], and starts a new line for each item of `lines`.
+pub(crate) fn wrap_lines(prefix: &str, indent: usize, lines: &[impl AsRef<str>]) -> String {
+    let lines: Vec<String> = lines.iter().map(|line| one_line(line.as_ref())).collect();
     let indent = " ".repeat(indent);
     let options = textwrap::Options::new(MAX_COLUMNS)
         .initial_indent(prefix)
         .subsequent_indent(&indent)
         .break_words(false)
         .word_splitter(textwrap::WordSplitter::NoHyphenation);
-    textwrap::fill(&printable(text), options) + "\n"
+    textwrap::fill(&lines.join("\n"), options) + "\n"
 }
 
 /// Joins the first names with commas, and counts those that are omitted.
@@ -156,6 +160,7 @@ mod tests {
     fn line_break_in_a_name_is_escaped() {
         let name = "a\nb".to_owned();
         assert_eq!(result_line(ResultWord::Ok, &name), "OK: a\\nb\n");
+        assert_eq!(wrap_lines("- ", 2, &[&name, &name]), "- a\\nb\n  a\\nb\n");
         assert_eq!(paragraph(&name), "a\\nb\n");
         assert_eq!(name_list(&[&name]), "a\\nb");
         assert_eq!(fields(&[("Id", name.clone())]), "Id:  a\\nb\n");

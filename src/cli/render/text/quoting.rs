@@ -54,7 +54,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::report::printable;
+    use crate::report::escape_except_newlines;
 
     #[test]
     fn argument_is_quoted_only_if_a_shell_would_change_it() {
@@ -90,7 +90,7 @@ mod tests {
 
             let command = format!("printf '%s\\0' {}", quoted.join(" "));
             prop_assert_eq!(command.lines().count(), 1);
-            prop_assert_eq!(printable(&command), command.as_str());
+            prop_assert_eq!(escape_except_newlines(&command), command.as_str());
             let output = Command::new("bash").args(["-c", &command]).output().unwrap();
             prop_assert_eq!(output.stdout, expected);
         }

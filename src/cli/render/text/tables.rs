@@ -40,7 +40,7 @@ pub(crate) fn narrow_table(header: &[&str], rows: impl IntoIterator<Item = Vec<S
         let label = header.remove(column).to_lowercase();
         for (row, text_below) in rows.iter_mut().zip(&mut text_below_rows) {
             if column < row.len() {
-                let cell = one_line(&row.remove(column));
+                let cell = row.remove(column);
                 *text_below += &wrap("  ", 4, &format!("{label}: {cell}"));
             }
         }

@@ -21,7 +21,6 @@ use crate::generate::{
     PeerLocations, inspect_existing_state,
 };
 use crate::head::Endpoint;
-use crate::report::one_line;
 use crate::state::Node;
 
 #[derive(Debug, Args)]
@@ -183,7 +182,7 @@ impl IfAbsentOptions {
         // A misspelled directory would look like a first start, so missing state is reported.
         if let ClusterSearch::NotFound { missing_state } = &search {
             for error in missing_state {
-                notice(format_args!("note: --peer-state: {}", one_line(error)));
+                notice(format_args!("note: --peer-state: {error}"));
             }
         }
         Ok(search)
@@ -208,7 +207,7 @@ impl IfAbsentOptions {
 fn started_too_early(directory: &Path) -> Failure {
     let error = anyhow!(
         "{} contains empty databases, because op-conductor was started before `generate`",
-        one_line(&directory.to_string_lossy())
+        directory.display()
     );
     Failure::refused(error).hint("move the directory elsewhere, then run this command again")
 }

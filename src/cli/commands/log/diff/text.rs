@@ -7,7 +7,6 @@ use crate::cli::render::text::{
 };
 use crate::raft::codec::decode_log;
 use crate::raft::{Index, Log};
-use crate::report::one_line;
 use crate::state::entries::{Comparison, Divergence};
 
 /// Renders the result, the range of each log, and the first entries that differ.
@@ -104,7 +103,7 @@ fn entry_text(encoded: &[u8]) -> String {
     if let Some(time) = log.appended_at.timestamp() {
         text += &format!(", appended at {time:.0}");
     }
-    let content = one_line(&describe_data(log.kind, data));
+    let content = describe_data(log.kind, data);
     if !content.is_empty() {
         text += &format!(": {content}");
     }

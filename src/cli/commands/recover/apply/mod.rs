@@ -8,19 +8,19 @@ use anyhow::anyhow;
 use clap::ArgGroup;
 
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
-use crate::cli::failure::{Failure, Verdict};
+use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::leader_guard;
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::json::recover::ApplyOutput;
-use crate::cli::render::output::notice;
+use crate::cli::render::output::{notice, notice_paragraph};
 use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_other_entries,
 };
 use crate::cli::render::shell::{move_aside_command, plan_command};
-use crate::cli::render::text::{name_list, wrap};
+use crate::cli::render::text::name_list;
 use crate::durable::read_input;
 use crate::recover::{self, ApplyOptions, ApplyOutcome, Destination, FormatError, PlanFile};
-use crate::report::{FindingId, apply_allow_list, one_line};
+use crate::report::{FindingId, apply_allow_list};
 
 /// The maximum size of a plan file. The unsafe head takes a few MiB, and twice that in hexadecimal.
 const MAX_PLAN_LEN: u64 = 1 << 30;
@@ -156,11 +156,11 @@ impl Options {
         let refused_by = apply_allow_list(&mut findings, self.allow.as_slice(), |_| true);
         let text = findings_text(&findings);
         if let Some(id) = refused_by.first() {
-            let error = anyhow!(
+            let error = Message::from_rendered(&format!(
                 "refused by {id}: nothing was changed\n\n{}",
                 text.trim_end()
-            );
-            return Err(Failure::refused(error).hint(leader_guard::OTHER_LEADER_HINT));
+            ));
+            return Err(Failure::refused(error).hint(leader_guard::other_leader_hint()));
         }
 
         // A finding that --allow overrides is still shown.
@@ -207,10 +207,7 @@ fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
         } else {
             "not a recovery plan"
         };
-        let error = anyhow!(
-            "{} is {problem}: {reason}",
-            one_line(&path.to_string_lossy())
-        );
+        let error = anyhow!("{} is {problem}: {reason}", path.display());
         Failure::new(error).hint("create a plan with `recover plan --output FILE`")
     })
 }
@@ -222,15 +219,16 @@ fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
         return error.into();
     };
     let hint = if recover::has_readable_log(path) {
-        format!(
-            "server {} may have newer blocks. Create a new plan from the current state:\n  {}",
-            one_line(id),
-            plan_command(&[directory])
+        Message::with_command(
+            &format!(
+                "server {id} may have newer blocks. Create a new plan from the current state:"
+            ),
+            &plan_command(&[directory]),
         )
     } else {
-        format!(
-            "if the plan has the execution clients' latest block, move the corrupt state away and apply the plan again:\n  {}",
-            move_aside_command(path, id)
+        Message::with_command(
+            "if the plan has the execution clients' latest block, move the corrupt state away and apply the plan again:",
+            &move_aside_command(path, id),
         )
     };
     Failure::from(error).hint(hint)
@@ -253,7 +251,7 @@ fn warn_about_unrecovered_servers(outcome: &ApplyReport<'_>) {
 fn warn_about_new_directory(directory: &Path) {
     let warning = format!(
         "warning: created the directory {}. If that is not op-conductor's --raft.storage.dir, remove it and apply the plan to the correct directory.",
-        one_line(&directory.to_string_lossy())
+        directory.display()
     );
-    notice(wrap("\n", 0, &warning).trim_end());
+    notice_paragraph(&warning);
 }

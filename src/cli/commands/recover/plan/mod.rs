@@ -163,11 +163,11 @@ impl Options {
         }
 
         let hint = match active_leader {
-            Some(_) => leader_guard::OTHER_LEADER_HINT.to_owned(),
+            Some(_) => leader_guard::other_leader_hint(),
             None => remedy_hint(&recover::choose_plan_remedy(
                 &planned.refused_by,
                 replay_from,
-            )),
+            )).into(),
         };
         let error = anyhow!(
             "refused by {}: no plan was written",

@@ -11,7 +11,7 @@ use crate::cli::render::text::{
 };
 use crate::raft::{Server, Suffrage};
 use crate::recover::{Origin, PlanFile, PlanOutcome, PlannedHead, PlannedInput};
-use crate::report::{Severity, one_line};
+use crate::report::Severity;
 
 /// Renders the result, the inputs and the findings, and for an accepted plan also the new cluster
 /// and the next steps.
@@ -90,9 +90,7 @@ fn source_line(file: &PlanFile) -> String {
 fn head_text(head: &PlannedHead) -> String {
     let description = format!(
         "Planned unsafe head: block {} ({}), from {}",
-        head.number,
-        head.form,
-        one_line(&head.source)
+        head.number, head.form, head.source
     );
     format!("{}  {}\n", wrap("", 2, &description), head.hash)
 }

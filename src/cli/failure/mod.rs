@@ -1,7 +1,10 @@
 //! The two ways in which a command ends, a [`Verdict`] or a [`Failure`], and their exit statuses.
 
+mod message;
+
 use std::{fmt, io};
 
+pub(crate) use message::Message;
 use serde::Serialize;
 
 use crate::state::dir;
@@ -43,11 +46,14 @@ impl Verdict {
 }
 
 /// An error that ends a command, with its exit status and a next step for the operator.
+///
+/// The error and the hint are each displayed as one escaped line, so they may quote untrusted text.
+/// Pass a [`Message`] for text that has several lines.
 #[derive(Debug)]
 pub(crate) struct Failure {
     exit_code: u8,
     error: anyhow::Error,
-    hint: Option<String>,
+    hint: Option<Message>,
     /// Whether the command has already printed a result that covers this failure.
     has_printed_result: bool,
 }
@@ -66,7 +72,7 @@ macro_rules! impl_from_library_errors {
     ($($error:ty),*) => {$(
         impl From<$error> for Failure {
             fn from(error: $error) -> Failure {
-                let hint = error.hint().map(str::to_owned);
+                let hint = error.hint().map(Message::from);
                 Failure::refused_if(error.is_refusal(), error).optional_hint(hint)
             }
         }
@@ -152,12 +158,12 @@ impl Failure {
     }
 
     /// Sets the next step for the operator.
-    pub(crate) fn hint(self, hint: impl Into<String>) -> Failure {
+    pub(crate) fn hint(self, hint: impl Into<Message>) -> Failure {
         self.optional_hint(Some(hint))
     }
 
     /// Sets or clears the next step for the operator.
-    pub(crate) fn optional_hint(self, hint: Option<impl Into<String>>) -> Failure {
+    pub(crate) fn optional_hint(self, hint: Option<impl Into<Message>>) -> Failure {
         Failure {
             hint: hint.map(Into::into),
             ..self
@@ -174,11 +180,11 @@ impl Failure {
         self
     }
 
-    /// Passes the message and the hint through `transform`. The causes of the error are reduced to
-    /// their text.
+    /// Passes each line of the message and the hint through `transform`, before it is escaped. The
+    /// causes of the error are reduced to their text.
     pub(crate) fn map_text(self, transform: impl Fn(&str) -> String) -> Failure {
-        let hint = self.effective_hint().as_deref().map(&transform);
-        let error = anyhow::Error::msg(transform(&self.message()));
+        let hint = self.effective_hint().map(|hint| hint.map_lines(&transform));
+        let error = self.message().map_lines(&transform).into();
         Failure {
             error,
             hint,
@@ -203,11 +209,11 @@ impl Failure {
         }
     }
 
-    /// Returns the message, followed by the hint on a line of its own.
+    /// Returns the escaped message, followed by the hint on a line of its own.
     pub(crate) fn message_and_hint(&self) -> String {
         match self.effective_hint() {
             Some(hint) => format!("{}\nhint: {hint}", self.message()),
-            None => self.message(),
+            None => self.message().to_string(),
         }
     }
 
@@ -217,23 +223,21 @@ impl Failure {
             return None;
         }
         Some(ErrorJson {
-            message: self.message(),
-            hint: self.effective_hint(),
+            message: self.message().unescaped(),
+            hint: self.effective_hint().as_ref().map(Message::unescaped),
             exit_status: self.exit_code,
         })
     }
 
     /// Returns the error and all its causes, separated by colons.
-    fn message(&self) -> String {
-        format!("{:#}", self.error)
+    fn message(&self) -> Message {
+        Message::from_chain(&self.error)
     }
 
     /// Returns the hint that was set, or else a general one if a permission was denied.
-    fn effective_hint(&self) -> Option<String> {
+    fn effective_hint(&self) -> Option<Message> {
         if self.hint.is_none() && self.is_permission_denied() {
-            return Some(
-                "run this command with sudo, or as the user who owns the files".to_owned(),
-            );
+            return Some("run this command with sudo, or as the user who owns the files".into());
         }
         self.hint.clone()
     }
