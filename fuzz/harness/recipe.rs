@@ -115,6 +115,7 @@ impl<'a> Recipe<'a> {
     pub(crate) fn mutate_bytes(&mut self, bytes: &mut Vec<u8>) {
         for _ in 0..self.below(4) {
             let offset = self.below(bytes.len() + 1);
+            // At the end there is no byte to change, so the first two kinds insert instead.
             match (self.below(4), bytes.get_mut(offset)) {
                 (0, Some(byte)) => *byte = self.byte(),
                 (1, Some(byte)) => *byte ^= 1 << self.below(8),

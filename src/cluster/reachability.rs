@@ -144,10 +144,10 @@ pub(crate) fn is_local_address(address: &str) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Unreachable<'a> {
     /// Go cannot connect to the address, for the given reason.
-    Refused(String),
+    InvalidAddress(String),
     /// The address is local, but the members are not all on one host. A leader then receives its
     /// own heartbeats, and steps down. (hashicorp/raft raft.go appendEntries)
-    Own,
+    LocalOnly,
     /// The member with this id has the same address.
     Shared(&'a str),
 }
@@ -155,8 +155,8 @@ pub(crate) enum Unreachable<'a> {
 impl fmt::Display for Unreachable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Unreachable::Refused(reason) => write!(f, "no server can connect to this address (it {reason})"),
-            Unreachable::Own => f.write_str(
+            Unreachable::InvalidAddress(reason) => write!(f, "no server can connect to this address (it {reason})"),
+            Unreachable::LocalOnly => f.write_str(
                 "this address leads every other server back to itself, so any leader receives its own heartbeats and steps down",
             ),
             Unreachable::Shared(other) => {
@@ -183,8 +183,8 @@ pub(crate) fn unreachable_members(
     let mut owners: HashMap<Endpoint, &str> = HashMap::new();
     for server in &members.servers {
         let reason = match Endpoint::parse(&server.address) {
-            None => Unreachable::Refused(describe_invalid_address(&server.address)),
-            Some(endpoint) if endpoint.is_local() && !is_on_one_host => Unreachable::Own,
+            None => Unreachable::InvalidAddress(describe_invalid_address(&server.address)),
+            Some(endpoint) if endpoint.is_local() && !is_on_one_host => Unreachable::LocalOnly,
             Some(endpoint) => match owners.get(&endpoint) {
                 Some(owner) => Unreachable::Shared(owner),
                 None => {
@@ -399,7 +399,7 @@ mod tests {
             (&["10.0.0.1:1", "n2:1"][..], vec![]),
             (
                 &["localhost:1", "n2:1", "0.0.0.0:1"],
-                vec![("a", Unreachable::Own), ("c", Unreachable::Own)],
+                vec![("a", Unreachable::LocalOnly), ("c", Unreachable::LocalOnly)],
             ),
             (&["localhost:1", "[::1]:2"], vec![]),
             (
@@ -410,7 +410,10 @@ mod tests {
                 &["n1:1", "N1.:1", "n1"],
                 vec![
                     ("b", Unreachable::Shared("a")),
-                    ("c", Unreachable::Refused(NameError::NoPort.to_string())),
+                    (
+                        "c",
+                        Unreachable::InvalidAddress(NameError::NoPort.to_string()),
+                    ),
                 ],
             ),
             (&["n1"], vec![]),

@@ -49,12 +49,12 @@ impl PayloadChecker {
     pub fn push(&mut self, index: u64, term: u64, data: &[u8]) {
         // For a long run of entries that are not payloads, extend one finding rather than
         // formatting a message for each.
-        if detect_version(data).is_err()
-            && self
-                .findings
-                .extend(FindingId::CommandNotAPayload.code(), index)
-        {
-            return;
+        if detect_version(data).is_err() {
+            let code = FindingId::CommandNotAPayload.code();
+            let is_recorded = self.findings.try_extend_range(code, index);
+            if is_recorded {
+                return;
+            }
         }
         self.check_payload(index, term, data);
     }
@@ -117,9 +117,9 @@ impl PayloadChecker {
             self.warn(FindingId::BlockNumberDecreases, index, message);
         } else if number == previous_number && head.hash != previous.hash {
             let message = format!(
-                "block {number} appears twice, first with hash {1} and then with hash {0}. Either the chain had a \
+                "block {number} appears twice, first with hash {} and then with hash {}. Either the chain had a \
                  reorg, or the entry was modified",
-                head.hash, previous.hash
+                previous.hash, head.hash
             );
             self.warn(FindingId::DuplicateBlockNumber, index, message);
         } else if previous_number.checked_add(1) == Some(number)

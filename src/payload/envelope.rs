@@ -30,7 +30,8 @@ impl Eq for Envelope {}
 /// Describes under which rules the recomputed hash of a block matches its stored hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HashMatch {
-    /// The hash matches when it is computed as op-node computes it.
+    /// The hash matches for all readers, including op-node, which computes it from the stored
+    /// version.
     ForAll,
     /// The hash matches only if the block is treated as an Isthmus block of a chain that never had
     /// a withdrawal.

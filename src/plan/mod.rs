@@ -6,7 +6,7 @@
 //! # The named election
 //!
 //! Let the cluster have n voters, the initial leader L and the initial term T0. The other voters
-//! are numbered i = 1 to n-1, in the order of their ids. The servers get these logs:
+//! are numbered i = 1 to n-1, in the order of the members. The servers get these logs:
 //!
 //! ```text
 //! index  L                          follower i                          nonvoter
@@ -38,7 +38,8 @@
 //! - L's last entry repeats the full configuration, and is replicated to that server. Its term is
 //!   greater than its index. A lone server appends one entry per start, so its entry i has at most
 //!   term i, and the two entries are never mistaken for each other.
-//! - The entries that the cluster appends have terms above 1000, which a lone server never reaches.
+//! - The entries that the cluster appends have terms above 1000, which a lone server would reach
+//!   only after a thousand restarts.
 //! - L's last entry has the same term and index as the no-op entry that releases up to 0.3.0 wrote
 //!   in its place. With a higher term, a server that is regenerated for a cluster of those releases
 //!   would win an election and discard all blocks.
@@ -123,7 +124,7 @@ enum LeaderEntry {
 pub enum Role {
     /// The initial leader.
     Leader,
-    /// Another voter. Followers are numbered from 1, in the order of their ids.
+    /// Another voter. Followers are numbered from 1, in the order of the members.
     Follower(u64),
     /// A server that neither votes nor starts elections.
     Nonvoter,
@@ -233,13 +234,13 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Returns the plan of each server, in the order of the ids. Each is built on demand, because
-    /// those of a large cluster do not fit in memory together.
+    /// Returns the plan of each server, in the order of the members. Each is built on demand,
+    /// because those of a large cluster do not fit in memory together.
     pub fn nodes(&self) -> impl Iterator<Item = NodePlan<'_>> {
         self.roles().map(|(server, role)| self.node(server, role))
     }
 
-    /// Returns each server with its role, in the order of the ids.
+    /// Returns each server with its role, in the order of the members.
     pub(crate) fn roles(&self) -> impl Iterator<Item = (&Server, Role)> {
         let mut follower_count = 0;
         self.spec.configuration().servers.iter().map(move |server| {
@@ -302,6 +303,7 @@ impl<'a> Plan<'a> {
         match (self.spec.election(), role) {
             (Election::Named, Role::Leader) => entries.push(self.last_entry_of_leader(last_index)),
             (Election::Named, Role::Follower(number)) => {
+                // This cannot overflow, because `ClusterSpec` reserves one term for each voter.
                 let term = Term(initial_term.0 + number);
                 let configuration = self.configuration_with_demoted(server);
                 entries.push(configuration_entry(
@@ -326,13 +328,19 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Returns the encoded configuration with `server` changed to a nonvoter.
+    /// Returns the encoded configuration with `server`, which must be a member, changed to a
+    /// nonvoter.
+    ///
+    /// Only one byte differs, so patching it is much faster in a large cluster than encoding all
+    /// members again.
     fn configuration_with_demoted(&self, server: &Server) -> Vec<u8> {
         let mut encoded = self.encoded_configuration.clone();
         let members = &self.spec.configuration().servers;
-        if let Some(position) = members.iter().position(|member| member.id == server.id) {
-            encoded[self.suffrage_offsets[position]] = Suffrage::Nonvoter.to_byte();
-        }
+        let position = members
+            .iter()
+            .position(|member| member.id == server.id)
+            .expect("the server comes from the same configuration");
+        encoded[self.suffrage_offsets[position]] = Suffrage::Nonvoter.to_byte();
         encoded
     }
 

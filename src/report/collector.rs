@@ -28,7 +28,7 @@ impl Findings {
     /// Extends a recent finding with this `id` to `index`, if it ends directly before that index.
     /// Returns whether there was one.
     #[inline]
-    pub fn extend(&mut self, id: &str, index: u64) -> bool {
+    pub fn try_extend_range(&mut self, id: &str, index: u64) -> bool {
         self.extend_matching(index, |finding| finding.id == id)
     }
 
@@ -140,10 +140,13 @@ mod tests {
     #[test]
     fn too_many_findings_are_counted() {
         let mut findings = Findings::default();
+        // Even indexes are not adjacent, so these findings are not merged.
         for i in 0..1000 {
             findings.add(error_at("RAFT-002", i * 2));
         }
         let list = findings.finish();
+
+        // The list has the first 200, the last one, and a summary of the other 799.
         assert_eq!(list.len(), MAX_FINDINGS + 2);
         assert_eq!(
             list[MAX_FINDINGS].place.first_index,

@@ -1,6 +1,7 @@
 //! Removes passwords and keys from text that is about to be shown.
 //!
-//! A URL can have a secret in its user information, its path or its query, so only its scheme, host and port are ever shown.
+//! A URL can have a secret in its user information, its path or its query, so only its scheme, host
+//! and port are ever shown.
 
 /// The text that replaces a secret.
 pub(crate) const REDACTED: &str = "...";
@@ -18,7 +19,8 @@ pub(crate) fn redact_urls(text: &str) -> String {
     redacted
 }
 
-/// Returns a URL, which may be malformed or lack its scheme, without the parts that can be secret. Other text is unchanged.
+/// Returns a URL, which may be malformed or lack its scheme, without the parts that can be secret.
+/// Other text is unchanged.
 pub(crate) fn redact_url(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else {
         return redact_user_info(url);
@@ -29,7 +31,8 @@ pub(crate) fn redact_url(url: &str) -> String {
         return url.to_owned();
     }
     if path.contains('@') {
-        // The password may contain a slash, and then what looks like the host and the port is part of it.
+        // The password may contain a slash, and then what looks like the host and the port is part
+        // of it.
         return format!("{scheme}://{REDACTED}");
     }
     let path = if path.len() > 1 {
@@ -48,6 +51,7 @@ fn redact_user_info(text: &str) -> String {
     let Some((user_info, rest)) = text.rsplit_once('@') else {
         return redact_after_port(text);
     };
+    // Without a password, the text may be an email address or a path, which must stay readable.
     let Some((user, _)) = user_info.split_once(':') else {
         return text.to_owned();
     };
@@ -75,7 +79,8 @@ fn redact_after_port(text: &str) -> String {
     text.to_owned()
 }
 
-/// Describes a TOML syntax error by its position. The library's own text quotes the line, which may contain a secret.
+/// Describes a TOML syntax error by its position. The library's own text quotes the line, which may
+/// contain a secret.
 pub(crate) fn describe_toml_error(error: &toml::de::Error) -> String {
     let text = error.to_string();
     match text.split_once('\n') {

@@ -117,7 +117,7 @@ pub(crate) fn with_phrase_in(line: &str) -> Vec<&'static Symptom> {
     found
 }
 
-/// Returns the symptoms with a phrase that contains `fragment`.
+/// Returns the symptoms with a phrase that contains `fragment` at the start of a word.
 pub(crate) fn with_fragment(fragment: &str) -> Vec<&'static Symptom> {
     let fragment = collapse_whitespace(fragment);
     if fragment.len() < MIN_FRAGMENT_LEN {

@@ -128,7 +128,9 @@ fn append_entries(log: &mut Pairs, max_count: usize, recipe: &mut Recipe<'_>) {
 
 /// Generates a current term and a vote. The vote may be missing, incomplete or inconsistent.
 fn generate_stable_store(recipe: &mut Recipe<'_>) -> Pairs {
-    // The bits of one byte select the term and all the irregularities.
+    // One byte selects the term and all the irregularities. Half of the stores have a complete
+    // vote, a quarter have a candidate without a term, and a quarter have no vote. One in eight
+    // votes has an arbitrary term, and one in sixteen stores has a garbage value.
     let flags = recipe.byte();
     let term = 1 + u64::from(flags & 0x07);
     let has_vote_term = flags & 0x08 != 0;

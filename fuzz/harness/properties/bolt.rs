@@ -140,7 +140,9 @@ pub fn bolt_check(input: &[u8]) {
         return;
     }
 
+    // This panics if any pair cannot be read.
     read_all_pairs(&file);
+
     let mut branch_count = 0;
     let mut leaf_count = 0;
     let reader = Reader::open(&file[..]).unwrap();
@@ -151,6 +153,7 @@ pub fn bolt_check(input: &[u8]) {
                 TreeItem::Page(_) => leaf_count += 1,
                 _ => {}
             }
+            // Continue the walk.
             true
         })
         .unwrap();

@@ -83,6 +83,10 @@ fn apply_and_verify(file: &PlanFile, output_dir: &Path) {
 /// Checks that a recovery can be planned from any state or collected facts without a panic, and
 /// that an accepted plan produces valid state.
 pub fn recover(input: &[u8]) {
+    if let Ok(facts) = CollectedFile::decode(input) {
+        assert_eq!(CollectedFile::decode(&facts.encode()).unwrap(), facts);
+    }
+
     with_scratch_dir(|directory| {
         let input_path = directory.join("input");
         let allowed_checks: Vec<String> = write_recovery_input(&input_path, input)
@@ -121,9 +125,6 @@ pub fn recover(input: &[u8]) {
 /// plan may override.
 fn write_recovery_input(path: &Path, input: &[u8]) -> &'static [&'static str] {
     let Some(mut recipe) = Recipe::from_input(input) else {
-        if let Ok(facts) = CollectedFile::decode(input) {
-            assert_eq!(CollectedFile::decode(&facts.encode()).unwrap(), facts);
-        }
         fs::write(path, input).unwrap();
         return &GUARDS;
     };

@@ -250,6 +250,8 @@ fn initial_term_must_leave_space_for_the_first_election() {
         }),
         [SpecError::ZeroTerm]
     );
+
+    // The plan uses one term for each of the three voters, and the election uses one more.
     let max = LAST_NUMBER - 4;
     assert!(
         ClusterSpec::parse(&SpecText {
@@ -263,6 +265,8 @@ fn initial_term_must_leave_space_for_the_first_election() {
         ..VALID
     });
     assert_eq!(found, [SpecError::TermTooHigh { term: max + 1, max }]);
+
+    // An open election needs only its own term.
     let open = SpecText {
         initial_term: LAST_NUMBER - 1,
         election: Election::Open,

@@ -60,7 +60,7 @@ pub(super) fn find_warnings(configuration: &Configuration) -> Vec<SpecWarning> {
         let id = server.id.clone();
         let address = server.address.clone();
         warnings.push(match reason {
-            Unreachable::Own => SpecWarning::Loopback { id, address },
+            Unreachable::LocalOnly => SpecWarning::Loopback { id, address },
             _ => SpecWarning::Unreached {
                 id,
                 address,

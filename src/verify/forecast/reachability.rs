@@ -67,7 +67,7 @@ impl UnreachableMember {
             address: member.address.clone(),
             reason: problem.to_string(),
             meant: suggest_address(&member.address),
-            is_own: *problem == Unreachable::Own,
+            is_own: *problem == Unreachable::LocalOnly,
             twin,
             is_taken: false,
         }
@@ -240,7 +240,9 @@ mod tests {
             "the intended address is suggested: {findings:?}"
         );
         assert!(
-            findings[1].message.contains(&Unreachable::Own.to_string()),
+            findings[1]
+                .message
+                .contains(&Unreachable::LocalOnly.to_string()),
             "{findings:?}"
         );
     }
