@@ -126,7 +126,7 @@ salvage-attack N="1000":
 # Test reads, backups and restores on a busy cluster for HOURS hours (see docs/development/measurements.md).
 soak HOURS:
     SOAK_MINUTES="$(({{HOURS}} * 60))" SOAK_SEED="${SOAK_SEED:-$(date +%s)}" \
-        cargo test --features gate --test oracle at_work -- --nocapture
+        cargo test --features gate --test oracle active_cluster_soak -- --nocapture
 
 # Test a recovery with op-conductor built from v1.19.6 of the Optimism module (the build takes several minutes).
 recover-newest:

@@ -56,7 +56,6 @@ mod text_output;
 mod undo;
 mod unsupported_stores;
 mod verify;
-mod verify_actions;
 
 use fixtures::cluster as cases; // TEMP
 use fixtures::cluster as findings; // TEMP

@@ -26,10 +26,10 @@ ROUND_TRIP_TESTS=(
 
 # The tests of tests/it that tier 3 repeats with more random cases.
 LONG_RANDOM_TESTS=(
-    hostile::damaged_files_
-    hostile::damaged_entries_
-    salvage::what_is_in_a_damaged_log_
-    salvage::a_vote_that_may_be_forgotten_
+    hostile_input::corrupt_files_
+    hostile_input::corrupt_entries_
+    salvage::random_corruption::entries_of_a_corrupt_log_
+    salvage::random_corruption::vote_of_a_corrupt_stable_store_
 )
 
 # The ignored tests that no tier runs. tests/README.md gives the reason and the command for each.

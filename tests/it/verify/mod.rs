@@ -1,5 +1,6 @@
 //! Tests of `verify` on state directories: its findings, its startup forecast and its advice.
 
+mod actions;
 mod addresses;
 mod copied_state;
 mod directory_layout;
