@@ -265,8 +265,10 @@ impl Endpoint {
 
     /// Returns the error for a response whose HTTP status is not 200.
     fn status_error(&self, status: u16, body: &[u8], proxy: Option<&Proxy>) -> RpcError {
-        // Some servers send JSON-RPC errors with another status than 200.
-        if let Some(error) = find_error(body) {
+        // Some servers send JSON-RPC errors with another status than 200. But with 502 or 504, the
+        // error comes from a gateway, which may already have forwarded the call.
+        let is_gateway_failure = matches!(status, 502 | 504);
+        if !is_gateway_failure && let Some(error) = find_error(body) {
             return self.redacted_response_error(error);
         }
         let proxy_url = proxy.map(|proxy| redact_uri(proxy.uri()));

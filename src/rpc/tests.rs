@@ -584,6 +584,16 @@ fn failed_call_reports_whether_it_may_have_had_an_effect() {
 }
 
 #[test]
+fn json_rpc_error_from_a_gateway_does_not_prove_that_the_call_had_no_effect() {
+    let body = r#"{"jsonrpc":"2.0","id":1,"error":{"code":-32000,"message":"backend timeout"}}"#;
+    for status in ["502 Bad Gateway", "504 Gateway Timeout"] {
+        let error = call_with_response(http_response(status, body)).unwrap_err();
+        assert!(!error.had_no_effect(), "{error}");
+        assert!(error.to_string().contains("backend timeout"), "{error}");
+    }
+}
+
+#[test]
 fn connection_is_reused_for_the_next_call() {
     let server = MockServer::start(|stream| {
         let response = result_response("5").replace("Connection: close\r\n", "");
