@@ -145,7 +145,7 @@ releases:
 
 # Run `gate` on each kind of corruption in tests/common/damage, and start the states in which `verify` finds no error.
 damage-verdicts:
-    ALL_DAMAGE=1 cargo test --features gate --test oracle verdicts::damage -- --nocapture
+    ALL_DAMAGE=1 cargo test --features gate --test oracle gate_verdicts::corruption -- --nocapture
 
 # Test the GitHub action and the CI templates in docs/ci by simulating their runners.
 templates *ARGS:

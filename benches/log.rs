@@ -24,8 +24,8 @@ use op_conductor_init::raft::codec::{decode_log, encode_log};
 use op_conductor_init::raft::{Index, LOGS_BUCKET, Log, Term};
 use op_conductor_init::state::compact::{Destination, compact};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::state::transfer::{Line, import, stable};
-use op_conductor_init::state::{Depth, Node, StateDir};
+use op_conductor_init::state::transfer::{Line, import, write_term_only_store};
+use op_conductor_init::state::{CheckLevel, Node, StateDir};
 use op_conductor_init::verify::verify;
 use tempfile::TempDir;
 
@@ -187,7 +187,8 @@ fn bench_read(criterion: &mut Criterion) {
         });
         group.bench_function(BenchmarkId::new("info", size), |bencher| {
             bencher.iter(|| {
-                let server = Node::read(StateDir::new(&server_dir), Depth::Content, &mut |_| ());
+                let server =
+                    Node::read(StateDir::new(&server_dir), CheckLevel::Content, &mut |_| ());
                 assert_eq!(server.unwrap().log.count, size.entry_count);
             });
         });
@@ -258,7 +259,7 @@ fn write_server(parent: &Path, entries: &[Log<'_>]) -> PathBuf {
     let server_dir = parent.join("a");
     fs::create_dir(&server_dir).unwrap();
     bulk_write_log(create_file(&server_dir.join(LOG_FILE)), entries);
-    stable(
+    write_term_only_store(
         Term(1),
         create_file(&server_dir.join(STABLE_FILE)),
         PAGE_SIZE,

@@ -49,12 +49,6 @@ pub(crate) fn write_server(options: &Options) -> anyhow::Result<()> {
     write_stable_store(options)
 }
 
-#[deprecated(since = "TEMP", note = "renamed to `write_server`")]
-#[allow(dead_code)]
-pub(crate) fn make(options: &Options) -> anyhow::Result<()> {
-    write_server(options)
-}
-
 /// Writes the configuration at index 1, followed by the commands.
 fn write_log_store(options: &Options) -> anyhow::Result<()> {
     let mut writer = create_database(options, LOG_FILE)?;

@@ -71,7 +71,7 @@ pub(super) fn copy_and_hash(
                 .write_all(chunk)
                 .map_err(|error| write_error(target_path, error))?;
             sync_ahead
-                .written(target, total_len)
+                .record_written(target, total_len)
                 .map_err(|error| write_error(target_path, error))?;
         }
         progress.advance(chunk.len() as u64);

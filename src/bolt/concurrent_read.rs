@@ -67,10 +67,6 @@ impl RetryPolicy {
         attempts: 50,
         ..RetryPolicy::COPY
     };
-    #[deprecated(since = "TEMP", note = "renamed to `COPY_SMALL_FILE`")]
-    pub(crate) const COPY_OF_SHORT: RetryPolicy = RetryPolicy::COPY_SMALL_FILE;
-    #[deprecated(since = "TEMP", note = "renamed to `SHRINKING_CHUNK`")]
-    pub(crate) const SHRINKING_PART: RetryPolicy = RetryPolicy::SHRINKING_CHUNK;
 }
 
 /// The largest file that is copied into memory. Several files of this size fit into memory at once.

@@ -143,11 +143,6 @@ impl<R: ReadAt> Reader<R> {
         })
     }
 
-    #[deprecated(since = "TEMP", note = "renamed to `require_bucket`")]
-    pub(crate) fn needed(&self, name: &[u8]) -> Result<Bucket<'_, R>, Error> {
-        self.require_bucket(name)
-    }
-
     pub(crate) fn geometry(&self) -> &Geometry {
         &self.pages.geometry
     }

@@ -11,7 +11,7 @@ use super::*;
 use crate::cluster::{ClusterSpec, Election, SpecText};
 use crate::durable::sha256;
 use crate::plan::Role;
-use crate::raft::{LAST_NUMBER, Log, Suffrage, Term, codec};
+use crate::raft::{Log, MAX_INDEX_OR_TERM, Suffrage, Term, codec};
 use crate::state::dir;
 
 const THREE_SERVERS: SpecText<'_> = SpecText {
@@ -181,13 +181,13 @@ fn single_server_is_generated_like_an_initial_leader() {
 
 #[test]
 fn highest_initial_term_leaves_a_term_for_the_election() {
-    let highest = LAST_NUMBER - 4;
+    let highest = MAX_INDEX_OR_TERM - 4;
     let spec = parse_spec(&SpecText {
         initial_term: highest,
         ..THREE_SERVERS
     });
     let plan = Plan::new(&spec);
-    assert_eq!(plan.final_term(), Term(LAST_NUMBER - 1));
+    assert_eq!(plan.final_term(), Term(MAX_INDEX_OR_TERM - 1));
     let last: Vec<Term> = plan.nodes().map(|node| node.entries[1].term).collect();
     assert_eq!(last, [3, 1, 2].map(|offset| Term(highest + offset)));
 }

@@ -86,7 +86,7 @@ pub use recovered::{Error, Snapshot};
 
 use crate::cluster::{ClusterSpec, Election};
 use crate::raft::{
-    CURRENT_TERM, Index, LAST_NUMBER, LAST_VOTE_CAND, LAST_VOTE_TERM, Log, LogType, Server,
+    CURRENT_TERM, Index, LAST_VOTE_CAND, LAST_VOTE_TERM, Log, LogType, MAX_INDEX_OR_TERM, Server,
     StableState, Suffrage, Term, codec,
 };
 use crate::state::TERM_DISTANCE;
@@ -151,9 +151,11 @@ impl<'a> Plan<'a> {
     pub fn new(spec: &'a ClusterSpec) -> Plan<'a> {
         let mut encoded_configuration = Vec::new();
         let mut suffrage_offsets = Vec::new();
-        codec::encode_members(spec.configuration(), &mut encoded_configuration, |offset| {
-            suffrage_offsets.push(offset)
-        });
+        codec::encode_configuration_with_offsets(
+            spec.configuration(),
+            &mut encoded_configuration,
+            |offset| suffrage_offsets.push(offset),
+        );
         Plan {
             spec,
             encoded_configuration,
@@ -273,7 +275,7 @@ impl<'a> Plan<'a> {
     /// Adds `offset` to the initial term, but always leaves one term for the first election.
     fn initial_term_plus(&self, offset: u64) -> Term {
         let term = self.spec.initial_term().0.saturating_add(offset);
-        Term(term.min(LAST_NUMBER - 1))
+        Term(term.min(MAX_INDEX_OR_TERM - 1))
     }
 
     /// Builds a server's log: the entries that all servers share, and the one that decides the

@@ -29,7 +29,7 @@
 
 use crate::cluster::ClusterSpec;
 use crate::raft::{
-    Index, LAST_NUMBER, META_FILE, STATE_FILE, SnapshotMeta, checksum, codec, encode_meta,
+    Index, MAX_INDEX_OR_TERM, META_FILE, STATE_FILE, SnapshotMeta, checksum, codec, encode_meta,
 };
 
 /// The reason why a snapshot index cannot be used for a recovery.
@@ -89,7 +89,7 @@ impl<'a> Snapshot<'a> {
 
 /// Checks that `index` is not 0, and leaves space for the two entries that follow the snapshot.
 pub(super) fn check_snapshot_index(index: Index) -> Result<(), Error> {
-    let max = Index(LAST_NUMBER - 2);
+    let max = Index(MAX_INDEX_OR_TERM - 2);
     match index {
         Index(0) => Err(Error::ZeroIndex),
         index if index > max => Err(Error::IndexTooHigh { index, max }),
@@ -239,7 +239,7 @@ mod tests {
     #[test]
     fn snapshot_index_must_be_positive_and_leave_space_for_two_entries() {
         let spec = spec(1, 0, "node-0", 2);
-        let max = Index(LAST_NUMBER - 2);
+        let max = Index(MAX_INDEX_OR_TERM - 2);
         assert!(Plan::recovered(&spec, max, HEAD).is_ok());
 
         let index = Index(u64::MAX);

@@ -34,17 +34,6 @@ impl LogChecker {
         decoded
     }
 
-    #[deprecated(since = "TEMP", note = "renamed to `push_with`")]
-    #[inline(always)]
-    pub(crate) fn push_to<'a>(
-        &mut self,
-        key: &[u8],
-        value: &'a [u8],
-        on_entry: impl FnMut(&Log<'a>),
-    ) {
-        self.push_with(key, value, on_entry);
-    }
-
     /// Works like [`LogChecker::push`], but lends the decoded entry to `on_entry`, which is faster
     /// than returning it.
     #[inline(always)]

@@ -43,6 +43,3 @@ pub const SNAPSHOTS_DIR: &str = "snapshots";
 pub const LOGS_BUCKET: &[u8] = b"logs";
 /// Bucket of the stable keys. (raft-boltdb v2/bolt_store.go dbConf)
 pub const CONF_BUCKET: &[u8] = b"conf";
-
-#[deprecated(since = "TEMP", note = "renamed to `MAX_INDEX_OR_TERM`")]
-pub(crate) const LAST_NUMBER: u64 = MAX_INDEX_OR_TERM;

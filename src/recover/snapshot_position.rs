@@ -4,7 +4,7 @@ use super::Error;
 use super::facts::Position;
 use super::input::Input;
 use super::source_server::SourceServer;
-use crate::raft::{Index, LAST_NUMBER, Term};
+use crate::raft::{Index, MAX_INDEX_OR_TERM, Term};
 use crate::state::TERM_DISTANCE;
 
 /// Distance between the highest known index and the snapshot's index, if a member has no input.
@@ -16,7 +16,7 @@ use crate::state::TERM_DISTANCE;
 const MISSING_MEMBER_INDEX_DISTANCE: u64 = 16;
 
 /// The lowest stored index or term that is too close to Raft's limit for a recovery.
-const OVERFLOW_THRESHOLD: u64 = LAST_NUMBER - 2 * TERM_DISTANCE;
+const OVERFLOW_THRESHOLD: u64 = MAX_INDEX_OR_TERM - 2 * TERM_DISTANCE;
 
 /// Returns an index and a term above everything that any input has stored.
 pub(super) fn choose_snapshot_position(

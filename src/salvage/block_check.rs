@@ -34,7 +34,7 @@ pub(super) struct BlockReport {
 pub(super) fn check_blocks(file: &File) -> Result<BlockReport, bolt::Error> {
     let reader = Reader::open(file)?;
     let mut checker = BlockChecker::default();
-    reader.check_each(LOGS_BUCKET, &mut |_, value| checker.push(value))?;
+    reader.check_and_visit(LOGS_BUCKET, &mut |_, value| checker.push(value))?;
     Ok(checker.finish())
 }
 

@@ -11,8 +11,8 @@ use std::ops::Range;
 use super::EntryId;
 use super::block_check::EntryIntegrity;
 use crate::bolt::{self, ElementView, FoundLeaf, LeafReader, PageId, ReadAt};
-use crate::raft::codec::{AFTER_DATA, ENTRY_START, data_end, decode_log, take_log};
-use crate::raft::{Index, LAST_NUMBER, LOGS_BUCKET, Log, Term};
+use crate::raft::codec::{ENTRY_START, MAX_TRAILER_LEN, data_end, decode_log, take_log};
+use crate::raft::{Index, LOGS_BUCKET, Log, MAX_INDEX_OR_TERM, Term};
 
 /// A log entry that was found in a run.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +31,7 @@ impl FoundEntry {
     /// Describes `log`, which is encoded at `location` in the run. Returns `None` if its index or
     /// term is implausible.
     fn new(log: &Log<'_>, location: Range<usize>) -> Option<FoundEntry> {
-        if log.index.0 == 0 || log.index.0 > LAST_NUMBER || log.term.0 > LAST_NUMBER {
+        if log.index.0 == 0 || log.index.0 > MAX_INDEX_OR_TERM || log.term.0 > MAX_INDEX_OR_TERM {
             return None;
         }
         Some(FoundEntry {
@@ -200,9 +200,9 @@ fn search_run<R: ReadAt>(
         position = start + 1;
 
         // The fields that give the entry's length may continue on the next page.
-        leaf_reader.read_to(start + AFTER_DATA)?;
+        leaf_reader.read_to(start + MAX_TRAILER_LEN)?;
         let Some(max_end) = data_end(&leaf_reader.run()[start..])
-            .and_then(|end| end.checked_add(start + AFTER_DATA))
+            .and_then(|end| end.checked_add(start + MAX_TRAILER_LEN))
         else {
             continue;
         };

@@ -69,7 +69,7 @@ impl LogBounds {
     }
 
     fn try_read(version: &DatabaseVersion) -> Option<LogBounds> {
-        let bucket = version.reader.needed(LOGS_BUCKET).ok()?;
+        let bucket = version.reader.require_bucket(LOGS_BUCKET).ok()?;
         let mut cursor = bucket.cursor();
         let first = match cursor.first().ok()? {
             Some(element) => Some(BoundaryEntry::decode(element)?),

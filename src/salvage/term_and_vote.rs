@@ -8,7 +8,7 @@ use super::entry_ranges::Origin;
 use super::{EntryId, findings};
 use crate::bolt::{self, ElementView, FoundLeaf};
 use crate::raft::{
-    CONF_BUCKET, CURRENT_TERM, LAST_NUMBER, LAST_VOTE_CAND, LAST_VOTE_TERM, StableState, Term,
+    CONF_BUCKET, CURRENT_TERM, LAST_VOTE_CAND, LAST_VOTE_TERM, MAX_INDEX_OR_TERM, StableState, Term,
 };
 use crate::report::Finding;
 
@@ -136,7 +136,7 @@ fn insert_raft_key(state: &mut StableState, run: &[u8], element: &ElementView) {
 
 /// Returns whether a real cluster can have reached `term`.
 fn is_plausible(term: &Term) -> bool {
-    term.0 <= LAST_NUMBER
+    term.0 <= MAX_INDEX_OR_TERM
 }
 
 /// Returns the highest current term and the newest vote of all `pages`.

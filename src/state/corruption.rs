@@ -8,7 +8,7 @@ pub(crate) const REJOIN_HINT: &str = "keep a copy of the directory. If a quorum 
 
 /// Describes a problem of a bolt file: what is wrong, what the consequence is, and where it is.
 pub fn describe_corruption(problem: &Problem) -> String {
-    problem.with_meaning(consequence(&problem.kind))
+    problem.describe(consequence(&problem.kind))
 }
 
 /// Converts a problem of a bolt file to a finding at its page and offset.

@@ -9,7 +9,7 @@ use std::path::Path;
 use super::corruption::describe_corruption;
 use super::dir::StateDir;
 use super::{Error, dir, snapshots};
-use crate::bolt::{self, Limits, Problem, ReadAt, Reader};
+use crate::bolt::{self, Problem, ReadAt, Reader, RetryPolicy};
 use crate::durable::{IoError, open_file};
 use crate::raft::{Index, LOGS_BUCKET};
 use crate::report::FindingId;
@@ -57,7 +57,7 @@ impl IntegrityScan {
         let mut previous: Option<Index> = None;
         let mut last_gap = None;
         let mut has_invalid_key = false;
-        let (check, _) = reader.check_each(LOGS_BUCKET, &mut |key, _| {
+        let (check, _) = reader.check_and_visit(LOGS_BUCKET, &mut |key, _| {
             let Ok(index) = Index::from_key(key) else {
                 has_invalid_key = true;
                 return;
@@ -144,7 +144,7 @@ pub(crate) fn check_completeness(
 ) -> Result<Completeness, Error> {
     let path = dir.log_path();
     let scan = match bolt::read_committed(
-        Limits::ALL_PAGES,
+        RetryPolicy::ALL_PAGES,
         || open_file(&path),
         |reader, _| IntegrityScan::new(reader, range),
     ) {

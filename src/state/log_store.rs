@@ -48,7 +48,7 @@ impl LogAnalyzer {
     /// decoded.
     #[inline(always)]
     fn push(&mut self, key: &[u8], value: &[u8], visit: LogVisitor<'_>) {
-        self.entries.push_to(
+        self.entries.push_with(
             key,
             value,
             #[inline(always)]

@@ -115,16 +115,3 @@ pub(crate) fn format_output(output: &Output) -> String {
     let stderr = std::str::from_utf8(&output.stderr).unwrap();
     format!("exit {code}\n-- stdout\n{stdout}-- stderr\n{stderr}")
 }
-
-#[deprecated(since = "TEMP", note = "renamed to `THREE_SERVER_FLAGS`")]
-pub(crate) const THREE: [&str; 6] = THREE_SERVER_FLAGS;
-
-#[deprecated(since = "TEMP", note = "renamed to `assert_documented_severity`")]
-pub(crate) fn judge_severity(severity: &str, id: &str) {
-    assert_documented_severity(severity, id);
-}
-
-#[deprecated(since = "TEMP", note = "renamed to `format_output`")]
-pub(crate) fn shown(output: &Output) -> String {
-    format_output(output)
-}

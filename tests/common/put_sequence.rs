@@ -132,21 +132,6 @@ impl PutSequence {
         }
         db.into_storage()
     }
-
-    #[deprecated(since = "TEMP", note = "renamed to `edge_cases`")]
-    pub(crate) fn edges() -> Vec<PutSequence> {
-        Self::edge_cases()
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `to_oracle_input`")]
-    pub(crate) fn json(&self, file: &str) -> Value {
-        self.to_oracle_input(file)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `write_store`")]
-    pub(crate) fn write(&self) -> Vec<u8> {
-        self.write_store()
-    }
 }
 
 impl Transaction {
@@ -222,6 +207,3 @@ impl TransactionGenerator {
         key
     }
 }
-
-#[deprecated(since = "TEMP", note = "renamed to `PutSequence`")]
-pub(crate) type Sequence = PutSequence;

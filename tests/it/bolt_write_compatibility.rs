@@ -4,7 +4,7 @@
 use ring::digest::{SHA256, digest};
 
 use crate::common::hex;
-use crate::common::puts::Sequence;
+use crate::common::put_sequence::PutSequence;
 
 /// The seed of each put sequence, and the SHA-256 of the file that bbolt 1.3.6 wrote for it.
 const BBOLT_HASHES: [(u64, &str); 12] = [
@@ -62,7 +62,7 @@ const BBOLT_HASHES: [(u64, &str); 12] = [
 fn random_puts_produce_the_same_bytes_as_bbolt() {
     for (seed, expected_hash) in BBOLT_HASHES {
         assert_eq!(
-            hex(digest(&SHA256, &Sequence::random(seed).write()).as_ref()),
+            hex(digest(&SHA256, &PutSequence::random(seed).write_store()).as_ref()),
             expected_hash,
             "seed {seed}"
         );
@@ -72,9 +72,9 @@ fn random_puts_produce_the_same_bytes_as_bbolt() {
 /// The expected value is the SHA-256 of the concatenated hashes of the files.
 #[test]
 fn full_pages_and_growing_files_match_bbolt() {
-    let hashes: Vec<u8> = Sequence::edges()
+    let hashes: Vec<u8> = PutSequence::edge_cases()
         .iter()
-        .flat_map(|sequence| digest(&SHA256, &sequence.write()).as_ref().to_vec())
+        .flat_map(|sequence| digest(&SHA256, &sequence.write_store()).as_ref().to_vec())
         .collect();
     assert_eq!(
         hex(digest(&SHA256, &hashes).as_ref()),

@@ -9,7 +9,7 @@ use std::process::{Command, Output};
 
 use tempfile::TempDir;
 
-use crate::common::command::{THREE, command, run, shown};
+use crate::common::command::{THREE_SERVER_FLAGS, command, format_output, run};
 use crate::common::temp_dir;
 use crate::fixtures::files::first_path_in;
 
@@ -22,7 +22,11 @@ fn job_dir() -> TempDir {
     assert!(
         run(
             job.path(),
-            &[&["generate", "--unsafe-head", &head], &THREE[..]].concat()
+            &[
+                &["generate", "--unsafe-head", &head],
+                &THREE_SERVER_FLAGS[..]
+            ]
+            .concat()
         )
         .status
         .success()
@@ -246,7 +250,13 @@ fn values_cannot_inject_output_lines_or_github_commands() {
         "{printed}"
     );
     let label = ["--network", "x\nOK: forged", "--output-dir", "new"];
-    let printed = utf8(&run(job.path(), &[&["generate"], &THREE[..], &label].concat()).stdout);
+    let printed = utf8(
+        &run(
+            job.path(),
+            &[&["generate"], &THREE_SERVER_FLAGS[..], &label].concat(),
+        )
+        .stdout,
+    );
     assert!(
         printed.contains("x\\nOK:") && !printed.contains("\nOK: forged"),
         "{printed}"
@@ -382,5 +392,5 @@ fn backup_is_verified_like_the_state_that_it_contains() {
 
 /// Runs a command in `dir`, and returns its exit status and its output as one text.
 fn transcript(dir: &Path, args: &[&str]) -> String {
-    shown(&run(dir, args))
+    format_output(&run(dir, args))
 }

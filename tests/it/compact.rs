@@ -4,7 +4,7 @@ use std::fs;
 
 use insta::assert_snapshot;
 
-use crate::common::command::shown;
+use crate::common::command::format_output;
 use crate::fixtures::command_line::{file_names, run_line};
 use crate::fixtures::sample_state::server_with_log;
 #[test]
@@ -17,7 +17,7 @@ fn compact_keeps_the_log_and_reports_the_saved_space() {
     .unwrap();
 
     // Compact into another directory.
-    assert_snapshot!(shown(&run_line(
+    assert_snapshot!(format_output(&run_line(
         dir.path(),
         "compact --state-dir node --output-dir small"
     )));
@@ -33,7 +33,7 @@ fn compact_keeps_the_log_and_reports_the_saved_space() {
         dir.path(),
         "compact --state-dir node --in-place --discard-replaced --format json",
     );
-    assert_snapshot!(shown(&in_place));
+    assert_snapshot!(format_output(&in_place));
     assert_eq!(
         run_line(dir.path(), "log diff node small/node")
             .status
@@ -44,5 +44,5 @@ fn compact_keeps_the_log_and_reports_the_saved_space() {
 
     // An existing output is not overwritten.
     let again = run_line(dir.path(), "compact --state-dir node --output-dir small");
-    assert_snapshot!(shown(&again));
+    assert_snapshot!(format_output(&again));
 }

@@ -6,8 +6,10 @@ use std::path::PathBuf;
 use op_conductor_init::raft::LOGS_BUCKET;
 use tempfile::TempDir;
 
-use crate::common::corruption::{LogPage, lower_element_count, noop_entry, write_log};
-use crate::common::state::{cluster, put, run_in, snapshot, tree};
+use crate::common::log_corruption::{LogPage, lower_element_count, noop_entry, write_log};
+use crate::common::state::{
+    add_snapshot, create_test_cluster, put_store_value, read_file_tree, run_in,
+};
 use crate::common::temp_dir;
 use crate::fixtures::verify_report::{finding_labels, verify_json};
 
@@ -38,7 +40,7 @@ impl Servers {
 
     fn with_entries(entries: impl IntoIterator<Item = (u64, Vec<u8>)>) -> Servers {
         let dir = temp_dir();
-        let state = cluster(dir.path());
+        let state = create_test_cluster(dir.path());
         write_log(&state.join("a/raft-log.db"), entries);
         write_log(
             &state.join("b/raft-log.db"),
@@ -66,11 +68,11 @@ impl Servers {
 
     #[track_caller]
     fn expect_rewrites_refused(&self) {
-        let before = tree(&self.dir.path().join("state"));
+        let before = read_file_tree(&self.dir.path().join("state"));
         for command in REWRITERS {
             self.expect(1, command);
             assert!(
-                tree(&self.dir.path().join("state")) == before,
+                read_file_tree(&self.dir.path().join("state")) == before,
                 "{command} changed the state"
             );
         }
@@ -143,7 +145,7 @@ fn range_that_ends_or_starts_in_a_gap_is_incomplete() {
 #[test]
 fn gap_that_a_snapshot_covers_is_normal() {
     let servers = Servers::with_gap();
-    snapshot(&servers.path(""), 30, 2);
+    add_snapshot(&servers.path(""), 30, 2);
     for command in [
         "log state/a",
         "log export state/a",
@@ -162,11 +164,11 @@ fn gap_that_a_snapshot_covers_is_normal() {
 #[test]
 fn snapshot_that_is_too_old_or_corrupt_covers_no_gap() {
     let too_old = Servers::with_gap();
-    snapshot(&too_old.path(""), 29, 2);
+    add_snapshot(&too_old.path(""), 29, 2);
     too_old.expect_rewrites_refused();
 
     let corrupt = Servers::with_gap();
-    snapshot(&corrupt.path(""), 30, 2);
+    add_snapshot(&corrupt.path(""), 30, 2);
     fs::write(corrupt.path("snapshots/2-30-1/state.bin"), "changed").unwrap();
     corrupt.expect_rewrites_refused();
     corrupt.expect(2, "log export state/a");
@@ -218,7 +220,7 @@ fn entry_that_claims_a_later_index_does_not_end_the_output() {
 #[test]
 fn export_fails_on_an_entry_whose_key_is_not_an_index() {
     let servers = Servers::new(1..=100);
-    put(
+    put_store_value(
         &servers.path("raft-log.db"),
         LOGS_BUCKET,
         b"short",
@@ -235,7 +237,7 @@ fn cut_refuses_a_copy_that_differs_from_the_original() {
     let log = servers.path("raft-log.db");
     let mut value = vec![0; 32];
     value[16 + 8] = 2;
-    put(&log, b"conf", b"nested", &[value, vec![0; 2000]].concat());
+    put_store_value(&log, b"conf", b"nested", &[value, vec![0; 2000]].concat());
     let mut bytes = fs::read(&log).unwrap();
     let key = bytes
         .windows(6)
@@ -254,7 +256,7 @@ fn cut_refuses_a_copy_that_differs_from_the_original() {
 fn only_leaf_with_a_count_of_zero_is_corrupt() {
     const ENTRY_COUNT: u64 = 4;
     let dir = temp_dir();
-    let log = cluster(dir.path()).join("a/raft-log.db");
+    let log = create_test_cluster(dir.path()).join("a/raft-log.db");
     write_log(
         &log,
         (1..=ENTRY_COUNT).map(|index| (index, noop_entry(index))),

@@ -18,7 +18,7 @@ use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, LogType};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use tempfile::TempDir;
 
-use crate::common::state::{V3_FILE, append, put, run_in};
+use crate::common::state::{V3_PAYLOAD_PATH, append_log_entry, put_store_value, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_execution_client;
 
@@ -238,12 +238,18 @@ impl Host {
             "--initial-leader",
             SERVERS[0],
         ];
-        host.prepare(&[&["generate", "--unsafe-head", V3_FILE], &cluster[..]].concat());
+        host.prepare(
+            &[
+                &["generate", "--unsafe-head", V3_PAYLOAD_PATH],
+                &cluster[..],
+            ]
+            .concat(),
+        );
         for id in SERVERS {
             let server = host.path("raft-state").join(id);
-            append(&server.join(LOG_FILE), 3, 4, LogType::Noop, None);
-            append(&server.join(LOG_FILE), 4, LEADER_TERM, LogType::Noop, None);
-            put(
+            append_log_entry(&server.join(LOG_FILE), 3, 4, LogType::Noop, None);
+            append_log_entry(&server.join(LOG_FILE), 4, LEADER_TERM, LogType::Noop, None);
+            put_store_value(
                 &server.join(STABLE_FILE),
                 CONF_BUCKET,
                 CURRENT_TERM.as_bytes(),

@@ -9,7 +9,9 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::state::{append, cluster, put, run, tree};
+use crate::common::state::{
+    append_log_entry, create_test_cluster, put_store_value, read_file_tree, run,
+};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::identical_servers;
 use crate::fixtures::execution_client::{BLOCK_100, BLOCK_101, OTHER_101, start_client_at};
@@ -25,15 +27,15 @@ struct ClusterWithBackup {
 
 fn cluster_with_backup() -> ClusterWithBackup {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let block_101 = Envelope::decode(include_bytes!("../vectors/payload/v4.ssz")).unwrap();
     let block_102 = block_101.child().unwrap().encode();
     for id in ["a", "b", "c"] {
         let log = state.join(id).join(LOG_FILE);
-        append(&log, 3, 4, LogType::Noop, None);
-        append(&log, 4, 1005, LogType::Noop, None);
-        append(&log, 5, 1005, LogType::Command, Some(&block_102));
-        put(
+        append_log_entry(&log, 3, 4, LogType::Noop, None);
+        append_log_entry(&log, 4, 1005, LogType::Noop, None);
+        append_log_entry(&log, 5, 1005, LogType::Command, Some(&block_102));
+        put_store_value(
             &state.join(id).join(STABLE_FILE),
             CONF_BUCKET,
             CURRENT_TERM.as_bytes(),
@@ -88,7 +90,7 @@ fn client_one_block_behind_must_have_the_parent_of_the_head() {
 #[test]
 fn restore_checks_the_client_before_it_changes_anything() {
     let fixture = cluster_with_backup();
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let backup = fixture.backup.to_str().unwrap();
     let state = fixture.state.to_str().unwrap();
     for (block, is_compatible) in CLIENT_BLOCKS {
@@ -108,7 +110,7 @@ fn restore_checks_the_client_before_it_changes_anything() {
         assert_eq!(code, i32::from(!is_compatible), "{stdout}{stderr}");
         let suggests_verify = stderr.contains(&format!("verify {state} --execution-rpc"));
         assert_eq!(suggests_verify, !is_compatible, "{stderr}");
-        assert!(tree(&fixture.state) == before);
+        assert!(read_file_tree(&fixture.state) == before);
     }
 }
 
@@ -182,13 +184,13 @@ fn verify_reports_the_server_whose_client_is_incompatible() {
 #[test]
 fn client_two_blocks_behind_can_be_replayed_only_on_the_same_branch() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let first = Envelope::decode(include_bytes!("../vectors/payload/v4.ssz")).unwrap();
     let second = first.child().unwrap();
     let third = second.child().unwrap();
     for id in ["a", "b", "c"] {
         for (index, block) in (3..).zip([&first, &second, &third]) {
-            append(
+            append_log_entry(
                 &state.join(id).join(LOG_FILE),
                 index,
                 5,
@@ -196,7 +198,7 @@ fn client_two_blocks_behind_can_be_replayed_only_on_the_same_branch() {
                 Some(&block.encode()),
             );
         }
-        put(
+        put_store_value(
             &state.join(id).join(STABLE_FILE),
             CONF_BUCKET,
             CURRENT_TERM.as_bytes(),
@@ -257,7 +259,7 @@ fn client_two_blocks_behind_can_be_replayed_only_on_the_same_branch() {
 #[test]
 fn client_ahead_of_a_single_server_is_a_note() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let client = start_client_at(BLOCK_101);
     for (state, severity, forecast) in [
         (state.join("a"), "note", "on_block"),

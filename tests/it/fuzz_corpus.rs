@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::common::processor_time;
+use crate::common::thread_cpu_time;
 use crate::harness;
 
 /// The maximum size of a corpus file. Small files find as many bugs as large ones.
@@ -28,9 +28,9 @@ fn replay_corpus(name: &str, run_target: fn(&[u8])) {
             path.display()
         );
 
-        let start = processor_time();
+        let start = thread_cpu_time();
         run_target(&input);
-        let cpu_time = processor_time() - start;
+        let cpu_time = thread_cpu_time() - start;
         assert!(cpu_time < MAX_CPU_TIME, "{}: {cpu_time:?}", path.display());
         file_count += 1;
     }

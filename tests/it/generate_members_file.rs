@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::common::state::{run_in, tree};
+use crate::common::state::{read_file_tree, run_in};
 use crate::common::temp_dir;
 
 /// The members as flags. The three files below describe the same members.
@@ -51,7 +51,7 @@ fn every_file_format_generates_the_same_state_as_flags() {
         .0,
         0
     );
-    let expected = tree(&dir.path().join("flags"));
+    let expected = read_file_tree(&dir.path().join("flags"));
     for (name, text) in [
         ("peers.json", PEERS),
         ("membership.json", MEMBERSHIP),
@@ -69,7 +69,7 @@ fn every_file_format_generates_the_same_state_as_flags() {
         let (code, stderr) = generate(dir.path(), &format!("of-{name}"), &flags);
         assert_eq!(code, 0, "{name}: {stderr}");
         assert!(
-            tree(&dir.path().join(format!("of-{name}"))) == expected,
+            read_file_tree(&dir.path().join(format!("of-{name}"))) == expected,
             "{name}"
         );
     }
@@ -99,7 +99,9 @@ fn cluster_json_alone_reproduces_the_state() {
         generate(dir.path(), "second", &["--members", "first/cluster.json"]).0,
         0
     );
-    assert!(tree(&dir.path().join("first")) == tree(&dir.path().join("second")));
+    assert!(
+        read_file_tree(&dir.path().join("first")) == read_file_tree(&dir.path().join("second"))
+    );
 }
 
 #[test]
@@ -121,7 +123,7 @@ fn flags_override_the_file() {
         .0,
         0
     );
-    assert!(tree(&dir.path().join("flags")) == tree(&dir.path().join("file")));
+    assert!(read_file_tree(&dir.path().join("flags")) == read_file_tree(&dir.path().join("file")));
 }
 
 #[test]

@@ -15,12 +15,12 @@ use op_conductor_init::raft::codec::encode_configuration;
 use op_conductor_init::raft::{Configuration, LOGS_BUCKET, LogType, Server, Suffrage};
 use op_conductor_init::report::Severity;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::state::{Depth, Node, StateDir};
+use op_conductor_init::state::{CheckLevel, Node, StateDir};
 use op_conductor_init::verify::verify;
 use tempfile::TempDir;
 
-use crate::common::command::judge_severity;
-use crate::common::{SplitMix, number, processor_time, temp_dir};
+use crate::common::command::assert_documented_severity;
+use crate::common::{SplitMix, env_number, temp_dir, thread_cpu_time};
 use crate::fixtures::stores::{
     encoded_entry, log_store, stable_store, store_with_pairs, write_stores,
 };
@@ -85,21 +85,21 @@ struct Inspection {
 /// Reads a directory as `info` and `verify` do, and asserts that each finding has a documented
 /// severity.
 fn inspect(directory: &Path) -> Inspection {
-    let start = processor_time();
-    let node = Node::read(StateDir::new(directory), Depth::Content, &mut |_| {}).unwrap();
+    let start = thread_cpu_time();
+    let node = Node::read(StateDir::new(directory), CheckLevel::Content, &mut |_| {}).unwrap();
     let _ = node.candidacy();
     let _ = node.last();
-    let info_time = processor_time() - start;
+    let info_time = thread_cpu_time() - start;
 
-    let start = processor_time();
+    let start = thread_cpu_time();
     let report = verify(directory, None, &()).unwrap();
     for finding in &report.findings {
-        judge_severity(&finding.severity.to_string(), finding.id);
+        assert_documented_severity(&finding.severity.to_string(), finding.id);
     }
     Inspection {
         finding_ids: report.findings.iter().map(|finding| finding.id).collect(),
         error_count: report.counts().errors,
-        cpu_time: info_time.max(processor_time() - start),
+        cpu_time: info_time.max(thread_cpu_time() - start),
     }
 }
 
@@ -126,8 +126,8 @@ fn valid_logs() -> Vec<(usize, Vec<u8>)> {
 
 #[test]
 fn corrupt_files_cause_no_panic_or_stall() {
-    let count = number("HOSTILE_COUNT", 600);
-    let seed = number("HOSTILE_SEED", 1);
+    let count = env_number("HOSTILE_COUNT", 600);
+    let seed = env_number("HOSTILE_SEED", 1);
     println!("{count} damaged files, seed {seed}");
     let mut random = SplitMix(seed);
     let logs = valid_logs();
@@ -220,8 +220,8 @@ fn corrupt_value(value: &mut Vec<u8>, random: &mut SplitMix) {
 
 #[test]
 fn corrupt_entries_on_valid_pages_cause_no_panic_or_stall() {
-    let count = number("HOSTILE_COUNT", 600);
-    let seed = number("HOSTILE_SEED", 1);
+    let count = env_number("HOSTILE_COUNT", 600);
+    let seed = env_number("HOSTILE_SEED", 1);
     println!("logs of 12 entries, {count} of them damaged, seed {seed}");
     let mut random = SplitMix(seed);
     let peers = b"\x92\xa3a:1\xa3b:1";
@@ -291,9 +291,9 @@ fn two_server_dir(first: &[u8], second: &[u8]) -> TempDir {
 
 /// Runs `work`, and asserts that it takes less than [`MAX_CPU_TIME`].
 fn within_time_limit<T>(work: impl FnOnce() -> T) -> T {
-    let start = processor_time();
+    let start = thread_cpu_time();
     let value = work();
-    let cpu_time = processor_time() - start;
+    let cpu_time = thread_cpu_time() - start;
     assert!(cpu_time < MAX_CPU_TIME, "took {cpu_time:?}");
     value
 }
@@ -471,7 +471,12 @@ fn sparse_file_costs_only_as_much_as_its_content() {
         .encode(&mut bytes[offset..]);
     });
     let node = within_time_limit(|| {
-        Node::read(StateDir::new(directory.path()), Depth::Content, &mut |_| {}).unwrap()
+        Node::read(
+            StateDir::new(directory.path()),
+            CheckLevel::Content,
+            &mut |_| {},
+        )
+        .unwrap()
     });
     assert_eq!(node.log.count, 2, "what is there is read");
 }

@@ -6,8 +6,8 @@ use std::path::Path;
 use insta::assert_snapshot;
 use op_conductor_init::raft::{LogType, Suffrage};
 
-use crate::common::command::{run, shown};
-use crate::common::state::{V3_FILE, append};
+use crate::common::command::{format_output, run};
+use crate::common::state::{V3_PAYLOAD_PATH, append_log_entry};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block, members_with_suffrage, noops, zero_log_metas};
 use crate::fixtures::command_line::{run_line, stdout_json, stdout_text, transcript};
@@ -15,7 +15,7 @@ use crate::fixtures::sample_state::{generate_three, generate_three_with_head, ru
 #[test]
 fn info_shows_a_server() {
     let dir = generate_three_with_head();
-    assert_snapshot!(shown(&run_line(
+    assert_snapshot!(format_output(&run_line(
         dir.path(),
         "info --state-dir raft-state/sequencer-2"
     )));
@@ -24,7 +24,10 @@ fn info_shows_a_server() {
 #[test]
 fn info_shows_a_cluster_as_a_table() {
     let dir = generate_three(&[]);
-    assert_snapshot!(shown(&run_line(dir.path(), "info --state-dir raft-state")));
+    assert_snapshot!(format_output(&run_line(
+        dir.path(),
+        "info --state-dir raft-state"
+    )));
 }
 
 #[test]
@@ -34,7 +37,7 @@ fn info_prints_a_server_as_json() {
         dir.path(),
         "info --state-dir raft-state/sequencer-1 --format json",
     );
-    assert_snapshot!(shown(&output));
+    assert_snapshot!(format_output(&output));
 }
 
 #[test]
@@ -110,14 +113,14 @@ fn info_marks_differing_and_unknown_values() {
 /// Runs `generate`, which must succeed, and returns its exit status and output.
 fn generate(dir: &Path, flags: &[&str]) -> String {
     let output = run_generate(dir, flags);
-    assert!(output.status.success(), "{}", shown(&output));
-    shown(&output)
+    assert!(output.status.success(), "{}", format_output(&output));
+    format_output(&output)
 }
 
 /// Returns the role of each server, without the explanation in parentheses.
 fn roles(dir: &Path) -> [String; 3] {
     ["sequencer-1", "sequencer-2", "sequencer-3"].map(|id| {
-        let text = shown(&run(dir, &["info", &format!("raft-state/{id}")]));
+        let text = format_output(&run(dir, &["info", &format!("raft-state/{id}")]));
         let role = text
             .lines()
             .find_map(|line| line.strip_prefix("Role:"))
@@ -131,7 +134,12 @@ fn generated_state_shows_the_planned_roles() {
     for (flags, expected) in [
         (&[][..], ["initial leader", "follower", "follower"]),
         (
-            &["--unsafe-head", V3_FILE, "--nonvoters", "sequencer-3"],
+            &[
+                "--unsafe-head",
+                V3_PAYLOAD_PATH,
+                "--nonvoters",
+                "sequencer-3",
+            ],
             ["initial leader", "follower", "nonvoter"],
         ),
         (&["--election", "open"], ["voter", "voter", "voter"]),
@@ -146,7 +154,7 @@ fn generated_state_shows_the_planned_roles() {
 fn used_state_has_no_initial_leader() {
     let dir = temp_dir();
     generate(dir.path(), &[]);
-    append(
+    append_log_entry(
         &dir.path().join("raft-state/sequencer-1/raft-log.db"),
         3,
         1005,
@@ -159,9 +167,9 @@ fn used_state_has_no_initial_leader() {
 #[test]
 fn generate_with_a_head_and_info_print_no_warning() {
     let dir = temp_dir();
-    let mut text = generate(dir.path(), &["--unsafe-head", V3_FILE]);
+    let mut text = generate(dir.path(), &["--unsafe-head", V3_PAYLOAD_PATH]);
     for path in ["raft-state", "raft-state/sequencer-2"] {
-        text += &shown(&run(dir.path(), &["info", path]));
+        text += &format_output(&run(dir.path(), &["info", path]));
     }
     assert!(!text.to_lowercase().contains("warning"), "{text}");
     assert_snapshot!(text);

@@ -56,9 +56,3 @@ mod text_output;
 mod undo;
 mod unsupported_stores;
 mod verify;
-
-use fixtures::cluster as cases; // TEMP
-use fixtures::cluster as findings; // TEMP
-use fixtures::cluster as newest; // TEMP
-use fixtures::cluster as quorum; // TEMP
-use fixtures::stores as hostile; // TEMP

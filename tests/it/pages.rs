@@ -7,7 +7,7 @@ use insta::assert_snapshot;
 use op_conductor_init::bolt::Reader;
 use op_conductor_init::state::dir::LOG_FILE;
 
-use crate::common::command::{run, shown};
+use crate::common::command::{format_output, run};
 use crate::fixtures::command_line::{run_line, stdout_text, transcript};
 use crate::fixtures::sample_state::{generate_abc, server_with_log, used_cluster};
 
@@ -16,7 +16,7 @@ fn each_subcommand_shows_the_file() {
     let dir = generate_abc();
     let outputs = ["list", "tree", "meta", "map", "show 3"].map(|subcommand| {
         let line = format!("pages raft-state/b/raft-log.db {subcommand}");
-        shown(&run_line(dir.path(), &line))
+        format_output(&run_line(dir.path(), &line))
     });
     assert_snapshot!(outputs.join("\n"));
 }
@@ -24,7 +24,7 @@ fn each_subcommand_shows_the_file() {
 #[test]
 fn map_of_a_large_file_fits_on_one_screen() {
     let dir = server_with_log(20_000, 1_000);
-    let map = shown(&run_line(dir.path(), "pages node/raft-log.db map"));
+    let map = format_output(&run_line(dir.path(), "pages node/raft-log.db map"));
     assert!(
         map.lines().count() < 50 && map.lines().all(|line| line.len() <= 80),
         "{map}"

@@ -14,12 +14,12 @@ use std::path::{Path, PathBuf};
 use op_conductor_init::bolt::{Db, Reader};
 use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{AppendedAt, Index, LOGS_BUCKET, Log, LogType};
-use op_conductor_init::state::{Depth, Node, StateDir};
+use op_conductor_init::state::{CheckLevel, Node, StateDir};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::state::{Tree, V3, cluster, run_in, tree};
-use crate::common::{SplitMix, number, temp_dir};
+use crate::common::state::{FileTree, V3_PAYLOAD, create_test_cluster, read_file_tree, run_in};
+use crate::common::{SplitMix, env_number, temp_dir};
 
 const SERVERS: [&str; 3] = ["a", "b", "c"];
 const DEFAULT_COUNT: u64 = 8;
@@ -31,7 +31,7 @@ const ALLOW_ROLLBACK: &str = "--allow GUARD-002,GUARD-003,GUARD-004,GUARD-010";
 /// The model's view of the three servers.
 #[derive(Clone)]
 struct State {
-    files: Tree,
+    files: FileTree,
     /// The indexes of each server's log before any corruption.
     indexes: Vec<Vec<u64>>,
     is_corrupted: bool,
@@ -48,7 +48,7 @@ struct Backup {
 struct Replacement {
     path: String,
     before: State,
-    after: Tree,
+    after: FileTree,
 }
 
 /// A working directory, and what its state and backups are expected to contain.
@@ -69,8 +69,8 @@ struct Model {
 
 #[test]
 fn a_valid_backup_survives_and_every_success_is_real() {
-    let count = number("OPERATIONS_COUNT", DEFAULT_COUNT);
-    let first_seed = number("OPERATIONS_SEED", 1);
+    let count = env_number("OPERATIONS_COUNT", DEFAULT_COUNT);
+    let first_seed = env_number("OPERATIONS_SEED", 1);
     let mut successes = Vec::new();
     for seed in first_seed..first_seed + count {
         println!("seed {seed}; to repeat it, set OPERATIONS_SEED={seed} OPERATIONS_COUNT=1");
@@ -94,12 +94,12 @@ fn a_valid_backup_survives_and_every_success_is_real() {
 impl Model {
     fn new(seed: u64) -> Model {
         let dir = temp_dir();
-        cluster(dir.path());
+        create_test_cluster(dir.path());
         let mut model = Model {
             dir,
             random: SplitMix(seed),
             state: State {
-                files: Tree::new(),
+                files: FileTree::new(),
                 indexes: Vec::new(),
                 is_corrupted: false,
             },
@@ -508,7 +508,7 @@ impl Model {
         self.path(&format!("state/{id}/raft-log.db"))
     }
 
-    fn read_state(&self) -> Tree {
+    fn read_state(&self) -> FileTree {
         server_files(&self.path("state"))
     }
 
@@ -528,7 +528,11 @@ impl Model {
     /// Returns the server whose log ends with the highest term and index.
     fn most_recent_server(&self) -> Node {
         let nodes = SERVERS.map(|id| {
-            Node::look(&StateDir::new(self.path("state").join(id)), Depth::Content).unwrap()
+            Node::load(
+                &StateDir::new(self.path("state").join(id)),
+                CheckLevel::Content,
+            )
+            .unwrap()
         });
         nodes
             .into_iter()
@@ -561,11 +565,11 @@ impl Model {
 }
 
 /// Reads the directories of the three servers in `root`.
-fn server_files(root: &Path) -> Tree {
-    let mut files = Tree::new();
+fn server_files(root: &Path) -> FileTree {
+    let mut files = FileTree::new();
     for id in SERVERS {
         files.extend(
-            tree(&root.join(id))
+            read_file_tree(&root.join(id))
                 .into_iter()
                 .map(|(path, bytes)| (format!("{id}/{path}"), bytes)),
         );
@@ -593,7 +597,7 @@ fn read_entries(path: &Path) -> Option<BTreeMap<u64, Vec<u8>>> {
 fn corrupt_blocks(log: &mut [u8]) {
     const STATE_ROOT_OFFSET: usize = 100;
     for start in 0..log.len() {
-        if log[start] == V3[0] && log[start..].starts_with(V3) {
+        if log[start] == V3_PAYLOAD[0] && log[start..].starts_with(V3_PAYLOAD) {
             log[start + STATE_ROOT_OFFSET] ^= 1;
         }
     }

@@ -17,7 +17,7 @@ use std::{env, fs, thread};
 use json_shape::{find_incompatibilities, parse_json_values, shape};
 use replay::{LineResult, replay_line};
 
-use crate::common::state::tree;
+use crate::common::state::read_file_tree;
 
 const CURRENT_PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 
@@ -29,7 +29,7 @@ fn library_programs_of_each_release_compile_and_run() {
 
     // Every program in the directory must be in the list.
     let library = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/library");
-    let files = tree(&library)
+    let files = read_file_tree(&library)
         .into_keys()
         .filter(|path| path.contains('/') && path.ends_with(".rs"));
     let known = library::PROGRAMS.map(|(path, _)| path);
@@ -45,7 +45,7 @@ fn library_programs_of_each_release_compile_and_run() {
 #[test]
 fn commands_of_each_release_still_work() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
-    let files = tree(&directory).into_keys();
+    let files = read_file_tree(&directory).into_keys();
     let versions: Vec<String> = files
         .filter_map(|name| Some(name.strip_suffix(".commands")?.to_owned()))
         .collect();

@@ -13,7 +13,7 @@ use serde_json::{Deserializer, Value};
 use tempfile::TempDir;
 
 use crate::common::command::command;
-use crate::common::state::{cluster, snapshot};
+use crate::common::state::{add_snapshot, create_test_cluster};
 use crate::common::{strict_schema, temp_dir};
 use crate::fixtures::command_line::split_args;
 
@@ -25,11 +25,6 @@ pub(crate) fn assert_matches_schema(schema: &str, output: &Value) {
         .map(|error| error.to_string())
         .collect();
     assert_eq!(errors, [""; 0], "{schema}: {output:#}");
-}
-
-#[deprecated(since = "TEMP", note = "renamed to `assert_matches_schema`")]
-pub(crate) fn assert_form(schema: &str, output: &Value) {
-    assert_matches_schema(schema, output);
 }
 
 /// Runs commands on sample state, and validates their JSON output.
@@ -49,7 +44,7 @@ impl SchemaChecker {
         let dir = temp_dir();
         let plain = dir.path().join("plain");
         fs::create_dir(&plain).unwrap();
-        let state = cluster(&plain);
+        let state = create_test_cluster(&plain);
 
         // The snapshot is in a copy, because a valid cluster this young cannot have one.
         let copy = plain.join("old/a");
@@ -57,7 +52,7 @@ impl SchemaChecker {
         for file in [LOG_FILE, STABLE_FILE] {
             fs::copy(state.join("a").join(file), copy.join(file)).unwrap();
         }
-        snapshot(&copy, 2, 1);
+        add_snapshot(&copy, 2, 1);
 
         let root = dir.path().join(dir_name);
         fs::rename(plain, &root).unwrap();
@@ -238,7 +233,7 @@ impl SchemaChecker {
             0,
             &format!("generate --output-dir @ahead {members} --initial-leader a --initial-term 50"),
         );
-        snapshot(&self.root.join("ahead/a"), 1, 50);
+        add_snapshot(&self.root.join("ahead/a"), 1, 50);
         let refused = self.check("restore", 1, &format!("{restore} @ahead --force"));
         assert_eq!(refused["status"], "refused");
     }

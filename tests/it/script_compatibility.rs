@@ -13,8 +13,8 @@ use op_conductor_init::plan::{Plan, StateFiles};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::command::{THREE, command, run, shown};
-use crate::common::state::{V3_FILE, cluster, run_in, tree};
+use crate::common::command::{THREE_SERVER_FLAGS, command, format_output, run};
+use crate::common::state::{V3_PAYLOAD_PATH, create_test_cluster, read_file_tree, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{file_names, split_args, stderr_text};
 
@@ -38,7 +38,7 @@ fn run_with(dir: &TempDir, line: &str, extra_args: &[&str]) -> (i32, String, Str
 
 /// Makes `id` the uid and the gid of everything below `dir`.
 fn chown_recursively(dir: &Path, id: u32) {
-    for path in tree(dir).keys() {
+    for path in read_file_tree(dir).keys() {
         chown(dir.join(path), Some(id), Some(id)).unwrap();
     }
 }
@@ -55,7 +55,7 @@ fn raft_prefix_and_log_flags_of_the_go_tool_are_accepted() {
     ];
     let output = run(
         dir.path(),
-        &[&["raft", "generate"], &THREE[..], &log_flags].concat(),
+        &[&["raft", "generate"], &THREE_SERVER_FLAGS[..], &log_flags].concat(),
     );
     assert_eq!(output.status.code(), Some(0), "{}", stderr_text(&output));
     assert_eq!(file_names(dir.path()), ["raft-state"]);
@@ -151,7 +151,7 @@ fn recovery_keeps_an_unreachable_address_but_refuses_a_new_one() {
         "plan",
         "state",
         "--unsafe-head",
-        V3_FILE,
+        V3_PAYLOAD_PATH,
         "--allow",
         "RECOVER-001,RECOVER-002",
     ];
@@ -183,7 +183,7 @@ fn recovery_keeps_an_unreachable_address_but_refuses_a_new_one() {
 #[test]
 fn members_file_may_have_unknown_keys() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let servers = ["a", "b", "c"]
         .map(|id| format!(r#"{{"id":"{id}","address":"{id}.example:50050","zone":"eu"}}"#));
     let list = format!("[{}]", servers.join(","));
@@ -230,7 +230,7 @@ fn members_file_may_have_unknown_keys() {
 #[ignore = "extended: needs root"]
 fn restore_uses_the_recorded_owner_if_root_owns_the_target() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let log = state.join("a/raft-log.db");
 
     chown_recursively(&state, 1000);
@@ -275,7 +275,7 @@ fn restore_uses_the_recorded_owner_if_root_owns_the_target() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 fn report_is_written_to_any_kind_of_file_or_the_failure_is_reported() {
     let dir = temp_dir();
-    cluster(dir.path());
+    create_test_cluster(dir.path());
     let verify_with_junit = "verify --state-dir state --junit";
 
     // A missing directory is an error.
@@ -356,7 +356,7 @@ fn report_is_written_to_any_kind_of_file_or_the_failure_is_reported() {
 #[test]
 fn state_dir_variable_may_be_one_path_with_a_comma() {
     let dir = temp_dir();
-    cluster(dir.path());
+    create_test_cluster(dir.path());
     fs::rename(dir.path().join("state"), dir.path().join("raft,prod")).unwrap();
     for variable in [
         "OP_CONDUCTOR_INIT_STATE_DIR",
@@ -366,14 +366,14 @@ fn state_dir_variable_may_be_one_path_with_a_comma() {
             .env(variable, "raft,prod")
             .output()
             .unwrap();
-        assert_eq!(output.status.code(), Some(0), "{}", shown(&output));
+        assert_eq!(output.status.code(), Some(0), "{}", format_output(&output));
 
         // A value that is not an existing path is split at every comma.
         let two_paths = command(dir.path(), &["verify"])
             .env(variable, "raft,prod/a,raft,prod/b")
             .output()
             .unwrap();
-        let text = shown(&two_paths);
+        let text = format_output(&two_paths);
         assert!(
             two_paths.status.code() == Some(2) && text.contains(" raft:"),
             "{text}"

@@ -6,7 +6,7 @@ use std::process::Output;
 use insta::assert_snapshot;
 use tempfile::TempDir;
 
-use crate::common::command::{run, shown};
+use crate::common::command::{format_output, run};
 use crate::fixtures::command_line::run_line;
 use crate::fixtures::sample_state::{generate_abc, write_head_snapshot};
 /// Runs a subcommand of `snapshot` on server a.
@@ -24,7 +24,7 @@ fn snapshots_are_listed_shown_and_checked() {
     write_head_snapshot(&server_dir);
     fs::create_dir(server_dir.join("snapshots/1-3-1700000000001.tmp")).unwrap();
     let outputs =
-        ["list", "show", "check"].map(|subcommand| shown(&run_snapshot(&dir, subcommand)));
+        ["list", "show", "check"].map(|subcommand| format_output(&run_snapshot(&dir, subcommand)));
     assert_snapshot!(outputs.join("\n"));
 
     // Corrupt the snapshot.
@@ -34,7 +34,7 @@ fn snapshots_are_listed_shown_and_checked() {
     )
     .unwrap();
     let check = run_line(dir.path(), "snapshot check --state-dir raft-state/a");
-    assert_snapshot!(shown(&check));
+    assert_snapshot!(format_output(&check));
 }
 
 #[test]

@@ -8,8 +8,8 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::command::{command, shown};
-use crate::common::state::cluster;
+use crate::common::command::{command, format_output};
+use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 
 const REPORT_FILES: [&str; 2] = ["junit.xml", "page.html"];
@@ -28,7 +28,7 @@ impl Job {
             dir: temp_dir(),
             passing_reports: Default::default(),
         };
-        cluster(job.dir.path());
+        create_test_cluster(job.dir.path());
         assert!(
             job.command(&format!("verify state {REPORT_FLAGS}"))
                 .output()
@@ -64,7 +64,7 @@ impl Job {
     /// back.
     fn assert_fails(&self, command: &mut Command) {
         let output = command.output().unwrap();
-        let context = format!("{command:?}: {}", shown(&output));
+        let context = format!("{command:?}: {}", format_output(&output));
         assert!(!output.status.success(), "{context}");
         self.assert_replaced(&context);
         for (name, bytes) in REPORT_FILES.iter().zip(&self.passing_reports) {
@@ -239,12 +239,12 @@ fn the_reports_of_a_url_have_its_verdict() {
     assert!(
         output.status.success() && job.junit_passes(),
         "{}",
-        shown(&output)
+        format_output(&output)
     );
     assert!(
         output.stdout.starts_with(b"::notice "),
         "{}",
-        shown(&output)
+        format_output(&output)
     );
 }
 

@@ -11,7 +11,9 @@ use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, LogType};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::state::{append, cluster, put, run_in, snapshot};
+use crate::common::state::{
+    add_snapshot, append_log_entry, create_test_cluster, put_store_value, run_in,
+};
 use crate::common::temp_dir;
 
 const SERVERS: [&str; 3] = ["a", "b", "c"];
@@ -35,7 +37,7 @@ struct Fixture {
 impl Fixture {
     fn new() -> Fixture {
         let fixture = Fixture { dir: temp_dir() };
-        let state = cluster(fixture.dir.path());
+        let state = create_test_cluster(fixture.dir.path());
         for id in ["b", "c"] {
             fs::copy(
                 state.join("a/raft-log.db"),
@@ -56,7 +58,7 @@ impl Fixture {
     }
 
     fn append(&self, id: &str, index: u64) {
-        append(
+        append_log_entry(
             &self.path(&format!("state/{id}/raft-log.db")),
             index,
             TERM,
@@ -66,7 +68,7 @@ impl Fixture {
     }
 
     fn set_term(&self, id: &str, term: u64) {
-        put(
+        put_store_value(
             &self.path(&format!("state/{id}/raft-stable.db")),
             CONF_BUCKET,
             CURRENT_TERM.as_bytes(),
@@ -206,7 +208,7 @@ const REPLACING_COMMANDS: [&str; 8] = [
 fn undo_restores_marks_links_modes_and_foreign_files_after_every_command() {
     for command in REPLACING_COMMANDS {
         let fixture = Fixture::new();
-        snapshot(&fixture.path("state/a"), 2, 1);
+        add_snapshot(&fixture.path("state/a"), 2, 1);
         fs::create_dir_all(fixture.path("state/c/snapshots")).unwrap();
         fixture.back_up_another_history();
         fixture.mark_as_salvaged();
@@ -260,7 +262,7 @@ fn undo_inside_a_linked_server_directory_restores_the_absence_of_snapshots() {
 #[test]
 fn undo_of_a_compaction_leaves_linked_snapshots_in_place() {
     let fixture = Fixture::new();
-    snapshot(&fixture.path("state/.disk"), 2, 1);
+    add_snapshot(&fixture.path("state/.disk"), 2, 1);
     symlink("../.disk/snapshots", fixture.path("state/b/snapshots")).unwrap();
     let before = fixture.state();
     let kept = fixture.replace("compact state/b --in-place");
@@ -293,7 +295,7 @@ fn undo_restores_servers_that_had_only_snapshots() {
     fixture.succeed("backup state backups");
     for id in SERVERS {
         fs::remove_dir_all(fixture.path("state").join(id)).unwrap();
-        snapshot(&fixture.path("state").join(id), 2, 1);
+        add_snapshot(&fixture.path("state").join(id), 2, 1);
     }
     let before = fixture.state();
     let kept = fixture.replace("restore backups state --force --allow GUARD-010");
@@ -369,7 +371,7 @@ fn change_is_detected_although_file_times_and_lengths_are_preserved() {
     for padding_len in [0, 3 << 20] {
         let fixture = Fixture::new();
         let log = fixture.path("state/b/raft-log.db");
-        append(&log, 6, TERM, LogType::Noop, Some(&vec![7; padding_len]));
+        append_log_entry(&log, 6, TERM, LogType::Noop, Some(&vec![7; padding_len]));
         fixture.append("b", 7);
         let kept = fixture.replace("compact state/b --in-place");
         fixture.succeed(&format!("restore {kept} --dry-run"));
@@ -434,11 +436,11 @@ fn later_replacement_does_not_hide_that_a_server_has_run() {
 #[test]
 fn allowed_undo_drops_snapshots_that_were_taken_since() {
     let fixture = Fixture::new();
-    snapshot(&fixture.path("state/b"), 2, 1);
+    add_snapshot(&fixture.path("state/b"), 2, 1);
     let before = fixture.state();
     let kept = fixture.replace("compact state/b --in-place");
     fixture.append("b", 6);
-    snapshot(&fixture.path("state/b"), 6, TERM);
+    add_snapshot(&fixture.path("state/b"), 6, TERM);
     fixture.undo(&format!("{kept} --allow GUARD-004,GUARD-005"));
     assert_eq!(fixture.state(), before);
 }
@@ -492,7 +494,7 @@ fn undo_without_a_record_keeps_marks_and_links_and_drops_foreign_snapshots() {
         for has_only_databases in [true, false] {
             let fixture = Fixture::new();
             if !has_only_databases {
-                snapshot(&fixture.path("state/b"), 2, 1);
+                add_snapshot(&fixture.path("state/b"), 2, 1);
             } else if command.ends_with("--only b") {
                 // Inside a server's directory, only a record tells an empty `snapshots/` from a
                 // missing one.

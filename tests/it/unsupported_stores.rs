@@ -5,7 +5,7 @@ use std::fs::File;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use crate::common::state::{cluster, run, snapshot, tree};
+use crate::common::state::{add_snapshot, create_test_cluster, read_file_tree, run};
 use crate::common::temp_dir;
 use crate::fixtures::files::first_path_in;
 
@@ -31,9 +31,9 @@ fn finding_locations(report: &str, id: &str) -> Vec<String> {
 #[test]
 fn no_command_writes_to_a_server_with_an_unsupported_store() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     for id in ["a", "b", "c"] {
-        snapshot(&state.join(id), 2, 1);
+        add_snapshot(&state.join(id), 2, 1);
     }
 
     let backups = dir.path().join("backups");
@@ -50,7 +50,7 @@ fn no_command_writes_to_a_server_with_an_unsupported_store() {
 
     fs::create_dir(state.join("b/raft-wal")).unwrap();
     fs::write(state.join("b/raft-wal/wal-meta.db"), "").unwrap();
-    let before = tree(&state);
+    let before = read_file_tree(&state);
     for template in [
         GENERATE,
         "restore --force --state-dir STATE --backup-dir BACKUP",
@@ -69,7 +69,7 @@ fn no_command_writes_to_a_server_with_an_unsupported_store() {
             code == 1 && stderr.contains("raft-wal"),
             "{template}: {code}\n{stdout}{stderr}"
         );
-        assert!(tree(&state) == before, "{template}");
+        assert!(read_file_tree(&state) == before, "{template}");
     }
 }
 
@@ -86,7 +86,7 @@ fn run_template(template: &str, dir: &Path, backup: &Path) -> (i32, String, Stri
 #[test]
 fn leftover_store_blocks_no_command() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     fs::create_dir(state.join("a/raft-wal")).unwrap();
     fs::create_dir(state.join("b/raft-wal")).unwrap();
     let old = File::create(state.join("b/raft-wal/wal-meta.db")).unwrap();
@@ -118,7 +118,7 @@ fn leftover_store_blocks_no_command() {
 #[test]
 fn verify_names_the_active_store_and_ignores_the_outdated_log() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     for id in ["a", "b", "c"] {
         fs::create_dir(state.join(id).join("raft-wal")).unwrap();
         fs::write(state.join(id).join("raft-wal/wal-meta.db"), "").unwrap();
@@ -126,7 +126,7 @@ fn verify_names_the_active_store_and_ignores_the_outdated_log() {
 
     // The outdated log may also be corrupt.
     fs::write(state.join("a/raft-log.db"), "old").unwrap();
-    let before = tree(&state);
+    let before = read_file_tree(&state);
     let (code, stdout, stderr) = run(&[
         "verify",
         "--format",
@@ -147,13 +147,13 @@ fn verify_names_the_active_store_and_ignores_the_outdated_log() {
     insta::assert_snapshot!(
         format!("{:#}", report["what_to_do"]).replace(dir.path().to_str().unwrap(), "DIR")
     );
-    assert!(tree(&state) == before);
+    assert!(read_file_tree(&state) == before);
 }
 
 #[test]
 fn conductor_rs_store_is_reported_and_refuses_a_backup() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     fs::write(state.join("b/raft-store.json"), r#"{"vote":null}"#).unwrap();
     let state = state.to_str().unwrap();
     let backups = dir.path().join("backups");
@@ -174,7 +174,7 @@ fn conductor_rs_store_is_reported_and_refuses_a_backup() {
 #[test]
 fn unknown_file_a_day_newer_than_the_log_is_a_warning_unless_it_is_plain_text() {
     let dir = temp_dir();
-    let server = cluster(dir.path()).join("a");
+    let server = create_test_cluster(dir.path()).join("a");
     let files: [(&str, &[u8]); 5] = [
         ("state.redb", b"redb\x1a\n\0"),
         ("store.json", b"{}"),

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use op_conductor_init::durable;
 use serde_json::Value;
 
-use crate::common::state::{Tree, cluster, run, snapshot, tree};
+use crate::common::state::{FileTree, add_snapshot, create_test_cluster, read_file_tree, run};
 use crate::history_oracle::copy_tree;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
@@ -66,8 +66,8 @@ fn create_backup(state: &Path, backups: &Path) -> PathBuf {
 
 /// Returns the files below `state`, without the hidden directories in which `restore` stages and
 /// keeps state.
-fn visible_files(state: &Path) -> Tree {
-    let mut files = tree(state);
+fn visible_files(state: &Path) -> FileTree {
+    let mut files = read_file_tree(state);
     files.retain(|path, _| !path.starts_with('.'));
     files
 }
@@ -152,9 +152,9 @@ fn settle_interrupted_replacement(state: &Path, import_file: &Path) {
 fn restore_killed_at_any_syscall_leaves_old_or_new_state() {
     // The backup has snapshots, and the state that it replaces has none.
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     for id in ["a", "b", "c"] {
-        snapshot(&state.join(id), 2, 1);
+        add_snapshot(&state.join(id), 2, 1);
     }
     let backup = create_backup(&state, &dir.path().join("backups"));
     let new_files = visible_files(&state);
@@ -218,7 +218,7 @@ fn reports_unfinished_replacement(stderr: &str) -> bool {
 fn restore_with_a_failing_syscall_leaves_old_or_new_state_or_reports_it() {
     // The state that the backup replaces has no stable stores.
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let backup = create_backup(&state, &dir.path().join("backups"));
     let new_files = visible_files(&state);
     for id in ["a", "b", "c"] {
@@ -288,8 +288,8 @@ fn assert_visible_backups_are_valid(backups: &Path, label: &str) {
 #[test]
 fn backup_killed_at_any_syscall_is_complete_or_absent() {
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
-    let state = cluster(dir.path());
-    let original_files = tree(&state);
+    let state = create_test_cluster(dir.path());
+    let original_files = read_file_tree(&state);
     let backups = dir.path().join("backups");
 
     let mut kill_count = 0;
@@ -318,7 +318,7 @@ fn backup_killed_at_any_syscall_is_complete_or_absent() {
     }
     assert!(kill_count > 60, "{kill_count} kills");
     assert!(
-        tree(&state) == original_files,
+        read_file_tree(&state) == original_files,
         "a backup must not change its source"
     );
 }
@@ -360,7 +360,7 @@ impl Drop for Tmpfs {
 #[test]
 fn full_disk_is_reported_in_advance_and_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
 
     // A backup that does not fit writes nothing.
     let backup_volume = Tmpfs::mount(dir.path().join("small"), "100k");
@@ -375,7 +375,7 @@ fn full_disk_is_reported_in_advance_and_changes_nothing() {
     let target = Tmpfs::mount(dir.path().join("target"), "300k");
     copy_tree(&state.join("a"), &target.path.join("a"));
     copy_tree(&state.join("b"), &target.path.join("b"));
-    let original_files = tree(&target.path);
+    let original_files = read_file_tree(&target.path);
     let args = restore_args(&backup, &target.path);
     let (code, stdout, stderr) = run(&args);
     assert_eq!(code, 1, "{stderr}");
@@ -385,7 +385,7 @@ fn full_disk_is_reported_in_advance_and_changes_nothing() {
     let (code, _, stderr) = run(&[&args[..], &["--allow", "GUARD-009"]].concat());
     assert_eq!(code, 2, "the restore must run out of space: {stderr}");
     assert!(
-        tree(&target.path) == original_files,
+        read_file_tree(&target.path) == original_files,
         "the partial files must be removed"
     );
 }
@@ -394,21 +394,21 @@ fn full_disk_is_reported_in_advance_and_changes_nothing() {
 fn read_only_state_can_be_backed_up_but_not_restored_over() {
     let dir = tempfile::tempdir().unwrap();
     let volume = Tmpfs::mount(dir.path().join("source"), "4m");
-    let state = cluster(&volume.path);
+    let state = create_test_cluster(&volume.path);
     volume.remount_read_only();
 
     let backup = create_backup(&state, &dir.path().join("backups"));
 
-    let original_files = tree(&state);
+    let original_files = read_file_tree(&state);
     let (code, _, stderr) = run(&restore_args(&backup, &state));
     assert_eq!(code, 2, "{stderr}");
-    assert!(tree(&state) == original_files);
+    assert!(read_file_tree(&state) == original_files);
 }
 
 #[test]
 fn restore_succeeds_if_the_target_is_the_root_of_a_volume() {
     let dir = tempfile::tempdir().unwrap();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let backup = create_backup(&state, &dir.path().join("backups"));
 
     // The volume holds the directories of all servers. The second restore replaces existing state.
@@ -418,7 +418,7 @@ fn restore_succeeds_if_the_target_is_the_root_of_a_volume() {
     run_successfully(&restore_args(&backup, &cluster_volume.path));
     let mut files = visible_files(&cluster_volume.path);
     assert!(files.remove("lost+found/").is_some());
-    assert!(files == tree(&state));
+    assert!(files == read_file_tree(&state));
 
     // The volume is the directory of one server, and holds unrelated state.
     let server_volume = Tmpfs::mount(dir.path().join("own/a"), "8m");
@@ -436,7 +436,10 @@ fn restore_succeeds_if_the_target_is_the_root_of_a_volume() {
     }
     run_successfully(&args);
     let files = visible_files(server_dir);
-    assert_eq!(files["raft-log.db"], tree(&state.join("a"))["raft-log.db"]);
+    assert_eq!(
+        files["raft-log.db"],
+        read_file_tree(&state.join("a"))["raft-log.db"]
+    );
     assert_eq!(
         files.keys().collect::<Vec<_>>(),
         ["lost+found/", "raft-log.db", "raft-stable.db", "snapshots/"]
@@ -446,7 +449,7 @@ fn restore_succeeds_if_the_target_is_the_root_of_a_volume() {
 #[test]
 fn restore_killed_after_any_delay_can_be_repeated() {
     let dir = tempfile::tempdir().unwrap();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let backup = create_backup(&state, &dir.path().join("backups"));
     let expected_files = visible_files(&state);
     let args = restore_args(&backup, &state);
@@ -481,11 +484,11 @@ fn inode_and_ctime(path: &Path) -> (u64, i64, i64) {
 fn server_directory_that_is_a_mount_point_is_refused_before_any_change() {
     for mount_point in ["b", "b/snapshots"] {
         let dir = tempfile::tempdir().unwrap();
-        let state = cluster(dir.path());
+        let state = create_test_cluster(dir.path());
         let volume = Tmpfs::mount(state.join(mount_point), "4m");
         fs::write(volume.path.join("mine"), "mine").unwrap();
         let original_inode = inode_and_ctime(&state.join("a"));
-        let original_files = tree(&state);
+        let original_files = read_file_tree(&state);
 
         let (code, _, stderr) = run(&[
             "generate",
@@ -508,6 +511,6 @@ fn server_directory_that_is_a_mount_point_is_refused_before_any_change() {
         };
         assert!(stderr.contains(&expected.to_string()), "{stderr}");
         assert_eq!(inode_and_ctime(&state.join("a")), original_inode);
-        assert!(tree(&state) == original_files);
+        assert!(read_file_tree(&state) == original_files);
     }
 }

@@ -12,7 +12,7 @@ use op_conductor_init::state::entries::Entries;
 use serde_json::Value;
 
 use crate::common::state::run;
-use crate::common::{number, oracle};
+use crate::common::{env_number, oracle_path};
 use crate::store_writer::{StoreWriter, hammer_command};
 
 const SERVER_ID: &str = "a";
@@ -24,7 +24,7 @@ fn backups_of_short_log_are_valid_with_commit_every_2_ms() {
 
 #[test]
 fn backups_of_long_log_are_valid_with_commit_every_50_ms() {
-    assert_backups_of_busy_server_are_valid(number("LONG_MIB", 64), "50ms");
+    assert_backups_of_busy_server_are_valid(env_number("LONG_MIB", 64), "50ms");
 }
 
 /// Takes several backups of a server during continuous writes, and checks each backup.
@@ -37,7 +37,7 @@ fn assert_backups_of_busy_server_are_valid(log_size_mib: u64, commit_interval: &
     let index_before = last_index(&server_dir);
 
     let mut backups = Vec::new();
-    for _ in 0..number("BACKUPS", 5) {
+    for _ in 0..env_number("BACKUPS", 5) {
         let report = run_backup(&server_dir, &backups_dir);
         let backup = PathBuf::from(report["backup"].as_str().unwrap());
         assert_eq!(report["manifest"]["nodes"][0]["running"], true);
@@ -116,14 +116,14 @@ fn assert_backup_is_valid(backup: &Path) {
 
     let server_dir = backup.join(SERVER_ID);
     let databases = ["raft-log.db", "raft-stable.db"].map(|name| server_dir.join(name));
-    let check = Command::new(oracle("1.7.3"))
+    let check = Command::new(oracle_path("1.7.3"))
         .arg("check")
         .args(&databases)
         .output()
         .unwrap();
     assert!(check.status.success(), "{check:?}");
 
-    let read = Command::new(oracle("1.7.3"))
+    let read = Command::new(oracle_path("1.7.3"))
         .args(["read", "--quiet", "--dir", server_dir.to_str().unwrap()])
         .output()
         .unwrap();

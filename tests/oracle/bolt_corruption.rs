@@ -8,18 +8,18 @@ use std::process::Command;
 use op_conductor_init::state::dir::STABLE_FILE;
 use serde_json::{Value, json};
 
-use crate::common::damage::{CASES, damaged, problems};
-use crate::common::{ask, oracle};
+use crate::common::bolt_corruption::{CORRUPTION_CASES, corrupt_sample_store, find_problems};
+use crate::common::{oracle_path, query_oracle};
 
 #[test]
 fn corruption_that_bbolt_detects_is_never_classified_as_harmless() {
     // Run bbolt's check on one file for each kind of corruption.
     let directory = tempfile::tempdir().unwrap();
-    let mut command = Command::new(oracle("1.8.0"));
+    let mut command = Command::new(oracle_path("1.8.0"));
     command.args(["check", "--time-limit", "1s"]);
-    for (position, (_, _, corrupt)) in CASES.iter().enumerate() {
+    for (position, (_, _, corrupt)) in CORRUPTION_CASES.iter().enumerate() {
         let path = directory.path().join(format!("{position}.db"));
-        fs::write(&path, damaged(*corrupt).0).unwrap();
+        fs::write(&path, corrupt_sample_store(*corrupt).0).unwrap();
         command.arg(path);
     }
     let stdout = String::from_utf8(command.output().unwrap().stdout).unwrap();
@@ -27,13 +27,17 @@ fn corruption_that_bbolt_detects_is_never_classified_as_harmless() {
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
-    assert_eq!(results.len(), CASES.len(), "expected one result per file");
+    assert_eq!(
+        results.len(),
+        CORRUPTION_CASES.len(),
+        "expected one result per file"
+    );
 
     // Compare each result with ours.
     let mut detected_count = 0;
-    for ((name, _, corrupt), result) in CASES.iter().zip(results) {
-        let file = damaged(*corrupt);
-        let is_harmless = problems(&file)
+    for ((name, _, corrupt), result) in CORRUPTION_CASES.iter().zip(results) {
+        let file = corrupt_sample_store(*corrupt);
+        let is_harmless = find_problems(&file)
             .iter()
             .all(|problem| problem.kind.is_harmless());
         if result["ok"] != true {
@@ -47,9 +51,9 @@ fn corruption_that_bbolt_detects_is_never_classified_as_harmless() {
 
     // The comparison would pass trivially with an oracle that detects nothing.
     assert!(
-        detected_count > CASES.len() / 2,
+        detected_count > CORRUPTION_CASES.len() / 2,
         "bbolt detected only {detected_count} of {}",
-        CASES.len()
+        CORRUPTION_CASES.len()
     );
 }
 
@@ -62,7 +66,7 @@ fn is_repaired_by_two_commits(bytes: &[u8]) -> bool {
 
     let writes = [1, 2].map(|term| json!({"key": "CurrentTerm", "uint64": term}));
     let request = json!({"nodes": [{"dir": directory.path(), "stable": writes}]});
-    ask(&["write"], "1.7.3", &[request.to_string()]);
+    query_oracle(&["write"], "1.7.3", &[request.to_string()]);
 
-    ask(&["check", store.to_str().unwrap()], "1.8.0", &[])[0]["ok"] == true
+    query_oracle(&["check", store.to_str().unwrap()], "1.8.0", &[])[0]["ok"] == true
 }

@@ -8,24 +8,24 @@ use op_conductor_init::bolt::check;
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
 
-use crate::common::puts::Sequence;
-use crate::common::{ask, hex, number};
+use crate::common::put_sequence::PutSequence;
+use crate::common::{env_number, hex, query_oracle};
 
 /// Limits the number of files that are on disk at the same time.
 const BATCH_LEN: usize = 25;
 
 #[test]
 fn random_puts_produce_the_same_bytes_as_bbolt() {
-    let count = number("PUTS_COUNT", 300);
-    let first_seed = number("PUTS_SEED", 1);
+    let count = env_number("PUTS_COUNT", 300);
+    let first_seed = env_number("PUTS_SEED", 1);
     println!(
         "{count} sequences, seeds {first_seed}..={}",
         first_seed + count - 1
     );
     let dir = tempfile::tempdir().unwrap();
-    let sequences: Vec<Sequence> = (first_seed..first_seed + count)
-        .map(Sequence::random)
-        .chain(Sequence::edges())
+    let sequences: Vec<PutSequence> = (first_seed..first_seed + count)
+        .map(PutSequence::random)
+        .chain(PutSequence::edge_cases())
         .collect();
 
     for batch in sequences.chunks(BATCH_LEN) {
@@ -34,11 +34,11 @@ fn random_puts_produce_the_same_bytes_as_bbolt() {
         for sequence in batch {
             let path = dir.path().join(format!("{}.db", sequence.seed));
             let file = path.to_str().unwrap();
-            requests.push(sequence.json(file).to_string());
+            requests.push(sequence.to_oracle_input(file).to_string());
             files.push(file.to_owned());
         }
 
-        let responses = ask(&["puts"], "1.7.3", &requests);
+        let responses = query_oracle(&["puts"], "1.7.3", &requests);
         assert_eq!(
             responses.len(),
             batch.len(),
@@ -57,8 +57,8 @@ fn random_puts_produce_the_same_bytes_as_bbolt() {
 
 /// Asserts that our writer turns `sequence` into a valid file with the size and hash that the
 /// oracle reported.
-fn assert_our_file_matches(sequence: &Sequence, oracle_response: &Value) {
-    let bytes = sequence.write();
+fn assert_our_file_matches(sequence: &PutSequence, oracle_response: &Value) {
+    let bytes = sequence.write_store();
     let label = format!("seed {} (page size {})", sequence.seed, sequence.page_size);
     assert_eq!(
         oracle_response["size"],
@@ -81,7 +81,7 @@ fn assert_our_file_matches(sequence: &Sequence, oracle_response: &Value) {
 fn assert_bbolt_check_passes(files: &[String]) {
     let mut args = vec!["check"];
     args.extend(files.iter().map(String::as_str));
-    for result in ask(&args, "1.8.0", &[]) {
+    for result in query_oracle(&args, "1.8.0", &[]) {
         assert_eq!(result["ok"], true, "bbolt check: {result}");
     }
 }

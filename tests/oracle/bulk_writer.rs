@@ -20,7 +20,7 @@ use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, Index, LOGS_BUCKET, Log
 use op_conductor_init::state::entries::Entries;
 use serde_json::Value;
 
-use crate::common::{SplitMix, number, oracle};
+use crate::common::{SplitMix, env_number, oracle_path};
 
 /// Starts a new bolt file at `path`.
 fn create_writer(path: &Path, page_size: usize) -> BulkWriter<File> {
@@ -75,7 +75,7 @@ fn assert_stores_are_valid(directory: &Path) {
     for name in ["raft-log.db", "raft-stable.db"] {
         let file = directory.join(name);
         for version in ["1.7.3", "1.8.0"] {
-            let output = Command::new(oracle(version))
+            let output = Command::new(oracle_path(version))
                 .args(["check", "--time-limit", "120s"])
                 .arg(&file)
                 .output()
@@ -92,7 +92,7 @@ fn assert_stores_are_valid(directory: &Path) {
 
 /// Runs the oracle's `subcommand` on `directory`, asserts that it succeeds, and returns its stdout.
 fn run_oracle(subcommand: &[&str], directory: &Path) -> Vec<u8> {
-    let output = Command::new(oracle("1.7.3"))
+    let output = Command::new(oracle_path("1.7.3"))
         .args(subcommand)
         .arg("--dir")
         .arg(directory)
@@ -153,8 +153,8 @@ fn modify_log_with_go(directory: &Path) {
 #[test]
 fn raft_boltdb_reads_and_modifies_random_logs() {
     let dir = tempfile::tempdir().unwrap();
-    let mut random = SplitMix(number("BULK_SEED", 1));
-    for case in 0..number("BULK_COUNT", 24) {
+    let mut random = SplitMix(env_number("BULK_SEED", 1));
+    for case in 0..env_number("BULK_COUNT", 24) {
         let page_size = 1024 << random.below(7);
         let entry_count = random.skewed(3_000);
         let max_len = if entry_count > 100 { 2_000 } else { 300_000 };
@@ -183,7 +183,7 @@ fn raft_boltdb_reads_and_modifies_random_logs() {
 fn long_log_stays_valid_after_raft_boltdb_modifies_it() {
     let dir = tempfile::tempdir().unwrap();
     let directory = dir.path().join("a");
-    let entry_count = usize::try_from(number("BULK_ENTRIES", 100_000)).unwrap();
+    let entry_count = usize::try_from(env_number("BULK_ENTRIES", 100_000)).unwrap();
     write_stores(
         &directory,
         4096,
@@ -200,7 +200,7 @@ fn long_log_stays_valid_after_raft_boltdb_modifies_it() {
 fn raft_boltdb_reads_huge_entries() {
     let dir = tempfile::tempdir().unwrap();
     let directory = dir.path().join("a");
-    let huge_len = usize::try_from(number("BULK_HUGE_MIB", 24)).unwrap() << 20;
+    let huge_len = usize::try_from(env_number("BULK_HUGE_MIB", 24)).unwrap() << 20;
     let data_lens = [10, huge_len, 0, 5 << 20, 20];
     write_stores(&directory, 4096, data_lens.into_iter(), &mut SplitMix(4));
 
@@ -223,7 +223,7 @@ fn raft_applies_every_entry_of_the_make_log_example() {
         directory.to_str().unwrap(),
     ]
     .map(str::to_owned);
-    make_log::make(&make_log::Options::parse_from(args)).unwrap();
+    make_log::write_server(&make_log::Options::parse_from(args)).unwrap();
     assert_stores_are_valid(&directory);
 
     let node_args = [

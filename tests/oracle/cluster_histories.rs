@@ -20,11 +20,8 @@ use op_conductor_init::state::Node;
 use op_conductor_init::verify::{Advice, Lead, Report, Sequence, verify};
 use serde_json::{Value, json};
 
-use crate::common::number;
+use crate::common::env_number;
 use crate::history_oracle::{HistoryOracle, copy_tree, write_chain_file};
-pub(crate) use crate::history_oracle::{
-    HistoryOracle as Oracle, copy_tree as copy, write_chain_file as chain,
-}; // TEMP
 
 const RAFT_VERSIONS: [&str; 2] = ["1.7.3", "1.8.0"];
 
@@ -296,7 +293,7 @@ impl HistoryRun {
         let Some(report) = &self.report else {
             return false;
         };
-        let has_been_used = report.nodes.iter().any(Node::has_run);
+        let has_been_used = report.nodes.iter().any(Node::has_been_used);
         matches!(report.advice(), Advice::Nothing { newest, .. } if newest.is_some() != has_been_used)
     }
 
@@ -389,8 +386,8 @@ fn render_table(runs: &[HistoryRun]) -> String {
 
 #[test]
 fn state_without_findings_loses_no_block() {
-    let count = number("CLUSTER_HISTORIES", 320);
-    let first_seed = number("CLUSTER_SEED", 0);
+    let count = env_number("CLUSTER_HISTORIES", 320);
+    let first_seed = env_number("CLUSTER_SEED", 0);
     let shared_memory = Path::new("/dev/shm");
     let scratch = if shared_memory.is_dir() {
         tempfile::tempdir_in(shared_memory).unwrap()

@@ -7,18 +7,18 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use op_conductor_init::gate::testing::{ChainHead, ConductorImage, Conductors, Site};
-use op_conductor_init::gate::{Image, Target, docker_answers};
+use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
+use op_conductor_init::gate::{Image, Target, check_docker};
 use op_conductor_init::payload::{Envelope, Head};
 use op_conductor_init::raft::Index;
 use op_conductor_init::report::Severity;
-use op_conductor_init::state::{Depth, Node, StateDir};
+use op_conductor_init::state::{CheckLevel, Node, StateDir};
 use op_conductor_init::verify::verify;
 use tempfile::TempDir;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{sleep, timeout};
 
-use crate::common::{SLOTS, SplitMix, nothing_left};
+use crate::common::{CLUSTER_SLOTS, SplitMix, assert_no_docker_leftovers};
 
 const TIMEOUT: Duration = Duration::from_secs(40);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -76,7 +76,7 @@ impl ClusterConfig {
         let addresses: Vec<String> = self
             .ids()
             .iter()
-            .map(|id| Conductors::address(id))
+            .map(|id| ConductorCluster::address(id))
             .collect();
         let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
         command
@@ -100,7 +100,7 @@ impl ClusterConfig {
 
 /// Generated state, and the containers that run on it.
 struct ConductorCluster {
-    conductors: Conductors,
+    conductors: ConductorCluster,
     image: ConductorImage,
     config: ClusterConfig,
     state_dir: TempDir,
@@ -112,17 +112,17 @@ impl ConductorCluster {
     /// Generates the state and starts the stubs for op-node and the execution client. No
     /// op-conductor runs yet.
     async fn prepare(config: ClusterConfig) -> ConductorCluster {
-        let slot = SLOTS.acquire_many(2).await.unwrap();
-        docker_answers()
+        let slot = CLUSTER_SLOTS.acquire_many(2).await.unwrap();
+        check_docker()
             .await
             .unwrap_or_else(|reason| panic!("{reason}"));
-        let site = Site::create().await.unwrap();
+        let site = Network::create().await.unwrap();
         let network_name = site.name().to_owned();
         let target: Target = format!("op-conductor:{}", config.release).parse().unwrap();
-        let image = Image::of(&target, &|_| ()).await.unwrap();
-        let image = ConductorImage::of(image, &site).await.unwrap();
+        let image = Image::for_target(&target, &|_| ()).await.unwrap();
+        let image = ConductorImage::from_image(image, &site).await.unwrap();
         let stub = Image::stub(&|_| ()).await.unwrap();
-        let mut conductors = Conductors::new(site);
+        let mut conductors = ConductorCluster::new(site);
 
         let state_dir = tempfile::tempdir().unwrap();
         config.generate_state(state_dir.path());
@@ -216,7 +216,7 @@ impl ConductorCluster {
         self.assert_initial_leader_wins().await;
         sleep(Duration::from_secs(5)).await;
         assert_eq!(
-            self.unwrap_with_logs(self.conductors.sequencing().await)
+            self.unwrap_with_logs(self.conductors.sequencer_starts().await)
                 .await,
             []
         );
@@ -260,26 +260,26 @@ impl ConductorCluster {
         let mut nodes = Vec::new();
         for id in self.config.ids() {
             let dir = StateDir::new(copies.path().join(id));
-            nodes.push(Node::read(dir, Depth::Content, &mut |_| {}).unwrap());
+            nodes.push(Node::read(dir, CheckLevel::Content, &mut |_| {}).unwrap());
         }
         nodes
     }
 
     /// Removes the containers and the network, and asserts that they are gone.
     async fn shut_down(self) {
-        self.conductors.end().await.unwrap();
-        nothing_left(&self.network_name);
+        self.conductors.tear_down().await.unwrap();
+        assert_no_docker_leftovers(&self.network_name);
     }
 }
 
 /// Reads a copy of a running server's state. Returns `None` if a concurrent write made the copy
 /// unreadable.
-async fn read_running_state(conductors: &Conductors, id: &str) -> Option<Node> {
+async fn read_running_state(conductors: &ConductorCluster, id: &str) -> Option<Node> {
     let copies = tempfile::tempdir().unwrap();
     let copy = copies.path().join(id);
     fs::create_dir(&copy).unwrap();
     conductors.copy_out(id, &copy).await.ok()?;
-    Node::read(StateDir::new(copy), Depth::Content, &mut |_| {}).ok()
+    Node::read(StateDir::new(copy), CheckLevel::Content, &mut |_| {}).ok()
 }
 
 /// Waits until the state on the disk of the running server `id` satisfies `condition`.
@@ -287,7 +287,7 @@ async fn read_running_state(conductors: &Conductors, id: &str) -> Option<Node> {
 /// A quorum commits an entry before all servers have it, and Raft waits up to ten seconds before it
 /// retries a follower that was unreachable (`backoff` in hashicorp/raft util.go).
 pub(crate) async fn wait_for_stored_state(
-    conductors: &Conductors,
+    conductors: &ConductorCluster,
     id: &str,
     condition: impl Fn(&Node) -> bool,
 ) {
@@ -430,7 +430,7 @@ async fn used_state_passes_verify() {
     // Wait until every server has stored the configuration in which it is a voter.
     for id in config.ids() {
         wait_for_stored_state(&cluster.conductors, &id, |node| {
-            node.has_run() && node.candidacy().will
+            node.has_been_used() && node.candidacy().will
         })
         .await;
     }
@@ -511,7 +511,7 @@ async fn assert_sequencing_resumes_after_snapshot(release: &'static str) {
     cluster.unwrap_with_logs(polling.await).await;
     let last_start = cluster
         .conductors
-        .sequencing()
+        .sequencer_starts()
         .await
         .unwrap()
         .pop()

@@ -10,8 +10,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::common::command::THREE;
-use crate::common::state::{cluster, run, snapshot};
+use crate::common::command::THREE_SERVER_FLAGS;
+use crate::common::state::{add_snapshot, create_test_cluster, run};
 
 /// The system calls that modify or sync a file or a directory.
 const TRACED_SYSCALLS: &str = "write,writev,pwrite64,pwritev,copy_file_range,sendfile,ftruncate,fallocate,openat,mkdir,mkdirat,\
@@ -257,9 +257,9 @@ fn only_backup(backup_dir: &str) -> String {
 fn every_command_syncs_files_before_publishing_and_names_before_exiting() {
     let dir = tempfile::tempdir().unwrap();
     let root = &dir.path().canonicalize().unwrap();
-    let state_dir = cluster(root);
+    let state_dir = create_test_cluster(root);
     for id in ["a", "b", "c"] {
-        snapshot(&state_dir.join(id), 2, 1);
+        add_snapshot(&state_dir.join(id), 2, 1);
     }
     let state = &path_arg(root, "state");
 
@@ -296,7 +296,12 @@ fn every_command_syncs_files_before_publishing_and_names_before_exiting() {
     let import_file = &path_arg(root, "lines");
     fs::write(import_file, "{\"index\":1,\"term\":1,\"type\":1}\n").unwrap();
     let generated = path_arg(root, "new/directory");
-    let generate = [&["generate"], &THREE[..], &["--output-dir", &generated]].concat();
+    let generate = [
+        &["generate"],
+        &THREE_SERVER_FLAGS[..],
+        &["--output-dir", &generated],
+    ]
+    .concat();
     assert_durable(root, &generate, 4);
     assert_durable(
         root,

@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::{image_of_the_oracle, nothing_left, strict_schema};
+use crate::common::{assert_no_docker_leftovers, oracle_image_name, strict_schema};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 
@@ -48,7 +48,7 @@ impl GateProcess {
     fn wait(self) -> Output {
         let name_prefix = format!("oci{}-", self.child.id());
         let output = self.child.wait_with_output().unwrap();
-        nothing_left(&name_prefix);
+        assert_no_docker_leftovers(&name_prefix);
         let leftovers: Vec<_> = fs::read_dir(self.temp_dir.path())
             .unwrap()
             .map(|entry| entry.unwrap().path())
@@ -494,7 +494,7 @@ fn keep_leaves_the_containers_and_reports_their_network() {
 
     docker(&[&["rm", "-f"], containers.as_slice()].concat());
     docker(&["network", "rm", network]);
-    nothing_left(network);
+    assert_no_docker_leftovers(network);
 }
 
 #[test]
@@ -561,7 +561,7 @@ fn missing_docker_is_reported_in_every_format_with_status_2() {
 
 #[test]
 fn unusable_release_image_or_state_is_reported_with_status_2() {
-    let image = image_of_the_oracle();
+    let image = oracle_image_name();
     let output = run_gate(&["--image", &image, "--target", "v0.9.0", "--format", "json"]);
     let report = parse_report(&output);
     assert_eq!(output.status.code(), Some(2), "{report:#}");
@@ -715,7 +715,7 @@ fn html_report_matches_the_json_report() {
 fn custom_image_is_booted_and_its_version_is_reported() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let image = runtime
-        .block_on(Image::of(&"v0.9.4".parse().unwrap(), &|_| ()))
+        .block_on(Image::for_target(&"v0.9.4".parse().unwrap(), &|_| ()))
         .unwrap();
 
     let output = run_gate(&["--image", &image.name, "--format", "json"]);

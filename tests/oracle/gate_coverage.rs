@@ -11,7 +11,7 @@ use quick_junit::{Report, TestCaseStatus};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::state::append;
+use crate::common::state::append_log_entry;
 use crate::common::{strict_schema, temp_dir};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
@@ -27,7 +27,7 @@ impl BrokenRelease {
     fn build(defect: &str) -> BrokenRelease {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let base = runtime
-            .block_on(Image::of(&"v0.9.4".parse().unwrap(), &|_| ()))
+            .block_on(Image::for_target(&"v0.9.4".parse().unwrap(), &|_| ()))
             .unwrap()
             .name;
         let context = temp_dir();
@@ -392,7 +392,7 @@ fn a_corrupt_state_is_not_blamed_on_the_release() {
 #[test]
 fn an_undecodable_command_after_the_last_block_is_inconclusive() {
     let workspace = Workspace::new(&["a"]);
-    append(
+    append_log_entry(
         &workspace.path("raft-state/a/raft-log.db"),
         4,
         4,

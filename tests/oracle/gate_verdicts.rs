@@ -14,9 +14,9 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use self::Verdict::{Accepted, Inconclusive, Rejected};
-use crate::common::command::shown;
-use crate::common::damage::{CASES, damaged, store};
-use crate::common::{image_of_the_oracle, nothing_left, number, temp_dir};
+use crate::common::bolt_corruption::{CORRUPTION_CASES, corrupt_sample_store, sample_store};
+use crate::common::command::format_output;
+use crate::common::{assert_no_docker_leftovers, env_number, oracle_image_name, temp_dir};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 const ISTHMUS_BLOCK_PATH: &str =
@@ -142,7 +142,7 @@ fn remove_kept_cluster(network: &str) {
         docker(&["rm", "--force", "--volumes", &container]);
     }
     docker(&["network", "rm", network]);
-    nothing_left(network);
+    assert_no_docker_leftovers(network);
 }
 
 /// Runs op-conductor on the state `name` in `work_dir`, and replaces that state with what the
@@ -346,7 +346,7 @@ impl GateCase {
             "{}: {mismatches:?}: {}\n{}",
             self.name(),
             reports.verdict_sentence(),
-            shown(&reports.output)
+            format_output(&reports.output)
         ))
     }
 }
@@ -433,10 +433,10 @@ fn generate_with_stable_stores(
 fn corrupted_stable_stores() -> Vec<Vec<u8>> {
     let mut covered_ids = BTreeSet::new();
     let mut stores = Vec::new();
-    for (_, finding_ids, corrupt) in CASES {
+    for (_, finding_ids, corrupt) in CORRUPTION_CASES {
         let is_new_finding = covered_ids.insert(finding_ids[0]);
-        if is_new_finding || number("ALL_DAMAGE", 0) == 1 {
-            stores.push(damaged(*corrupt).0);
+        if is_new_finding || env_number("ALL_DAMAGE", 0) == 1 {
+            stores.push(corrupt_sample_store(*corrupt).0);
         }
     }
     stores
@@ -446,7 +446,7 @@ fn corrupted_stable_stores() -> Vec<Vec<u8>> {
 fn corruption_is_rejected_unless_op_conductor_tolerates_it() {
     let dir = temp_dir();
     assert_eq!(
-        generate_with_stable_stores(&dir.path().join("undamaged"), &[store()]),
+        generate_with_stable_stores(&dir.path().join("undamaged"), &[sample_store()]),
         None
     );
 
@@ -559,7 +559,7 @@ fn missing_server_is_never_contacted_at_its_real_address() {
     let state_dir = dir.path().join("state");
     generate_state(&state_dir, Some(ISTHMUS_BLOCK_PATH), &THREE_SERVERS);
     fs::remove_dir_all(state_dir.join("c")).unwrap();
-    let image = image_of_the_oracle();
+    let image = oracle_image_name();
     let gate = Command::new(PROGRAM)
         .args(["gate", "--keep", "--target", "raft:1.7.3", "--state-dir"])
         .arg(&state_dir)

@@ -14,7 +14,7 @@ use op_conductor_init::raft::LogType;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Value, json};
 
-use crate::common::{SplitMix, ask, hex, number};
+use crate::common::{SplitMix, env_number, hex, query_oracle};
 
 /// Randomly chosen inputs for state generation.
 struct RandomCluster {
@@ -149,7 +149,7 @@ fn assert_files_match_go(seed: u64) {
         ));
     }
     let request = json!({"page_size": cluster.page_size, "no_sync": true, "nodes": go_inputs});
-    ask(&["write"], "1.7.3", &[request.to_string()]);
+    query_oracle(&["write"], "1.7.3", &[request.to_string()]);
 
     for file in &rust_files {
         let relative = file.strip_prefix(rust_dir.path()).unwrap();
@@ -164,15 +164,15 @@ fn assert_files_match_go(seed: u64) {
 
     let mut check_args = vec!["check"];
     check_args.extend(rust_files.iter().map(|file| file.to_str().unwrap()));
-    for result in ask(&check_args, "1.8.0", &[]) {
+    for result in query_oracle(&check_args, "1.8.0", &[]) {
         assert_eq!(result["ok"], true, "seed {seed}: bbolt check: {result}");
     }
 }
 
 #[test]
 fn files_of_random_clusters_are_byte_identical_to_go() {
-    let count = number("SPECS_COUNT", 200);
-    let first_seed = number("SPECS_SEED", 1);
+    let count = env_number("SPECS_COUNT", 200);
+    let first_seed = env_number("SPECS_SEED", 1);
     println!(
         "{count} clusters, seeds {first_seed}..={}",
         first_seed + count - 1
@@ -228,7 +228,8 @@ fn every_raft_boltdb_version_reads_the_planned_state() {
         for node in cluster.plan().nodes() {
             let dir = directory.path().join(&node.server.id);
             write_with_rust(&node, cluster.page_size, &dir);
-            let stores = ask(&["read", "--dir", dir.to_str().unwrap()], version, &[]).remove(0);
+            let stores =
+                query_oracle(&["read", "--dir", dir.to_str().unwrap()], version, &[]).remove(0);
             assert_stores_match_plan(
                 &stores,
                 &node,

@@ -9,7 +9,7 @@ use op_conductor_init::payload::Envelope;
 use serde_json::Value;
 use tempfile::{NamedTempFile, TempPath};
 
-use crate::common::oracle;
+use crate::common::oracle_path;
 
 /// The number of blocks in a chain file. No history commits more.
 const CHAIN_LEN: usize = 1500;
@@ -64,7 +64,7 @@ impl<'a> HistoryOracle<'a> {
     }
 
     fn spawn(&self) -> OracleProcess {
-        let mut child = Command::new(oracle(self.raft_version))
+        let mut child = Command::new(oracle_path(self.raft_version))
             .arg("history")
             .arg("--blocks")
             .arg(self.chain_file)
@@ -107,16 +107,6 @@ impl<'a> HistoryOracle<'a> {
         }
         self.process = Some(process);
         Some(serde_json::from_str(&line).unwrap())
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `create_history`")]
-    pub(crate) fn history(&mut self, request: &Value) -> Value {
-        self.create_history(request)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `send_request`")]
-    pub(crate) fn ask(&mut self, request: &Value) -> Option<Value> {
-        self.send_request(request)
     }
 }
 

@@ -50,5 +50,3 @@ mod store_writer;
 mod store_writer_detection;
 mod unsafe_head_mismatch;
 mod upstream_claims;
-
-use upstream_claims as upstream; // TEMP

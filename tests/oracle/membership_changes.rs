@@ -5,12 +5,12 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use op_conductor_init::gate::testing::{ChainHead, ConductorImage, Conductors, Site};
-use op_conductor_init::gate::{Image, Target, docker_answers};
+use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
+use op_conductor_init::gate::{Image, Target, check_docker};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::common::{SLOTS, nothing_left};
+use crate::common::{CLUSTER_SLOTS, assert_no_docker_leftovers};
 
 const GUIDE: &str = include_str!("../../docs/guides/operations.md");
 const HEAD_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
@@ -20,11 +20,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn operations_guide_changes_leader_and_members_of_running_cluster() {
-    let _slots = SLOTS.acquire_many(2).await.unwrap();
-    docker_answers()
+    let _slots = CLUSTER_SLOTS.acquire_many(2).await.unwrap();
+    check_docker()
         .await
         .unwrap_or_else(|reason| panic!("{reason}"));
-    let site = Site::create().await.unwrap();
+    let site = Network::create().await.unwrap();
     let site_name = site.name().to_owned();
 
     // Start three servers on generated state.
@@ -55,7 +55,7 @@ async fn operations_guide_changes_leader_and_members_of_running_cluster() {
     // Remove s3 twice. The second removal names a server that is not a member.
     cluster
         .conductors
-        .take_away("s3", tempfile::tempdir().unwrap().path())
+        .stop_and_remove("s3", tempfile::tempdir().unwrap().path())
         .await
         .unwrap();
     for _ in 0..2 {
@@ -84,13 +84,13 @@ async fn operations_guide_changes_leader_and_members_of_running_cluster() {
             .any(|member| member.id == "s2" && member.address == resolved_address)
     );
 
-    cluster.conductors.end().await.unwrap();
-    nothing_left(&site_name);
+    cluster.conductors.tear_down().await.unwrap();
+    assert_no_docker_leftovers(&site_name);
 }
 
 /// Generates the state of s1, s2 and s3, with s1 as the initial leader.
 fn generate_state(state_dir: &Path) {
-    let addresses = ["s1", "s2", "s3"].map(Conductors::address).join(",");
+    let addresses = ["s1", "s2", "s3"].map(ConductorCluster::address).join(",");
     let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
         .args([
             "generate",
@@ -166,20 +166,20 @@ struct ClusterMember {
 
 /// Real op-conductors in containers, each with a stub for its op-node and execution client.
 struct ContainerCluster {
-    conductors: Conductors,
+    conductors: ConductorCluster,
     conductor_image: ConductorImage,
     stub_image: Image,
 }
 
 impl ContainerCluster {
     /// Prepares the images, without starting a server.
-    async fn new(site: Site) -> ContainerCluster {
+    async fn new(site: Network) -> ContainerCluster {
         let target: Target = format!("op-conductor:{RELEASE}").parse().unwrap();
-        let image = Image::of(&target, &|_| ()).await.unwrap();
-        let conductor_image = ConductorImage::of(image, &site).await.unwrap();
+        let image = Image::for_target(&target, &|_| ()).await.unwrap();
+        let conductor_image = ConductorImage::from_image(image, &site).await.unwrap();
         let stub_image = Image::stub(&|_| ()).await.unwrap();
         ContainerCluster {
-            conductors: Conductors::new(site),
+            conductors: ConductorCluster::new(site),
             conductor_image,
             stub_image,
         }

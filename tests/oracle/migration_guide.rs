@@ -8,7 +8,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use crate::common::{SLOTS, number};
+use crate::common::{CLUSTER_SLOTS, env_number};
 use crate::devnet::block_monitor::{BlockMonitor, longest_block_gap};
 use crate::devnet::guide_runner::{CodeBlock, GuideRunner, code_blocks};
 use crate::devnet::{SERVERS, rpc, wait_for, wait_until};
@@ -21,7 +21,7 @@ const ROLLBACK: &str = "Roll back to one sequencer";
 #[tokio::test(flavor = "multi_thread")]
 async fn migration_and_rollback_miss_at_most_one_block_per_handover() {
     // The test measures time, so it takes all slots.
-    let _slots = SLOTS.acquire_many(4).await.unwrap();
+    let _slots = CLUSTER_SLOTS.acquire_many(4).await.unwrap();
     tokio::task::spawn_blocking(run_guides).await.unwrap();
 }
 
@@ -72,7 +72,7 @@ fn migrate_and_measure_handovers(
 
             // Right after the handover of the rollback, both handovers can be repeated.
             if heading == ROLLBACK && handover_commands.len() == 2 {
-                for _ in 1..number("HANDOVERS", 1) {
+                for _ in 1..env_number("HANDOVERS", 1) {
                     for commands in &handover_commands {
                         gaps.push(measure_handover(
                             runner,

@@ -10,15 +10,15 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use op_conductor_init::gate::testing::{Cluster, Event, Site, What};
-use op_conductor_init::gate::{Image, Target, docker_answers};
+use op_conductor_init::gate::testing::{Cluster, Network, NodeEvent, NodeEventKind};
+use op_conductor_init::gate::{Image, Target, check_docker};
 use op_conductor_init::raft::{Server, Suffrage};
 use ring::digest::{SHA256, digest};
 use tempfile::TempDir;
 use tokio::sync::SemaphorePermit;
 use tokio::time::sleep;
 
-use crate::common::{SLOTS, SplitMix, hex, nothing_left};
+use crate::common::{CLUSTER_SLOTS, SplitMix, assert_no_docker_leftovers, hex};
 
 /// Raft's own timeouts are 1 to 2 s. The rest is a margin for a host under load.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -103,7 +103,7 @@ impl ClusterConfig {
 }
 
 /// Returns the winner of each election in `events`, in order.
-fn elected_leaders(events: &[Event]) -> Vec<String> {
+fn elected_leaders(events: &[NodeEvent]) -> Vec<String> {
     events
         .iter()
         .filter(|event| event.is_leader())
@@ -112,16 +112,16 @@ fn elected_leaders(events: &[Event]) -> Vec<String> {
 }
 
 /// Returns the members of the last configuration that server `id` reported.
-fn latest_configuration<'a>(events: &'a [Event], id: &str) -> Option<&'a [Server]> {
+fn latest_configuration<'a>(events: &'a [NodeEvent], id: &str) -> Option<&'a [Server]> {
     events.iter().rev().find_map(|event| match &event.what {
-        What::Configuration(members) if event.node == id => Some(members.as_slice()),
+        NodeEventKind::Configuration(members) if event.node == id => Some(members.as_slice()),
         _ => None,
     })
 }
 
 /// Returns whether `event` reports a configuration in which the reporting server is a voter.
-fn reports_itself_as_voter(event: &Event) -> bool {
-    let What::Configuration(members) = &event.what else {
+fn reports_itself_as_voter(event: &NodeEvent) -> bool {
+    let NodeEventKind::Configuration(members) = &event.what else {
         return false;
     };
     members
@@ -143,14 +143,14 @@ struct RaftCluster {
 impl RaftCluster {
     /// Generates the state, without starting a server.
     async fn prepare(config: ClusterConfig) -> RaftCluster {
-        let slot = SLOTS.acquire().await.unwrap();
-        docker_answers()
+        let slot = CLUSTER_SLOTS.acquire().await.unwrap();
+        check_docker()
             .await
             .unwrap_or_else(|reason| panic!("{reason}"));
-        let image = Image::of(&Target::Raft(config.raft_version), &|_| ())
+        let image = Image::for_target(&Target::Raft(config.raft_version), &|_| ())
             .await
             .unwrap();
-        let site = Site::create().await.unwrap();
+        let site = Network::create().await.unwrap();
         let network_name = site.name().to_owned();
         let containers = Cluster::new(site);
         let state_dir = tempfile::tempdir().unwrap();
@@ -205,14 +205,14 @@ impl RaftCluster {
         &self,
         description: &str,
         timeout: Duration,
-        find: impl FnMut(&[Event]) -> Option<T>,
+        find: impl FnMut(&[NodeEvent]) -> Option<T>,
     ) -> T {
         let result = self.containers.wait_for(description, timeout, find).await;
         self.unwrap_with_logs(result).await
     }
 
     /// Polls the events of all servers until they satisfy `condition`.
-    async fn wait_until(&self, description: &str, condition: impl Fn(&[Event]) -> bool) {
+    async fn wait_until(&self, description: &str, condition: impl Fn(&[NodeEvent]) -> bool) {
         self.wait_for(description, ELECTION_TIMEOUT, |events| {
             condition(events).then_some(())
         })
@@ -233,7 +233,8 @@ impl RaftCluster {
         let first_leader = self.wait_for_first_leader().await;
 
         let events = self.unwrap_with_logs(self.containers.events().await).await;
-        let campaigns: Vec<&Event> = events.iter().filter(|event| event.is_campaign()).collect();
+        let campaigns: Vec<&NodeEvent> =
+            events.iter().filter(|event| event.is_campaign()).collect();
         let first_win = campaigns
             .iter()
             .position(|event| event.is_leader())
@@ -267,7 +268,7 @@ impl RaftCluster {
             .await;
         self.unwrap_with_logs(result).await;
 
-        let applied = What::Applied(hex(digest(&SHA256, &[0xc0, 0xff, 0xee]).as_ref()));
+        let applied = NodeEventKind::Applied(hex(digest(&SHA256, &[0xc0, 0xff, 0xee]).as_ref()));
         self.wait_until("the command on all nodes", |events| {
             ids.iter().all(|id| {
                 events
@@ -290,8 +291,8 @@ impl RaftCluster {
 
     /// Removes the containers and the network, and asserts that they are gone.
     async fn shut_down(self) {
-        self.containers.end().await.unwrap();
-        nothing_left(&self.network_name);
+        self.containers.tear_down().await.unwrap();
+        assert_no_docker_leftovers(&self.network_name);
     }
 }
 
@@ -364,10 +365,12 @@ async fn no_election_starts_before_the_initial_leader_runs() {
     sleep(Duration::from_secs(3)).await;
     let events = cluster.containers.events().await.unwrap();
     assert!(
-        events.iter().any(|event| event.what == What::Started),
+        events
+            .iter()
+            .any(|event| event.what == NodeEventKind::Started),
         "{events:?}"
     );
-    assert!(!events.iter().any(Event::is_campaign), "{events:?}");
+    assert!(!events.iter().any(NodeEvent::is_campaign), "{events:?}");
 
     cluster.start_server("s2", &[]).await;
     cluster.assert_healthy_start().await;
@@ -434,7 +437,7 @@ async fn cluster_recovers_if_the_initial_leader_exits_as_it_wins() {
     let server_dir = tempfile::tempdir().unwrap();
     cluster
         .containers
-        .take_away("s1", server_dir.path())
+        .stop_and_remove("s1", server_dir.path())
         .await
         .unwrap();
     let earlier_leaders = elected_leaders(&cluster.containers.events().await.unwrap());
@@ -523,7 +526,9 @@ async fn check_mixed_version_election(old_count: usize) {
     let (old_ids, new_ids) = start_order.split_at(old_count);
     let mut cluster = RaftCluster::prepare(ClusterConfig::new(3, 1)).await;
 
-    let old_image = Image::of(&Target::Raft("1.6.1"), &|_| ()).await.unwrap();
+    let old_image = Image::for_target(&Target::Raft("1.6.1"), &|_| ())
+        .await
+        .unwrap();
     let new_image = std::mem::replace(&mut cluster.image, old_image);
     for id in old_ids {
         cluster.start_server(id, &[]).await;
@@ -538,7 +543,7 @@ async fn check_mixed_version_election(old_count: usize) {
     } else {
         sleep(Duration::from_secs(8)).await;
         let events = cluster.containers.events().await.unwrap();
-        assert!(!events.iter().any(Event::is_leader));
+        assert!(!events.iter().any(NodeEvent::is_leader));
     }
     cluster.shut_down().await;
 }

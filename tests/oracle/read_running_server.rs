@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::common::number;
+use crate::common::env_number;
 use crate::store_writer::StoreWriter;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_op-conductor-init");
@@ -99,7 +99,7 @@ fn verify_reads_long_log_of_busy_server() {
 #[test]
 fn info_and_verify_take_no_lock() {
     let temp_dir = tempfile::tempdir().unwrap();
-    let state_dir = crate::common::state::cluster(temp_dir.path());
+    let state_dir = crate::common::state::create_test_cluster(temp_dir.path());
     let trace_file = temp_dir.path().join("trace");
 
     assert_eq!(count_lock_calls(&["info"], &state_dir, &trace_file), 0);
@@ -147,7 +147,7 @@ fn start_writer(state_dir: &Path, flags: &[&str]) -> StoreWriter {
 /// Runs the read-only subcommands in turn, and asserts that their output is consistent and that
 /// they do not block the writer.
 fn assert_subcommands_read_consistent_state(state_dir: &Path, allowed_findings: &[&str]) {
-    let invocation_count = number("RUNNING_LOOKS", 60);
+    let invocation_count = env_number("RUNNING_LOOKS", 60);
     let server_dir = state_dir.join(SERVER_ID);
     let server_dir = server_dir.to_str().unwrap();
     let log_path = format!("{server_dir}/raft-log.db");

@@ -11,8 +11,8 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use op_conductor_init::cluster::{ClusterSpec, SpecText};
-use op_conductor_init::gate::testing::{ChainHead, ConductorImage, Conductors, Site};
-use op_conductor_init::gate::{Image, docker_answers};
+use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
+use op_conductor_init::gate::{Image, check_docker};
 use op_conductor_init::payload::{Envelope, Head};
 use op_conductor_init::plan::{Plan, Role};
 use op_conductor_init::raft::{Index, LogType, Term};
@@ -22,8 +22,8 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use self::Release::{Current, Legacy};
-use crate::common::state::{V3, V3_FILE, run};
-use crate::common::{SLOTS, ask, hex, nothing_left, temp_dir};
+use crate::common::state::{V3_PAYLOAD, V3_PAYLOAD_PATH, run};
+use crate::common::{CLUSTER_SLOTS, assert_no_docker_leftovers, hex, query_oracle, temp_dir};
 use crate::conductor_sequencing::wait_for_stored_state;
 use crate::history_oracle::{HistoryOracle, write_chain_file};
 
@@ -101,7 +101,7 @@ fn generate_server(release: Release, server: u64, cluster_size: u64, state_dir: 
     let ids = server_ids(1..=cluster_size);
     let spec =
         ClusterSpec::parse(&SpecText::new(&addresses.join(","), &ids.join(","), "n1")).unwrap();
-    let plan = Plan::new(&spec).with_payload(V3);
+    let plan = Plan::new(&spec).with_payload(V3_PAYLOAD);
     let mut node = plan
         .nodes()
         .find(|node| node.server.id == server_id(server))
@@ -148,7 +148,7 @@ fn write_bootstrapped_server(server: u64, starts: u64, state_dir: &Path) {
         {"key": "LastVoteCand", "bytes": hex(server_address(server).as_bytes())},
     ]);
     let node = json!({"dir": state_dir.join(server_id(server)), "log": log, "stable": stable});
-    ask(
+    query_oracle(
         &["write"],
         "1.7.3",
         &[json!({"page_size": 4096, "nodes": [node]}).to_string()],
@@ -333,7 +333,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 /// Calls `method` on the servers `ids` in turn, until one of them returns a result that satisfies
 /// `is_expected`.
 async fn wait_for_rpc_result(
-    conductors: &Conductors,
+    conductors: &ConductorCluster,
     ids: &[&str],
     method: &str,
     params: &Value,
@@ -361,24 +361,24 @@ async fn wait_for_rpc_result(
 /// Runs [`Scenario::Bootstrapped`] on unmodified op-conductor.
 #[tokio::test(flavor = "multi_thread")]
 async fn op_conductor_bootstrapped_on_an_empty_disk_rejoins_the_cluster() {
-    let _slot = SLOTS.acquire_many(2).await.unwrap();
-    docker_answers()
+    let _slot = CLUSTER_SLOTS.acquire_many(2).await.unwrap();
+    check_docker()
         .await
         .unwrap_or_else(|reason| panic!("{reason}"));
-    let site = Site::create().await.unwrap();
+    let site = Network::create().await.unwrap();
     let network_name = site.name().to_owned();
-    let image = Image::of(&"op-conductor:v0.9.4".parse().unwrap(), &|_| ())
+    let image = Image::for_target(&"op-conductor:v0.9.4".parse().unwrap(), &|_| ())
         .await
         .unwrap();
-    let image = ConductorImage::of(image, &site).await.unwrap();
+    let image = ConductorImage::from_image(image, &site).await.unwrap();
     let stub = Image::stub(&|_| ()).await.unwrap();
-    let mut conductors = Conductors::new(site);
+    let mut conductors = ConductorCluster::new(site);
 
     // Generate a cluster of three and start it. Only s3 has the bootstrap flag.
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
     let ids = ["s1", "s2", "s3"];
-    let addresses = ids.map(Conductors::address).join(",");
+    let addresses = ids.map(ConductorCluster::address).join(",");
     let (code, _, stderr) = run(&[
         "generate",
         "--nodes",
@@ -388,14 +388,14 @@ async fn op_conductor_bootstrapped_on_an_empty_disk_rejoins_the_cluster() {
         "--initial-leader",
         "s1",
         "--unsafe-head",
-        V3_FILE,
+        V3_PAYLOAD_PATH,
         "--output-dir",
         state.to_str().unwrap(),
     ]);
     assert_eq!(code, 0, "{stderr}");
     for id in ids {
         conductors
-            .start_stub(&stub, id, V3, ChainHead::Seeded)
+            .start_stub(&stub, id, V3_PAYLOAD, ChainHead::Seeded)
             .await
             .unwrap();
         let flags: &[&str] = if id == "s3" {
@@ -404,7 +404,7 @@ async fn op_conductor_bootstrapped_on_an_empty_disk_rejoins_the_cluster() {
             &[]
         };
         conductors
-            .start_on(&image, id, &state.join(id), flags)
+            .start_in_place(&image, id, &state.join(id), flags)
             .await
             .unwrap();
     }
@@ -435,7 +435,7 @@ async fn op_conductor_bootstrapped_on_an_empty_disk_rejoins_the_cluster() {
 
     // A block that is committed while the initial leader is down reaches all three servers.
     conductors.stop("s1").await.unwrap();
-    let block = Envelope::decode(V3).unwrap().child().unwrap();
+    let block = Envelope::decode(V3_PAYLOAD).unwrap().child().unwrap();
     let params = json!([block.to_json().unwrap()]);
     wait_for_rpc_result(
         &conductors,
@@ -453,6 +453,6 @@ async fn op_conductor_bootstrapped_on_an_empty_disk_rejoins_the_cluster() {
         .await;
     }
 
-    conductors.end().await.unwrap();
-    nothing_left(&network_name);
+    conductors.tear_down().await.unwrap();
+    assert_no_docker_leftovers(&network_name);
 }

@@ -6,15 +6,15 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::common::command::shown;
-use crate::common::state::{cluster, run, snapshot};
+use crate::common::command::format_output;
+use crate::common::state::{add_snapshot, create_test_cluster, run};
 
 /// Backs up a cluster with snapshots, deletes its state, and restores the backup into a new
 /// directory below `dir`. Returns that directory.
 fn back_up_and_restore(dir: &Path, backup_flags: &[&str], restore_flags: &[&str]) -> PathBuf {
-    let state = cluster(dir);
+    let state = create_test_cluster(dir);
     for id in ["a", "b", "c"] {
-        snapshot(&state.join(id), 2, 1);
+        add_snapshot(&state.join(id), 2, 1);
     }
 
     let backups = dir.join("backups");
@@ -63,7 +63,7 @@ fn assert_gate_passes(state: &Path, leader: &str) {
         .arg(state)
         .output()
         .unwrap();
-    assert!(output.status.success(), "{}", shown(&output));
+    assert!(output.status.success(), "{}", format_output(&output));
 
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     let checks = report["targets"][0]["checks"].as_array().unwrap();

@@ -9,12 +9,13 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::common::salvage::history::Leader;
+use crate::common::salvage::history::EntryGenerator;
 use crate::common::salvage::{
-    Case, Entries, KINDS, LogHistory, StableHistory, damage, judge, run, told,
+    CORRUPTION_KINDS, EntriesByIndex, LogHistory, SalvageCase, StableHistory, check_salvage_result,
+    corrupt_file, describe_salvage, run_salvage,
 };
-use crate::common::state::snapshot;
-use crate::common::{SplitMix, ask, hex, number};
+use crate::common::state::add_snapshot;
+use crate::common::{SplitMix, env_number, hex, query_oracle};
 use crate::differential::validators::GoValidator;
 
 /// The last entry that a snapshot covers.
@@ -28,11 +29,11 @@ struct SnapshotPosition {
 struct LogScript {
     /// The transactions, as input for the oracle's `puts` subcommand.
     transactions: Vec<Value>,
-    leader: Leader,
+    leader: EntryGenerator,
     term: u64,
-    entries: Entries,
+    entries: EntriesByIndex,
     /// The entries before the last transaction.
-    previous_entries: Entries,
+    previous_entries: EntriesByIndex,
     /// Every entry that was ever written, by index and term.
     all_entries: BTreeMap<(u64, u64), Vec<u8>>,
     snapshot: Option<SnapshotPosition>,
@@ -43,10 +44,10 @@ impl LogScript {
     fn random(random: &mut SplitMix) -> LogScript {
         let mut script = LogScript {
             transactions: Vec::new(),
-            leader: Leader::new(random),
+            leader: EntryGenerator::new(random),
             term: 1,
-            entries: Entries::new(),
-            previous_entries: Entries::new(),
+            entries: EntriesByIndex::new(),
+            previous_entries: EntriesByIndex::new(),
             all_entries: BTreeMap::new(),
             snapshot: None,
         };
@@ -96,7 +97,7 @@ impl LogScript {
         let next = self.last_index() + 1;
         let mut puts = Vec::new();
         for index in next..=next + random.below(3) {
-            let value = self.leader.value(index, self.term, random);
+            let value = self.leader.next_entry(index, self.term, random);
             puts.push(json!({"key": hex(&index.to_be_bytes()), "value": hex(&value)}));
             self.entries.insert(index, (self.term, value.clone()));
             self.all_entries.insert((index, self.term), value);
@@ -124,7 +125,7 @@ impl LogScript {
             json!({"file": before, "page_size": page_size, "txs": all_but_last}).to_string(),
             json!({"file": after, "page_size": page_size, "txs": self.transactions}).to_string(),
         ];
-        assert_eq!(ask(&["puts"], "1.7.3", &requests).len(), 2);
+        assert_eq!(query_oracle(&["puts"], "1.7.3", &requests).len(), 2);
 
         LogHistory {
             images: [before, after].map(|path| fs::read(path).unwrap()),
@@ -162,21 +163,21 @@ fn salvage_each_corruption(
     let stable = StableHistory::new(&mut random, page_size, max_term);
     let _ = fs::remove_dir_all(dir.join("state"));
     if let Some(position) = snapshot_position {
-        snapshot(&dir.join("state/a"), position.index, position.term);
+        add_snapshot(&dir.join("state/a"), position.index, position.term);
     }
 
-    for kind in KINDS {
-        let case = Case {
+    for kind in CORRUPTION_KINDS {
+        let case = SalvageCase {
             kind,
             log: &log,
             other: &other,
             stable: &stable,
             covered: snapshot_index,
         };
-        let corrupted = damage(kind, &log.images, &other.images[1], page_size, &mut random);
-        let (salvaged, entries) = run(dir, &corrupted, &stable.images[1]);
+        let corrupted = corrupt_file(kind, &log.images, &other.images[1], page_size, &mut random);
+        let (salvaged, entries) = run_salvage(dir, &corrupted, &stable.images[1]);
 
-        let mut result = judge(&case, &corrupted, &salvaged, &entries);
+        let mut result = check_salvage_result(&case, &corrupted, &salvaged, &entries);
         // SALVAGE-010 warns that Raft cannot start on the result.
         let is_startable = !salvaged
             .doubts
@@ -192,7 +193,7 @@ fn salvage_each_corruption(
         if let Err(problem) = result {
             let first = log.last.keys().next();
             let last = log.last.keys().next_back();
-            results.failures.push(format!("seed {seed}, {kind}, page size {page_size}: {problem}; entries {first:?} to {last:?}, snapshot {snapshot_index}:\n{}", told(&salvaged)));
+            results.failures.push(format!("seed {seed}, {kind}, page size {page_size}: {problem}; entries {first:?} to {last:?}, snapshot {snapshot_index}:\n{}", describe_salvage(&salvaged)));
         }
     }
 }
@@ -201,9 +202,9 @@ fn salvage_each_corruption(
 /// first seed.
 #[test]
 fn raft_starts_on_salvaged_logs_written_by_bbolt() {
-    let kind_count = KINDS.len() as u64;
-    let first_seed = number("SALVAGE_SEED", 0);
-    let seed_count = number("SALVAGE_COUNT", 10 * kind_count).div_ceil(kind_count);
+    let kind_count = CORRUPTION_KINDS.len() as u64;
+    let first_seed = env_number("SALVAGE_SEED", 0);
+    let seed_count = env_number("SALVAGE_COUNT", 10 * kind_count).div_ceil(kind_count);
     let case_count = seed_count * kind_count;
 
     let dir = tempfile::tempdir().unwrap();

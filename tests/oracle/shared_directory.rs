@@ -13,8 +13,8 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::common::number;
-use crate::common::state::{cluster, run};
+use crate::common::env_number;
+use crate::common::state::{create_test_cluster, run};
 
 /// The path of the FUSE server, which is built on first use.
 static FUSE_SERVER: LazyLock<PathBuf> = LazyLock::new(|| {
@@ -119,9 +119,9 @@ fn directory_lock_is_visible_only_on_one_host() {
 /// The environment variable `SHARED_BACKUPS` sets the number of backups per host.
 #[test]
 fn two_hosts_back_up_into_one_directory_concurrently() {
-    let count = number("SHARED_BACKUPS", 25);
+    let count = env_number("SHARED_BACKUPS", 25);
     let dir = tempfile::tempdir().unwrap();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let (shared_dir, hosts) = mount_shared_directory(dir.path());
 
     on_both_hosts(&hosts, |_, mount_point| {

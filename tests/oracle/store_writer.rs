@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use crate::common::oracle;
+use crate::common::oracle_path;
 
 /// A running `hammer` process of the oracle, which is killed on drop.
 pub(crate) struct StoreWriter(Child);
@@ -25,7 +25,7 @@ impl Drop for StoreWriter {
 
 /// Returns the oracle's `hammer` command, which appends entries to the log in `server_dir`.
 pub(crate) fn hammer_command(server_dir: &Path, flags: &[&str]) -> Command {
-    let mut command = Command::new(oracle("1.7.3"));
+    let mut command = Command::new(oracle_path("1.7.3"));
     command
         .args(["hammer", "--dir", server_dir.to_str().unwrap()])
         .args(flags)

@@ -6,11 +6,11 @@ use std::path::Path;
 
 use op_conductor_init::bolt::BulkWriter;
 use op_conductor_init::raft::{CONF_BUCKET, EntryForm, LOGS_BUCKET};
-use op_conductor_init::state::{Depth, Node, PageWriter, StateDir};
+use op_conductor_init::state::{CheckLevel, Node, PageWriter, StateDir};
 use serde_json::json;
 
-use crate::common::ask;
-use crate::common::state::cluster;
+use crate::common::query_oracle;
+use crate::common::state::create_test_cluster;
 
 /// The msgpack encoding that raft-boltdb uses for an entry's timestamp.
 #[derive(Clone, Copy, PartialEq)]
@@ -21,7 +21,7 @@ enum TimeFormat {
 
 /// Returns the detected writer of a server's log store, and the number of entries in each encoding.
 fn detect_writer(server_dir: &Path) -> (Option<PageWriter>, Vec<(EntryForm, u64)>) {
-    let node = Node::read(StateDir::new(server_dir), Depth::Content, &mut |_| {}).unwrap();
+    let node = Node::read(StateDir::new(server_dir), CheckLevel::Content, &mut |_| {}).unwrap();
     (node.log_store.writer, node.log.forms.into_iter().collect())
 }
 
@@ -34,7 +34,7 @@ fn write_with_go(server_dir: &Path, raft_version: &str, time_format: TimeFormat)
         json!({"dir": server_dir, "log": log, "stable": [{"key": "CurrentTerm", "uint64": 1}]});
     let request =
         json!({"no_sync": true, "new_time": time_format == TimeFormat::New, "nodes": [node]});
-    ask(&["write"], raft_version, &[request.to_string()]);
+    query_oracle(&["write"], raft_version, &[request.to_string()]);
 }
 
 /// Creates `server_dir`, and writes an empty log store into it with the bulk writer.
@@ -79,7 +79,7 @@ fn page_writer_and_entry_encoding_are_detected() {
 
     // Generated state looks like state that Go wrote.
     assert_eq!(
-        detect_writer(&cluster(dir.path()).join("a")),
+        detect_writer(&create_test_cluster(dir.path()).join("a")),
         (transactions, vec![(EntryForm::Usual, 3)])
     );
 

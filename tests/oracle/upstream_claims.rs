@@ -138,11 +138,6 @@ pub(crate) fn download_optimism_source() -> PathBuf {
     PathBuf::from(run_go(&["list", "-m", "-f", "{{.Dir}}", OPTIMISM_MODULE]).trim())
 }
 
-#[deprecated(since = "TEMP", note = "renamed to `download_optimism_source`")]
-pub(crate) fn source() -> PathBuf {
-    download_optimism_source()
-}
-
 #[test]
 fn every_claim_about_op_conductor_is_supported_by_its_source() {
     // A sentence may be wrapped anywhere in the catalog.

@@ -12,16 +12,16 @@
 # The tests of tests/oracle that belong to tier 2, as prefixes of their names.
 ROUND_TRIP_TESTS=(
     # The files are equal to those that Go writes.
-    specs::
-    puts::
-    writers::
+    generated_files::
+    bolt_transactions::
+    store_writer_detection::
     # Real hashicorp/raft elects the initial leader.
-    raft::
+    raft_election::
     # Unmodified op-conductor sequences. The other tests of this module also build older releases.
-    conductor::v0_9_4_
-    conductor::a_client_that_is_one_behind_
-    conductor::five_nodes_
-    conductor::state_that_has_run_
+    conductor_sequencing::v0_9_4_
+    conductor_sequencing::execution_client_one_block_behind_
+    conductor_sequencing::five_servers_
+    conductor_sequencing::used_state_
 )
 
 # The tests of tests/it that tier 3 repeats with more random cases.

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use op_conductor_init::backup::{self, Form};
+use op_conductor_init::backup::{self, BackupFormat};
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
 
@@ -34,8 +34,14 @@ pub(crate) static VALID_BACKUP: LazyLock<Backup> = LazyLock::new(|| {
     let state_dir = directory.path().join("state");
     let backup_dir = directory.path().join("backups");
     write_files(&state_dir, &VALID_STATE);
-    let created =
-        backup::backup(&state_dir, &backup_dir, Form::Directory, LOCK_TIMEOUT, &()).unwrap();
+    let created = backup::backup(
+        &state_dir,
+        &backup_dir,
+        BackupFormat::Directory,
+        LOCK_TIMEOUT,
+        &(),
+    )
+    .unwrap();
 
     let mut files = read_files(&created.path);
     files.retain(|path, _| !path.ends_with('/') && path != CHECKSUMS_FILE);

@@ -6,8 +6,8 @@ use std::io;
 use std::time::Duration;
 
 use op_conductor_init::bolt::{
-    self, Bucket, BulkWriter, Db, Error, FoundLeaf, LeafReader, Limits, MAX_PAGE_SIZE, PageId,
-    PageKind, ReadAt, Reader, TreeItem, guess_page_size, read_committed,
+    self, Bucket, BulkWriter, Db, Error, FoundLeaf, LeafReader, MAX_PAGE_SIZE, PageId, PageKind,
+    ReadAt, Reader, RetryPolicy, TreeItem, guess_page_size, read_committed,
 };
 use op_conductor_init::raft::{CONF_BUCKET, LOGS_BUCKET};
 
@@ -31,7 +31,7 @@ pub fn bolt_read(input: &[u8]) {
         };
         exercise_bucket(&reader.root(), 2);
         let _ = reader.walk_tree(&mut |item| !format!("{item:?}").is_empty());
-        for (_, page, _) in reader.survey().unwrap().runs().take(64) {
+        for (_, page, _) in reader.page_map().unwrap().runs().take(64) {
             let _ = reader.page(page);
         }
 
@@ -266,7 +266,7 @@ pub fn bolt_live(input: &[u8]) {
     let Ok(versions) = generate_versions(&mut recipe) else {
         return;
     };
-    let limits = Limits {
+    let limits = RetryPolicy {
         attempts: 4,
         attempts_of_long: 2,
         long_len: recipe.one_of(&[1 << 20, 40 << 10]),

@@ -4,7 +4,7 @@ use std::fs;
 
 use op_conductor_init::raft::codec::{
     decode_configuration, decode_log, decode_peers, encode_configuration, encode_log, encode_peers,
-    is_written_form,
+    is_canonical,
 };
 use op_conductor_init::raft::{
     Configuration, Log, LogChecker, Server, Suffrage, decode_meta, encode_meta,
@@ -34,8 +34,8 @@ pub fn log_entry(input: &[u8]) {
     let mut encoded = Vec::new();
     encode_log(&log, &mut encoded);
     assert_eq!(decode_log(&encoded).unwrap(), log);
-    assert!(is_written_form(&encoded));
-    assert_eq!(is_written_form(&bytes), encoded == *bytes);
+    assert!(is_canonical(&encoded));
+    assert_eq!(is_canonical(&bytes), encoded == *bytes);
 }
 
 /// Checks a log that has the entry under its own index and under the next one, and asserts that the

@@ -11,7 +11,7 @@ use op_conductor_init::report::Finding;
 use op_conductor_init::salvage::{self, WhichLog};
 use op_conductor_init::state::compact::{self, Destination, compact};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::state::{Depth, Node, StateDir};
+use op_conductor_init::state::{CheckLevel, Node, StateDir};
 use op_conductor_init::verify::verify;
 
 use super::bolt::read_log_bucket;
@@ -42,7 +42,8 @@ pub fn verify_directory(input: &[u8]) {
             return;
         };
         assert_documented(&report.findings);
-        let server = Node::read(&StateDir::new(server_dir), Depth::Content, &mut |_| {}).unwrap();
+        let server =
+            Node::read(&StateDir::new(server_dir), CheckLevel::Content, &mut |_| {}).unwrap();
         let _ = server.candidacy();
     });
 }

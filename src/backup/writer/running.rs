@@ -13,7 +13,7 @@ use super::{BackupWriter, STAGED_DIR};
 use crate::backup::NO_PROGRESS;
 use crate::backup::copy::{copy_and_hash, hash_content};
 use crate::backup::error::{ConcurrentChange, Error};
-use crate::bolt::{self, Attempts, BulkWriter, Limits};
+use crate::bolt::{self, BulkWriter, Retry, RetryPolicy};
 use crate::durable::{IoError, open_file};
 use crate::raft::{CONF_BUCKET, Index, LOGS_BUCKET, META_FILE, STATE_FILE};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
@@ -33,7 +33,7 @@ impl BackupWriter<'_> {
 
         let log_path = format!("{id}/{LOG_FILE}");
         let mut rewritten = Vec::new();
-        match self.copy_pages(&dir.log_path(), &log_path, Limits::COPY) {
+        match self.copy_pages(&dir.log_path(), &log_path, RetryPolicy::COPY) {
             Ok(()) => {}
             // The server commits too often for a copy of all pages to succeed.
             Err(Error::Moving {
@@ -48,7 +48,7 @@ impl BackupWriter<'_> {
         self.copy_pages(
             &dir.stable_path(),
             &format!("{id}/{STABLE_FILE}"),
-            Limits::COPY_OF_SHORT,
+            RetryPolicy::COPY_SMALL_FILE,
         )?;
         let snapshot_index = self.copy_snapshots(dir, &format!("{id}/{SNAPSHOTS_DIR}"))?;
 
@@ -63,8 +63,8 @@ impl BackupWriter<'_> {
 
     /// Copies the pages of a database, if it exists. The copy is repeated, within `limits`, if the
     /// server may have overwritten pages while they were being read.
-    fn copy_pages(&mut self, source: &Path, path: &str, limits: Limits) -> Result<(), Error> {
-        let mut attempts = Attempts::new(limits);
+    fn copy_pages(&mut self, source: &Path, path: &str, limits: RetryPolicy) -> Result<(), Error> {
+        let mut attempts = Retry::new(limits);
         loop {
             // The pages must be read from the same file as the reader's meta page.
             let mut last_opened = None;

@@ -36,11 +36,6 @@ impl SyncAhead {
         Ok(())
     }
 
-    #[deprecated(since = "TEMP", note = "renamed to `record_written`")]
-    pub(crate) fn written(&mut self, storage: &impl Storage, len: u64) -> io::Result<()> {
-        self.record_written(storage, len)
-    }
-
     /// Waits for the running sync and returns its result. The operating system reports a write-back
     /// error only once, so the caller must not ignore it.
     pub(crate) fn finish(&mut self) -> io::Result<()> {

@@ -199,11 +199,6 @@ impl Problem {
         };
         format!("{page}{}{consequence}{location}", self.kind)
     }
-
-    #[deprecated(since = "TEMP", note = "renamed to `describe`")]
-    pub(crate) fn with_meaning(&self, consequence: Option<&str>) -> String {
-        self.describe(consequence)
-    }
 }
 
 impl fmt::Display for Problem {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::cluster::{NameError, check_address, check_id, have_common_member};
-use crate::raft::{LAST_NUMBER, Suffrage};
+use crate::raft::{MAX_INDEX_OR_TERM, Suffrage};
 
 const VALID: SpecText<'_> = SpecText {
     nodes: "a.example:50050,b.example:50050,[2001:db8::3]:50050",
@@ -252,7 +252,7 @@ fn initial_term_must_leave_space_for_the_first_election() {
     );
 
     // The plan uses one term for each of the three voters, and the election uses one more.
-    let max = LAST_NUMBER - 4;
+    let max = MAX_INDEX_OR_TERM - 4;
     assert!(
         ClusterSpec::parse(&SpecText {
             initial_term: max,
@@ -268,14 +268,14 @@ fn initial_term_must_leave_space_for_the_first_election() {
 
     // An open election needs only its own term.
     let open = SpecText {
-        initial_term: LAST_NUMBER - 1,
+        initial_term: MAX_INDEX_OR_TERM - 1,
         election: Election::Open,
         ..VALID
     };
     assert!(ClusterSpec::parse(&open).is_ok());
     assert!(
         ClusterSpec::parse(&SpecText {
-            initial_term: LAST_NUMBER,
+            initial_term: MAX_INDEX_OR_TERM,
             ..open
         })
         .is_err()

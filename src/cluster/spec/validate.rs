@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use super::{ClusterSpec, Election, SpecError, SpecErrors, SpecField, SpecText};
 use crate::cluster::server_id::{check_new_id, check_user_id};
 use crate::cluster::{NameError, canonical_address, check_address};
-use crate::raft::{Configuration, LAST_NUMBER, Server, Suffrage, Term};
+use crate::raft::{Configuration, MAX_INDEX_OR_TERM, Server, Suffrage, Term};
 use crate::report::{split_list, trim_pasted};
 
 /// The maximum number of servers. Real clusters have 3 to 7.
@@ -190,7 +190,7 @@ impl<'a> UncheckedSpec<'a> {
             Election::Named => voter_count as u64,
             Election::Open => 0,
         };
-        let max = LAST_NUMBER - planned_terms - 1;
+        let max = MAX_INDEX_OR_TERM - planned_terms - 1;
         match self.initial_term.0 {
             0 => Err(SpecError::ZeroTerm),
             term if term > max => Err(SpecError::TermTooHigh { term, max }),

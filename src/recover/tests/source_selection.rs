@@ -1,7 +1,7 @@
 //! Tests of choosing the source server, and the index and the term of the new snapshot.
 
 use super::*;
-use crate::raft::LAST_NUMBER;
+use crate::raft::MAX_INDEX_OR_TERM;
 
 #[test]
 fn source_has_the_highest_last_term_rather_than_the_highest_index() {
@@ -57,10 +57,10 @@ fn index_or_term_near_the_limit_is_refused() {
     assert!(!overflows(|facts| facts.highest_term = Term(99)));
     // Enough terms for two recoveries must remain.
     assert!(overflows(
-        |facts| facts.highest_term = Term(LAST_NUMBER - 2_000)
+        |facts| facts.highest_term = Term(MAX_INDEX_OR_TERM - 2_000)
     ));
     assert!(!overflows(
-        |facts| facts.highest_term = Term(LAST_NUMBER - 2_001)
+        |facts| facts.highest_term = Term(MAX_INDEX_OR_TERM - 2_001)
     ));
 }
 

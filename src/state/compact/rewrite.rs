@@ -117,7 +117,7 @@ pub(crate) fn copy_pairs<R: ReadAt>(
     let root = reader.root();
     let mut names = root.cursor();
     while let Some(LeafElement { key: name, .. }) = names.next()? {
-        let bucket = reader.needed(name)?;
+        let bucket = reader.require_bucket(name)?;
         let mut copy = writer.bucket(name, bucket.header().sequence)?;
         let mut cursor = bucket.cursor();
         while let Some(pair) = cursor.next()? {
@@ -144,8 +144,8 @@ pub(super) fn contents_equal(
         return Ok(false);
     }
     for name in &names {
-        let original_bucket = original.needed(name)?;
-        let copied_bucket = copy.needed(name)?;
+        let original_bucket = original.require_bucket(name)?;
+        let copied_bucket = copy.require_bucket(name)?;
         if original_bucket.header().sequence != copied_bucket.header().sequence {
             return Ok(false);
         }

@@ -18,7 +18,7 @@ pub(crate) use filter::block_head;
 pub use filter::{Filter, FilterError, Indexes, Span, WantedBlock};
 pub(crate) use statistics::{EntryTotals, LogStatistics};
 
-use crate::bolt::{self, Cursor, Limits, LiveSource, Reader, read_committed};
+use crate::bolt::{self, Cursor, LiveSource, Reader, RetryPolicy, read_committed};
 use crate::durable::{IoError, open_file};
 use crate::payload::Head;
 use crate::raft::codec::decode_log;
@@ -308,7 +308,7 @@ impl Entries {
         mut read: impl FnMut(&LogStore<'_>, usize) -> Result<T, bolt::Error>,
     ) -> Result<T, Error> {
         let result = read_committed(
-            Limits::SHRINKING_PART,
+            RetryPolicy::SHRINKING_CHUNK,
             || Ok(&self.file),
             |reader, retry_count| read(reader, self.chunk_len >> retry_count),
         );
@@ -367,7 +367,7 @@ impl Chunk {
         self.slots.clear();
         self.next_position = 0;
 
-        let bucket = reader.needed(LOGS_BUCKET)?;
+        let bucket = reader.require_bucket(LOGS_BUCKET)?;
         let mut cursor = bucket.cursor();
         let (ChunkStart::At(start_index) | ChunkStart::After(start_index, _)) = start;
         let start_key = start_index.to_key();

@@ -147,7 +147,7 @@ impl EntrySorter {
     /// Defers all entries that were already written to the log store `file`.
     pub(super) fn defer_written(&mut self, file: &File) -> Result<(), Error> {
         let reader = Reader::open(file)?;
-        let bucket = reader.needed(LOGS_BUCKET)?;
+        let bucket = reader.require_bucket(LOGS_BUCKET)?;
         let mut cursor = bucket.cursor();
         while let Some(entry) = cursor.next()? {
             if let Ok(index) = Index::from_key(entry.key) {

@@ -289,24 +289,4 @@ impl BoltFile {
         }
         self.set_child(0, first);
     }
-
-    #[deprecated(since = "TEMP", note = "renamed to `page_mut`")]
-    pub(crate) fn page(&mut self, page: PageId) -> &mut [u8] {
-        self.page_mut(page)
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `root_leaf`")]
-    pub(crate) fn top(&self) -> PageId {
-        self.root_leaf()
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `logs_branch`")]
-    pub(crate) fn branch(&self) -> PageId {
-        self.logs_branch()
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `append_pages`")]
-    pub(crate) fn grow(&mut self, count: u64) -> PageId {
-        self.append_pages(count)
-    }
 }

@@ -75,33 +75,3 @@ pub(crate) fn repair_meta_checksum(meta: &mut [u8]) {
     }
     meta[CHECKSUM_OFFSET..CHECKSUM_OFFSET + 8].copy_from_slice(&checksum.to_le_bytes());
 }
-
-#[deprecated(since = "TEMP", note = "renamed to `CORRUPTION_CASES`")]
-pub(crate) const CASES: &[cases::CorruptionCase] = CORRUPTION_CASES;
-
-#[deprecated(since = "TEMP", note = "renamed to `SAMPLE_PAGE_SIZE`")]
-pub(crate) const PAGE: usize = SAMPLE_PAGE_SIZE;
-
-#[deprecated(since = "TEMP", note = "renamed to `BoltFile`")]
-pub(crate) type File = BoltFile;
-
-#[allow(non_snake_case)]
-#[deprecated(since = "TEMP", note = "renamed to `BoltFile`")]
-pub(crate) fn File(bytes: Vec<u8>) -> BoltFile {
-    BoltFile(bytes)
-}
-
-#[deprecated(since = "TEMP", note = "renamed to `sample_store`")]
-pub(crate) fn store() -> Vec<u8> {
-    sample_store()
-}
-
-#[deprecated(since = "TEMP", note = "renamed to `corrupt_sample_store`")]
-pub(crate) fn damaged(corrupt: fn(&mut BoltFile)) -> BoltFile {
-    corrupt_sample_store(corrupt)
-}
-
-#[deprecated(since = "TEMP", note = "renamed to `find_problems`")]
-pub(crate) fn problems(file: &BoltFile) -> Vec<Problem> {
-    find_problems(file)
-}

@@ -143,7 +143,7 @@ impl Corruptor<'_> {
 
     /// Overwrites about half of the pages that are free in the `intact` file.
     fn overwrite_free_pages(&mut self, intact: &[u8]) {
-        let survey = Reader::open(intact).unwrap().survey().unwrap();
+        let survey = Reader::open(intact).unwrap().page_map().unwrap();
         for (page_use, first, count) in survey.runs() {
             if page_use != PageUse::Free {
                 continue;

@@ -102,11 +102,6 @@ impl EntryGenerator {
         encode_log(&log, &mut bytes);
         bytes
     }
-
-    #[deprecated(since = "TEMP", note = "renamed to `next_entry`")]
-    pub(crate) fn value(&mut self, index: u64, term: u64, random: &mut SplitMix) -> Vec<u8> {
-        self.next_entry(index, term, random)
-    }
 }
 
 /// The term and the encoded value of each entry of a log, by index.
@@ -229,9 +224,3 @@ impl StableHistory {
 fn push_image(images: &mut [Vec<u8>; 2], newest: Vec<u8>) {
     images[0] = std::mem::replace(&mut images[1], newest);
 }
-
-#[deprecated(since = "TEMP", note = "renamed to `EntryGenerator`")]
-pub(crate) type Leader = EntryGenerator;
-
-#[deprecated(since = "TEMP", note = "renamed to `StableValues`")]
-pub(crate) type Vote = StableValues;

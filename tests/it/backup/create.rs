@@ -15,15 +15,19 @@ use super::{
     back_up, backup_path, cluster_with_snapshots, create_backup, permission_bits, run_backup,
     set_file_len, verify_backup,
 };
-use crate::common::state::{cluster, run, run_in, snapshot, tree};
+use crate::common::state::{add_snapshot, create_test_cluster, read_file_tree, run, run_in};
 use crate::common::temp_dir;
 
 #[test]
 fn stopped_cluster_is_copied_byte_for_byte_with_valid_checksums() {
     let (_dir, state, backups) = cluster_with_snapshots();
-    let before = tree(&state);
+    let before = read_file_tree(&state);
     let created = create_backup(&state, &backups, &[]);
-    assert_eq!(tree(&state), before, "the source is never changed");
+    assert_eq!(
+        read_file_tree(&state),
+        before,
+        "the source is never changed"
+    );
 
     // The backup has every file and directory of the state.
     let directory = backup_path(&created);
@@ -320,13 +324,13 @@ fn several_sources_form_one_backup_and_the_target_must_not_hold_state() {
     );
 
     // If the target is omitted, the last server directory must not be treated as the target.
-    let before = tree(&state);
+    let before = read_file_tree(&state);
     let (code, _, stderr) = run_in(dir.path(), &["backup", "state/a", "state/b"]);
     let expected = Error::HoldsState {
         path: "state/b".into(),
     };
     assert!(
-        code == 1 && stderr.contains(&expected.to_string()) && tree(&state) == before,
+        code == 1 && stderr.contains(&expected.to_string()) && read_file_tree(&state) == before,
         "{stderr}"
     );
 }
@@ -339,7 +343,7 @@ fn warns_of_unused_state(dir: &Path, args: &[&str]) -> bool {
 #[test]
 fn backup_of_freshly_generated_state_prints_a_warning() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
 
     assert!(warns_of_unused_state(
         dir.path(),
@@ -357,7 +361,7 @@ fn backup_of_freshly_generated_state_prints_a_warning() {
     ));
 
     // A snapshot proves that the state has been used.
-    snapshot(&state.join("a"), 2, 1);
+    add_snapshot(&state.join("a"), 2, 1);
     assert!(!warns_of_unused_state(
         dir.path(),
         &["backup", "state", "ran"]

@@ -18,16 +18,16 @@ use op_conductor_init::backup::Error;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::state::{cluster, run, snapshot};
+use crate::common::state::{add_snapshot, create_test_cluster, run};
 use crate::common::temp_dir;
 
 /// Creates three servers with one snapshot each. Returns the temporary directory, the state
 /// directory, and a path for backups that does not exist yet.
 fn cluster_with_snapshots() -> (TempDir, PathBuf, PathBuf) {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     for id in ["a", "b", "c"] {
-        snapshot(&state.join(id), 2, 1);
+        add_snapshot(&state.join(id), 2, 1);
     }
     let backups = dir.path().join("backups");
     (dir, state, backups)

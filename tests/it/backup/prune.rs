@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{back_up, cluster_with_snapshots, create_fifo, set_file_len};
-use crate::common::state::{cluster, run};
+use crate::common::state::{create_test_cluster, run};
 use crate::common::temp_dir;
 
 /// A cluster of three servers, and a directory for its backups.
@@ -24,7 +24,7 @@ struct Fixture {
 impl Fixture {
     fn new() -> Fixture {
         let dir = temp_dir();
-        let state = cluster(dir.path());
+        let state = create_test_cluster(dir.path());
         let backups = dir.path().join("backups");
         Fixture {
             _dir: dir,

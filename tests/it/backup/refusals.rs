@@ -9,14 +9,14 @@ use op_conductor_init::backup::Error;
 use op_conductor_init::state::{StateDir, lock};
 
 use super::{cluster_with_snapshots, create_fifo, has_hint_of, run_backup, set_file_len};
-use crate::common::state::tree;
+use crate::common::state::read_file_tree;
 
 #[test]
 fn target_inside_the_state_is_refused_through_any_path() {
     let (dir, state, _) = cluster_with_snapshots();
     let link = dir.path().join("link");
     symlink(&state, &link).unwrap();
-    let before = tree(&state);
+    let before = read_file_tree(&state);
     for (source, target) in [
         (state.clone(), state.join("backups")),
         (state.join("a"), state.join("a/x/y")),
@@ -38,7 +38,7 @@ fn target_inside_the_state_is_refused_through_any_path() {
             "{stderr}"
         );
     }
-    assert_eq!(tree(&state), before);
+    assert_eq!(read_file_tree(&state), before);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use op_conductor_init::backup::{self, Error, Form, Movement};
+use op_conductor_init::backup::{self, BackupFormat, ConcurrentChange, Error};
 use op_conductor_init::bolt::Reader;
 use op_conductor_init::raft::{CONF_BUCKET, Index, LogType};
 use op_conductor_init::state::{StateDir, lock};
@@ -15,8 +15,8 @@ use super::{
     back_up, backup_path, cluster_with_snapshots, create_backup, has_hint_of, run_backup,
     verify_backup,
 };
-use crate::common::Watching;
-use crate::common::state::{append, put, snapshot};
+use crate::common::ProgressCallback;
+use crate::common::state::{add_snapshot, append_log_entry, put_store_value};
 
 /// Switches a server between two snapshots until `done` is set. Like Raft, it writes each snapshot
 /// elsewhere, renames it into place, and then removes the previous one.
@@ -25,7 +25,7 @@ fn rotate_snapshots(node: &Path, scratch: &Path, done: &AtomicBool) {
     for round in 0_u64.. {
         let index = 1 + round % 2;
         let name = format!("1-{index}-1");
-        snapshot(scratch, index, 1);
+        add_snapshot(scratch, index, 1);
         if previous != name {
             fs::rename(
                 scratch.join("snapshots").join(&name),
@@ -51,9 +51,9 @@ fn back_up_while(
     backup::backup(
         source,
         backups,
-        Form::Directory,
+        BackupFormat::Directory,
         Duration::ZERO,
-        &Watching(|_| on_progress()),
+        &ProgressCallback(|_| on_progress()),
     )
     .unwrap()
 }
@@ -82,13 +82,13 @@ fn backup_is_consistent_while_the_server_rotates_snapshots() {
 fn snapshot_beyond_the_end_of_the_log_is_retried_and_then_an_error() {
     let (_dir, state, backups) = cluster_with_snapshots();
     let _locks = lock(&[StateDir::new(state.join("a"))], Duration::ZERO).unwrap();
-    snapshot(&state.join("a"), 9, 4);
+    add_snapshot(&state.join("a"), 9, 4);
     let (code, _, stderr) = run_backup(&state, &backups, &[]);
     assert_eq!(code, 2, "{stderr}");
     let expected = Error::Moving {
         path: state.join("a"),
         attempts: 10,
-        last: Movement::Snapshot { index: Index(9) },
+        last: ConcurrentChange::Snapshot { index: Index(9) },
     };
     assert!(
         stderr.contains(&expected.to_string()) && has_hint_of(&stderr, &expected),
@@ -100,7 +100,7 @@ fn snapshot_beyond_the_end_of_the_log_is_retried_and_then_an_error() {
 /// Appends an entry of term 4 at `next_index`, and increments that index.
 fn append_next(node: &Path, next_index: &AtomicU64) {
     let index = next_index.fetch_add(1, Ordering::Relaxed);
-    append(&node.join("raft-log.db"), index, 4, LogType::Noop, None);
+    append_log_entry(&node.join("raft-log.db"), index, 4, LogType::Noop, None);
 }
 
 /// A server that received a snapshot keeps its older entries, and lacks some that the snapshot
@@ -109,10 +109,10 @@ fn append_next(node: &Path, next_index: &AtomicU64) {
 fn busy_log_with_a_gap_below_its_snapshot_is_copied_entry_by_entry() {
     let (_dir, state, backups) = cluster_with_snapshots();
     let node = state.join("a");
-    snapshot(&node, 9, 4);
+    add_snapshot(&node, 9, 4);
     let next_index = AtomicU64::new(10);
     append_next(&node, &next_index);
-    put(&node.join("raft-log.db"), CONF_BUCKET, b"key", b"value");
+    put_store_value(&node.join("raft-log.db"), CONF_BUCKET, b"key", b"value");
     let _locks = lock(&[StateDir::new(&node)], Duration::ZERO).unwrap();
 
     // The log changes at every step of the copy.
@@ -150,8 +150,14 @@ fn copy_is_retried_while_a_database_is_still_missing() {
         fs::rename(node.join(missing), &set_aside).unwrap();
 
         if missing == "raft-stable.db" {
-            let refused =
-                backup::backup(&node, &backups, Form::Directory, Duration::ZERO, &()).unwrap_err();
+            let refused = backup::backup(
+                &node,
+                &backups,
+                BackupFormat::Directory,
+                Duration::ZERO,
+                &(),
+            )
+            .unwrap_err();
             assert!(matches!(refused, Error::NotSound { .. }), "{refused}");
         }
         // The database appears after cluster.json and the other database were copied, during the
@@ -175,7 +181,7 @@ fn snapshot_that_is_replaced_during_the_copy_is_superseded_by_the_new_one() {
     // The snapshot is replaced after cluster.json, both databases and its first file were copied.
     let created = back_up_while(&node, &backups, || {
         if steps.fetch_add(1, Ordering::Relaxed) == 3 {
-            snapshot(&node, 1, 1);
+            add_snapshot(&node, 1, 1);
             fs::remove_dir_all(node.join("snapshots/1-2-1")).unwrap();
         }
     });
@@ -223,7 +229,7 @@ fn salvage_mark_is_copied_from_a_running_server() {
 fn snapshot_that_covers_the_entire_log_is_accepted() {
     let (_dir, state, backups) = cluster_with_snapshots();
     let info = &create_backup(&state, &backups, &[])["manifest"]["nodes"][0]["info"];
-    snapshot(
+    add_snapshot(
         &state.join("a"),
         info["last_index"].as_u64().unwrap(),
         info["last_term"].as_u64().unwrap(),
@@ -248,7 +254,7 @@ fn backup_has_all_servers_after_a_retry_of_one_forces_a_retry_of_the_others() {
     let set_aside = dir.path().join("later");
     let steps = AtomicU64::new(0);
     fs::rename(node.join("raft-stable.db"), &set_aside).unwrap();
-    put(
+    put_store_value(
         &set_aside,
         CONF_BUCKET,
         b"CurrentTerm",
@@ -258,7 +264,7 @@ fn backup_has_all_servers_after_a_retry_of_one_forces_a_retry_of_the_others() {
         // At this step, the last file of the last server has been copied for the first time.
         if steps.fetch_add(1, Ordering::Relaxed) == 11 {
             fs::rename(&set_aside, node.join("raft-stable.db")).unwrap();
-            append(&node.join("raft-log.db"), 4, 1009, LogType::Noop, None);
+            append_log_entry(&node.join("raft-log.db"), 4, 1009, LogType::Noop, None);
         }
     });
     let ids: Vec<&str> = created

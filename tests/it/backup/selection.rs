@@ -8,23 +8,20 @@ use op_conductor_init::raft::LogType;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::cases::alike;
-use crate::common::corruption::corrupt_block;
+use crate::common::log_corruption::corrupt_block;
 use crate::common::state::run_in;
 use crate::common::temp_dir;
-use crate::findings::members_at;
-use crate::newest::blocks;
-use crate::quorum::{ABC, Cluster};
-use crate::schemas::assert_form;
+use crate::fixtures::cluster::{ABC, Cluster, block_chain, encode_members, identical_servers};
+use crate::schemas::assert_matches_schema;
 
 /// Returns a cluster whose unsafe head is `head`, which is at least 100.
 fn cluster_at(head: usize) -> Cluster {
-    alike(&blocks(head - 100))
+    identical_servers(&block_chain(head - 100))
 }
 
 /// Gives block 100 a wrong hash on every server.
 fn with_corrupt_block(cluster: Cluster) -> Cluster {
-    let (_, (_, payload)) = &blocks(0)[0];
+    let (_, (_, payload)) = &block_chain(0)[0];
     for id in ABC {
         corrupt_block(&cluster.0.path().join(id).join("raft-log.db"), payload);
     }
@@ -33,15 +30,15 @@ fn with_corrupt_block(cluster: Cluster) -> Cluster {
 
 /// Returns a cluster that has an error but no corruption: the others cannot reach `c`.
 fn cluster_with_unreachable_member(head: usize) -> Cluster {
-    let members = members_at(&[
+    let members = encode_members(&[
         ("a", "a.example:50050"),
         ("b", "b.example:50050"),
         ("c", "0.0.0.0:50050"),
     ]);
-    alike(
+    identical_servers(
         &[
             vec![(2, (LogType::Configuration, members))],
-            blocks(head - 100),
+            block_chain(head - 100),
         ]
         .concat(),
     )
@@ -204,7 +201,7 @@ fn restore_skips_corrupt_backups_and_reports_the_blocks_lost() {
         (0, &json!(intact)),
         "{stderr}"
     );
-    assert_form("restore", &output);
+    assert_matches_schema("restore", &output);
     let skipped: Vec<Value> = output["skipped"]
         .as_array()
         .unwrap()
@@ -277,7 +274,7 @@ fn restore_names_the_only_backup_and_its_failed_checksum() {
 fn restore_does_not_fall_back_to_another_cluster() {
     let backups = Backups::new();
     let other = Cluster::new();
-    other.server("x", 2, &["x"], &blocks(0));
+    other.server("x", 2, &["x"], &block_chain(0));
     backups.add(&other);
     backups.break_checksum(&backups.add(&cluster_at(101)));
     assert_eq!(backups.run("restore backups new --force").0, 1);

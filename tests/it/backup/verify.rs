@@ -8,7 +8,7 @@ use std::process::Command;
 use op_conductor_init::backup::{Error, NoBackup};
 
 use super::{back_up, cluster_with_snapshots, create_fifo, has_hint_of, verify_backup};
-use crate::common::state::{cluster, run};
+use crate::common::state::{create_test_cluster, run};
 use crate::common::temp_dir;
 
 #[test]
@@ -182,7 +182,11 @@ fn backup_without_any_database_reports_each_missing_file() {
 #[ignore = "extended: needs GNU tar and zstd"]
 fn archive_packed_by_another_tool_is_refused_with_its_format() {
     let dir = temp_dir();
-    let backup = back_up(&cluster(dir.path()), &dir.path().join("backups"), &[]);
+    let backup = back_up(
+        &create_test_cluster(dir.path()),
+        &dir.path().join("backups"),
+        &[],
+    );
     let parent = backup.parent().unwrap();
     let name = backup.file_name().unwrap();
     for (file, flags, reason) in [

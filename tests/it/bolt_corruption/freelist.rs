@@ -2,19 +2,19 @@
 
 use op_conductor_init::bolt::{Db, PageHeader, PageId, check};
 
-use crate::common::damage::{File, new_store, problems, store};
+use crate::common::bolt_corruption::{BoltFile, find_problems, new_store, sample_store};
 
 #[test]
 fn unsynced_freelist_is_valid_and_the_next_commit_writes_one() {
-    let mut file = File(store());
+    let mut file = BoltFile(sample_store());
     file.set_meta(|meta| meta.freelist = None);
-    assert_eq!(problems(&file), []);
+    assert_eq!(find_problems(&file), []);
     let mut db = Db::open(file.0).unwrap();
     let mut tx = db.begin().unwrap();
     tx.put(b"conf", b"key", b"value").unwrap();
     tx.commit().unwrap();
     assert!(db.meta().freelist.is_some());
-    assert_eq!(problems(&File(db.into_storage())), []);
+    assert_eq!(find_problems(&BoltFile(db.into_storage())), []);
 }
 
 /// Returns a store with 1 KiB pages whose freelist has exactly `count` page ids.

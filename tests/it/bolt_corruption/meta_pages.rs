@@ -2,20 +2,20 @@
 
 use op_conductor_init::bolt::{Db, Error, Meta, MetaError, PageError, PageId, Reader, TxId};
 
-use crate::common::damage::{File, PAGE, new_store, store};
+use crate::common::bolt_corruption::{BoltFile, SAMPLE_PAGE_SIZE, new_store, sample_store};
 
 /// Writes both meta pages with these transaction ids, or with a bad checksum for `None`. Returns
 /// the slot and the transaction id of the meta page that the reader chooses.
 fn live_meta(first: Option<u64>, second: Option<u64>) -> Option<(usize, u64)> {
-    let mut file = File(store());
+    let mut file = BoltFile(sample_store());
     let original = file.meta();
     for (slot, txid) in [(PageId(0), first), (PageId(1), second)] {
         let meta = Meta {
             txid: TxId(txid.unwrap_or(100)),
             ..original
         };
-        file.page(slot)[..80].copy_from_slice(&meta.encode(slot)[..80]);
-        file.page(slot)[79] ^= u8::from(txid.is_none());
+        file.page_mut(slot)[..80].copy_from_slice(&meta.encode(slot)[..80]);
+        file.page_mut(slot)[79] ^= u8::from(txid.is_none());
     }
     let reader = Reader::open(file.0.as_slice()).ok()?;
     Some((reader.metas().live, reader.meta().txid.0))
@@ -81,15 +81,15 @@ fn page_size_is_found_from_the_second_meta_page_alone() {
 
 #[test]
 fn second_meta_page_with_another_page_size_is_invalid() {
-    let mut file = File(store());
+    let mut file = BoltFile(sample_store());
     let meta = Meta {
         page_size: 8192,
         ..file.meta()
     };
-    file.page(PageId(1))[..80].copy_from_slice(&meta.encode(PageId(1))[..80]);
+    file.page_mut(PageId(1))[..80].copy_from_slice(&meta.encode(PageId(1))[..80]);
     let reader = Reader::open(file.0.as_slice()).unwrap();
     let expected = MetaError::OtherPageSize {
-        expected: PAGE,
+        expected: SAMPLE_PAGE_SIZE,
         found: 8192,
     };
     assert_eq!(
@@ -101,7 +101,7 @@ fn second_meta_page_with_another_page_size_is_invalid() {
 /// Allocating a page after a high-water mark of 2^63 would overflow.
 #[test]
 fn writes_are_refused_for_an_impossible_high_water_mark_or_txid() {
-    let mut file = File(store());
+    let mut file = BoltFile(sample_store());
     file.set_meta(|meta| meta.high_water = PageId(1 << 63));
     assert!(matches!(
         Db::open(file.0),
@@ -110,7 +110,7 @@ fn writes_are_refused_for_an_impossible_high_water_mark_or_txid() {
             ..
         })
     ));
-    let mut file = File(store());
+    let mut file = BoltFile(sample_store());
     file.set_meta(|meta| meta.txid = TxId(u64::MAX));
     assert!(matches!(
         Db::open(file.0).unwrap().begin(),

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use op_conductor_init::bolt::{PageError, PageId, Problem, ProblemKind, check};
-use op_conductor_init::state::describe_damage;
+use op_conductor_init::state::describe_corruption;
 
-use crate::common::damage::{CASES, File, PAGE, damaged, problems, store};
+use crate::common::bolt_corruption::{
+    BoltFile, CORRUPTION_CASES, SAMPLE_PAGE_SIZE, corrupt_sample_store, find_problems, sample_store,
+};
 
 mod freelist;
 mod meta_pages;
@@ -14,11 +16,11 @@ mod trees;
 
 /// Returns the problems in a file with the corruption case `name`.
 fn problems_of_case(name: &str) -> Vec<Problem> {
-    let case = CASES
+    let case = CORRUPTION_CASES
         .iter()
         .find(|case| case.0 == name)
         .unwrap_or_else(|| panic!("no case {name:?}"));
-    problems(&damaged(case.2))
+    find_problems(&corrupt_sample_store(case.2))
 }
 
 /// Returns the problem of a corruption case that must cause exactly one.
@@ -50,7 +52,7 @@ fn guessed_format(bytes: &[u8]) -> Option<&'static str> {
 
 #[test]
 fn sample_store_is_valid_and_has_every_kind_of_page() {
-    let result = check(store().as_slice()).unwrap();
+    let result = check(sample_store().as_slice()).unwrap();
     let pages = result.pages;
     assert_eq!(result.problems, []);
     assert!(
@@ -63,8 +65,8 @@ fn sample_store_is_valid_and_has_every_kind_of_page() {
 
 #[test]
 fn each_case_causes_exactly_its_findings() {
-    for (name, ids, damage) in CASES {
-        let reported: BTreeSet<&str> = problems(&damaged(*damage))
+    for (name, ids, damage) in CORRUPTION_CASES {
+        let reported: BTreeSet<&str> = find_problems(&corrupt_sample_store(*damage))
             .iter()
             .map(|problem| problem.kind.id())
             .collect();
@@ -74,7 +76,11 @@ fn each_case_causes_exactly_its_findings() {
 
 #[test]
 fn every_page_finding_has_a_case() {
-    let known: BTreeSet<&str> = CASES.iter().flat_map(|case| case.1).copied().collect();
+    let known: BTreeSet<&str> = CORRUPTION_CASES
+        .iter()
+        .flat_map(|case| case.1)
+        .copied()
+        .collect();
     let all: BTreeSet<String> = (1..=24)
         .chain(26..=29)
         .map(|number| format!("BOLT-{number:03}"))
@@ -86,11 +92,17 @@ fn every_page_finding_has_a_case() {
 #[test]
 fn findings_describe_the_problem_and_its_location() {
     let mut text = String::new();
-    for (name, _, damage) in CASES {
+    for (name, _, damage) in CORRUPTION_CASES {
         writeln!(text, "{name}").unwrap();
-        let reported = problems(&damaged(*damage));
+        let reported = find_problems(&corrupt_sample_store(*damage));
         for problem in reported.iter().take(4) {
-            writeln!(text, "  {} {}", problem.kind.id(), describe_damage(problem)).unwrap();
+            writeln!(
+                text,
+                "  {} {}",
+                problem.kind.id(),
+                describe_corruption(problem)
+            )
+            .unwrap();
         }
         if reported.len() > 4 {
             writeln!(text, "  and {} more", reported.len() - 4).unwrap();
@@ -101,8 +113,8 @@ fn findings_describe_the_problem_and_its_location() {
 
 #[test]
 fn only_problems_that_the_next_commit_repairs_are_harmless() {
-    for (name, ids, damage) in CASES {
-        let harmless = problems(&damaged(*damage))
+    for (name, ids, damage) in CORRUPTION_CASES {
+        let harmless = find_problems(&corrupt_sample_store(*damage))
             .iter()
             .all(|problem| problem.kind.is_harmless());
         assert_eq!(
@@ -115,7 +127,7 @@ fn only_problems_that_the_next_commit_repairs_are_harmless() {
 
 #[test]
 fn problems_carry_the_offending_values() {
-    let high_water = File(store()).meta().high_water;
+    let high_water = BoltFile(sample_store()).meta().high_water;
 
     assert_eq!(
         page_error("a leaf says that it is another page"),
@@ -154,11 +166,17 @@ fn problems_carry_the_offending_values() {
         .iter()
         .find(|problem| problem.kind == ProblemKind::Cycle)
         .unwrap();
-    let file = File(store());
-    assert_eq!(cycle.path, [file.top(), file.branch(), file.branch()]);
+    let file = BoltFile(sample_store());
+    assert_eq!(
+        cycle.path,
+        [file.root_leaf(), file.logs_branch(), file.logs_branch()]
+    );
     assert_eq!(
         (cycle.page, cycle.offset),
-        (Some(file.branch()), Some(file.branch().0 * PAGE as u64))
+        (
+            Some(file.logs_branch()),
+            Some(file.logs_branch().0 * SAMPLE_PAGE_SIZE as u64)
+        )
     );
 }
 

@@ -2,7 +2,9 @@
 
 use op_conductor_init::bolt::{Error, PageError, PageId, ProblemKind, Reader, check};
 
-use crate::common::damage::{CASES, File, damaged, new_store, problems, store};
+use crate::common::bolt_corruption::{
+    BoltFile, CORRUPTION_CASES, corrupt_sample_store, find_problems, new_store, sample_store,
+};
 
 /// A file that bbolt 1.4.3 wrote.
 const NESTED: &[u8] = include_bytes!("../../vectors/bolt/nested.db");
@@ -86,7 +88,7 @@ fn three_level_tree_is_read_and_checked() {
 }
 
 /// Reads the bucket `logs` with a cursor, and returns the number of entries.
-fn read_to_end(file: &File) -> Result<u64, Error> {
+fn read_to_end(file: &BoltFile) -> Result<u64, Error> {
     let reader = Reader::open(file.0.as_slice())?;
     let logs = reader.bucket(b"logs")?.unwrap();
     let mut cursor = logs.cursor();
@@ -99,8 +101,8 @@ fn read_to_end(file: &File) -> Result<u64, Error> {
 
 /// Reads the bucket `logs` of a file with the corruption case `name`.
 fn read_case(name: &str) -> Result<u64, Error> {
-    let (_, _, corrupt) = CASES.iter().find(|case| case.0 == name).unwrap();
-    read_to_end(&damaged(*corrupt))
+    let (_, _, corrupt) = CORRUPTION_CASES.iter().find(|case| case.0 == name).unwrap();
+    read_to_end(&corrupt_sample_store(*corrupt))
 }
 
 #[test]
@@ -117,7 +119,7 @@ fn cursor_stops_on_cycles_excessive_depth_and_shared_pages() {
         read_case("200^40 ways to one leaf"),
         Err(Error::TooManyPages { .. })
     ));
-    let mut file = File(store());
+    let mut file = BoltFile(sample_store());
     assert_eq!(read_to_end(&file).unwrap(), 40);
     file.set_child(0, PageId(1));
     assert!(matches!(
@@ -133,9 +135,9 @@ fn cursor_stops_on_cycles_excessive_depth_and_shared_pages() {
 /// memory.
 #[test]
 fn overlapping_page_runs_are_read_once() {
-    let mut file = File(store());
+    let mut file = BoltFile(sample_store());
     let pages = 1000;
-    let first = file.grow(pages);
+    let first = file.append_pages(pages);
     for page in first.0..first.0 + pages {
         let last = first.0 + pages - 1;
         file.write_branch(
@@ -153,7 +155,7 @@ fn overlapping_page_runs_are_read_once() {
         matches!(read_to_end(&file), Err(Error::TooManyPages { .. })),
         "the second run is one too many"
     );
-    let reported = problems(&file);
+    let reported = find_problems(&file);
     let shared = reported
         .iter()
         .find(|problem| problem.kind == ProblemKind::MultipleReferences)

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::common::command::shown;
-use crate::common::state::{V3_FILE, run_in};
+use crate::common::command::format_output;
+use crate::common::state::{V3_PAYLOAD_PATH, run_in};
 use crate::common::temp_dir;
 
 const IDS: [&str; 3] = ["-q", "--force", "-h"];
@@ -21,7 +21,7 @@ fn generate(dir: &Path) {
         "--initial-leader=-q",
         "--output-dir=state",
         "--unsafe-head",
-        V3_FILE,
+        V3_PAYLOAD_PATH,
     ];
     assert_eq!(run_in(dir, &args).0, 0);
 }
@@ -53,7 +53,11 @@ fn run_in_shell(dir: &Path, command: &str) {
         .current_dir(dir)
         .output()
         .unwrap();
-    assert!(output.status.success(), "{command}: {}", shown(&output));
+    assert!(
+        output.status.success(),
+        "{command}: {}",
+        format_output(&output)
+    );
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use insta::assert_snapshot;
 
-use crate::common::command::{THREE, command};
+use crate::common::command::{THREE_SERVER_FLAGS, command};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{file_names, stderr_text, stdout_json};
 #[test]
@@ -74,7 +74,10 @@ fn unknown_variable_is_reported() {
 #[test]
 fn empty_variable_counts_as_unset() {
     let dir = temp_dir();
-    let mut command = command(dir.path(), &[&["generate"], &THREE[..]].concat());
+    let mut command = command(
+        dir.path(),
+        &[&["generate"], &THREE_SERVER_FLAGS[..]].concat(),
+    );
     for name in [
         "GENERATE_NONVOTERS",
         "INITIAL_TERM",
@@ -96,7 +99,7 @@ fn flag_takes_precedence_over_its_variable() {
     let dir = temp_dir();
     let mut command = command(
         dir.path(),
-        &[&["generate"], &THREE[..], &["--dry-run=false"]].concat(),
+        &[&["generate"], &THREE_SERVER_FLAGS[..], &["--dry-run=false"]].concat(),
     );
     command.env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", "true");
 
@@ -108,7 +111,10 @@ fn flag_takes_precedence_over_its_variable() {
 fn boolean_variables_accept_true_false_1_and_0() {
     for (value, is_written) in [("true", false), ("1", false), ("false", true), ("0", true)] {
         let dir = temp_dir();
-        let mut command = command(dir.path(), &[&["generate"], &THREE[..]].concat());
+        let mut command = command(
+            dir.path(),
+            &[&["generate"], &THREE_SERVER_FLAGS[..]].concat(),
+        );
         let output = command
             .env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", value)
             .output()

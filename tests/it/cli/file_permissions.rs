@@ -7,8 +7,8 @@ use std::process::Command;
 
 use insta::assert_snapshot;
 
-use crate::common::command::THREE;
-use crate::common::state::{cluster, snapshot, tree};
+use crate::common::command::THREE_SERVER_FLAGS;
+use crate::common::state::{add_snapshot, create_test_cluster, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::stderr_text;
 use crate::fixtures::sample_state::run_generate;
@@ -25,7 +25,7 @@ fn list_modes(dir: &Path) -> String {
     const OMITTED: [&str; 5] = ["state/", "/b/", "/c/", "-2/", "-3/"];
 
     let mut listing = String::new();
-    for path in tree(dir).into_keys() {
+    for path in read_file_tree(dir).into_keys() {
         if OMITTED.iter().any(|part| path.contains(part)) {
             continue;
         }
@@ -39,9 +39,9 @@ fn list_modes(dir: &Path) -> String {
 fn modes_do_not_depend_on_the_umask() {
     for umask in ["077", "000"] {
         let dir = temp_dir();
-        let state = cluster(dir.path());
+        let state = create_test_cluster(dir.path());
         for id in ["a", "b", "c"] {
-            snapshot(&state.join(id), 2, 1);
+            add_snapshot(&state.join(id), 2, 1);
         }
 
         // Run every command that creates files.
@@ -56,7 +56,7 @@ fn modes_do_not_depend_on_the_umask() {
             $0 salvage --state-dir state/a --output-dir salvaged
             $0 compact --state-dir state --output-dir compacted
             $0 log export --state-dir state/a | $0 log import --state-dir imported/a -",
-            THREE.join(" ")
+            THREE_SERVER_FLAGS.join(" ")
         );
         let output = Command::new("sh")
             .current_dir(dir.path())

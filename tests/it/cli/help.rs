@@ -4,12 +4,12 @@ use std::fs;
 
 use insta::assert_snapshot;
 
-use crate::common::command::{run, shown};
+use crate::common::command::{format_output, run};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{run_line, stdout_text};
 #[test]
 fn help_lists_the_subcommands_and_the_exit_status() {
-    let help = shown(&run_line(temp_dir().path(), "--help"));
+    let help = format_output(&run_line(temp_dir().path(), "--help"));
 
     // The position of `gate` depends on whether its feature is enabled, so the snapshot omits it.
     let help = help.replace("Test upgrades:\n", "");
@@ -23,7 +23,10 @@ fn help_lists_the_subcommands_and_the_exit_status() {
 
 #[test]
 fn help_of_generate_explains_each_flag() {
-    assert_snapshot!(shown(&run_line(temp_dir().path(), "generate --help")));
+    assert_snapshot!(format_output(&run_line(
+        temp_dir().path(),
+        "generate --help"
+    )));
 }
 
 #[test]
@@ -123,7 +126,7 @@ fn help_of_inspection_and_repair_commands_has_examples() {
     ];
 
     let help = subcommands
-        .map(|subcommand| shown(&run_line(dir.path(), &format!("{subcommand} --help"))))
+        .map(|subcommand| format_output(&run_line(dir.path(), &format!("{subcommand} --help"))))
         .join("\n");
 
     assert!(help.lines().all(|line| line.len() <= 80), "{help}");

@@ -19,7 +19,7 @@ use insta::assert_snapshot;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::state::{Tree, tree};
+use crate::common::state::{FileTree, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_execution_client;
 const ROWS: &str = include_str!("../../inputs/rows.tsv");
@@ -46,7 +46,7 @@ struct Row {
 struct RowResult {
     status: i32,
     /// The files that the command wrote in its working directory.
-    written_files: Tree,
+    written_files: FileTree,
     stdout: String,
     /// Standard output, followed by standard error.
     output: String,
@@ -139,7 +139,7 @@ impl Workspace {
 
         let stdout = mask_paths(&String::from_utf8_lossy(&output.stdout), self.root.path());
         let stderr = mask_paths(&String::from_utf8_lossy(&output.stderr), self.root.path());
-        let mut written_files = tree(&working_dir);
+        let mut written_files = read_file_tree(&working_dir);
         written_files.retain(|path, _| !path.ends_with('/'));
         RowResult {
             status: output.status.code().unwrap(),

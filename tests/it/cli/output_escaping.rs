@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::common::state::{cluster, run_in};
+use crate::common::state::{create_test_cluster, run_in};
 use crate::common::{SplitMix, temp_dir};
 /// Returns four random fragments that have a special meaning to terminals, shells or GitHub.
 fn random_fragments(random: &mut SplitMix) -> String {
@@ -52,7 +52,7 @@ fn names_cannot_inject_lines_or_workflow_commands() {
 
         // Use the name both for the state directory and for a server in it.
         let dir = temp_dir();
-        let state = cluster(dir.path());
+        let state = create_test_cluster(dir.path());
         fs::rename(state.join("c"), state.join(&name)).unwrap();
         let state_dir = dir.path().join(&name);
         fs::rename(state, &state_dir).unwrap();

@@ -2,13 +2,13 @@
 
 use std::fs;
 
-use crate::common::state::{cluster, run_in, tree};
+use crate::common::state::{create_test_cluster, read_file_tree, run_in};
 use crate::common::temp_dir;
 
 #[test]
 fn every_form_of_a_local_file_url_names_its_path() {
     let dir = temp_dir();
-    cluster(dir.path());
+    create_test_cluster(dir.path());
     for (number, prefix) in ["file:", "file://", "file://localhost", "FILE://"]
         .into_iter()
         .enumerate()
@@ -27,8 +27,8 @@ fn every_form_of_a_local_file_url_names_its_path() {
 #[test]
 fn any_other_url_is_refused_and_creates_nothing() {
     let dir = temp_dir();
-    cluster(dir.path());
-    let before = tree(dir.path());
+    create_test_cluster(dir.path());
+    let before = read_file_tree(dir.path());
     for url in [
         "file://host/raft",
         "file:raft",
@@ -46,13 +46,17 @@ fn any_other_url_is_refused_and_creates_nothing() {
             assert_eq!(run_in(dir.path(), &args).0, 2, "{args:?}");
         }
     }
-    assert!(tree(dir.path()) == before, "{:?}", tree(dir.path()).keys());
+    assert!(
+        read_file_tree(dir.path()) == before,
+        "{:?}",
+        read_file_tree(dir.path()).keys()
+    );
 }
 
 #[test]
 fn directory_named_like_a_url_is_used_only_with_an_explicit_relative_path() {
     let dir = temp_dir();
-    cluster(dir.path());
+    create_test_cluster(dir.path());
     fs::create_dir_all(dir.path().join("s3:/bucket")).unwrap();
     assert_eq!(run_in(dir.path(), &["backup", "state", "s3://bucket"]).0, 2);
     assert_eq!(

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::common::command::{command, shown};
+use crate::common::command::{command, format_output};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{run_line, stderr_text};
 use crate::fixtures::sample_state::run_generate;
@@ -41,7 +41,7 @@ fn failing_command_prints_only_its_errors_and_result() {
         assert!(
             output.status.code() == Some(1) && output.stdout.is_empty(),
             "{line}: {}",
-            shown(&output)
+            format_output(&output)
         );
         assert!(
             stderr.contains("error[") && stderr.contains("FAILED: "),
@@ -58,11 +58,11 @@ fn failing_command_prints_only_its_errors_and_result() {
 fn quiet_keeps_the_exit_status_and_errors() {
     let dir = temp_dir();
     let output = run_generate(dir.path(), &["--quiet", "--nonvoters", "sequencer-3"]);
-    assert_eq!(shown(&output), SILENT_SUCCESS);
+    assert_eq!(format_output(&output), SILENT_SUCCESS);
     for subcommand in ["verify", "info", "log stats"] {
         let line = format!("{subcommand} -q --state-dir raft-state/sequencer-1");
         assert_eq!(
-            shown(&run_line(dir.path(), &line)),
+            format_output(&run_line(dir.path(), &line)),
             SILENT_SUCCESS,
             "{subcommand}"
         );
@@ -82,5 +82,5 @@ fn quiet_omits_the_note_about_op_cdtr_variables() {
     let dir = temp_dir();
     let mut command = command(dir.path(), &["explain", "BOLT-001", "--quiet"]);
     let output = command.env("OP_CDTR_NODES", "a:1").output().unwrap();
-    assert_eq!(shown(&output), SILENT_SUCCESS);
+    assert_eq!(format_output(&output), SILENT_SUCCESS);
 }

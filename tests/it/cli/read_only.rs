@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
 
-use crate::common::command::{run, shown};
+use crate::common::command::{format_output, run};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{run_line, stderr_text};
 use crate::fixtures::sample_state::generate_three_with_head;
@@ -126,7 +126,7 @@ fn no_read_only_command_changes_anything_or_waits_for_a_lock() {
 
     for line in READ_ONLY_COMMANDS {
         let output = run_line(dir.path(), line);
-        let text = shown(&output);
+        let text = format_output(&output);
         assert!(
             matches!(output.status.code(), Some(0 | 1)) && !text.contains("waited"),
             "{line}: {text}"

@@ -5,8 +5,8 @@ use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::path::Path;
 
-use crate::common::command::{command, shown};
-use crate::common::state::cluster;
+use crate::common::command::{command, format_output};
+use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 
 const GENERATE: &str =
@@ -48,7 +48,7 @@ fn assert_hidden(dir: &Path, secret: &str, line: &str, extra: &[&str]) {
             .env("OP_CONDUCTOR_INIT_FORMAT", format)
             .output()
             .unwrap();
-        let text = shown(&output);
+        let text = format_output(&output);
         assert!(
             matches!(output.status.code(), Some(1 | 2)) && !text.contains(secret),
             "{args:?}: {text}"
@@ -59,7 +59,7 @@ fn assert_hidden(dir: &Path, secret: &str, line: &str, extra: &[&str]) {
 #[test]
 fn misplaced_url_is_not_echoed() {
     let dir = temp_dir();
-    cluster(dir.path());
+    create_test_cluster(dir.path());
     let host = start_server("404 Not Found", String::new());
     let urls = [
         format!("http://me:SECRET@{host}/SECRET?key=SECRET"),
@@ -109,7 +109,11 @@ fn reports_of_a_failed_run_have_no_secret() {
         .env("GITHUB_STEP_SUMMARY", "summary")
         .output()
         .unwrap();
-    assert!(!shown(&output).contains("SECRET"), "{}", shown(&output));
+    assert!(
+        !format_output(&output).contains("SECRET"),
+        "{}",
+        format_output(&output)
+    );
     for name in ["junit", "html", "summary"] {
         assert!(
             !fs::read_to_string(dir.path().join(name))
@@ -152,9 +156,9 @@ fn syntax_error_does_not_quote_the_line() {
         .output()
         .unwrap();
     assert!(
-        output.status.code() == Some(2) && !shown(&output).contains("SECRET"),
+        output.status.code() == Some(2) && !format_output(&output).contains("SECRET"),
         "{}",
-        shown(&output)
+        format_output(&output)
     );
 }
 

@@ -7,8 +7,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::common::command::{command, shown};
-use crate::common::state::cluster;
+use crate::common::command::{command, format_output};
+use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_execution_client;
 
@@ -40,7 +40,7 @@ fn start_unresponsive_server() -> String {
 #[test]
 fn non_utf8_variable_changes_no_exit_status() {
     let dir = temp_dir();
-    cluster(dir.path());
+    create_test_cluster(dir.path());
     assert!(
         command_line(dir.path(), "backup state backups")
             .output()
@@ -69,7 +69,12 @@ fn non_utf8_variable_changes_no_exit_status() {
             .envs(variables)
             .output()
             .unwrap();
-        assert_eq!(output.status.code(), expected, "{line}: {}", shown(&output));
+        assert_eq!(
+            output.status.code(),
+            expected,
+            "{line}: {}",
+            format_output(&output)
+        );
     }
 }
 
@@ -84,7 +89,7 @@ fn execution_client_is_queried_without_threads() {
             "generate --nodes a:1 --server-ids a --initial-leader a --dry-run --execution-rpc {url}"
         );
         let output = run_without_threads(dir.path(), &line);
-        assert!(output.status.success(), "{}", shown(&output));
+        assert!(output.status.success(), "{}", format_output(&output));
     }
 }
 
@@ -103,14 +108,19 @@ fn unreachable_servers_give_the_same_exit_status_without_threads() {
             .status
             .code();
         let output = run_without_threads(dir.path(), &line);
-        assert_eq!(output.status.code(), expected, "{line}: {}", shown(&output));
+        assert_eq!(
+            output.status.code(),
+            expected,
+            "{line}: {}",
+            format_output(&output)
+        );
     }
 }
 
 #[test]
 fn local_server_is_checked_without_threads() {
     let dir = temp_dir();
-    cluster(dir.path());
+    create_test_cluster(dir.path());
     // A stopped server is only inspected further if its state has an error.
     std::fs::write(dir.path().join("state/a/raft-log.db"), "not a database").unwrap();
     let mut verify = command_line(dir.path(), "verify state/a --format json");
@@ -121,7 +131,7 @@ fn local_server_is_checked_without_threads() {
         .env("RUST_MIN_STACK", (1_u64 << 60).to_string())
         .output()
         .unwrap();
-    assert_eq!(output.status.code(), Some(1), "{}", shown(&output));
+    assert_eq!(output.status.code(), Some(1), "{}", format_output(&output));
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert!(!report["live"].as_array().unwrap().is_empty(), "{report}");
 }
@@ -130,5 +140,5 @@ fn local_server_is_checked_without_threads() {
 #[test]
 fn gate_is_inconclusive_without_threads() {
     let output = run_without_threads(temp_dir().path(), "gate --state-dir missing");
-    assert_eq!(output.status.code(), Some(2), "{}", shown(&output));
+    assert_eq!(output.status.code(), Some(2), "{}", format_output(&output));
 }

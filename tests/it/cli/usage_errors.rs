@@ -2,7 +2,7 @@
 
 use insta::assert_snapshot;
 
-use crate::common::command::{run, shown};
+use crate::common::command::{format_output, run};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{file_names, run_line, split_args, stderr_text, stdout_json};
 use crate::fixtures::sample_state::{generate_abc, run_generate};
@@ -10,7 +10,7 @@ use crate::fixtures::sample_state::{generate_abc, run_generate};
 fn all_errors_in_the_member_list_are_reported_together() {
     let args = split_args("generate --nodes a:0,a --server-ids x,../y,X --initial-leader z");
     let dir = temp_dir();
-    assert_snapshot!(shown(&run(dir.path(), &args)));
+    assert_snapshot!(format_output(&run(dir.path(), &args)));
     assert_eq!(file_names(dir.path()), Vec::<String>::new());
 }
 
@@ -106,7 +106,7 @@ fn inspection_commands_name_the_invalid_path_or_argument() {
     ];
     assert_snapshot!(
         cases
-            .map(|args| format!("{args:?}\n{}", shown(&run(dir.path(), args))))
+            .map(|args| format!("{args:?}\n{}", format_output(&run(dir.path(), args))))
             .join("\n")
     );
 }

@@ -6,7 +6,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use insta::assert_snapshot;
 
-use crate::common::command::shown;
+use crate::common::command::format_output;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::Cluster;
 use crate::fixtures::command_line::{file_names, stderr_text, stdout_text, transcript};
@@ -17,7 +17,7 @@ use crate::replace::journal_identity;
 fn identical_state_is_accepted_and_reported() {
     let dir = temp_dir();
     run_generate(dir.path(), &[]);
-    let again = shown(&run_generate(dir.path(), &[]));
+    let again = format_output(&run_generate(dir.path(), &[]));
     assert_snapshot!(again);
 }
 
@@ -26,7 +26,10 @@ fn different_state_is_refused_with_the_list_of_files() {
     let dir = temp_dir();
     run_generate(dir.path(), &[]);
     fs::write(dir.path().join("raft-state/sequencer-3/raft-log.db"), "x").unwrap();
-    assert_snapshot!(shown(&run_generate(dir.path(), &["--network", "other"])));
+    assert_snapshot!(format_output(&run_generate(
+        dir.path(),
+        &["--network", "other"]
+    )));
 }
 
 #[test]
@@ -97,7 +100,7 @@ fn interrupted_replacement_counts_as_complete_but_a_refusal_leaves_it() {
     fs::write(staging_dir.join("journal.json"), journal.to_string()).unwrap();
 
     // A refusal does not complete the replacement.
-    assert_snapshot!(shown(&run_generate(dir.path(), &[])));
+    assert_snapshot!(format_output(&run_generate(dir.path(), &[])));
     assert_eq!(file_names(&state), [".op-conductor-init-x"]);
 
     // `--force` completes the replacement first.

@@ -6,7 +6,7 @@ use std::{fs, thread};
 
 use insta::assert_snapshot;
 
-use crate::common::command::{THREE, command, shown};
+use crate::common::command::{THREE_SERVER_FLAGS, command, format_output};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::file_names;
 use crate::fixtures::sample_state::run_generate;
@@ -21,7 +21,7 @@ fn running_server_is_reported_and_nothing_is_replaced() {
         dir.path(),
         &["--force", "--initial-term", "5", "--lock-timeout", "60ms"],
     );
-    assert_snapshot!(shown(&output));
+    assert_snapshot!(format_output(&output));
     assert_eq!(file_names(&dir.path().join("raft-state")).len(), 4);
 }
 
@@ -31,7 +31,10 @@ fn locked_output_directory_is_reported_after_the_timeout() {
     fs::create_dir(dir.path().join("raft-state")).unwrap();
     let locked_dir = File::open(dir.path().join("raft-state")).unwrap();
     locked_dir.lock().unwrap();
-    assert_snapshot!(shown(&run_generate(dir.path(), &["--lock-timeout", "0s"])));
+    assert_snapshot!(format_output(&run_generate(
+        dir.path(),
+        &["--lock-timeout", "0s"]
+    )));
 }
 
 #[test]
@@ -42,7 +45,10 @@ fn lock_released_before_the_timeout_is_acquired() {
     log.lock().unwrap();
 
     let flags = ["--force", "--initial-term", "5", "--lock-timeout", "30s"];
-    let mut generate = command(dir.path(), &[&["generate"], &THREE[..], &flags].concat());
+    let mut generate = command(
+        dir.path(),
+        &[&["generate"], &THREE_SERVER_FLAGS[..], &flags].concat(),
+    );
     let mut child = generate
         .stdout(Stdio::null())
         .stderr(Stdio::null())
@@ -69,7 +75,10 @@ fn init_containers_can_run_concurrently_on_a_shared_volume() {
             "--only",
             id,
         ];
-        let mut generate = command(dir.path(), &[&["generate"], &THREE[..], &flags].concat());
+        let mut generate = command(
+            dir.path(),
+            &[&["generate"], &THREE_SERVER_FLAGS[..], &flags].concat(),
+        );
         children.push(generate.stdout(Stdio::null()).spawn().unwrap());
     }
     for mut child in children {

@@ -4,14 +4,17 @@ use std::fs;
 
 use insta::assert_snapshot;
 
-use crate::common::command::shown;
+use crate::common::command::format_output;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{file_names, stderr_text, stdout_text};
 use crate::fixtures::sample_state::run_generate;
 #[test]
 fn generate_prints_the_cluster_and_the_next_steps() {
     let dir = temp_dir();
-    assert_snapshot!(shown(&run_generate(dir.path(), &["--network", "mainnet"])));
+    assert_snapshot!(format_output(&run_generate(
+        dir.path(),
+        &["--network", "mainnet"]
+    )));
     assert_eq!(file_names(dir.path()), ["raft-state"]);
     assert_eq!(
         file_names(&dir.path().join("raft-state")),
@@ -27,7 +30,7 @@ fn generate_prints_the_cluster_and_the_next_steps() {
 
 #[test]
 fn open_election_names_no_initial_leader() {
-    assert_snapshot!(shown(&run_generate(
+    assert_snapshot!(format_output(&run_generate(
         temp_dir().path(),
         &["--election", "open"]
     )));
@@ -36,7 +39,10 @@ fn open_election_names_no_initial_leader() {
 #[test]
 fn only_writes_one_server_and_explains_when_that_is_safe() {
     let dir = temp_dir();
-    assert_snapshot!(shown(&run_generate(dir.path(), &["--only", "sequencer-2"])));
+    assert_snapshot!(format_output(&run_generate(
+        dir.path(),
+        &["--only", "sequencer-2"]
+    )));
     assert_eq!(
         file_names(&dir.path().join("raft-state")),
         ["cluster.json", "sequencer-2"]
@@ -46,7 +52,7 @@ fn only_writes_one_server_and_explains_when_that_is_safe() {
 #[test]
 fn dry_run_shows_the_plan_and_writes_nothing() {
     let dir = temp_dir();
-    assert_snapshot!(shown(&run_generate(
+    assert_snapshot!(format_output(&run_generate(
         dir.path(),
         &["--dry-run", "--nonvoters", "sequencer-2"]
     )));
@@ -55,7 +61,7 @@ fn dry_run_shows_the_plan_and_writes_nothing() {
 
 #[test]
 fn dry_run_of_an_open_election_explains_its_term() {
-    assert_snapshot!(shown(&run_generate(
+    assert_snapshot!(format_output(&run_generate(
         temp_dir().path(),
         &["--dry-run", "--election", "open", "--initial-term", "7"]
     )));
@@ -63,7 +69,7 @@ fn dry_run_of_an_open_election_explains_its_term() {
 
 #[test]
 fn json_contains_the_complete_plan() {
-    let output = shown(&run_generate(
+    let output = format_output(&run_generate(
         temp_dir().path(),
         &["--format", "json", "--only", "sequencer-1"],
     ));

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use super::{Volume, read_files};
-use crate::common::state::V3_FILE;
+use crate::common::state::V3_PAYLOAD_PATH;
 
 const VARIABLE_PREFIX: &str = "OP_CONDUCTOR_INIT_GENERATE_";
 
@@ -25,7 +25,7 @@ fn state_env_for(volume: &Volume, peers_file: &Path) -> String {
     let mut text = read_deploy_file("systemd/state.env");
     for (name, value) in [
         ("OUTPUT_DIR", volume.data().to_str().unwrap()),
-        ("UNSAFE_HEAD", V3_FILE),
+        ("UNSAFE_HEAD", V3_PAYLOAD_PATH),
         ("PEER_RPC", &format!("@{}", peers_file.display())),
     ] {
         assert!(

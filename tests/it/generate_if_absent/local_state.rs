@@ -9,7 +9,7 @@ use op_conductor_init::raft::LogType;
 use op_conductor_init::state::{StateDir, lock};
 
 use super::Volume;
-use crate::common::state::append;
+use crate::common::state::append_log_entry;
 
 /// The link may point to a volume with the server's state that is not mounted yet.
 #[test]
@@ -152,7 +152,7 @@ fn first_start_on_used_state_prints_the_command_that_clears_the_marker() {
         !volume.start("a", &["--first-start"]).1.contains(command),
         "no server has run yet"
     );
-    append(
+    append_log_entry(
         &volume.path("a").join("raft-log.db"),
         3,
         4,

@@ -13,9 +13,9 @@ use op_conductor_init::raft::LogType;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::state::{Tree, run, tree};
+use crate::common::state::{FileTree, read_file_tree, run};
 use crate::common::temp_dir;
-use crate::quorum::{Cluster, noop};
+use crate::fixtures::cluster::{Cluster, noop};
 use crate::restore::single_line;
 
 const ABC: &[&str] = &["a", "b", "c"];
@@ -116,10 +116,10 @@ impl Volume {
 }
 
 /// Reads all files below `path`. Returns an empty tree if `path` is not a directory.
-fn read_files(path: &Path) -> Tree {
+fn read_files(path: &Path) -> FileTree {
     if path.is_dir() {
-        tree(path)
+        read_file_tree(path)
     } else {
-        Tree::new()
+        FileTree::new()
     }
 }

@@ -7,8 +7,8 @@ use insta::assert_snapshot;
 
 use super::{ABC, FOUR_SERVERS, Volume, read_files};
 use crate::backup::set_file_len;
-use crate::common::state::{V3_FILE, snapshot};
-use crate::quorum::{Cluster, members, noop};
+use crate::common::state::{V3_PAYLOAD_PATH, add_snapshot};
+use crate::fixtures::cluster::{Cluster, members, noop};
 use crate::replace::stage_interrupted_replacement;
 
 /// The outcome of the init container.
@@ -176,11 +176,11 @@ const CASES: &[Case] = &[
         prepare: |volume| {
             assert_eq!(
                 volume
-                    .generate(&["--only", "a", "--unsafe-head", V3_FILE])
+                    .generate(&["--only", "a", "--unsafe-head", V3_PAYLOAD_PATH])
                     .0,
                 0
             );
-            snapshot(&volume.path("a"), 2, 1);
+            add_snapshot(&volume.path("a"), 2, 1);
         },
         flags: &[],
         expected: Outcome::Kept,
@@ -241,7 +241,7 @@ const CASES: &[Case] = &[
         name: "op-conductor was started on an empty directory",
         prepare: |volume| {
             let empty = Cluster::new();
-            empty.blank("a", 3);
+            empty.empty_server("a", 3);
             fs::rename(empty.0.path().join("a"), volume.path("a")).unwrap();
         },
         flags: &[],
@@ -387,7 +387,7 @@ const CASES: &[Case] = &[
     },
     Case {
         name: "only snapshots are left",
-        prepare: |volume| snapshot(&volume.path("a"), 9, 2),
+        prepare: |volume| add_snapshot(&volume.path("a"), 9, 2),
         flags: &[],
         expected: Outcome::Refused,
     },

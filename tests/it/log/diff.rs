@@ -5,15 +5,15 @@ use std::fs;
 use insta::assert_snapshot;
 use serde_json::Value;
 
-use crate::common::command::{run, shown};
-use crate::common::state::{cluster, run_in, snapshot};
+use crate::common::command::{format_output, run};
+use crate::common::state::{add_snapshot, create_test_cluster, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{run_line, split_args, stderr_text, stdout_json};
 use crate::fixtures::sample_state::{generate_abc, server_with_log, write_log};
 #[test]
 fn diff_names_the_first_index_that_differs() {
     let dir = generate_abc();
-    assert_snapshot!(shown(&run_line(
+    assert_snapshot!(format_output(&run_line(
         dir.path(),
         "log diff raft-state/a raft-state/b"
     )));
@@ -49,13 +49,13 @@ fn gap_in_one_log_is_not_a_difference_but_fails_a_full_export() {
     );
 
     // With a snapshot, the logs are equal in either order.
-    snapshot(&dir.path().join("holed"), 30, 3);
+    add_snapshot(&dir.path().join("holed"), 30, 3);
     for order in [["node", "holed"], ["holed", "node"]] {
         let output = run(
             dir.path(),
             &[&["log", "diff", "--format", "json"], &order[..]].concat(),
         );
-        assert_eq!(output.status.code(), Some(0), "{}", shown(&output));
+        assert_eq!(output.status.code(), Some(0), "{}", format_output(&output));
         let report = stdout_json(&output);
         assert_eq!(
             (&report["only_in_one"], &report["differs"]),
@@ -65,7 +65,7 @@ fn gap_in_one_log_is_not_a_difference_but_fails_a_full_export() {
     }
     assert_snapshot!(
         "diff_with_gap",
-        shown(&run_line(dir.path(), "log diff node holed"))
+        format_output(&run_line(dir.path(), "log diff node holed"))
     );
 
     // An export across the gap fails, but the range after the gap can be exported.
@@ -90,7 +90,7 @@ fn gap_in_one_log_is_not_a_difference_but_fails_a_full_export() {
 #[test]
 fn logs_that_differ_at_their_first_index_are_not_called_disjoint() {
     let dir = temp_dir();
-    cluster(dir.path());
+    create_test_cluster(dir.path());
     let generate = "generate --nodes x:1 --server-ids x --initial-leader x --output-dir other";
     assert_eq!(run_in(dir.path(), &split_args(generate)).0, 0);
 

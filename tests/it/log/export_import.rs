@@ -6,8 +6,8 @@ use insta::assert_snapshot;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::command::{run, shown};
-use crate::common::state::V3_FILE;
+use crate::common::command::{format_output, run};
+use crate::common::state::V3_PAYLOAD_PATH;
 use crate::fixtures::command_line::{run_line, split_args, stderr_text, stdout_text, transcript};
 use crate::fixtures::sample_state::{generate_abc, server_with_log, used_cluster};
 /// Returns whether `log diff` finds the log in `imported_dir` equal to that of server b.
@@ -22,7 +22,7 @@ fn import_recreates_the_exported_log() {
     let dir = generate_abc();
     let export = run_line(dir.path(), "log export --state-dir raft-state/b");
     fs::write(dir.path().join("log.ndjson"), &export.stdout).unwrap();
-    assert_snapshot!(shown(&run_line(
+    assert_snapshot!(format_output(&run_line(
         dir.path(),
         "log import --state-dir new/b log.ndjson"
     )));
@@ -36,7 +36,7 @@ fn import_recreates_the_exported_log() {
     );
     assert_eq!(
         fs::read(dir.path().join("blocks/2.ssz")).unwrap(),
-        fs::read(V3_FILE).unwrap()
+        fs::read(V3_PAYLOAD_PATH).unwrap()
     );
     let mut lines: Vec<&str> = std::str::from_utf8(&with_files.stdout)
         .unwrap()
@@ -45,7 +45,7 @@ fn import_recreates_the_exported_log() {
     lines.reverse();
     fs::write(dir.path().join("log.ndjson"), lines.join("\n")).unwrap();
     let import = split_args("log import --state-dir new/c log.ndjson --payloads blocks");
-    assert_snapshot!(shown(&run(dir.path(), &import)));
+    assert_snapshot!(format_output(&run(dir.path(), &import)));
     assert!(equals_original(&dir, "new/c"));
 
     let entry_count = fs::read_dir(dir.path().join("new")).unwrap().count();
@@ -67,7 +67,7 @@ fn import_of_invalid_input_fails_and_leaves_nothing() {
     fs::write(dir.path().join("text.ndjson"), "no entry\n").unwrap();
 
     let outputs = ["twice.ndjson", "gap.ndjson", "text.ndjson", "absent.ndjson"].map(|file| {
-        shown(&run(
+        format_output(&run(
             dir.path(),
             &["log", "import", "--state-dir", "new/b", file],
         ))
@@ -115,11 +115,11 @@ fn corrupt_meta_page_is_reported_and_no_older_state_is_exported() {
     assert!(
         output.status.code() == Some(2) && output.stdout.is_empty(),
         "{}",
-        shown(&output)
+        format_output(&output)
     );
-    assert_snapshot!("export_with_corrupt_meta_page", shown(&output));
+    assert_snapshot!("export_with_corrupt_meta_page", format_output(&output));
     let output = run_line(dir.path(), "log --state-dir node");
-    assert_snapshot!("log_with_corrupt_meta_page", shown(&output));
+    assert_snapshot!("log_with_corrupt_meta_page", format_output(&output));
 }
 
 /// The entry at fault was already written when a later line with a lower index revealed the error.

@@ -7,21 +7,24 @@ use op_conductor_init::state::dir::LOG_FILE;
 use tempfile::TempDir;
 
 use super::listed_indexes;
-use crate::common::command::shown;
-use crate::common::state::{V3, append, put};
+use crate::common::command::format_output;
+use crate::common::state::{V3_PAYLOAD, append_log_entry, put_store_value};
 use crate::fixtures::command_line::{run_line, transcript};
 use crate::fixtures::sample_state::{generate_abc, server_with_log, used_cluster};
 
 #[test]
 fn log_shows_entries_as_a_table() {
     let dir = generate_abc();
-    assert_snapshot!(shown(&run_line(dir.path(), "log --state-dir raft-state/a")));
+    assert_snapshot!(format_output(&run_line(
+        dir.path(),
+        "log --state-dir raft-state/a"
+    )));
 }
 
 #[test]
 fn json_output_has_one_object_per_line() {
     let dir = generate_abc();
-    assert_snapshot!(shown(&run_line(
+    assert_snapshot!(format_output(&run_line(
         dir.path(),
         "log --state-dir raft-state/a --format json"
     )));
@@ -30,7 +33,7 @@ fn json_output_has_one_object_per_line() {
 #[test]
 fn log_shows_a_payload_in_full() {
     let dir = generate_abc();
-    assert_snapshot!(shown(&run_line(
+    assert_snapshot!(format_output(&run_line(
         dir.path(),
         "log --state-dir raft-state/a 2 --payload"
     )));
@@ -60,9 +63,9 @@ fn ranges_and_filters_select_entries() {
 fn entries_without_a_valid_block_are_described() {
     let cluster = used_cluster([3, 3, 3]);
     let [log_a, log_b] = ["a", "b"].map(|id| cluster.path().join(id).join(LOG_FILE));
-    append(&log_a, 5, 2, LogType::Command, Some(V3));
-    append(&log_a, 6, 2, LogType::Command, Some(b"no block"));
-    append(&log_a, 7, 2, LogType::Barrier, None);
+    append_log_entry(&log_a, 5, 2, LogType::Command, Some(V3_PAYLOAD));
+    append_log_entry(&log_a, 6, 2, LogType::Command, Some(b"no block"));
+    append_log_entry(&log_a, 7, 2, LogType::Barrier, None);
 
     // Store the same entry on server b with a longer MessagePack map header.
     let mut value = Vec::new();
@@ -73,7 +76,7 @@ fn entries_without_a_valid_block_are_described() {
     };
     encode_log(&log, &mut value);
     assert_eq!(value[0], 0x86);
-    put(
+    put_store_value(
         &log_b,
         LOGS_BUCKET,
         &Index(2).to_key(),

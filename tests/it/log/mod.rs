@@ -9,12 +9,12 @@ mod stats;
 
 use std::process::Output;
 
-use crate::common::command::shown;
+use crate::common::command::format_output;
 use crate::fixtures::command_line::stdout_text;
 
 /// Returns the first column of the table of entries that a successful command printed.
 fn listed_indexes(output: &Output) -> Vec<u64> {
-    assert_eq!(output.status.code(), Some(0), "{}", shown(output));
+    assert_eq!(output.status.code(), Some(0), "{}", format_output(output));
     let rows = stdout_text(&output);
     rows.lines()
         .skip(1)

@@ -7,7 +7,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::listed_indexes;
-use crate::common::command::shown;
+use crate::common::command::format_output;
 use crate::fixtures::cluster::{ABC, Cluster, block};
 use crate::fixtures::command_line::{run_line, stderr_text, stdout_text};
 use crate::fixtures::sample_state::{generate_abc, server_with_log, write_head_snapshot};
@@ -42,7 +42,7 @@ fn search_finds_matching_entries_and_reports_no_match() {
     );
     assert!(search(&dir, "--type configuration").stderr.is_empty());
 
-    assert_snapshot!(shown(&search(&dir, "--block 99")));
+    assert_snapshot!(format_output(&search(&dir, "--block 99")));
     assert_eq!(search(&dir, "").status.code(), Some(2));
 }
 
@@ -51,7 +51,7 @@ fn search_falls_back_to_the_snapshot() {
     let dir = server_with_log(3, 10);
     write_head_snapshot(&dir.path().join("node"));
     let output = run_line(dir.path(), "log search --state-dir node --block 100");
-    assert_snapshot!(shown(&output));
+    assert_snapshot!(format_output(&output));
 }
 
 /// Returns the numbers of the blocks that `--block QUERY` finds on server a.

@@ -10,7 +10,7 @@ use op_conductor_init::state::dir::STABLE_FILE;
 use serde_json::Value;
 
 use super::StoppedCluster;
-use crate::common::state::{put, run, tree};
+use crate::common::state::{put_store_value, read_file_tree, run};
 
 #[test]
 fn apply_warns_about_neighbors_that_keep_their_old_state() {
@@ -43,13 +43,13 @@ fn apply_warns_about_neighbors_that_keep_their_old_state() {
 fn server_that_ran_after_planning_needs_a_new_plan() {
     let stopped = StoppedCluster::new();
     stopped.plan(&[stopped.server("a"), stopped.server("b")]);
-    put(
+    put_store_value(
         &stopped.state.join("b").join(STABLE_FILE),
         CONF_BUCKET,
         CURRENT_TERM.as_bytes(),
         &1006_u64.to_be_bytes(),
     );
-    let before = tree(&stopped.state);
+    let before = read_file_tree(&stopped.state);
     let plan = stopped.path("plan.json");
     let state = stopped.state_dir();
     let (code, _, stderr) = run(&[
@@ -65,7 +65,7 @@ fn server_that_ran_after_planning_needs_a_new_plan() {
         code == 1 && stderr.contains("op-conductor-init recover plan "),
         "{stderr}"
     );
-    assert_eq!(tree(&stopped.state), before);
+    assert_eq!(read_file_tree(&stopped.state), before);
     let (code, stdout, _) = run(&["verify", "--state-dir", state, "--expect", &plan]);
     assert!(code == 1 && stdout.contains("RECOVER-009"), "{stdout}");
 }

@@ -11,7 +11,10 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::state::{V3, V3_FILE, append, cluster, put, run_in, tree, write_tree};
+use crate::common::state::{
+    V3_PAYLOAD, V3_PAYLOAD_PATH, append_log_entry, create_test_cluster, put_store_value,
+    read_file_tree, run_in, write_file_tree,
+};
 use crate::common::temp_dir;
 
 const SERVERS: [&str; 3] = ["a", "b", "c"];
@@ -24,13 +27,17 @@ struct Workspace {
 impl Workspace {
     fn new() -> Workspace {
         let workspace = Workspace { dir: temp_dir() };
-        let state = cluster(workspace.dir.path());
-        let block = Envelope::decode(V3).unwrap().child().unwrap().encode();
+        let state = create_test_cluster(workspace.dir.path());
+        let block = Envelope::decode(V3_PAYLOAD)
+            .unwrap()
+            .child()
+            .unwrap()
+            .encode();
         for id in SERVERS {
             let log = state.join(id).join(LOG_FILE);
-            append(&log, 3, 4, LogType::Noop, None);
-            append(&log, 4, 1005, LogType::Noop, None);
-            append(&log, 5, 1005, LogType::Command, Some(&block));
+            append_log_entry(&log, 3, 4, LogType::Noop, None);
+            append_log_entry(&log, 4, 1005, LogType::Noop, None);
+            append_log_entry(&log, 5, 1005, LogType::Command, Some(&block));
             workspace.set_stable(id, CURRENT_TERM, &1005_u64.to_be_bytes());
         }
         workspace
@@ -41,7 +48,7 @@ impl Workspace {
     }
 
     fn set_stable(&self, id: &str, key: &str, value: &[u8]) {
-        put(
+        put_store_value(
             &self.path("state").join(id).join(STABLE_FILE),
             CONF_BUCKET,
             key.as_bytes(),
@@ -115,7 +122,7 @@ impl Workspace {
     /// of `plan`.
     #[track_caller]
     fn assert_not_applied(&self, plan: &str) {
-        let before = tree(&self.path("state"));
+        let before = read_file_tree(&self.path("state"));
         for id in SERVERS {
             let (status, output) = self.run(&format!("recover apply {plan} state --only {id}"));
             assert_eq!(status, 1, "{plan}, {id}: {output:#}");
@@ -127,7 +134,7 @@ impl Workspace {
             );
         }
         assert!(
-            tree(&self.path("state")) == before,
+            read_file_tree(&self.path("state")) == before,
             "{plan}: a refusal changes nothing"
         );
     }
@@ -140,8 +147,8 @@ impl Workspace {
         let planned_term = plan["term"].as_u64().unwrap() + 3;
         for id in SERVERS {
             let log = self.path("state").join(id).join(LOG_FILE);
-            append(&log, index + 2, planned_term, LogType::Noop, None);
-            append(&log, index + 3, planned_term + 1, LogType::Noop, None);
+            append_log_entry(&log, index + 2, planned_term, LogType::Noop, None);
+            append_log_entry(&log, index + 3, planned_term + 1, LogType::Noop, None);
             self.set_stable(id, CURRENT_TERM, &(planned_term + 1).to_be_bytes());
             self.set_stable(id, LAST_VOTE_TERM, &(planned_term + 1).to_be_bytes());
             self.set_stable(
@@ -252,9 +259,9 @@ fn an_unpacked_archive_does_not_count() {
 #[test]
 fn servers_inside_a_backup_of_the_go_tool_do_not_count() {
     let workspace = Workspace::new();
-    write_tree(
+    write_file_tree(
         &workspace.path("saved/raft"),
-        &tree(&workspace.path("state")),
+        &read_file_tree(&workspace.path("state")),
     );
     fs::write(
         workspace.path("saved/backup-metadata.txt"),
@@ -313,7 +320,7 @@ fn facts_collected_from_copies_do_not_count() {
 fn a_changed_backup_is_detected_however_it_is_passed() {
     let workspace = Workspace::new();
     workspace.back_up();
-    put(
+    put_store_value(
         &workspace.path("saved/a").join(STABLE_FILE),
         CONF_BUCKET,
         CURRENT_TERM.as_bytes(),
@@ -363,7 +370,7 @@ fn facts_without_an_origin_count_with_a_warning() {
 #[test]
 fn a_second_plan_from_the_same_facts_is_not_treated_as_applied() {
     let workspace = Workspace::new();
-    fs::copy(V3_FILE, workspace.path("head.ssz")).unwrap();
+    fs::copy(V3_PAYLOAD_PATH, workspace.path("head.ssz")).unwrap();
     workspace.succeed("recover plan state --initial-leader a --output first.json");
     workspace.succeed("recover plan state --initial-leader b --output leader.json");
     workspace.succeed(
@@ -445,7 +452,7 @@ fn reword(document: &mut Value, key: &str, wording: &str) -> usize {
 
 /// Returns the files of all servers below `root`, without replaced state.
 fn server_files(root: &Path) -> Vec<(String, Vec<u8>)> {
-    tree(root)
+    read_file_tree(root)
         .into_iter()
         .filter(|(path, _)| !path.starts_with('.'))
         .collect()
@@ -474,7 +481,7 @@ fn a_plan_applies_after_all_its_prose_is_rewritten() {
 fn facts_give_the_same_plan_after_all_their_prose_is_rewritten() {
     let workspace = Workspace::new();
     // The log of b has a gap, and c lacks a term that its replaced state had.
-    append(
+    append_log_entry(
         &workspace.path("state/b").join(LOG_FILE),
         9,
         1005,
@@ -482,9 +489,9 @@ fn facts_give_the_same_plan_after_all_their_prose_is_rewritten() {
         None,
     );
     workspace.set_stable("c", CURRENT_TERM, &1006_u64.to_be_bytes());
-    write_tree(
+    write_file_tree(
         &workspace.path("state/.replaced-20260131-235959/c"),
-        &tree(&workspace.path("state/c")),
+        &read_file_tree(&workspace.path("state/c")),
     );
     workspace.set_stable("c", CURRENT_TERM, &1005_u64.to_be_bytes());
     workspace.succeed("recover collect state --output facts.json");

@@ -15,7 +15,9 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::state::{V3, append, cluster, put, run};
+use crate::common::state::{
+    V3_PAYLOAD, append_log_entry, create_test_cluster, put_store_value, run,
+};
 use crate::common::temp_dir;
 
 /// A stopped cluster of `a`, `b` and `c`. Server `a` was the leader in term 1005, and `c` lacks the
@@ -28,16 +30,20 @@ struct StoppedCluster {
 impl StoppedCluster {
     fn new() -> StoppedCluster {
         let dir = temp_dir();
-        let state = cluster(dir.path());
-        let block = Envelope::decode(V3).unwrap().child().unwrap().encode();
+        let state = create_test_cluster(dir.path());
+        let block = Envelope::decode(V3_PAYLOAD)
+            .unwrap()
+            .child()
+            .unwrap()
+            .encode();
         for id in ["a", "b", "c"] {
             let log = state.join(id).join(LOG_FILE);
-            append(&log, 3, 4, LogType::Noop, None);
-            append(&log, 4, 1005, LogType::Noop, None);
+            append_log_entry(&log, 3, 4, LogType::Noop, None);
+            append_log_entry(&log, 4, 1005, LogType::Noop, None);
             if id != "c" {
-                append(&log, 5, 1005, LogType::Command, Some(&block));
+                append_log_entry(&log, 5, 1005, LogType::Command, Some(&block));
             }
-            put(
+            put_store_value(
                 &state.join(id).join(STABLE_FILE),
                 CONF_BUCKET,
                 CURRENT_TERM.as_bytes(),

@@ -5,8 +5,8 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::{StoppedCluster, run_json};
-use crate::common::state::{run, tree};
-use crate::schemas::assert_form;
+use crate::common::state::{read_file_tree, run};
+use crate::schemas::assert_matches_schema;
 
 #[test]
 fn help_explains_the_recovery_from_a_lost_quorum() {
@@ -99,17 +99,17 @@ fn collect_and_apply_print_their_result_first() {
 #[test]
 fn plan_matches_its_schema_and_planning_changes_nothing() {
     let stopped = StoppedCluster::new();
-    let before = tree(&stopped.state);
+    let before = read_file_tree(&stopped.state);
     let plan = stopped.plan(&[
         stopped.server("a"),
         stopped.server("b"),
         stopped.server("c"),
     ]);
-    assert_form("recover-plan-file", &plan);
-    assert_eq!(tree(&stopped.state), before);
+    assert_matches_schema("recover-plan-file", &plan);
+    assert_eq!(read_file_tree(&stopped.state), before);
     let (code, stdout, _) = run(&["recover", "plan", stopped.state_dir(), "--format", "json"]);
     let output: Value = serde_json::from_str(&stdout).unwrap();
-    assert_form("recover-plan", &output);
+    assert_matches_schema("recover-plan", &output);
     assert_eq!(
         (code, &output["status"], &output["plan"]["servers"]),
         (0, &"planned".into(), &plan["servers"])
@@ -123,9 +123,9 @@ fn every_json_output_matches_its_schema() {
     let plan = stopped.path("plan.json");
     let facts = stopped.path("b.json");
     let refused = run_json(&["recover", "plan", &stopped.server("c"), "--output", &plan]).1;
-    assert_form("recover-plan", &refused);
+    assert_matches_schema("recover-plan", &refused);
     assert_eq!(refused["status"], "refused");
-    assert_form(
+    assert_matches_schema(
         "recover-collect",
         &run_json(&[
             "recover",
@@ -148,6 +148,6 @@ fn every_json_output_matches_its_schema() {
         "--state-dir",
         stopped.state_dir(),
     ];
-    assert_form("recover-apply", &run_json(&apply).1);
-    assert_form("recover-apply", &run_json(&apply).1);
+    assert_matches_schema("recover-apply", &run_json(&apply).1);
+    assert_matches_schema("recover-apply", &run_json(&apply).1);
 }

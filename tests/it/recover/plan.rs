@@ -11,7 +11,9 @@ use op_conductor_init::state::{StateDir, lock};
 use serde_json::{Value, json};
 
 use super::{StoppedCluster, run_json};
-use crate::common::state::{V3, V3_FILE, append, cluster, run};
+use crate::common::state::{
+    V3_PAYLOAD, V3_PAYLOAD_PATH, append_log_entry, create_test_cluster, run,
+};
 use crate::common::temp_dir;
 
 #[test]
@@ -203,7 +205,7 @@ fn running_server_and_corrupt_source_server_are_refused_by_separate_checks() {
     );
     drop(running);
 
-    let mut block = Envelope::decode(V3)
+    let mut block = Envelope::decode(V3_PAYLOAD)
         .unwrap()
         .child()
         .unwrap()
@@ -215,7 +217,7 @@ fn running_server_and_corrupt_source_server_are_refused_by_separate_checks() {
     // fee recipient.
     block[32 + 32 + 20] ^= 1;
     for server in &servers {
-        append(
+        append_log_entry(
             &Path::new(server).join(LOG_FILE),
             6,
             1005,
@@ -265,7 +267,7 @@ fn flags_change_the_members_leader_and_head() {
     let stopped = StoppedCluster::new();
     let state = stopped.state_dir();
     let head = stopped.path("head.ssz");
-    fs::write(&head, V3).unwrap();
+    fs::write(&head, V3_PAYLOAD).unwrap();
     let flags = [
         "--set",
         "a=new:1",
@@ -300,14 +302,14 @@ fn flags_change_the_members_leader_and_head() {
 #[test]
 fn plan_for_freshly_generated_state_suggests_generate() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
 
     let (code, stdout, stderr) = run(&[
         "recover",
         "plan",
         state.join("a").to_str().unwrap(),
         "--unsafe-head",
-        V3_FILE,
+        V3_PAYLOAD_PATH,
     ]);
     assert_eq!(code, 1, "{stderr}");
     assert!(

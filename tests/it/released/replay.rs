@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
 use super::conductor::{self, Chain};
-use crate::common::state::{Tree, tree};
+use crate::common::state::{FileTree, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::{BLOCK_100, start_client_at};
 use crate::handover::MockNetwork;
@@ -21,7 +21,7 @@ pub(super) struct LineResult {
     pub(super) stdout: String,
     pub(super) first_error_line: String,
     /// The paths that were created or modified, and the removed paths with the prefix `-`.
-    pub(super) changed_files: Tree,
+    pub(super) changed_files: FileTree,
 }
 
 impl LineResult {
@@ -39,7 +39,7 @@ pub(super) fn replay_line(program: &str, archive: &[u8], line: &str) -> LineResu
     let dir = temp_dir();
     unpack_named_directories(archive, dir.path(), line);
     repair_journal_inodes(dir.path());
-    let before = tree(dir.path());
+    let before = read_file_tree(dir.path());
     let mocks = Mocks::start(line);
 
     let mut result = LineResult::default();
@@ -58,7 +58,7 @@ pub(super) fn replay_line(program: &str, archive: &[u8], line: &str) -> LineResu
         }
     }
 
-    result.changed_files = diff_trees(&before, &tree(dir.path()));
+    result.changed_files = diff_trees(&before, &read_file_tree(dir.path()));
     result
 }
 
@@ -74,8 +74,8 @@ fn normalize_output(output: &[u8], dir: &Path, mocks: &Mocks) -> String {
 
 /// Returns the changes in the form of [`LineResult::changed_files`]. The content of a removed
 /// directory is not listed.
-fn diff_trees(before: &Tree, after: &Tree) -> Tree {
-    let mut changes = Tree::new();
+fn diff_trees(before: &FileTree, after: &FileTree) -> FileTree {
+    let mut changes = FileTree::new();
     for (path, content) in after {
         if before.get(path) == Some(content) {
             continue;

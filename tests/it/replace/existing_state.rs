@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{Fixture, assert_unchanged};
 use crate::backup::set_file_len;
-use crate::common::state::{run, snapshot, tree};
+use crate::common::state::{add_snapshot, read_file_tree, run};
 use crate::restore::restore;
 
 /// Makes the state in a server directory unreadable.
@@ -51,7 +51,7 @@ fn unreadable_state_is_not_assumed_to_be_older_than_the_backup() {
         for id in ["a", "b", "c"] {
             corrupt(&state.join(id));
         }
-        let before = tree(&state);
+        let before = read_file_tree(&state);
 
         // The restore is refused, and the plan shows the current state as unknown.
         let (code, stdout, stderr) = restore(&backup, &state, &["--force", "--format", "json"]);
@@ -76,7 +76,7 @@ fn unreadable_state_is_not_assumed_to_be_older_than_the_backup() {
             &[&["--force", "--discard-replaced"], &allow[..]].concat(),
         );
         assert_eq!(code, 1, "{stderr}");
-        assert!(tree(&state) == before, "{case}");
+        assert!(read_file_tree(&state) == before, "{case}");
         assert_eq!(
             restore(&backup, &state, &[&["--force"], &allow[..]].concat()).0,
             0,
@@ -88,8 +88,8 @@ fn unreadable_state_is_not_assumed_to_be_older_than_the_backup() {
 #[test]
 fn generate_describes_the_used_state_that_it_would_replace() {
     let fixture = Fixture::new();
-    snapshot(&fixture.state.join("b"), 2, 1);
-    let before = tree(&fixture.state);
+    add_snapshot(&fixture.state.join("b"), 2, 1);
+    let before = read_file_tree(&fixture.state);
     for flags in [&[][..], &["--dry-run"]] {
         let (code, _, stderr) =
             fixture.generate(&fixture.state, &[&["--initial-term", "9"], flags].concat());
@@ -128,7 +128,7 @@ fn generate_describes_the_used_state_that_it_would_replace() {
 #[test]
 fn single_server_is_not_generated_next_to_used_servers() {
     let fixture = Fixture::new();
-    snapshot(&fixture.state.join("b"), 2, 1);
+    add_snapshot(&fixture.state.join("b"), 2, 1);
     assert_eq!(
         fixture.generate(&fixture.state, &["--only", "a"]).0,
         0,
@@ -137,7 +137,7 @@ fn single_server_is_not_generated_next_to_used_servers() {
 
     // A missing server must be re-added through the leader, unless `--force` is given.
     fs::remove_dir_all(fixture.state.join("a")).unwrap();
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let (code, _, stderr) = fixture.generate(&fixture.state, &["--only", "a"]);
     assert_eq!(code, 1, "{stderr}");
     assert!(describes_used_state(&stderr), "{stderr}");
@@ -158,7 +158,7 @@ fn single_server_is_not_generated_next_to_used_servers() {
 fn force_is_not_suggested_if_only_snapshots_remain() {
     let fixture = Fixture::new();
     for id in ["a", "b", "c"] {
-        snapshot(&fixture.state.join(id), 9, 4);
+        add_snapshot(&fixture.state.join(id), 9, 4);
         for name in ["raft-log.db", "raft-stable.db"] {
             fs::remove_file(fixture.state.join(id).join(name)).unwrap();
         }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{Fixture, has_note_about};
 use crate::backup::{create_fifo, permission_bits};
-use crate::common::state::tree;
+use crate::common::state::read_file_tree;
 
 /// Returns the inode number of `path`, without following a link.
 fn inode(path: &Path) -> u64 {
@@ -86,7 +86,7 @@ fn foreign_files_are_neither_discarded_nor_restored() {
     );
 
     // The foreign files of the old state are kept despite `--discard-replaced`.
-    let kept = tree(&fixture.state)
+    let kept = read_file_tree(&fixture.state)
         .into_keys()
         .filter(|path| path.starts_with(".replaced-"))
         .collect::<Vec<_>>();

@@ -13,8 +13,8 @@ use op_conductor_init::state::{StateDir, lock};
 
 use super::{Fixture, assert_unchanged, error_line, has_note_about, stage_interrupted_replacement};
 use crate::backup::run_backup;
-use crate::common::Watching;
-use crate::common::state::{put, run, tree};
+use crate::common::ProgressCallback;
+use crate::common::state::{put_store_value, read_file_tree, run};
 
 #[test]
 fn replacement_with_missing_files_is_refused_with_a_command_that_resolves_it() {
@@ -30,10 +30,10 @@ fn replacement_with_missing_files_is_refused_with_a_command_that_resolves_it() {
     fs::remove_dir_all(fixture.state.join("b")).unwrap();
 
     // The interrupted replacement can be neither finished nor rolled back.
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let (code, _, stderr) = fixture.generate(&fixture.state, &["--force"]);
     assert_eq!(code, 1, "{stderr}");
-    assert!(tree(&fixture.state) == before);
+    assert!(read_file_tree(&fixture.state) == before);
     assert_snapshot!(stderr.replace(fixture.state.to_str().unwrap(), "state"));
 
     // After the suggested command, the state can be replaced again.
@@ -62,7 +62,7 @@ fn dry_runs_and_refusals_leave_an_interrupted_replacement_unfinished() {
     let newer = fixture.newer.join("a");
 
     // The staged server has seen a term that was not planned, so it counts as used.
-    put(
+    put_store_value(
         &newer.join("raft-stable.db"),
         b"conf",
         b"CurrentTerm",
@@ -72,7 +72,7 @@ fn dry_runs_and_refusals_leave_an_interrupted_replacement_unfinished() {
     stage_interrupted_replacement(&fixture.state, &[("a", &newer)]);
 
     // Each command checks the state as it will be once the replacement is finished.
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     for (code, _, stderr) in [
         fixture.restore(&older, &["--dry-run"]),
         fixture.restore(&older, &["--force"]),
@@ -81,7 +81,7 @@ fn dry_runs_and_refusals_leave_an_interrupted_replacement_unfinished() {
         fixture.apply_recovery(&plan),
     ] {
         assert_eq!(code, 1, "{stderr}");
-        assert!(tree(&fixture.state) == before, "{stderr}");
+        assert!(read_file_tree(&fixture.state) == before, "{stderr}");
     }
 
     // A command that is not refused finishes the replacement.
@@ -172,7 +172,7 @@ fn half_replaced_server_is_checked_after_the_replacement_is_finished() {
 fn databases_moved_by_a_finished_replacement_are_locked_during_compaction() {
     let fixture = Fixture::new();
     stage_interrupted_replacement(&fixture.state, &[("a", &fixture.newer.join("a"))]);
-    let assert_all_locked = Watching(|_| {
+    let assert_all_locked = ProgressCallback(|_| {
         for id in ["a", "b", "c"] {
             assert!(
                 lock(&[StateDir::new(fixture.state.join(id))], Duration::ZERO).is_err(),
@@ -197,7 +197,7 @@ fn compact_of_corrupt_state_leaves_an_interrupted_replacement_unfinished() {
     let log = fixture.state.join("b/raft-log.db");
     let intact = fs::read(&log).unwrap();
     fs::write(&log, vec![7; 40_000]).unwrap();
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     assert_ne!(fixture.compact(&["--in-place"]).0, 0);
     assert_unchanged(&fixture.state, &before);
 
@@ -241,11 +241,11 @@ fn command_killed_after_its_swap_is_cleaned_up_by_the_same_command() {
     ] {
         stage_interrupted_replacement(&output, &[("a", &fixture.newer.join("a"))]);
         fs::rename(output.join(".op-conductor-init-dead/new/a"), &created).unwrap();
-        let before = tree(&created);
+        let before = read_file_tree(&created);
         let (code, _, stderr) = run(&command);
         assert_eq!(code, 1, "{stderr}");
         errors.push(error_line(&stderr, &fixture));
-        assert!(tree(&created) == before);
+        assert!(read_file_tree(&created) == before);
         assert_eq!(
             fs::read_dir(&output).unwrap().count(),
             1,
@@ -267,7 +267,7 @@ fn interrupted_replacement_of_a_running_server_is_not_finished() {
     );
 
     // The databases are not moved while the server holds their locks.
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let locks = lock(&[StateDir::new(&server)], Duration::ZERO).unwrap();
     let compact_args = [
         "compact",
@@ -351,7 +351,7 @@ fn server_that_starts_between_plan_and_swap_aborts_the_restore() {
 fn interrupt_at_the_prompt_leaves_nothing_behind() {
     let fixture = Fixture::new();
     let backup = fixture.back_up(&fixture.newer);
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let program = env!("CARGO_BIN_EXE_op-conductor-init");
     let command = format!(
         "{program} restore --backup-dir {} --state-dir {}",

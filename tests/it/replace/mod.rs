@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::backup::back_up;
-use crate::common::state::{Tree, V3_FILE, cluster, run, tree};
+use crate::common::state::{FileTree, V3_PAYLOAD_PATH, create_test_cluster, read_file_tree, run};
 use crate::common::temp_dir;
 use crate::restore::restore;
 
@@ -32,7 +32,7 @@ const CLUSTER_FLAGS: [&str; 8] = [
     "--initial-leader",
     "a",
     "--unsafe-head",
-    V3_FILE,
+    V3_PAYLOAD_PATH,
 ];
 
 /// Two freshly generated states of the same three servers.
@@ -47,7 +47,7 @@ struct Fixture {
 impl Fixture {
     fn new() -> Fixture {
         let dir = temp_dir();
-        let state = cluster(dir.path());
+        let state = create_test_cluster(dir.path());
         let newer = dir.path().join("newer");
         let fixture = Fixture { dir, state, newer };
         assert_eq!(
@@ -94,7 +94,7 @@ impl Fixture {
             "--output",
             &plan,
         ];
-        let (code, _, stderr) = run(&[&args[..], &["--unsafe-head", V3_FILE]].concat());
+        let (code, _, stderr) = run(&[&args[..], &["--unsafe-head", V3_PAYLOAD_PATH]].concat());
         assert_eq!(code, 0, "{stderr}");
         plan
     }
@@ -120,8 +120,8 @@ impl Fixture {
 
 /// Asserts that `directory` still has exactly the files in `before`.
 #[track_caller]
-fn assert_unchanged(directory: &Path, before: &Tree) {
-    let after = tree(directory);
+fn assert_unchanged(directory: &Path, before: &FileTree) {
+    let after = read_file_tree(directory);
     assert!(after == *before, "{:?}", after.keys().collect::<Vec<_>>());
 }
 
@@ -152,11 +152,6 @@ pub(crate) fn stage_interrupted_replacement(root: &Path, entries: &[(&str, &Path
     fs::write(stage.join("journal.json"), journal.to_string()).unwrap();
 }
 
-#[deprecated(since = "TEMP", note = "renamed to `stage_interrupted_replacement`")]
-pub(crate) fn interrupt(root: &Path, entries: &[(&str, &Path)]) {
-    stage_interrupted_replacement(root, entries);
-}
-
 /// Returns the record by which a journal recognizes a file or directory, or `None` if it is
 /// missing.
 pub(crate) fn journal_identity(path: &Path) -> Option<Value> {
@@ -169,11 +164,6 @@ pub(crate) fn journal_identity(path: &Path) -> Option<Value> {
         "total_len": totals.total_len,
         "written_ns": totals.written_ns,
     }))
-}
-
-#[deprecated(since = "TEMP", note = "renamed to `journal_identity`")]
-pub(crate) fn identity(path: &Path) -> Option<Value> {
-    journal_identity(path)
 }
 
 /// Totals over a directory tree.

@@ -6,13 +6,13 @@ use insta::assert_snapshot;
 
 use super::{CLUSTER_FLAGS, Fixture, assert_unchanged, error_line};
 use crate::backup::run_backup;
-use crate::common::state::{run, tree};
+use crate::common::state::{read_file_tree, run};
 use crate::restore::restore;
 
 #[test]
 fn output_inside_a_server_directory_is_refused_through_any_path() {
     let fixture = Fixture::new();
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     for output in [
         "state/a/out",
         "state/a/snapshots/x",
@@ -38,7 +38,7 @@ fn server_directory_is_refused_as_the_output_directory() {
         fixture.state.join("c"),
     ]
     .map(|path| path.to_str().unwrap().to_owned());
-    let before = tree(fixture.dir.path());
+    let before = read_file_tree(fixture.dir.path());
     let generate = fixture.generate(
         Path::new(&server_b),
         &["--force", "--only", "b", "--initial-term", "60"],
@@ -66,14 +66,14 @@ fn server_directory_is_refused_as_the_output_directory() {
         errors.push(error_line(&stderr, &fixture));
     }
     assert_snapshot!(errors.join("\n"));
-    assert_eq!(tree(fixture.dir.path()), before);
+    assert_eq!(read_file_tree(fixture.dir.path()), before);
 }
 
 #[test]
 fn backup_is_not_restored_into_itself() {
     let fixture = Fixture::new();
     let backup = fixture.back_up(&fixture.state);
-    let before = tree(&backup);
+    let before = read_file_tree(&backup);
     for target in [backup.clone(), backup.join("a")] {
         let (code, _, stderr) = restore(&backup, &target, &["--force", "--node", "a"]);
         assert_eq!(code, 1, "{stderr}");
@@ -86,7 +86,7 @@ fn backup_is_not_restored_into_itself() {
             "{stderr}"
         );
     }
-    assert!(tree(&backup) == before);
+    assert!(read_file_tree(&backup) == before);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn backup_is_never_modified_in_place() {
     let backup = fixture.back_up(&fixture.state);
     let backup_dir = backup.to_str().unwrap().to_owned();
     let server_dir = backup.join("a").to_str().unwrap().to_owned();
-    let before = tree(&backup);
+    let before = read_file_tree(&backup);
     let mut errors = Vec::new();
     for arguments in [
         vec!["compact", "--in-place", "--state-dir", &backup_dir],
@@ -109,7 +109,7 @@ fn backup_is_never_modified_in_place() {
         let (code, _, stderr) = run(&arguments);
         assert_eq!(code, 1, "{arguments:?}: {stderr}");
         errors.push(error_line(&stderr.replace(&backup_dir, "BACKUP"), &fixture));
-        assert_eq!(tree(&backup), before, "{arguments:?}");
+        assert_eq!(read_file_tree(&backup), before, "{arguments:?}");
     }
     assert_snapshot!(errors.join("\n"));
 }

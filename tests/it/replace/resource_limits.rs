@@ -8,7 +8,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use super::{CLUSTER_FLAGS, Fixture, assert_unchanged};
-use crate::common::state::tree;
+use crate::common::state::read_file_tree;
 use crate::common::temp_dir;
 
 #[test]
@@ -19,7 +19,7 @@ fn restore_without_enough_free_space_is_refused_before_copying() {
     let mut document: Value = serde_json::from_slice(&fs::read(&manifest).unwrap()).unwrap();
     document["files"][0]["size"] = json!(1_u64 << 60);
     fs::write(&manifest, document.to_string()).unwrap();
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let (code, stdout, stderr) = fixture.restore(&backup, &["--force"]);
     assert_eq!(code, 1, "{stderr}");
     assert!(
@@ -32,7 +32,7 @@ fn restore_without_enough_free_space_is_refused_before_copying() {
 #[test]
 fn file_size_limit_is_an_error_and_leaves_nothing_behind() {
     let fixture = Fixture::new();
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let mut command = Command::new("sh");
     let program = env!("CARGO_BIN_EXE_op-conductor-init");
     command.args([

@@ -9,7 +9,7 @@ use op_conductor_init::durable;
 
 use super::{Fixture, assert_unchanged, error_line};
 use crate::backup::run_backup;
-use crate::common::state::{run, snapshot, tree};
+use crate::common::state::{add_snapshot, read_file_tree, run};
 use crate::restore::restore;
 
 /// Returns the message of the error for a symbolic link at `path`.
@@ -26,7 +26,10 @@ fn linked_server_directory_is_refused_or_stays_a_link() {
     symlink("../disk/volume-7", fixture.state.join("b")).unwrap();
 
     // Commands on the parent directory would replace the link, so they are refused.
-    let before = (tree(&fixture.state), tree(&fixture.path("disk")));
+    let before = (
+        read_file_tree(&fixture.state),
+        read_file_tree(&fixture.path("disk")),
+    );
     for (code, _, stderr) in [
         fixture.generate(&fixture.state, &["--initial-term", "50", "--force"]),
         fixture.restore(&backup, &["--force"]),
@@ -38,7 +41,10 @@ fn linked_server_directory_is_refused_or_stays_a_link() {
             "{stderr}"
         );
         assert!(
-            (tree(&fixture.state), tree(&fixture.path("disk"))) == before,
+            (
+                read_file_tree(&fixture.state),
+                read_file_tree(&fixture.path("disk"))
+            ) == before,
             "a refusal changes nothing"
         );
     }
@@ -80,7 +86,10 @@ fn replacement_is_refused_if_a_server_has_linked_files() {
         _ = fs::rename(&link, fixture.path("disk").join(name));
         fs::create_dir_all(fixture.path("disk/snapshots")).unwrap();
         symlink(fixture.path("disk").join(name), &link).unwrap();
-        let before = (tree(&fixture.state), tree(&fixture.path("disk")));
+        let before = (
+            read_file_tree(&fixture.state),
+            read_file_tree(&fixture.path("disk")),
+        );
         let mut results = vec![
             fixture.generate(&fixture.state, &["--initial-term", "50", "--force"]),
             fixture.restore(&backup, &["--force"]),
@@ -94,7 +103,10 @@ fn replacement_is_refused_if_a_server_has_linked_files() {
             assert_eq!(code, 1, "{stderr}");
             assert!(stderr.contains(&symlink_error(link.clone())), "{stderr}");
             assert!(
-                (tree(&fixture.state), tree(&fixture.path("disk"))) == before,
+                (
+                    read_file_tree(&fixture.state),
+                    read_file_tree(&fixture.path("disk"))
+                ) == before,
                 "a refusal changes nothing"
             );
         }
@@ -106,7 +118,7 @@ fn replacement_is_refused_if_a_server_has_linked_files() {
 #[test]
 fn backup_follows_no_link_to_a_foreign_file() {
     let fixture = Fixture::new();
-    snapshot(&fixture.state.join("a"), 2, 1);
+    add_snapshot(&fixture.state.join("a"), 2, 1);
     fs::write(fixture.path("secret"), "root's").unwrap();
     fs::remove_file(fixture.state.join("cluster.json")).unwrap();
     symlink(fixture.path("secret"), fixture.state.join("cluster.json")).unwrap();
@@ -172,7 +184,7 @@ fn verify_with_report(state: &Path, report: &Path) -> i32 {
 #[test]
 fn output_file_replaces_a_link_and_not_its_target() {
     let fixture = Fixture::new();
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     symlink(
         fixture.state.join("a/raft-log.db"),
         fixture.path("report.xml"),

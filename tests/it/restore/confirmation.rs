@@ -7,14 +7,14 @@ use op_conductor_init::raft::LogType;
 use serde_json::Value;
 
 use super::{Fixture, numbers_in, restore};
-use crate::common::state::{append, snapshot, tree};
-use crate::quorum::block;
+use crate::common::state::{add_snapshot, append_log_entry, read_file_tree};
+use crate::fixtures::cluster::block;
 
 /// Files that the backup lacks are moved to the directory of the replaced state.
 #[test]
 fn plan_lists_the_files_that_the_restore_removes() {
     let fixture = Fixture::new();
-    snapshot(&fixture.state.join("a"), 3, 1);
+    add_snapshot(&fixture.state.join("a"), 3, 1);
     let (code, stdout, stderr) = fixture.restore(&["--dry-run", "--format", "json"]);
     let plan: Value =
         serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{code}: {error}: {stderr}"));
@@ -35,13 +35,13 @@ fn plan_lists_the_files_that_the_restore_removes() {
 fn dry_run_shows_the_plan_and_changes_nothing() {
     let fixture = Fixture::new();
     fixture.set_stable("a", "Other", b"x");
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let (code, stdout, stderr) = fixture.restore(&["--dry-run"]);
     assert_eq!(code, 0, "{stderr}");
     for text in ["a/raft-stable.db", "c/raft-log.db", "\na  ", "1004"] {
         assert!(stdout.contains(text), "{text}: {stdout}");
     }
-    assert!(tree(&fixture.state) == before);
+    assert!(read_file_tree(&fixture.state) == before);
 
     // A missing target directory is not created either.
     let nowhere = fixture.dir.path().join("nowhere/x");
@@ -52,14 +52,14 @@ fn dry_run_shows_the_plan_and_changes_nothing() {
 #[test]
 fn restore_without_a_terminal_needs_force() {
     let fixture = Fixture::new();
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let (code, _, stderr) = fixture.restore(&[]);
     assert_eq!(code, 1);
     assert!(
         stderr.contains("--force") && stderr.contains("--dry-run"),
         "{stderr}"
     );
-    assert!(tree(&fixture.state) == before);
+    assert!(read_file_tree(&fixture.state) == before);
 }
 
 /// Runs a restore on a terminal, and types `input` at the prompt. An empty `input` ends the input
@@ -103,7 +103,7 @@ fn restore_on_terminal(fixture: &Fixture, input: &str, flags: &str) -> (i32, Str
 fn only_yes_confirms_the_prompt() {
     let fixture = Fixture::new();
     fixture.set_stable("a", "Other", b"x");
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     for input in ["n\n", "\n", "yess\n", ""] {
         let (code, screen) = restore_on_terminal(&fixture, input, "");
         assert_eq!(code, 1, "{input:?}: {screen}");
@@ -111,19 +111,19 @@ fn only_yes_confirms_the_prompt() {
             !screen.contains("error:") && !screen.contains("OK:"),
             "{input:?}: {screen}"
         );
-        assert!(tree(&fixture.state) == before, "{input:?}");
+        assert!(read_file_tree(&fixture.state) == before, "{input:?}");
     }
     let (_, screen) = restore_on_terminal(&fixture, "n\n", "--format json");
     assert!(screen.contains("\"status\": \"declined\""), "{screen}");
     assert_eq!(restore_on_terminal(&fixture, "y\n", "").0, 0);
-    assert!(tree(&fixture.state) != before);
+    assert!(read_file_tree(&fixture.state) != before);
 }
 
 #[test]
 #[ignore = "extended: needs script from util-linux"]
 fn prompt_names_the_current_and_the_restored_block() {
     let fixture = Fixture::new();
-    append(
+    append_log_entry(
         &fixture.state.join("a/raft-log.db"),
         4,
         4,

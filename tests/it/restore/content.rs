@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::{Fixture, read_state, restore, undo_command};
 use crate::backup::{back_up, permission_bits};
-use crate::common::state::{run, snapshot, tree};
+use crate::common::state::{add_snapshot, read_file_tree, run};
 
 #[test]
 fn directory_and_archive_restore_the_same_files() {
@@ -31,7 +31,7 @@ fn directory_and_archive_restore_the_same_files() {
         let (code, stdout, stderr) = restore(&fixture.backup, &elsewhere, &["--force"]);
         assert_eq!(code, 0, "{stdout}{stderr}");
         assert!(
-            tree(&elsewhere) == before,
+            read_file_tree(&elsewhere) == before,
             "a new directory has no replaced state"
         );
         let modes = ["a", "a/raft-log.db", "a/snapshots"]
@@ -56,7 +56,7 @@ fn replaced_state_is_kept_unless_it_is_discarded() {
     fs::remove_dir_all(kept).unwrap();
     assert_eq!(fixture.restore(&["--force", "--discard-replaced"]).0, 0);
     assert!(
-        !tree(&fixture.state)
+        !read_file_tree(&fixture.state)
             .keys()
             .any(|path| path.starts_with('.')),
         "nothing is kept"
@@ -87,7 +87,7 @@ fn restore_into_a_linked_directory_removes_snapshots_that_the_backup_lacks() {
     let volume = fixture.dir.path().join("volume");
     fs::remove_dir_all(server.join("snapshots")).unwrap();
     let backup = back_up(&fixture.state, &fixture.backups(), &[]);
-    snapshot(&server, 2, 1);
+    add_snapshot(&server, 2, 1);
     fs::rename(&server, &volume).unwrap();
     symlink(&volume, &server).unwrap();
     let (code, _, stderr) = restore(

@@ -9,7 +9,7 @@ use op_conductor_init::raft::{CONF_BUCKET, LOGS_BUCKET};
 use serde_json::Value;
 
 use super::{Fixture, assert_refused_until_allowed, read_state, restore};
-use crate::common::state::{tree, write_tree};
+use crate::common::state::{read_file_tree, write_file_tree};
 
 /// Returns the corrupted content of a file, or `None` if the file is to be removed.
 type Corruption = fn(Vec<u8>) -> Option<Vec<u8>>;
@@ -28,8 +28,8 @@ const CORRUPTIONS: [(&str, Corruption); 4] = [
 #[test]
 fn corruption_of_any_file_is_refused_and_changes_nothing() {
     let fixture = Fixture::new();
-    let before = tree(&fixture.state);
-    let intact = tree(&fixture.backup);
+    let before = read_file_tree(&fixture.state);
+    let intact = read_file_tree(&fixture.backup);
     for (name, bytes) in intact.iter().filter(|(name, _)| !name.ends_with('/')) {
         let path = fixture.backup.join(name);
         for (kind, corrupt) in CORRUPTIONS {
@@ -47,9 +47,9 @@ fn corruption_of_any_file_is_refused_and_changes_nothing() {
             );
             if is_accepted {
                 fs::remove_dir_all(&fixture.state).unwrap();
-                write_tree(&fixture.state, &before);
+                write_file_tree(&fixture.state, &before);
             }
-            assert!(tree(&fixture.state) == before, "{name} {kind}");
+            assert!(read_file_tree(&fixture.state) == before, "{name} {kind}");
             fs::write(&path, bytes).unwrap();
         }
     }
@@ -90,7 +90,7 @@ fn backup_without_any_database_is_refused() {
         fs::remove_file(single.join("b").join(name)).unwrap();
     }
     fs::remove_dir_all(single.join("b/snapshots")).unwrap();
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let (code, stdout, stderr) = restore(
         &single,
         &fixture.state.join("b"),
@@ -105,7 +105,7 @@ fn backup_without_any_database_is_refused() {
             .contains(&"GUARD-007".into()),
         "{plan:#}"
     );
-    assert!(code == 1 && tree(&fixture.state) == before);
+    assert!(code == 1 && read_file_tree(&fixture.state) == before);
 }
 
 /// Renaming fails on a corrupt database too, but the corruption is the more useful error.

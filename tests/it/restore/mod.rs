@@ -23,7 +23,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::backup::back_up;
-use crate::common::state::{Tree, cluster, run, run_in, snapshot, tree};
+use crate::common::state::{
+    FileTree, add_snapshot, create_test_cluster, read_file_tree, run, run_in,
+};
 use crate::common::temp_dir;
 
 const ABC: [&str; 3] = ["a", "b", "c"];
@@ -42,9 +44,9 @@ impl Fixture {
 
     fn with_backup_flags(flags: &[&str]) -> Fixture {
         let dir = temp_dir();
-        let state = cluster(dir.path());
+        let state = create_test_cluster(dir.path());
         for id in ABC {
-            snapshot(&state.join(id), 2, 1);
+            add_snapshot(&state.join(id), 2, 1);
         }
         let backup = back_up(&state, &dir.path().join("backups"), flags);
         Fixture { dir, state, backup }
@@ -137,8 +139,8 @@ fn run_suggested_command(dir: &Path, output: &str, flags: &[&str]) -> (i32, Stri
 }
 
 /// Reads the files in `directory`, except for its hidden entries such as `.replaced-*`.
-fn read_state(directory: &Path) -> Tree {
-    let mut files = tree(directory);
+fn read_state(directory: &Path) -> FileTree {
+    let mut files = read_file_tree(directory);
     files.retain(|path, _| !path.starts_with('.'));
     files
 }
@@ -154,7 +156,7 @@ fn assert_refused_until_allowed(fixture: &Fixture, flags: &[&str], guards: &[&st
     let forced = [&["--force"][..], flags].concat();
 
     // The restore is refused and changes nothing.
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let (code, stdout, stderr) =
         fixture.restore(&[&["--force", "--format", "json"][..], flags].concat());
     assert_eq!(code, 1, "{stdout}{stderr}");
@@ -162,7 +164,10 @@ fn assert_refused_until_allowed(fixture: &Fixture, flags: &[&str], guards: &[&st
         serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}"));
     assert_eq!(output["plan"]["refused_by"], json!(guards), "{output:#}");
     assert_severity(&output, guards, "error");
-    assert!(tree(&fixture.state) == before, "a refusal changes nothing");
+    assert!(
+        read_file_tree(&fixture.state) == before,
+        "a refusal changes nothing"
+    );
 
     // Allowing all checks but one is not enough.
     let allow_all: Vec<&str> = guards.iter().flat_map(|id| ["--allow", id]).collect();

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{Fixture, restore};
 use crate::backup::back_up;
-use crate::common::state::{append, run, tree};
+use crate::common::state::{append_log_entry, read_file_tree, run};
 use crate::common::temp_dir;
 
 /// Asserts that the configuration, vote and snapshot of a server have the new ids and addresses.
@@ -139,7 +139,7 @@ fn rename_works_without_cluster_json() {
 #[test]
 fn rename_of_a_single_server_or_with_invalid_names_is_refused() {
     let fixture = Fixture::new();
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
 
     let (code, _, stderr) = fixture.restore(&["--force", "--node", "a", "--rename-server", "a=x"]);
     assert_eq!(code, 1, "{stderr}");
@@ -166,7 +166,7 @@ fn rename_of_a_single_server_or_with_invalid_names_is_refused() {
         "two servers would have one id"
     );
     assert_eq!(fixture.restore(&["--force", "--rename-server", "a="]).0, 2);
-    assert!(tree(&fixture.state) == before);
+    assert!(read_file_tree(&fixture.state) == before);
 }
 
 /// A typical case is a production backup that is restored over the state of a staging cluster.
@@ -193,7 +193,7 @@ fn suggested_renames_restore_a_backup_over_another_cluster() {
         0
     );
     for id in ["x", "y", "z"] {
-        append(
+        append_log_entry(
             &state.join(id).join("raft-log.db"),
             3,
             9,

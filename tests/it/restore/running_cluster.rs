@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::ABC;
 use crate::common::command::command;
-use crate::common::state::{V3_FILE, tree};
+use crate::common::state::{V3_PAYLOAD_PATH, read_file_tree};
 use crate::common::temp_dir;
 
 /// The state that a test shares with its mock servers.
@@ -137,7 +137,7 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
     // Commands that do not replace the member's state send no request.
     let nodes = addresses.join(",");
     let generate = format!(
-        "generate --nodes {nodes} --server-ids a,b,c --initial-leader a --unsafe-head {V3_FILE} --output-dir state"
+        "generate --nodes {nodes} --server-ids a,b,c --initial-leader a --unsafe-head {V3_PAYLOAD_PATH} --output-dir state"
     );
     assert_eq!(
         [
@@ -158,7 +158,7 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
     );
 
     // A restore and a recovery are refused.
-    let before = tree(&dir.join("state"));
+    let before = read_file_tree(&dir.join("state"));
     let restore = "restore backups state --force";
     let apply = "recover apply plan.json --state-dir state --only a";
     for line in [restore, apply] {
@@ -171,7 +171,7 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
             !output.contains("--allow") && output.ends_with("op-conductor-init verify\n"),
             "{output}"
         );
-        assert!(tree(&dir.join("state")) == before);
+        assert!(read_file_tree(&dir.join("state")) == before);
     }
 
     // The check can be overridden, and does not apply to state that already matches the plan.

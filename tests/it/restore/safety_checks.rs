@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 
 use super::{ABC, Fixture, assert_refused_until_allowed, numbers_in, restore, single_line};
 use crate::backup::back_up;
-use crate::common::state::{append, cluster, run, run_in};
+use crate::common::state::{append_log_entry, create_test_cluster, run, run_in};
 use crate::common::temp_dir;
-use crate::quorum::{Cluster, block, noops};
+use crate::fixtures::cluster::{Cluster, block, noops};
 
 #[test]
 fn locked_database_is_refused() {
@@ -71,7 +71,7 @@ fn freshly_generated_state_does_not_block_a_restore() {
         used.server(id, 7, &ABC, &noops(7, 3));
     }
     let backup = back_up(used.0.path(), &dir.path().join("backups"), &[]);
-    let (code, _, stderr) = restore(&backup, &cluster(dir.path()), &["--force"]);
+    let (code, _, stderr) = restore(&backup, &create_test_cluster(dir.path()), &["--force"]);
     assert_eq!(code, 0, "{stderr}");
 }
 
@@ -120,9 +120,9 @@ fn server_in_the_same_directory_counts_as_a_peer() {
 fn single_server_may_be_restored_alone_only_if_the_cluster_never_ran() {
     for has_run in [false, true] {
         let dir = temp_dir();
-        let state = cluster(dir.path());
+        let state = create_test_cluster(dir.path());
         if has_run {
-            append(&state.join("a/raft-log.db"), 4, 4, LogType::Noop, None);
+            append_log_entry(&state.join("a/raft-log.db"), 4, 4, LogType::Noop, None);
         }
         let backup = back_up(&state, &dir.path().join("backups"), &[]);
         for id in ["b", "c"] {
@@ -134,7 +134,7 @@ fn single_server_may_be_restored_alone_only_if_the_cluster_never_ran() {
         assert_eq!(code, 0, "{stdout}{stderr}");
 
         // A server that has newer entries may not.
-        append(&state.join("a/raft-log.db"), 5, 4, LogType::Noop, None);
+        append_log_entry(&state.join("a/raft-log.db"), 5, 4, LogType::Noop, None);
         let (code, stdout, _) = restore(&backup, &state, &["--force", "--node", "a"]);
         assert!(code == 1 && stdout.contains("GUARD-005"), "{stdout}");
 
@@ -213,8 +213,8 @@ fn is_refused_as_foreign(fixture: &Fixture, backup: &Path, flags: &[&str]) -> bo
 
 /// Appends a configuration entry with these members to the log of server `id`.
 fn append_configuration(fixture: &Fixture, id: &str, index: u64, member_ids: &[&str]) {
-    let (kind, data) = crate::quorum::members(member_ids);
-    append(
+    let (kind, data) = crate::fixtures::cluster::members(member_ids);
+    append_log_entry(
         &fixture.state.join(id).join("raft-log.db"),
         index,
         4,
@@ -325,17 +325,17 @@ fn last_line(text: &str) -> &str {
 /// This is the most common refusal during an incident, and operators copy its last line.
 #[test]
 fn rollback_to_an_older_block_is_reported_once_and_ends_with_the_next_command() {
-    let servers = crate::cases::alike(&[(2, block(100))]);
+    let servers = crate::fixtures::cluster::identical_servers(&[(2, block(100))]);
     let backups = temp_dir();
     let state = servers.0.path();
     let backup = back_up(state, backups.path(), &[]);
     for id in ABC {
-        append(
+        append_log_entry(
             &state.join(id).join("raft-log.db"),
             3,
             2,
             LogType::Command,
-            Some(&crate::newest::blocks(1)[1].1.1),
+            Some(&crate::fixtures::cluster::block_chain(1)[1].1.1),
         );
     }
 

@@ -7,7 +7,7 @@ use std::process::Command;
 use op_conductor_init::restore::Error;
 
 use super::{Fixture, read_state, restore};
-use crate::common::state::tree;
+use crate::common::state::read_file_tree;
 
 /// If the parent directory were treated as the server's own, the other servers would be replaced
 /// with it.
@@ -100,7 +100,7 @@ fn single_server_is_restored_to_its_directory_however_the_target_is_given() {
         let (code, stdout, stderr) = restore(backup, &state, &[&flags[..], &node].concat());
         assert_eq!(code, 0, "{state:?}: {stdout}{stderr}");
         assert!(
-            tree(&directory) == expected,
+            read_file_tree(&directory) == expected,
             "replaced state is kept outside the server directory: {state:?}"
         );
     }
@@ -121,7 +121,7 @@ fn empty_directory_named_after_the_server_is_its_own() {
 #[test]
 fn several_servers_are_not_restored_into_the_directory_of_one() {
     let fixture = Fixture::new();
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let (code, _, stderr) = restore(&fixture.backup, &fixture.state.join("a"), &["--force"]);
     assert!(
         code == 1
@@ -133,7 +133,7 @@ fn several_servers_are_not_restored_into_the_directory_of_one() {
             ),
         "{stderr}"
     );
-    assert!(tree(&fixture.state) == before);
+    assert!(read_file_tree(&fixture.state) == before);
 }
 
 #[test]
@@ -161,11 +161,11 @@ fn target_inside_a_server_directory_is_refused() {
     let fixture = Fixture::new();
     let single = fixture.back_up_server_b();
     let inside = fixture.state.join("b/snapshots");
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let (code, _, stderr) = restore(&single, &inside, &["--force", "--allow", "GUARD-005"]);
     assert_eq!(code, 1, "{stderr}");
     insta::assert_snapshot!(stderr.replace(fixture.state.to_str().unwrap(), "state"));
-    assert_eq!(tree(&fixture.state), before);
+    assert_eq!(read_file_tree(&fixture.state), before);
 }
 
 /// The directory may hold other servers, which would be replaced with it.

@@ -10,17 +10,17 @@ use op_conductor_init::state::dir::LOG_FILE;
 
 use super::{ABC, Fixture, read_state, restore, run_line, run_suggested_command, undo_command};
 use crate::backup::back_up;
-use crate::common::state::{Tree, cluster, run_in, tree};
+use crate::common::state::{FileTree, create_test_cluster, read_file_tree, run_in};
 
 /// Reads the state without the hidden entries at any level.
-fn read_visible_state(directory: &Path) -> Tree {
+fn read_visible_state(directory: &Path) -> FileTree {
     let mut files = read_state(directory);
     files.retain(|path, _| !path.contains("/."));
     files
 }
 
 /// Asserts that a command changes the state, and that the undo command it prints reverts that.
-fn assert_undone(fixture: &Fixture, line: &str, before: &Tree) {
+fn assert_undone(fixture: &Fixture, line: &str, before: &FileTree) {
     let dir = fixture.dir.path();
     let (code, stdout, stderr) = run_line(dir, line);
     assert!(
@@ -121,7 +121,7 @@ fn undo_removes_the_snapshots_of_the_restored_state() {
 
     // Restore that backup over generated state, which has no snapshots, and undo the restore.
     fs::remove_dir_all(&fixture.state).unwrap();
-    let before = read_state(&cluster(fixture.dir.path()));
+    let before = read_state(&create_test_cluster(fixture.dir.path()));
     let (code, restored, stderr) = restore(&longer, &fixture.state, &["--force"]);
     assert_eq!(code, 0, "{restored}{stderr}");
     let (code, stdout, stderr) = run_suggested_command(fixture.dir.path(), &restored, &["--force"]);
@@ -146,14 +146,14 @@ fn undo_is_refused_once_the_new_state_has_been_used() {
         .unwrap()
         .set_modified(later)
         .unwrap();
-    let before = tree(&fixture.state);
+    let before = read_file_tree(&fixture.state);
     let (code, stdout, stderr) = run_suggested_command(fixture.dir.path(), &restored, &["--force"]);
     assert!(
         code == 1 && stdout.contains("error[GUARD-004]") && stdout.contains(" b "),
         "{stdout}{stderr}"
     );
     assert!(
-        tree(&fixture.state) == before && !stderr.contains("--allow"),
+        read_file_tree(&fixture.state) == before && !stderr.contains("--allow"),
         "{stderr}"
     );
 }

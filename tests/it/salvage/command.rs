@@ -11,14 +11,14 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::backup::permission_bits;
-use crate::common::state::{append, cluster, run, snapshot};
+use crate::common::state::{add_snapshot, append_log_entry, create_test_cluster, run};
 use crate::common::temp_dir;
 
 /// Creates a cluster in `state`, corrupts the log of server `a`, and salvages it into `out`.
 /// Returns the directory that holds both, and the exit status of `salvage`.
 fn salvage_corrupt_log(corrupt: impl FnOnce(&mut Vec<u8>)) -> (TempDir, i32) {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let log = state.join("a/raft-log.db");
     let mut bytes = fs::read(&log).unwrap();
     corrupt(&mut bytes);
@@ -101,7 +101,7 @@ fn state_with_possible_loss_fails_verify_and_is_not_backed_up() {
 #[test]
 fn missing_database_is_reported_and_replaced_by_an_empty_one() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     for (file, out) in [("raft-stable.db", "without-votes"), ("raft-log.db", "out")] {
         fs::rename(state.join("a").join(file), dir.path().join(file)).unwrap();
         let salvage = [
@@ -213,7 +213,7 @@ fn mark_survives_backup_and_restore() {
 #[test]
 fn salvage_in_place_repairs_the_databases_and_keeps_the_old_ones() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let log = state.join("a/raft-log.db");
     let corrupt_log = zero_freelist(&log);
     let verify = ["verify", "--state-dir", state.to_str().unwrap()];
@@ -256,8 +256,8 @@ fn salvage_in_place_repairs_the_databases_and_keeps_the_old_ones() {
 #[test]
 fn older_meta_page_rolls_back_the_log_and_keeps_the_vote() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
-    append(&state.join("a/raft-log.db"), 4, 4, LogType::Noop, None);
+    let state = create_test_cluster(dir.path());
+    append_log_entry(&state.join("a/raft-log.db"), 4, 4, LogType::Noop, None);
     let out = path_string(dir.path(), "out");
     let args = [
         "salvage",
@@ -293,8 +293,8 @@ fn salvage_with_empty_snapshot_file(
     edit_log: impl FnOnce(&Path),
 ) -> (Vec<u8>, Option<Vec<u8>>, i32) {
     let dir = temp_dir();
-    let node = cluster(dir.path()).join("a");
-    snapshot(&node, 2, 1);
+    let node = create_test_cluster(dir.path()).join("a");
+    add_snapshot(&node, 2, 1);
     edit_log(&node.join("raft-log.db"));
     let path = format!("snapshots/1-2-1/{file}");
     let before = fs::read(node.join(&path)).unwrap();
@@ -353,7 +353,7 @@ fn lost_snapshot_file_is_rebuilt_only_if_the_log_has_its_entries() {
 #[test]
 fn linked_directory_is_salvaged_in_place() {
     let dir = temp_dir();
-    let server = cluster(dir.path()).join("a");
+    let server = create_test_cluster(dir.path()).join("a");
     let disk = dir.path().join("disk");
     fs::rename(&server, &disk).unwrap();
     symlink(&disk, &server).unwrap();

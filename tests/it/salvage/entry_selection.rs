@@ -10,11 +10,11 @@ use op_conductor_init::raft::{
 use op_conductor_init::salvage::Salvaged;
 use op_conductor_init::state;
 
-use crate::common::salvage::history::Leader;
-use crate::common::salvage::run;
-use crate::common::state::snapshot;
+use crate::common::salvage::history::EntryGenerator;
+use crate::common::salvage::run_salvage;
+use crate::common::state::add_snapshot;
 use crate::common::{SplitMix, temp_dir};
-use crate::hostile::entry;
+use crate::fixtures::stores::encoded_entry;
 
 /// A key and its value in a bolt bucket.
 type KeyValue = (Vec<u8>, Vec<u8>);
@@ -38,12 +38,12 @@ fn build_store(name: &[u8], pairs: &[KeyValue]) -> Vec<u8> {
 /// Returns the entries 1 to `count` of term 1, each with a block.
 fn block_entries(count: u64) -> Vec<KeyValue> {
     let mut random = SplitMix(3);
-    let mut leader = Leader::new(&mut random);
+    let mut leader = EntryGenerator::new(&mut random);
     (1..=count)
         .map(|index| {
             (
                 Index(index).to_key().to_vec(),
-                leader.value(index, 1, &mut random),
+                leader.next_entry(index, 1, &mut random),
             )
         })
         .collect()
@@ -53,7 +53,7 @@ fn block_entries(count: u64) -> Vec<KeyValue> {
 fn plain_entry(index: u64, data: &[u8]) -> KeyValue {
     (
         Index(index).to_key().to_vec(),
-        entry(index, 1, LogType::Command, data),
+        encoded_entry(index, 1, LogType::Command, data),
     )
 }
 
@@ -63,7 +63,7 @@ fn log_of_term(term: u64, indexes: Range<u64>) -> Vec<u8> {
         .map(|index| {
             (
                 Index(index).to_key().to_vec(),
-                entry(index, term, LogType::Command, b"x"),
+                encoded_entry(index, term, LogType::Command, b"x"),
             )
         })
         .collect();
@@ -99,7 +99,7 @@ fn doubt_ids(salvaged: &Salvaged) -> Vec<&'static str> {
 
 /// Salvages `log` in `dir`, and returns the first index of the result.
 fn first_salvaged_index(dir: &Path, log: &[u8]) -> u64 {
-    let (_, entries) = run(dir, log, &stable_store(1, "a:1"));
+    let (_, entries) = run_salvage(dir, log, &stable_store(1, "a:1"));
     *entries.keys().next().unwrap()
 }
 
@@ -117,7 +117,7 @@ fn unreachable_earlier_entries_are_recovered_only_if_raft_needs_them() {
         1,
         "Raft cannot start on a log that begins at 11"
     );
-    snapshot(&dir.path().join("state/a"), 10, 1);
+    add_snapshot(&dir.path().join("state/a"), 10, 1);
     assert_eq!(
         first_salvaged_index(dir.path(), &log),
         11,
@@ -128,7 +128,7 @@ fn unreachable_earlier_entries_are_recovered_only_if_raft_needs_them() {
 #[test]
 fn entries_without_blocks_are_not_reported_as_corrupt() {
     let written: Vec<KeyValue> = (1..=3).map(|index| plain_entry(index, b"set x")).collect();
-    let (salvaged, entries) = run(
+    let (salvaged, entries) = run_salvage(
         temp_dir().path(),
         &build_store(LOGS_BUCKET, &written),
         &stable_store(1, "a:1"),
@@ -153,7 +153,7 @@ fn different_entry_in_the_previous_transaction_is_reported() {
         tx.put(LOGS_BUCKET, &key, &value).unwrap();
     }
     tx.commit().unwrap();
-    let (salvaged, _) = run(
+    let (salvaged, _) = run_salvage(
         temp_dir().path(),
         &db.into_storage(),
         &stable_store(1, "a:1"),
@@ -173,7 +173,7 @@ fn different_entry_in_the_previous_transaction_is_reported() {
 fn doubts_about_older_entries(older: Range<u64>) -> Vec<(&'static str, Option<u64>, Option<u64>)> {
     let mut log = with_unreachable_pages(log_of_term(3, 1..4), &log_of_term(1, older));
     log[..2 * 4096].fill(0);
-    let (salvaged, entries) = run(temp_dir().path(), &log, &stable_store(3, "a:1"));
+    let (salvaged, entries) = run_salvage(temp_dir().path(), &log, &stable_store(3, "a:1"));
     assert_eq!(entries.keys().copied().collect::<Vec<_>>(), [1, 2, 3]);
     salvaged
         .doubts
@@ -229,7 +229,7 @@ fn corrupt_block_is_replaced_by_an_intact_copy() {
                 .unwrap();
         // Flip a bit in the block's transaction.
         file[entry_offset + 700] ^= 1;
-        let (salvaged, entries) = run(temp_dir().path(), &file, &stable_store(1, "a:1"));
+        let (salvaged, entries) = run_salvage(temp_dir().path(), &file, &stable_store(1, "a:1"));
         assert!(entries[&1].1 == *value, "{count}: {:?}", salvaged.doubts);
         assert_eq!(entries.len() as u64, count);
     }
@@ -265,7 +265,7 @@ fn salvaged_indexes(unreachable: &[u8]) -> Vec<u64> {
         LOGS_BUCKET,
         &[1, 2, 3, 4].map(|index| plain_entry(index, b"x")),
     );
-    run(
+    run_salvage(
         temp_dir().path(),
         &with_unreachable_pages(log, unreachable),
         &stable_store(1, "a:1"),
@@ -320,8 +320,8 @@ fn second_copy_of_an_entry_of_the_last_transaction_is_reported() {
     tx.commit().unwrap();
     let log = db.into_storage();
     let vote = stable_store(1, "a:1");
-    assert!(run(temp_dir().path(), &log, &vote).0.nothing_lost);
-    let (salvaged, _) = run(
+    assert!(run_salvage(temp_dir().path(), &log, &vote).0.nothing_lost);
+    let (salvaged, _) = run_salvage(
         temp_dir().path(),
         &with_unreachable_pages(log, &build_store(LOGS_BUCKET, &[(key, value)])),
         &vote,
@@ -337,7 +337,7 @@ fn second_copy_of_an_entry_of_the_last_transaction_is_reported() {
 #[test]
 fn newer_vote_on_an_unreachable_page_is_used_and_reported() {
     let log = build_store(LOGS_BUCKET, &block_entries(2));
-    let (salvaged, _) = run(
+    let (salvaged, _) = run_salvage(
         temp_dir().path(),
         &log,
         &with_unreachable_pages(stable_store(5, "a:1"), &stable_store(9, "b:1")),
@@ -361,8 +361,8 @@ fn newer_vote_on_an_unreachable_page_is_used_and_reported() {
 /// ids of the doubts.
 fn salvaged_term(log_term: u64, stable: &[u8]) -> (u64, Vec<&'static str>) {
     let dir = temp_dir();
-    let (salvaged, _) = run(dir.path(), &log_of_term(log_term, 1..2), stable);
-    let written = state::stable_state(&dir.path().join("out/a")).unwrap();
+    let (salvaged, _) = run_salvage(dir.path(), &log_of_term(log_term, 1..2), stable);
+    let written = state::read_stable_state(&dir.path().join("out/a")).unwrap();
     assert_eq!(written.current_term, Some(salvaged.current_term));
     (salvaged.current_term.0, doubt_ids(&salvaged))
 }
@@ -382,11 +382,11 @@ fn current_term_is_at_least_that_of_the_log_and_never_implausibly_high() {
 fn unknown_keys_in_the_stable_store_are_kept() {
     let dir = temp_dir();
     let pairs = [(b"Other".to_vec(), b"x".to_vec())];
-    run(
+    run_salvage(
         dir.path(),
         &build_store(LOGS_BUCKET, &block_entries(1)),
         &build_store(CONF_BUCKET, &pairs),
     );
-    let written = state::stable_state(&dir.path().join("out/a")).unwrap();
+    let written = state::read_stable_state(&dir.path().join("out/a")).unwrap();
     assert_eq!(written.other, pairs);
 }

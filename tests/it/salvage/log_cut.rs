@@ -7,7 +7,7 @@ use op_conductor_init::bolt::Reader;
 use op_conductor_init::raft::{CONF_BUCKET, Index, LOGS_BUCKET, LogType};
 use op_conductor_init::state::entries::Entries;
 
-use crate::common::state::{append, cluster, run, tree};
+use crate::common::state::{append_log_entry, create_test_cluster, read_file_tree, run};
 use crate::common::temp_dir;
 
 /// Reads the index and the encoded bytes of every entry in the log of a server.
@@ -23,14 +23,14 @@ fn read_entries(server: &Path) -> Vec<(Index, Vec<u8>)> {
 #[test]
 fn cut_needs_an_override_and_keeps_earlier_entries_unchanged() {
     let dir = temp_dir();
-    let server = cluster(dir.path()).join("a");
+    let server = create_test_cluster(dir.path()).join("a");
     let log = server.join("raft-log.db");
     for index in 3..10 {
-        append(&log, index, 7, LogType::Noop, None);
+        append_log_entry(&log, index, 7, LogType::Noop, None);
     }
 
     let all = read_entries(&server);
-    let before = tree(&server);
+    let before = read_file_tree(&server);
     assert_eq!(all.len(), 9);
     let cut = [
         "log",
@@ -44,7 +44,7 @@ fn cut_needs_an_override_and_keeps_earlier_entries_unchanged() {
     // The cut is refused, because the later entries may be committed.
     let (code, stdout, stderr) = run(&cut);
     assert!(code == 1 && (stdout + &stderr).contains("CUT-001"));
-    assert!(tree(&server) == before);
+    assert!(read_file_tree(&server) == before);
 
     // If it is allowed, the result is a valid log, and the stable store is unchanged.
     let (code, stdout, stderr) = run(&[&cut[..], &["--allow", "CUT-001"]].concat());

@@ -8,11 +8,12 @@ use op_conductor_init::bolt::Reader;
 use op_conductor_init::report::explain;
 use op_conductor_init::salvage::Salvaged;
 
-use crate::common::salvage::history::Vote;
+use crate::common::salvage::history::StableValues;
 use crate::common::salvage::{
-    Case, KINDS, LogHistory, StableHistory, damage, judge, run, spans, told,
+    CORRUPTION_KINDS, LogHistory, SalvageCase, StableHistory, check_salvage_result, corrupt_file,
+    describe_entry_ranges, describe_salvage, run_salvage,
 };
-use crate::common::{SplitMix, number, temp_dir};
+use crate::common::{SplitMix, env_number, temp_dir};
 
 /// The number of databases per kind of corruption, unless `SALVAGE_COUNT` is set.
 const DEFAULT_ROUNDS: u64 = 5;
@@ -56,7 +57,7 @@ impl Histories {
             Store::Log => (&self.log.images, &self.other_log.images),
             Store::Stable => (&self.stable.images, &self.other_stable.images),
         };
-        damage(kind, images, &other_images[1], self.page_size, random)
+        corrupt_file(kind, images, &other_images[1], self.page_size, random)
     }
 }
 
@@ -66,22 +67,26 @@ fn last_term(log: &LogHistory) -> u64 {
 
 /// Salvages a server whose log is `corrupted`. Returns whether salvage reported that nothing was
 /// lost, or an error if its result contradicts the history.
-fn check_log_salvage(dir: &Path, case: &Case<'_>, corrupted: &[u8]) -> Result<bool, String> {
-    let (salvaged, entries) = run(dir, corrupted, &case.stable.images[1]);
-    if let Err(problem) = judge(case, corrupted, &salvaged, &entries) {
+fn check_log_salvage(dir: &Path, case: &SalvageCase<'_>, corrupted: &[u8]) -> Result<bool, String> {
+    let (salvaged, entries) = run_salvage(dir, corrupted, &case.stable.images[1]);
+    if let Err(problem) = check_salvage_result(case, corrupted, &salvaged, &entries) {
         return Err(format!(
             "{problem}; of {} entries:\n{}",
             case.log.last.len(),
-            told(&salvaged)
+            describe_salvage(&salvaged)
         ));
     }
     Ok(salvaged.nothing_lost)
 }
 
 /// Like [`check_log_salvage`], for a server whose stable store is `corrupted`.
-fn check_stable_salvage(dir: &Path, case: &Case<'_>, corrupted: &[u8]) -> Result<bool, String> {
+fn check_stable_salvage(
+    dir: &Path,
+    case: &SalvageCase<'_>,
+    corrupted: &[u8],
+) -> Result<bool, String> {
     let stable = case.stable;
-    let (salvaged, entries) = run(dir, &case.log.images[1], corrupted);
+    let (salvaged, entries) = run_salvage(dir, &case.log.images[1], corrupted);
     let salvaged_vote = match &salvaged.vote {
         Some(vote) => (salvaged.current_term.0, vote.term.0, vote.candidate.clone()),
         None => (salvaged.current_term.0, 0, String::new()),
@@ -108,12 +113,12 @@ fn check_stable_salvage(dir: &Path, case: &Case<'_>, corrupted: &[u8]) -> Result
     Err(format!(
         "{problem}: {salvaged_vote:?} of {:?}\n{}",
         stable.last,
-        told(&salvaged)
+        describe_salvage(&salvaged)
     ))
 }
 
 /// Returns a stored vote as salvage reports it. A vote term without a candidate is not a vote yet.
-fn reported_vote(stored: &Vote) -> Vote {
+fn reported_vote(stored: &StableValues) -> StableValues {
     let (current_term, _, candidate) = stored;
     if candidate.is_empty() {
         (*current_term, 0, String::new())
@@ -124,9 +129,9 @@ fn reported_vote(stored: &Vote) -> Vote {
 
 /// Corrupts `store` in every way for a range of seeds, and checks each result of salvage.
 fn check_random_corruptions(store: Store) {
-    let kind_count = KINDS.len() as u64;
-    let first_seed = number("SALVAGE_SEED", 0);
-    let rounds = number("SALVAGE_COUNT", DEFAULT_ROUNDS * kind_count).div_ceil(kind_count);
+    let kind_count = CORRUPTION_KINDS.len() as u64;
+    let first_seed = env_number("SALVAGE_SEED", 0);
+    let rounds = env_number("SALVAGE_COUNT", DEFAULT_ROUNDS * kind_count).div_ceil(kind_count);
     let dir = temp_dir();
     let mut failures = Vec::new();
     let mut lossless_counts = BTreeMap::new();
@@ -134,8 +139,8 @@ fn check_random_corruptions(store: Store) {
     for seed in first_seed..first_seed + rounds {
         let mut random = SplitMix(seed);
         let histories = Histories::new(&mut random);
-        for kind in KINDS {
-            let case = Case {
+        for kind in CORRUPTION_KINDS {
+            let case = SalvageCase {
                 kind,
                 log: &histories.log,
                 other: &histories.other_log,
@@ -202,9 +207,9 @@ fn every_salvage_finding_is_produced() {
         .collect();
     for _ in 0..40 {
         let histories = Histories::new(&mut random);
-        for kind in KINDS {
+        for kind in CORRUPTION_KINDS {
             let corrupted = histories.corrupt(Store::Log, kind, &mut random);
-            let (salvaged, _) = run(dir.path(), &corrupted, &histories.stable.images[0]);
+            let (salvaged, _) = run_salvage(dir.path(), &corrupted, &histories.stable.images[0]);
             seen.extend(salvaged.doubts.iter().map(|doubt| doubt.id));
         }
         if seen.len() >= expected.len() {
@@ -225,7 +230,9 @@ fn describe_result(salvaged: &Salvaged) -> String {
         Some(vote) => format!("{} in term {}", vote.candidate, vote.term),
         None => "none".to_owned(),
     };
-    let entries = spans(salvaged).collect::<Vec<_>>().join(", ");
+    let entries = describe_entry_ranges(salvaged)
+        .collect::<Vec<_>>()
+        .join(", ");
     let mut lines = vec![format!(
         "  nothing lost: {nothing_lost}; entries {entries}; term {current_term}, vote {vote}"
     )];
@@ -250,16 +257,16 @@ fn findings_for_each_kind_of_corruption_match_the_snapshot() {
     let mut random = SplitMix(1);
     let mut results = Vec::new();
     let histories = Histories::new(&mut random);
-    for kind in KINDS {
+    for kind in CORRUPTION_KINDS {
         let log = histories.corrupt(Store::Log, kind, &mut random);
-        let (salvaged, _) = run(dir.path(), &log, &histories.stable.images[1]);
+        let (salvaged, _) = run_salvage(dir.path(), &log, &histories.stable.images[1]);
         results.push(format!(
             "{kind}, of the log\n{}",
             describe_result(&salvaged)
         ));
 
         let stable = histories.corrupt(Store::Stable, kind, &mut random);
-        let (salvaged, _) = run(dir.path(), &histories.log.images[1], &stable);
+        let (salvaged, _) = run_salvage(dir.path(), &histories.log.images[1], &stable);
         results.push(format!(
             "{kind}, of the vote\n{}",
             describe_result(&salvaged)

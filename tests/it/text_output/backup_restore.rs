@@ -6,7 +6,7 @@ use insta::assert_snapshot;
 use op_conductor_init::raft::LogType;
 
 use crate::common::command::run;
-use crate::common::state::append;
+use crate::common::state::append_log_entry;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block, zero_log_metas};
 use crate::fixtures::command_line::transcript;
@@ -52,7 +52,7 @@ fn restore_shows_the_current_and_the_restored_state_of_each_server() {
         .path();
 
     // After the backup, a advances, b loses its stable store and c loses everything.
-    append(
+    append_log_entry(
         &cluster.path().join("a/raft-log.db"),
         4,
         3,

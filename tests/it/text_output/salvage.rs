@@ -5,7 +5,7 @@ use std::fs;
 use insta::assert_snapshot;
 use op_conductor_init::state::dir::LOG_FILE;
 
-use crate::common::command::shown;
+use crate::common::command::format_output;
 use crate::fixtures::cluster::{Cluster, zero_log_metas};
 use crate::fixtures::command_line::{run_line, transcript};
 use crate::fixtures::sample_state::{generate_abc, used_cluster};
@@ -70,9 +70,9 @@ fn databases_with_swapped_names_are_not_salvaged() {
     assert!(
         output.status.code() == Some(1) && !dir.path().join("out").exists(),
         "{}",
-        shown(&output)
+        format_output(&output)
     );
-    assert_snapshot!(shown(&output));
+    assert_snapshot!(format_output(&output));
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn salvage_prints_its_result_first() {
     assert_snapshot!(
         [intact, incomplete, refused]
             .each_ref()
-            .map(shown)
+            .map(format_output)
             .join("\n")
     );
 }

@@ -6,8 +6,8 @@ use insta::assert_snapshot;
 use op_conductor_init::raft::Suffrage;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
-use crate::common::command::{run, shown};
-use crate::common::state::{V3_FILE, generated};
+use crate::common::command::{format_output, run};
+use crate::common::state::{V3_PAYLOAD_PATH, generate_file_tree};
 use crate::fixtures::cluster::{ABC, Cluster, members_with_suffrage, noops, zero_log_metas};
 use crate::fixtures::command_line::{split_args, transcript};
 use crate::fixtures::disk_state::DiskState;
@@ -116,7 +116,7 @@ fn record_missing_servers(advice: &mut AdviceLog) {
 /// Records servers that lost their volumes, and were then generated again by an init container or
 /// started without state.
 fn record_lost_volumes(advice: &mut AdviceLog) {
-    let generated_state = generated(&[]);
+    let generated_state = generate_file_tree(&[]);
 
     let cluster = used_cluster([0, 0, 3]);
     for id in ["a", "b"] {
@@ -140,10 +140,10 @@ fn record_corrupt_generated_state(advice: &mut AdviceLog) {
     let generate = split_args(
         "generate --output-dir . --server-ids a,b,c --nodes a:1,b:1,c:1 --initial-leader a --nonvoters c",
     );
-    for head_flags in [&[][..], &["--unsafe-head", V3_FILE]] {
+    for head_flags in [&[][..], &["--unsafe-head", V3_PAYLOAD_PATH]] {
         let cluster = Cluster::new();
         let output = run(cluster.path(), &[&generate[..], head_flags].concat());
-        assert!(output.status.success(), "{}", shown(&output));
+        assert!(output.status.success(), "{}", format_output(&output));
         fs::write(cluster.path().join("b").join(STABLE_FILE), "").unwrap();
         advice.record("generated, and damaged", &cluster, ".");
     }

@@ -6,11 +6,11 @@ use std::process::Output;
 
 use insta::assert_snapshot;
 use op_conductor_init::raft::LogType;
-use op_conductor_init::state::{Depth, Node, StateDir, Store};
+use op_conductor_init::state::{CheckLevel, Node, StateDir, Store};
 use tempfile::TempDir;
 
-use crate::common::command::{command, run, shown};
-use crate::common::state::{V3, append};
+use crate::common::command::{command, format_output, run};
+use crate::common::state::{V3_PAYLOAD, append_log_entry};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block, noops};
 use crate::fixtures::command_line::{run_line, split_args, stdout_text, transcript};
@@ -29,7 +29,7 @@ fn verify(dir: &TempDir, flags: &str) -> Output {
 #[test]
 fn generated_state_passes() {
     let dir = generate_three_with_head();
-    assert_snapshot!(shown(&verify(&dir, "")));
+    assert_snapshot!(format_output(&verify(&dir, "")));
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn warning_fails_only_with_fail_on_warning() {
     let dir = generate_three(&[]);
     assert_eq!(verify(&dir, "").status.code(), Some(0));
     assert_eq!(verify(&dir, "--fail-on warning").status.code(), Some(1));
-    assert_snapshot!(shown(&verify(&dir, "--format json")));
+    assert_snapshot!(format_output(&verify(&dir, "--format json")));
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn corruption_is_reported_with_its_location_and_fix() {
 
     let output = run_line(dir.path(), "verify --state-dir raft-state");
     assert_eq!(output.status.code(), Some(1));
-    assert_snapshot!(shown(&output));
+    assert_snapshot!(format_output(&output));
     assert_eq!(
         fs::read(state.join("sequencer-1/raft-stable.db")).unwrap(),
         b"",
@@ -92,7 +92,7 @@ fn findings_after_truncation(state: &StateDir, len: u64) -> Vec<&'static str> {
         .unwrap()
         .set_len(len)
         .unwrap();
-    let node = Node::look(state, Depth::Content).unwrap();
+    let node = Node::load(state, CheckLevel::Content).unwrap();
     node.findings
         .into_iter()
         .map(|finding| finding.id)
@@ -154,7 +154,9 @@ fn ci_reports(cluster: &Cluster) -> String {
         ],
     );
 
-    shown(&github) + &fs::read_to_string(summary).unwrap() + &fs::read_to_string(junit).unwrap()
+    format_output(&github)
+        + &fs::read_to_string(summary).unwrap()
+        + &fs::read_to_string(junit).unwrap()
 }
 
 #[test]
@@ -194,12 +196,12 @@ fn rare_findings_are_printed_with_their_severity() {
     let root = cluster.path();
 
     // A block has one trailing byte.
-    append(
+    append_log_entry(
         &root.join("a/raft-log.db"),
         5,
         2,
         LogType::Command,
-        Some(&[V3, &[0]].concat()),
+        Some(&[V3_PAYLOAD, &[0]].concat()),
     );
 
     // A leaf page of a long log is marked as a branch page.

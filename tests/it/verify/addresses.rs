@@ -4,7 +4,7 @@ use op_conductor_init::raft::LogType;
 use op_conductor_init::state::dir::STABLE_FILE;
 use serde_json::{Value, json};
 
-use crate::common::state::{put, run_in};
+use crate::common::state::{put_store_value, run_in};
 use crate::fixtures::cluster::{ABC, Cluster, block, encode_members, identical_servers, noop};
 use crate::fixtures::verify_report::{
     actions, finding_labels, first_step_is_a_check_of, steps_text, unconditional_actions,
@@ -118,9 +118,9 @@ fn shared_address_gets_a_conditional_fix_for_each_member() {
 fn record_vote(cluster: &Cluster, id: &str, address: &str) {
     let stable = cluster.path().join(id).join(STABLE_FILE);
     for key in ["CurrentTerm", "LastVoteTerm"] {
-        put(&stable, b"conf", key.as_bytes(), &10_u64.to_be_bytes());
+        put_store_value(&stable, b"conf", key.as_bytes(), &10_u64.to_be_bytes());
     }
-    put(&stable, b"conf", b"LastVoteCand", address.as_bytes());
+    put_store_value(&stable, b"conf", b"LastVoteCand", address.as_bytes());
 }
 
 /// After a restart, b had the address of a, and c had the address of b. Each voted for itself.

@@ -10,7 +10,7 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::verify::{Advice, Cause};
 use serde_json::json;
 
-use crate::common::state::{append, cluster, run_in};
+use crate::common::state::{append_log_entry, create_test_cluster, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, Entry, block, identical_servers, noop};
 use crate::fixtures::files::{copy_dir, first_path_in};
@@ -133,9 +133,9 @@ fn bad_copy_is_suspected_before_the_servers() {
 #[test]
 fn unused_generated_directories_suggest_that_their_servers_run_elsewhere() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     for (index, kind) in [(3, LogType::Noop), (4, LogType::Barrier)] {
-        append(&state.join("a").join(LOG_FILE), index, 4, kind, None);
+        append_log_entry(&state.join("a").join(LOG_FILE), index, 4, kind, None);
     }
 
     let (code, report) = verify_json(&state, ".", &[]);
@@ -159,7 +159,7 @@ fn unused_generated_directories_suggest_that_their_servers_run_elsewhere() {
 #[test]
 fn absent_initial_leader_may_already_be_on_its_host() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     fs::remove_dir_all(state.join("a")).unwrap();
     let (code, steps) = advice_lines(&state, &[]);
     assert!(
@@ -192,9 +192,9 @@ fn copies_with_other_names_are_renamed_to_their_server_ids() {
 #[test]
 fn restore_with_new_addresses_on_one_server_is_repeated_on_all() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     for id in ABC {
-        append(&state.join(id).join(LOG_FILE), 3, 4, LogType::Noop, None);
+        append_log_entry(&state.join(id).join(LOG_FILE), 3, 4, LogType::Noop, None);
     }
 
     // Restore a backup with new addresses, and give only server a the result.
@@ -234,7 +234,7 @@ fn restore_with_new_addresses_on_one_server_is_repeated_on_all() {
     // If the others have appended entries since, the renamed disk belongs to another site, and the
     // others keep their state.
     for id in ["b", "c"] {
-        append(&state.join(id).join(LOG_FILE), 4, 4, LogType::Noop, None);
+        append_log_entry(&state.join(id).join(LOG_FILE), 4, 4, LogType::Noop, None);
     }
     let (code, report) = verify_json(&state, ".", &[]);
     assert_eq!(
@@ -246,7 +246,7 @@ fn restore_with_new_addresses_on_one_server_is_repeated_on_all() {
 #[test]
 fn corrupt_backup_causes_no_advice_to_change_servers() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let args = [
         "backup",
         "--state-dir",
@@ -540,7 +540,7 @@ fn one_staging_directory_does_not_roll_back_a_production_quorum() {
 #[test]
 fn state_copied_from_another_server_is_detected_without_the_others() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     for (from, to, expected) in [("b", "a", "b"), ("a", "c", "a")] {
         let host_dir = dir.path().join(format!("machine-{to}"));
         fs::create_dir(&host_dir).unwrap();

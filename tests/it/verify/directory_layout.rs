@@ -8,7 +8,7 @@ use op_conductor_init::state::dir::LOG_FILE;
 use op_conductor_init::verify::{Advice, Cause};
 use serde_json::{Value, json};
 
-use crate::common::state::{cluster, run_in};
+use crate::common::state::{create_test_cluster, run_in};
 use crate::common::{command, temp_dir};
 use crate::fixtures::cluster::{ABC, Cluster, block, identical_servers, noop};
 use crate::fixtures::execution_client::{BLOCK_100, start_client_at};
@@ -50,7 +50,7 @@ fn copy_databases(from: &Path, to: &Path) {
 #[test]
 fn stray_databases_beside_server_directories_are_reported_and_left_alone() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     for is_empty in [false, true] {
         copy_databases(&state.join("a"), &state);
         if is_empty {
@@ -120,7 +120,7 @@ fn stray_databases_beside_server_directories_are_reported_and_left_alone() {
 #[test]
 fn server_with_an_old_copy_in_its_directory_is_one_server() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     fs::create_dir(state.join("a/old")).unwrap();
     copy_databases(&state.join("a"), &state.join("a/old"));
     assert_eq!(server_ids(&info_json(dir.path(), "state/a")), ["a"]);
@@ -133,7 +133,7 @@ fn server_with_an_old_copy_in_its_directory_is_one_server() {
 #[test]
 fn empty_directory_of_a_member_is_an_error() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
 
     // Server d is not a member yet.
     fs::create_dir(state.join("d")).unwrap();
@@ -165,7 +165,7 @@ fn empty_directory_of_a_member_is_an_error() {
 #[test]
 fn dangling_link_is_reported_with_its_target() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     fs::remove_file(state.join("b/raft-log.db")).unwrap();
     symlink("/not/mounted/raft-log.db", state.join("b/raft-log.db")).unwrap();
     fs::remove_dir_all(state.join("c")).unwrap();
@@ -192,7 +192,7 @@ fn dangling_link_is_reported_with_its_target() {
 #[test]
 fn file_in_place_of_the_snapshot_directory_is_an_error() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     fs::write(state.join("b/snapshots"), "").unwrap();
     let (code, report, errors) = verify_with_errors(dir.path(), &[]);
     assert_eq!(
@@ -205,7 +205,7 @@ fn file_in_place_of_the_snapshot_directory_is_an_error() {
 #[test]
 fn git_lfs_pointer_is_not_mistaken_for_a_copy_in_text_mode() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let pointer = "version https://git-lfs.github.com/spec/v1\noid sha256:4d7a\nsize 65536\n";
     fs::write(state.join("b/raft-log.db"), pointer).unwrap();
     let (code, report, _) = verify_with_errors(dir.path(), &[]);
@@ -327,7 +327,7 @@ fn run_steps_in_shell(dir: &Path, report: &Value) {
         assert!(
             output.status.success(),
             "{command}: {}",
-            command::shown(&output)
+            command::format_output(&output)
         );
     }
 }
@@ -365,7 +365,7 @@ fn state_that_is_one_level_too_deep_is_moved_up() {
 #[test]
 fn deleted_logs_are_generated_again_from_the_head_of_a_client() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     for id in ABC {
         fs::remove_file(state.join(id).join(LOG_FILE)).unwrap();
     }

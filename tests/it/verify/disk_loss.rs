@@ -3,7 +3,7 @@
 
 use op_conductor_init::verify::{Advice, verify};
 
-use crate::common::state::{generated, tree, write_tree};
+use crate::common::state::{generate_file_tree, read_file_tree, write_file_tree};
 use crate::fixtures::cluster::{ABC, Cluster, noops};
 use crate::fixtures::disk_state::DiskState;
 
@@ -60,20 +60,20 @@ fn is_safe_advice(advice: &Advice, disks: [DiskState; 3], server_count: usize) -
 /// Servers a and b have committed entries that c has not received yet.
 #[test]
 fn advice_never_loses_committed_entries() {
-    let generated_state = generated(&[]);
+    let generated_state = generate_file_tree(&[]);
     let cluster = Cluster::new();
     for (id, count) in ABC.iter().zip([9, 9, 6]) {
         cluster.server(id, 2, ABC, &noops(2, count));
     }
 
-    let before = tree(cluster.path());
+    let before = read_file_tree(cluster.path());
 
     // Servers a and b are identical, so their order does not matter.
     for (position, a) in DISK_STATES.into_iter().enumerate() {
         for &b in &DISK_STATES[position..] {
             for c in DISK_STATES {
                 let cluster = Cluster::new();
-                write_tree(cluster.path(), &before);
+                write_file_tree(cluster.path(), &before);
                 let disks = [a, b, c];
                 for (id, disk) in ABC.iter().zip(disks) {
                     disk.apply(&cluster, id, &generated_state);

@@ -3,7 +3,7 @@
 use std::fs;
 
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::verify::{Lead, Site};
+use op_conductor_init::verify::{HostEnvironment, Lead};
 use serde_json::{Value, json};
 
 use crate::fixtures::cluster::{ABC, Cluster, block, identical_servers, noop, noops, three_blocks};
@@ -96,7 +96,7 @@ fn server_on_a_read_only_volume_gives_no_fault_tolerance() {
     let mut report = op_conductor_init::verify::verify(cluster.path(), None, &()).unwrap();
     assert_eq!(report.outlook.one_lost.spare, 1);
 
-    let mut site = Site::here(&report.nodes, None).unwrap();
+    let mut site = HostEnvironment::local(&report.nodes, None).unwrap();
     let volume = site.volumes.get_mut("c").unwrap();
     volume.device += 1;
     volume.is_read_only = true;

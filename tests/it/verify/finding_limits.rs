@@ -5,8 +5,8 @@ use std::fs;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::corruption::{noop_entry, write_log};
-use crate::common::state::{cluster, run_in, snapshot};
+use crate::common::log_corruption::{noop_entry, write_log};
+use crate::common::state::{add_snapshot, create_test_cluster, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::verify_report::{finding_labels, verify_json};
 
@@ -16,7 +16,7 @@ const UNDECODABLE: [u8; 1] = [0xc1];
 fn server_with(entry: impl Fn(u64) -> Vec<u8>) -> TempDir {
     let dir = temp_dir();
     write_log(
-        &cluster(dir.path()).join("a/raft-log.db"),
+        &create_test_cluster(dir.path()).join("a/raft-log.db"),
         (1..500).map(|index| (index, entry(index))),
     );
     dir
@@ -70,13 +70,13 @@ fn errors_of_one_kind_do_not_hide_another_kind_in_any_format() {
 #[test]
 fn gaps_that_a_snapshot_covers_do_not_hide_a_later_gap() {
     let dir = temp_dir();
-    let server = cluster(dir.path()).join("a");
+    let server = create_test_cluster(dir.path()).join("a");
     let indexes = (1..500).step_by(2).chain([500, 501, 503]);
     write_log(
         &server.join("raft-log.db"),
         indexes.map(|index| (index, noop_entry(index))),
     );
-    snapshot(&server, 500, 2);
+    add_snapshot(&server, 500, 2);
     let (_, report) = verify_json(dir.path(), "state/a", &[]);
     assert!(
         distinct_errors(&report).contains(&"RAFT-005 a".to_owned()),

@@ -8,7 +8,7 @@ use op_conductor_init::state::dir::STABLE_FILE;
 use op_conductor_init::verify::{Advice, Report};
 use serde_json::json;
 
-use crate::common::state::{put, run_in};
+use crate::common::state::{put_store_value, run_in};
 use crate::fixtures::cluster::{
     ABC, Cluster, Entry, block, block_chain, encode_members, identical_servers, members,
     members_with_suffrage, node, noop, noops,
@@ -333,7 +333,7 @@ fn server_that_was_removed_and_re_added_is_not_rolled_back() {
         .server("c", 2, ABC, &entries)
         .empty_server("a", 0);
     for id in ["b", "c"] {
-        put(
+        put_store_value(
             &cluster.path().join(id).join(STABLE_FILE),
             b"conf",
             b"CurrentTerm",

@@ -12,10 +12,10 @@ use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{AppendedAt, Index, LOGS_BUCKET, Log, LogType, Term};
 use op_conductor_init::report::Severity;
 use op_conductor_init::state::dir::LOG_FILE;
-use op_conductor_init::verify::{Site, User, verify};
+use op_conductor_init::verify::{HostEnvironment, User, verify};
 use serde_json::Value;
 
-use crate::common::state::{append, cluster, run, run_in};
+use crate::common::state::{append_log_entry, create_test_cluster, run, run_in};
 use crate::common::{command, temp_dir};
 use crate::fixtures::cluster::{Cluster, block, identical_servers, noop};
 use crate::fixtures::verify_report::{
@@ -49,7 +49,7 @@ fn grow_log(server: &Path, count: u64) {
 fn host_findings(server: &Path, kernel: &str, volume: &Volume) -> Vec<(&'static str, Severity)> {
     let mut report = verify(server, None, &()).unwrap();
     let volumes = [("a".to_owned(), volume.clone())].into();
-    report.preflight(&Site {
+    report.preflight(&HostEnvironment {
         kernel: kernel.to_owned(),
         user: None,
         volumes,
@@ -118,7 +118,7 @@ fn preflight_as(server: &Path, user: &str) -> (i32, usize) {
 #[test]
 fn volume_that_fills_up_before_log_compaction_is_a_warning() {
     let dir = temp_dir();
-    let server = cluster(dir.path()).join("a");
+    let server = create_test_cluster(dir.path()).join("a");
 
     assert_eq!(
         findings_with_free_space(&server, 100 << 20),
@@ -155,7 +155,7 @@ fn volume_that_fills_up_before_log_compaction_is_a_warning() {
 #[test]
 fn file_systems_without_durability_or_locks_are_reported() {
     let dir = temp_dir();
-    let server = cluster(dir.path()).join("a");
+    let server = create_test_cluster(dir.path()).join("a");
     for (kind, expected) in [
         ("ext4", None),
         ("xfs", None),
@@ -183,7 +183,7 @@ fn file_systems_without_durability_or_locks_are_reported() {
 #[test]
 fn kernel_with_the_fast_commit_bug_is_reported_if_the_volume_may_use_them() {
     let dir = temp_dir();
-    let server = cluster(dir.path()).join("a");
+    let server = create_test_cluster(dir.path()).join("a");
 
     let warning = [("NODE-017", Severity::Warning)];
     for kernel in [
@@ -224,7 +224,7 @@ fn kernel_with_the_fast_commit_bug_is_reported_if_the_volume_may_use_them() {
 #[test]
 fn files_that_the_directory_owner_cannot_write_prevent_a_start() {
     let dir = temp_dir();
-    let server = cluster(dir.path()).join("a");
+    let server = create_test_cluster(dir.path()).join("a");
 
     // Root can write any file, so give the directory to another user.
     if fs::metadata(&server).unwrap().uid() == 0 {
@@ -250,7 +250,7 @@ fn files_that_the_directory_owner_cannot_write_prevent_a_start() {
 #[test]
 fn permissions_are_checked_for_the_given_user() {
     let dir = temp_dir();
-    let server = cluster(dir.path()).join("a");
+    let server = create_test_cluster(dir.path()).join("a");
 
     assert_eq!(preflight_as(&server, "root"), (0, 0));
 
@@ -266,7 +266,13 @@ fn permissions_are_checked_for_the_given_user() {
         gids: vec![12345],
     };
     let report = op_conductor_init::verify::verify(&server, None, &()).unwrap();
-    assert!(Site::here(&report.nodes, Some(user)).unwrap().volumes["a"].free > 0);
+    assert!(
+        HostEnvironment::local(&report.nodes, Some(user))
+            .unwrap()
+            .volumes["a"]
+            .free
+            > 0
+    );
     let (code, ..) = run(&[
         "verify",
         "--state-dir",
@@ -326,7 +332,7 @@ fn verify_on_full_volume(cluster: &Cluster, flags: &str) -> [Value; 2] {
         &script,
         env!("CARGO_BIN_EXE_op-conductor-init"),
     ]);
-    let transcript = command::shown(&command.current_dir(cluster.path()).output().unwrap());
+    let transcript = command::format_output(&command.current_dir(cluster.path()).output().unwrap());
     ["copy.json", "own.json"].map(|name| {
         serde_json::from_slice(&fs::read(cluster.path().join(name)).expect(&transcript))
             .expect(&transcript)
@@ -355,7 +361,7 @@ fn full_volume_is_an_error_for_a_service_and_a_note_for_a_copy() {
 fn volume_filled_by_free_pages_is_no_error_and_compaction_is_advised() {
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
     for data in [Some(&vec![7; 3 << 20][..]), None, None] {
-        append(
+        append_log_entry(
             &cluster.path().join("a").join(LOG_FILE),
             4,
             2,

@@ -9,7 +9,7 @@ use op_conductor_init::raft::{CONF_BUCKET, Index, LOGS_BUCKET, Log, LogType, Ter
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Value, json};
 
-use crate::common::state::{put, run_in};
+use crate::common::state::{put_store_value, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{
     ABC, Cluster, block, encode_members, identical_servers, members, noop, three_blocks,
@@ -364,8 +364,8 @@ fn state_of_early_go_releases_is_generated_again_with_its_members() {
         for id in ABC {
             cluster.empty_server(id, 1);
             let log = cluster.path().join(id).join(LOG_FILE);
-            put(&log, LOGS_BUCKET, &Index(1).to_key(), &entry);
-            put(&log, CONF_BUCKET, b"FirstIndex", &Index(1).to_key());
+            put_store_value(&log, LOGS_BUCKET, &Index(1).to_key(), &entry);
+            put_store_value(&log, CONF_BUCKET, b"FirstIndex", &Index(1).to_key());
         }
         let (code, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!((code, all_steps(&report).len()), (1, 1), "{report:#}");

@@ -10,8 +10,8 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::verify::{Advice, verify};
 use serde_json::Value;
 
-use crate::common::state::{cluster, run_in};
-use crate::common::{command, put_closed_file, temp_dir};
+use crate::common::state::{create_test_cluster, run_in};
+use crate::common::{command, create_unreadable_file, temp_dir};
 use crate::fixtures::cluster::{
     ABC, Cluster, block, block_chain, encode_members, identical_servers, members,
     members_with_suffrage, node, noop, noops, write_store, zero_log_metas,
@@ -118,7 +118,7 @@ fn file_without_read_permission_hides_no_server_and_moves_nothing() {
 
     let log = cluster.path().join("b").join(LOG_FILE);
     fs::remove_file(&log).unwrap();
-    put_closed_file(&log);
+    create_unreadable_file(&log);
     let report = cluster.verify();
     assert_eq!(report.nodes.len(), 3);
     assert!(matches!(report.advice(), Advice::Open { servers } if servers[..] == ["b"]));
@@ -524,7 +524,7 @@ fn plan_is_dropped_if_servers_advanced_after_it_was_made() {
 #[test]
 fn servers_that_started_before_their_state_arrived_are_generated_again() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     let empty_servers = Cluster::new();
     for id in ["b", "c"] {
         fs::remove_dir_all(state.join(id)).unwrap();

@@ -8,7 +8,9 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::verify::Advice;
 use serde_json::Value;
 
-use crate::common::state::{append, generated, put, write_tree};
+use crate::common::state::{
+    append_log_entry, generate_file_tree, put_store_value, write_file_tree,
+};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{
     ABC, Cluster, block_chain, identical_servers, members, members_with_suffrage, node, noop, noops,
@@ -392,10 +394,10 @@ fn blocks_on_only_a_nonvoter_are_forecast_to_be_lost() {
 fn regenerated_server_that_would_win_the_election_is_an_error() {
     let dir = temp_dir();
     let state = dir.path().join("state");
-    write_tree(&state, &generated(&["--election", "open"]));
+    write_file_tree(&state, &generate_file_tree(&["--election", "open"]));
     for id in ["a", "b"] {
-        append(&state.join(id).join(LOG_FILE), 2, 2, LogType::Noop, None);
-        put(
+        append_log_entry(&state.join(id).join(LOG_FILE), 2, 2, LogType::Noop, None);
+        put_store_value(
             &state.join(id).join(STABLE_FILE),
             b"conf",
             b"CurrentTerm",
@@ -408,7 +410,7 @@ fn regenerated_server_that_would_win_the_election_is_an_error() {
         "as it was generated first, it joins"
     );
     fs::remove_dir_all(state.join("c")).unwrap();
-    write_tree(&dir.path().join("again"), &generated(&[]));
+    write_file_tree(&dir.path().join("again"), &generate_file_tree(&[]));
     fs::rename(dir.path().join("again/c"), state.join("c")).unwrap();
     let (code, report) = verify_json(dir.path(), "state", &[]);
     assert_eq!(

@@ -5,15 +5,15 @@ use std::fs;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use op_conductor_init::backup::{Form, backup};
+use op_conductor_init::backup::{BackupFormat, backup};
 use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, Index, LogType, Term};
 use op_conductor_init::report::Finding;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::state::{StateDir, StateLock, lock};
 use op_conductor_init::verify::verify;
 
-use crate::common::state::{append, put};
-use crate::common::{Watching, temp_dir};
+use crate::common::state::{append_log_entry, put_store_value};
+use crate::common::{ProgressCallback, temp_dir};
 use crate::fixtures::cluster::{ABC, Cluster, noops};
 
 /// Returns three servers with six entries each, and a lock that makes them appear to be running.
@@ -34,13 +34,13 @@ fn running_cluster() -> (Cluster, StateLock) {
 fn append_to_all(cluster: &Cluster, term: u64) {
     for id in ABC {
         let directory = cluster.path().join(id);
-        put(
+        put_store_value(
             &directory.join(STABLE_FILE),
             CONF_BUCKET,
             CURRENT_TERM.as_bytes(),
             &term.to_be_bytes(),
         );
-        append(&directory.join(LOG_FILE), 7, term, LogType::Noop, None);
+        append_log_entry(&directory.join(LOG_FILE), 7, term, LogType::Noop, None);
     }
 }
 
@@ -56,7 +56,7 @@ fn back_up_during_append(term: u64) -> (Vec<Option<u64>>, Vec<Finding>) {
     });
     let two_servers_len = 2 * (log_len + stable_len);
     let copied = AtomicU64::new(0);
-    let watching = Watching(|bytes| {
+    let watching = ProgressCallback(|bytes| {
         let before = copied.fetch_add(bytes, Ordering::Relaxed);
         if before <= two_servers_len && before + bytes > two_servers_len {
             append_to_all(&cluster, term);
@@ -65,7 +65,7 @@ fn back_up_during_append(term: u64) -> (Vec<Option<u64>>, Vec<Finding>) {
     let created = backup(
         cluster.path(),
         backup_dir.path(),
-        Form::Directory,
+        BackupFormat::Directory,
         Duration::ZERO,
         &watching,
     )
@@ -92,7 +92,7 @@ fn back_up_during_append(term: u64) -> (Vec<Option<u64>>, Vec<Finding>) {
 fn entries_appended_during_verify_are_no_contradiction() {
     let (cluster, _lock) = running_cluster();
     let read_count = AtomicU64::new(0);
-    let watching = Watching(|_| {
+    let watching = ProgressCallback(|_| {
         // The 14th entry that is read belongs to the last server.
         if read_count.fetch_add(1, Ordering::Relaxed) == 13 {
             append_to_all(&cluster, 3);

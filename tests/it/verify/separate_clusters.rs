@@ -9,7 +9,7 @@ use op_conductor_init::state::dir::LOG_FILE;
 use op_conductor_init::verify::{Advice, Cause};
 use serde_json::json;
 
-use crate::common::state::{V3, put, run, run_in};
+use crate::common::state::{V3_PAYLOAD, put_store_value, run, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{
     ABC, Cluster, block, configuration, encode_members, members, node, noop, noops, write_store,
@@ -275,7 +275,7 @@ fn advice_covers_separate_clusters_corruption_and_partial_recovery() {
 
     let corrupt = Cluster::new();
     corrupt.server("a", 2, ABC, &noops(2, 9));
-    put(
+    put_store_value(
         &corrupt.path().join("a").join(LOG_FILE),
         LOGS_BUCKET,
         &Index(5).to_key(),
@@ -286,7 +286,7 @@ fn advice_covers_separate_clusters_corruption_and_partial_recovery() {
     lost_quorum
         .server("a", 2, ABC, &noops(2, 9))
         .server("b", 2, ABC, &noops(2, 3));
-    put(
+    put_store_value(
         &lost_quorum.path().join("a").join(LOG_FILE),
         LOGS_BUCKET,
         &Index(5).to_key(),
@@ -294,7 +294,11 @@ fn advice_covers_separate_clusters_corruption_and_partial_recovery() {
     );
 
     let half_recovered = Cluster::new();
-    let log = [noops(2, 3), vec![(2, (LogType::Command, V3.to_vec()))]].concat();
+    let log = [
+        noops(2, 3),
+        vec![(2, (LogType::Command, V3_PAYLOAD.to_vec()))],
+    ]
+    .concat();
     for id in ABC {
         half_recovered.server(id, 2, ABC, &log);
     }

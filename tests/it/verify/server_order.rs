@@ -6,7 +6,7 @@ use std::fs;
 use op_conductor_init::raft::LogType;
 use serde_json::Value;
 
-use crate::common::state::V3;
+use crate::common::state::V3_PAYLOAD;
 use crate::fixtures::cluster::{
     ABC, BLOCK_HASH_OFFSET, Cluster, block, identical_servers, noop, patched,
 };
@@ -26,7 +26,10 @@ fn servers_with<'a>(report: &'a Value, id: &str) -> Vec<&'a str> {
 
 #[test]
 fn conflicting_heads_are_found_whichever_server_is_behind() {
-    let other_block = (LogType::Command, patched(V3, BLOCK_HASH_OFFSET, b"another"));
+    let other_block = (
+        LogType::Command,
+        patched(V3_PAYLOAD, BLOCK_HASH_OFFSET, b"another"),
+    );
     for [behind, deposed, leader] in [["a", "b", "c"], ["c", "a", "b"], ["b", "c", "a"]] {
         let cluster = Cluster::new();
         cluster.server(behind, 3, ABC, &[(2, block(99))]);

@@ -2,11 +2,11 @@
 
 use op_conductor_init::raft::{LogType, Suffrage};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::state::{Depth, Node, StateDir};
+use op_conductor_init::state::{CheckLevel, Node, StateDir};
 use op_conductor_init::verify::Advice;
 use serde_json::Value;
 
-use crate::common::state::{append, cluster, put, run_in};
+use crate::common::state::{append_log_entry, create_test_cluster, put_store_value, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{
     ABC, Cluster, block, identical_servers, members_with_suffrage, noop, noops,
@@ -55,7 +55,7 @@ fn servers_with_the_newest_entries_start_first_as_a_quorum() {
 #[test]
 fn generated_follower_waits_for_the_initial_leader() {
     let dir = temp_dir();
-    cluster(dir.path());
+    create_test_cluster(dir.path());
     let (code, report) = verify_json(dir.path(), "state/b", &[]);
     assert_eq!(
         (code, report["outlook"]["one_lost"]["first_leader"].as_str()),
@@ -69,14 +69,14 @@ fn generated_follower_waits_for_the_initial_leader() {
 #[test]
 fn generated_server_may_join_peers_that_advanced_from_the_same_state() {
     let dir = temp_dir();
-    let state = cluster(dir.path());
+    let state = create_test_cluster(dir.path());
     for id in ["a", "b"] {
         for (index, kind, data) in [(3, LogType::Noop, None), (4, LogType::Noop, None)] {
-            append(&state.join(id).join(LOG_FILE), index, 5, kind, data);
+            append_log_entry(&state.join(id).join(LOG_FILE), index, 5, kind, data);
         }
         let term = 5_u64.to_be_bytes();
         for key in ["CurrentTerm", "LastVoteTerm"] {
-            put(
+            put_store_value(
                 &state.join(id).join(STABLE_FILE),
                 b"conf",
                 key.as_bytes(),
@@ -123,7 +123,7 @@ fn recovered_server_may_start_after_its_peers() {
     for id in ["a", "b"] {
         let log = cluster.path().join(id).join(LOG_FILE);
         let dir = StateDir::new(cluster.path().join(id));
-        let first = Node::look(&dir, Depth::Content)
+        let first = Node::load(&dir, CheckLevel::Content)
             .unwrap()
             .log
             .first
@@ -132,11 +132,11 @@ fn recovered_server_may_start_after_its_peers() {
             .0;
         // A leader overwrites what follows the first entry.
         for index in first + 1..first + 3 {
-            append(&log, index, 2_000, LogType::Noop, None);
+            append_log_entry(&log, index, 2_000, LogType::Noop, None);
         }
         for key in ["CurrentTerm", "LastVoteTerm"] {
             let stable = cluster.path().join(id).join(STABLE_FILE);
-            put(&stable, b"conf", key.as_bytes(), &2_000_u64.to_be_bytes());
+            put_store_value(&stable, b"conf", key.as_bytes(), &2_000_u64.to_be_bytes());
         }
     }
     let (code, report) = verify_json(cluster.path(), ".", &[]);

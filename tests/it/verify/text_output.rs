@@ -8,7 +8,7 @@ use std::path::Path;
 use op_conductor_init::raft::LogType;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
-use crate::common::state::{cluster, run_in};
+use crate::common::state::{create_test_cluster, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{Cluster, block, encode_members, identical_servers, noop};
 
@@ -47,7 +47,7 @@ fn verbose_adds_details_and_the_forecast() {
 #[test]
 fn one_generated_server_is_ok_and_lists_all_members() {
     let dir = temp_dir();
-    cluster(dir.path());
+    create_test_cluster(dir.path());
     let (code, text) = verify_text(dir.path(), &["state/b"]);
     assert_eq!((code, result_word(&text)), (0, "OK"));
     assert!(
@@ -101,7 +101,7 @@ fn cluster_that_cannot_produce_blocks_is_not_ok_even_if_the_warning_is_ignored()
 #[test]
 fn html_report_marks_no_generated_server_as_failed() {
     let dir = temp_dir();
-    cluster(dir.path());
+    create_test_cluster(dir.path());
     assert_eq!(
         verify_text(dir.path(), &["state", "--html", "page.html"]).0,
         0

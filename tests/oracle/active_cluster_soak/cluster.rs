@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use op_conductor_init::gate::testing::{ChainHead, ConductorImage, Conductors, Site};
-use op_conductor_init::gate::{Image, SAMPLE_HEAD, docker_answers};
+use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
+use op_conductor_init::gate::{Image, SAMPLE_HEAD, check_docker};
 use op_conductor_init::payload::{Envelope, Head};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::common::state::run;
-use crate::common::{SplitMix, nothing_left};
+use crate::common::{SplitMix, assert_no_docker_leftovers};
 
 pub(super) const SERVER_IDS: [&str; 3] = ["s1", "s2", "s3"];
 pub(super) const RELEASE: &str = "v0.9.4";
@@ -33,7 +33,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Three op-conductors in containers, whose state is in a directory of the host.
 pub(super) struct SoakCluster {
-    conductors: Conductors,
+    conductors: ConductorCluster,
     /// The prefix of the names of all containers.
     site_name: String,
     temp_dir: TempDir,
@@ -59,17 +59,17 @@ enum ClusterFault {
 impl SoakCluster {
     /// Generates the state with the binary, and starts all servers on it.
     pub(super) async fn start() -> SoakCluster {
-        docker_answers()
+        check_docker()
             .await
             .unwrap_or_else(|reason| panic!("{reason}"));
-        let site = Site::create().await.unwrap();
+        let site = Network::create().await.unwrap();
         let site_name = site.name().to_owned();
         let target = format!("op-conductor:{RELEASE}").parse().unwrap();
-        let image = Image::of(&target, &|_| ()).await.unwrap();
-        let image = ConductorImage::of(image, &site).await.unwrap();
+        let image = Image::for_target(&target, &|_| ()).await.unwrap();
+        let image = ConductorImage::from_image(image, &site).await.unwrap();
         let stub_image = Image::stub(&|_| ()).await.unwrap();
 
-        let mut conductors = Conductors::new(site);
+        let mut conductors = ConductorCluster::new(site);
         let temp_dir = tempfile::tempdir().unwrap();
         let state_dir = temp_dir.path().join("state");
         generate_state(&state_dir);
@@ -79,7 +79,7 @@ impl SoakCluster {
                 .await
                 .unwrap();
             conductors
-                .start_on(&image, id, &state_dir.join(id), &CONDUCTOR_FLAGS)
+                .start_in_place(&image, id, &state_dir.join(id), &CONDUCTOR_FLAGS)
                 .await
                 .unwrap();
         }
@@ -234,15 +234,15 @@ impl SoakCluster {
 
     /// Removes the containers, and then the state.
     pub(super) async fn shut_down(self) {
-        self.conductors.end().await.unwrap();
-        nothing_left(&self.site_name);
+        self.conductors.tear_down().await.unwrap();
+        assert_no_docker_leftovers(&self.site_name);
         self.temp_dir.close().unwrap();
     }
 }
 
 /// Generates the state of all servers, with s2 as the initial leader.
 fn generate_state(state_dir: &Path) {
-    let addresses = SERVER_IDS.map(Conductors::address).join(",");
+    let addresses = SERVER_IDS.map(ConductorCluster::address).join(",");
     let head_file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
     let ids = SERVER_IDS.join(",");
     let (code, _, stderr) = run(&[
@@ -264,6 +264,6 @@ fn generate_state(state_dir: &Path) {
 /// Returns the members of the cluster as they appear in the JSON output of `info` and `verify`.
 pub(super) fn expected_members() -> Value {
     let members = SERVER_IDS
-        .map(|id| json!({"suffrage": "voter", "id": id, "address": Conductors::address(id)}));
+        .map(|id| json!({"suffrage": "voter", "id": id, "address": ConductorCluster::address(id)}));
     Value::Array(members.into())
 }

@@ -14,15 +14,15 @@ use tokio::time::Instant;
 
 use self::checker::SoakChecker;
 use self::cluster::{RELEASE, SERVER_IDS, SoakCluster};
-use crate::common::{SLOTS, SplitMix, number};
-use crate::recover::conductor::Booted;
+use crate::common::{CLUSTER_SLOTS, SplitMix, env_number};
+use crate::recover::conductor::BootedCluster;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn results_contain_every_block_that_active_cluster_acknowledged() {
-    let minutes = number("SOAK_MINUTES", 4);
-    let seed = number("SOAK_SEED", 1);
+    let minutes = env_number("SOAK_MINUTES", 4);
+    let seed = env_number("SOAK_SEED", 1);
     println!("SOAK_SEED={seed}");
-    let _slots = SLOTS.acquire_many(2).await.unwrap();
+    let _slots = CLUSTER_SLOTS.acquire_many(2).await.unwrap();
 
     // The servers keep their generated state until the first leader has reached all of them.
     let cluster = SoakCluster::start().await;
@@ -53,9 +53,9 @@ async fn results_contain_every_block_that_active_cluster_acknowledged() {
 
     // The recovered cluster must continue from the last acknowledged block.
     let ids = SERVER_IDS.map(str::to_owned);
-    let booted = Booted::start(RELEASE, &recovered.state_dir, &ids, &last_block).await;
+    let booted = BootedCluster::start(RELEASE, &recovered.state_dir, &ids, &last_block).await;
     booted
-        .sequences(
+        .assert_leader_sequences(
             "recovered from a backup",
             recovered.initial_leader,
             &last_block,
@@ -64,7 +64,9 @@ async fn results_contain_every_block_that_active_cluster_acknowledged() {
     booted
         .commit_child(recovered.initial_leader, &last_block)
         .await;
-    booted.end(&ids, &recovered.state_dir.join("left")).await;
+    booted
+        .shut_down(&ids, &recovered.state_dir.join("left"))
+        .await;
 
     assert!(
         failures.is_empty(),

@@ -15,7 +15,7 @@ use self::cluster::{
     BINARY, HALTED, LocalCluster, PRODUCING, assert_no_false_alarm, pause_conductor,
 };
 use self::scenarios::SCENARIOS;
-use crate::common::SLOTS;
+use crate::common::CLUSTER_SLOTS;
 
 /// The full name of the test below, by which it runs itself again.
 const TEST_NAME: &str =
@@ -30,7 +30,7 @@ async fn diagnosis_is_correct_and_recommended_commands_repair_cluster() {
     }
 
     // The test depends on timing, so it takes all slots.
-    let _slots = SLOTS.acquire_many(4).await.unwrap();
+    let _slots = CLUSTER_SLOTS.acquire_many(4).await.unwrap();
     let mut command = Command::new("unshare");
     command.args(["--pid", "--fork", "--kill-child", "--mount-proc"]);
     // Execution clients listen on all addresses. A separate network namespace keeps their ports

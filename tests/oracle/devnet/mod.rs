@@ -14,7 +14,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use op_conductor_init::gate::testing::{Genesis, Place};
+use op_conductor_init::gate::testing::{Genesis, StackConfig};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -100,13 +100,13 @@ impl Devnet {
         );
 
         let shared_dir = self.path_string(".");
-        let flags = Place {
+        let flags = StackConfig {
             listen: &host,
             files: &shared_dir,
             data: &data_dir,
             peer_port: 0,
         }
-        .l1();
+        .l1_arguments();
         self.start_program(&host, "op-geth", &flags);
     }
 
@@ -114,13 +114,13 @@ impl Devnet {
         let host = self.host(server);
         let shared_dir = self.path_string(".");
         let data_dir = self.path_string(&host);
-        let mut flags = Place {
+        let mut flags = StackConfig {
             listen: &host,
             files: &shared_dir,
             data: &data_dir,
             peer_port: execution_peer_port(server),
         }
-        .client();
+        .execution_client_arguments();
         // This overrides the earlier `--http.api`. Tests need `debug` to roll the client back.
         flags.push("--http.api=eth,net,web3,admin,debug".to_owned());
         self.start_program(&host, "op-geth", &flags);
@@ -264,13 +264,13 @@ impl Devnet {
         let shared_dir = self.path_string(".");
         let l1_url = rpc::execution_url(&self.l1_host());
 
-        let mut flags = Place {
+        let mut flags = StackConfig {
             listen: host,
             files: &shared_dir,
             data: "",
             peer_port: 0,
         }
-        .node(server, &peers, &l1_url, host);
+        .op_node_arguments(server, &peers, &l1_url, host);
         flags.push("--rpc.port=9545".to_owned());
         flags
     }

@@ -8,7 +8,7 @@ use op_conductor_init::bolt::{Db, PageHeader, PageKind, Reader};
 use op_conductor_init::raft::{CONF_BUCKET, Index, LOGS_BUCKET};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
-use crate::common::{SplitMix, mend_meta};
+use crate::common::{SplitMix, repair_meta_checksum};
 
 pub(super) const SNAPSHOT_META_FILE: &str = "snapshots/2-80-1700000000000/meta.json";
 pub(super) const SNAPSHOT_STATE_FILE: &str = "snapshots/2-80-1700000000000/state.bin";
@@ -137,7 +137,7 @@ impl ServerDirectory {
         for name in [LOG_FILE, STABLE_FILE] {
             let bytes = self.files.get_mut(name).unwrap();
             for page_id in 0..2 {
-                mend_meta(&mut bytes[page_id * self.page_size + PAGE_HEADER_LEN..]);
+                repair_meta_checksum(&mut bytes[page_id * self.page_size + PAGE_HEADER_LEN..]);
             }
         }
     }

@@ -15,7 +15,7 @@ use op_conductor_init::raft::{
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
 use super::directory::{SNAPSHOT_META_FILE, SNAPSHOT_STATE_FILE, ServerDirectory};
-use crate::common::{SplitMix, oracle};
+use crate::common::{SplitMix, oracle_path};
 
 const PAYLOAD: &[u8] = include_bytes!("../../vectors/payload/v3.ssz");
 
@@ -197,7 +197,7 @@ pub(super) fn with_installed_snapshot() -> ServerDirectory {
 /// Makes raft-boltdb write `entry_count` entries to `dir` in transactions of seven, and returns the
 /// log store.
 fn write_log_with_go(dir: &Path, entry_count: &str) -> Vec<u8> {
-    let output = Command::new(oracle("1.8.0"))
+    let output = Command::new(oracle_path("1.8.0"))
         .args([
             "bench",
             "--only",

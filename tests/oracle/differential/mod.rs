@@ -22,7 +22,7 @@ use self::directory::ServerDirectory;
 use self::mutations::MUTATIONS;
 use self::results::ResultTable;
 use self::validators::{GoValidator, verify_error_ids};
-use crate::common::{SplitMix, number};
+use crate::common::{SplitMix, env_number};
 
 const WORKER_COUNT: usize = 2;
 
@@ -83,8 +83,8 @@ fn run_cases_in_parallel(fixtures: &[ServerDirectory], count: u64, seed: u64) ->
 
 #[test]
 fn verify_rejects_every_directory_that_makes_go_fail() {
-    let count = number("DIFFERENTIAL_COUNT", 500);
-    let seed = number("DIFFERENTIAL_SEED", 1);
+    let count = env_number("DIFFERENTIAL_COUNT", 500);
+    let seed = env_number("DIFFERENTIAL_SEED", 1);
     let fixtures = fixtures::mutation_inputs();
 
     // Both validators accept the unchanged fixtures.

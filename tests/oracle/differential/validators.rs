@@ -9,7 +9,7 @@ use op_conductor_init::report::Severity;
 use op_conductor_init::verify::verify;
 use serde_json::Value;
 
-use crate::common::oracle;
+use crate::common::oracle_path;
 
 /// The reason why Go could not use a server directory.
 #[derive(Debug, PartialEq)]
@@ -35,7 +35,7 @@ pub(crate) struct GoValidator {
 
 impl GoValidator {
     pub(crate) fn start() -> GoValidator {
-        let mut child = Command::new(oracle("1.8.0"))
+        let mut child = Command::new(oracle_path("1.8.0"))
             .args(["judge", "--time-limit", "5s"])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

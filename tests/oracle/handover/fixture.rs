@@ -4,7 +4,9 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
 
 use op_conductor_init::handover::nodes::{Conductor, OpNode};
-use op_conductor_init::handover::{Done, Error, Limits, Nodes, Step, Watcher, hand_over, look};
+use op_conductor_init::handover::{
+    Error, HandoverOutcome, Nodes, Step, Timeouts, Watcher, dry_run, hand_over,
+};
 use op_conductor_init::head::Endpoint;
 use rustix::process::Signal;
 use serde_json::json;
@@ -14,7 +16,7 @@ use crate::devnet::guide_runner::{GuideRunner, code_blocks};
 use crate::devnet::{Devnet, SERVERS, rpc, wait_for, wait_until};
 
 const RPC_TIMEOUT: Duration = Duration::from_secs(5);
-const LIMITS: Limits = Limits {
+const LIMITS: Timeouts = Timeouts {
     takeover: Duration::from_secs(5),
     health: Duration::from_secs(60),
 };
@@ -101,7 +103,7 @@ impl HandoverFixture {
             {
                 return false;
             }
-            look(&self.clients(route))
+            dry_run(&self.clients(route))
                 .inspect_err(|error| println!("{error}"))
                 .is_ok()
         });
@@ -123,7 +125,7 @@ impl HandoverFixture {
         &self,
         route: HandoverRoute,
         signal: Option<Signal>,
-    ) -> Result<Done, Error> {
+    ) -> Result<HandoverOutcome, Error> {
         let injector = FaultInjector {
             devnet: self.devnet(),
             host: self.devnet().host(route.to),

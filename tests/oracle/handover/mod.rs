@@ -15,7 +15,7 @@ use serde_json::json;
 
 use self::fixture::{HandoverFixture, HandoverRoute, OBSERVER};
 use self::upstream_contracts::{assert_contract, check_contracts};
-use crate::common::SLOTS;
+use crate::common::CLUSTER_SLOTS;
 use crate::devnet::{Devnet, SERVERS, rpc, wait_for, wait_until};
 
 /// The handover from the standalone sequencer to the leader of the cluster.
@@ -33,7 +33,7 @@ const TO_STANDALONE: HandoverRoute = HandoverRoute {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn exactly_one_sequencer_stays_active_if_new_op_node_fails() {
-    let _slots = SLOTS.acquire_many(4).await.unwrap();
+    let _slots = CLUSTER_SLOTS.acquire_many(4).await.unwrap();
     tokio::task::spawn_blocking(run_scenarios).await.unwrap();
 }
 

@@ -217,8 +217,10 @@ fn starts_with_admin_state(devnet: &mut Devnet, original_flags: &[String]) -> bo
 
 /// Checks the order of the two calls in op-node's source code.
 fn check_node_shutdown_order() {
-    let source =
-        std::fs::read_to_string(crate::upstream::source().join("op-node/node/node.go")).unwrap();
+    let source = std::fs::read_to_string(
+        crate::upstream_claims::download_optimism_source().join("op-node/node/node.go"),
+    )
+    .unwrap();
     let stop_rpc_offset = source.find("n.server.Stop()");
     let stop_sequencer_offset = source.find("n.l2Driver.StopSequencer(ctx)");
     assert_contract(

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use op_conductor_init::gate::testing::Site;
-use op_conductor_init::gate::{Image, LABEL, docker_answers};
+use op_conductor_init::gate::testing::Network;
+use op_conductor_init::gate::{Image, LABEL, check_docker};
 use op_conductor_init::payload::Envelope;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
@@ -17,7 +17,7 @@ use super::kubelet::{
     stateful_set_container,
 };
 use super::manifests::{expect_string, object_name, objects_of_kind};
-use crate::common::{SLOTS, nothing_left};
+use crate::common::{CLUSTER_SLOTS, assert_no_docker_leftovers};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 /// The time between two polls, and before a failed init container restarts.
@@ -33,7 +33,7 @@ const CONDUCTOR_PORT: u16 = 8547;
 /// containers and volumes.
 pub(super) struct PodCluster {
     /// Owns the Docker network. It is `None` after the shutdown.
-    site: Option<Site>,
+    site: Option<Network>,
     /// The name of the network, and the prefix of all containers and volumes.
     site_name: String,
     stateful_set: Value,
@@ -58,17 +58,22 @@ impl PodCluster {
     /// pod is running yet.
     pub(super) fn create(objects: &[Value]) -> PodCluster {
         let runtime = Runtime::new().unwrap();
-        let slots = runtime.block_on(SLOTS.acquire_many(2)).unwrap();
+        let slots = runtime.block_on(CLUSTER_SLOTS.acquire_many(2)).unwrap();
         runtime
-            .block_on(docker_answers())
+            .block_on(check_docker())
             .unwrap_or_else(|reason| panic!("{reason}"));
         let mut conductor_images = Vec::new();
         for release in RELEASES {
             let target = format!("op-conductor:{release}").parse().unwrap();
-            conductor_images.push(runtime.block_on(Image::of(&target, &|_| ())).unwrap().name);
+            conductor_images.push(
+                runtime
+                    .block_on(Image::for_target(&target, &|_| ()))
+                    .unwrap()
+                    .name,
+            );
         }
         let (site, stub_image) = runtime.block_on(async {
-            let site = Site::create().await.unwrap();
+            let site = Network::create().await.unwrap();
             (site, Image::stub(&|_| ()).await.unwrap().name)
         });
 
@@ -523,7 +528,7 @@ impl PodCluster {
         self.remove_docker_resources();
         drop(self.site.take());
 
-        nothing_left(&self.site_name);
+        assert_no_docker_leftovers(&self.site_name);
         let name_filter = format!("name={}", self.site_name);
         assert_eq!(
             run_docker(&["volume", "ls", "--quiet", "--filter", &name_filter]),

@@ -3,7 +3,7 @@
 
 use super::cluster::PodCluster;
 use super::manifests::deployed_objects;
-use crate::common::{SplitMix, number};
+use crate::common::{SplitMix, env_number};
 
 const INITIAL_PODS: [&str; 3] = ["op-conductor-0", "op-conductor-1", "op-conductor-2"];
 /// The pod that is added when the StatefulSet is scaled up.
@@ -149,7 +149,7 @@ fn lose_all_volumes(cluster: &mut PodCluster) {
 /// The environment variable `LIFE_EVENTS` sets the number of events, and `LIFE_SEED` selects them.
 #[test]
 fn no_acknowledged_block_is_lost_during_random_pod_events() {
-    let seed = number("LIFE_SEED", 1);
+    let seed = env_number("LIFE_SEED", 1);
     let mut random = SplitMix(seed);
     println!("LIFE_SEED={seed}");
     let mut cluster = PodCluster::create(&deployed_objects());
@@ -165,7 +165,7 @@ fn no_acknowledged_block_is_lost_during_random_pod_events() {
     cluster.assert_chain_continues();
     cluster.run_job("op-conductor-first-start-done");
 
-    for _ in 0..number("LIFE_EVENTS", 4) {
+    for _ in 0..env_number("LIFE_EVENTS", 4) {
         // A pod that started empty must receive the log before the next volume is lost.
         cluster.wait_until_all_caught_up();
         apply_random_event(&mut cluster, &mut pods, &mut random);

@@ -5,21 +5,21 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use op_conductor_init::gate::testing::{ChainHead, ConductorImage, Conductors, Site};
-use op_conductor_init::gate::{Image, Target, docker_answers};
+use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
+use op_conductor_init::gate::{Image, Target, check_docker};
 use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::{Configuration, Server, Suffrage};
 use op_conductor_init::recover::{
     AppliedState, HeadChoice, Input, MemberChanges, Members, PlanFile, PlanOptions, applied_state,
     plan,
 };
-use op_conductor_init::state::{Depth, Node, StateDir};
+use op_conductor_init::state::{CheckLevel, Node, StateDir};
 use tempfile::TempDir;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use super::{BLOCK_100, apply_plan, block_hash};
-use crate::common::nothing_left;
+use crate::common::assert_no_docker_leftovers;
 use crate::conductor_sequencing::wait_for_stored_state;
 
 /// Limits the number of recovered clusters that run at the same time.
@@ -30,12 +30,9 @@ const ISTHMUS_BLOCK: &[u8] = include_bytes!("../../vectors/payload/v4.ssz");
 
 /// A cluster of op-conductor containers on its own Docker network.
 pub(crate) struct BootedCluster {
-    conductors: Conductors,
+    conductors: ConductorCluster,
     network_name: String,
 }
-
-#[deprecated(since = "TEMP", note = "renamed to `BootedCluster`")]
-pub(crate) type Booted = BootedCluster;
 
 impl BootedCluster {
     /// Starts the servers `ids` on their directories in `state_dir`, each with a stub execution
@@ -46,17 +43,17 @@ impl BootedCluster {
         ids: &[String],
         head: &[u8],
     ) -> BootedCluster {
-        docker_answers()
+        check_docker()
             .await
             .unwrap_or_else(|reason| panic!("{reason}"));
-        let site = Site::create().await.unwrap();
+        let site = Network::create().await.unwrap();
         let network_name = site.name().to_owned();
         let target: Target = format!("op-conductor:{release}").parse().unwrap();
-        let image = Image::of(&target, &|_| ()).await.unwrap();
-        let image = ConductorImage::of(image, &site).await.unwrap();
+        let image = Image::for_target(&target, &|_| ()).await.unwrap();
+        let image = ConductorImage::from_image(image, &site).await.unwrap();
         let stub = Image::stub(&|_| ()).await.unwrap();
 
-        let mut conductors = Conductors::new(site);
+        let mut conductors = ConductorCluster::new(site);
         for id in ids {
             conductors
                 .start_stub(&stub, id, head, ChainHead::Seeded)
@@ -98,11 +95,6 @@ impl BootedCluster {
             .map(|start| (start.node, start.hash))
             .collect();
         assert_eq!(starts, [(leader.to_owned(), block_hash(head))], "{label}");
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `assert_leader_sequences`")]
-    pub(crate) async fn sequences(&self, label: &str, leader: &str, head: &[u8]) {
-        self.assert_leader_sequences(label, leader, head).await;
     }
 
     /// Commits the child of `parent` through `leader`, and returns it.
@@ -160,7 +152,13 @@ impl BootedCluster {
             )
         };
 
-        let last_start = self.conductors.sequencing().await.unwrap().pop().unwrap();
+        let last_start = self
+            .conductors
+            .sequencer_starts()
+            .await
+            .unwrap()
+            .pop()
+            .unwrap();
         assert_eq!(
             (last_start.node, last_start.hash),
             (leader.clone(), block_hash(block)),
@@ -177,13 +175,8 @@ impl BootedCluster {
             std::fs::create_dir_all(&server_dir).unwrap();
             self.conductors.copy_out(id, &server_dir).await.unwrap();
         }
-        self.conductors.end().await.unwrap();
-        nothing_left(&self.network_name);
-    }
-
-    #[deprecated(since = "TEMP", note = "renamed to `shut_down`")]
-    pub(crate) async fn end(self, ids: &[String], output_dir: &Path) {
-        self.shut_down(ids, output_dir).await;
+        self.conductors.tear_down().await.unwrap();
+        assert_no_docker_leftovers(&self.network_name);
     }
 }
 
@@ -200,7 +193,7 @@ impl UsedState {
         let state_dir = dir.path().join("generated");
         let head_path = dir.path().join("head.ssz");
         std::fs::write(&head_path, head).unwrap();
-        let addresses = ["s1", "s2", "s3"].map(Conductors::address).join(",");
+        let addresses = ["s1", "s2", "s3"].map(ConductorCluster::address).join(",");
         let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
             .args(["generate", "--nodes", &addresses])
             .args(["--server-ids", "s1,s2,s3", "--initial-leader", "s2"])
@@ -296,7 +289,7 @@ impl Recovery<'_> {
         // Every server's state descends from the plan, and ends with the last block.
         for id in ids {
             let server_dir = StateDir::resolve(&final_dir.join(&id)).unwrap();
-            let node = Node::read(server_dir, Depth::Pages, &mut |_| {}).unwrap();
+            let node = Node::read(server_dir, CheckLevel::Pages, &mut |_| {}).unwrap();
             assert_eq!(
                 applied_state(&plan, &node).unwrap(),
                 AppliedState::GoneOn,
@@ -323,7 +316,7 @@ fn new_members(ids: &[&str]) -> Members {
     let servers = ids.iter().map(|id| Server {
         suffrage: Suffrage::Voter,
         id: (*id).to_owned(),
-        address: Conductors::address(id),
+        address: ConductorCluster::address(id),
     });
     Members::List(Configuration::from_iter(servers))
 }
@@ -350,7 +343,7 @@ async fn shrink_and_grow(base: &Recovery<'_>) {
 
     let mut addition = MemberChanges::default();
     addition.add = ["s4", "s5"]
-        .map(|id| (id.to_owned(), Conductors::address(id)))
+        .map(|id| (id.to_owned(), ConductorCluster::address(id)))
         .to_vec();
     let grow = Recovery {
         label: "one to three",

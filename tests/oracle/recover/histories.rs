@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use super::loopback_node::{COMMIT_TIMEOUT, LoopbackNode, WAIT_TIMEOUT, eventually, wait_for};
 use super::recovered_cluster::{RecoveredCluster, StaleMember};
 use super::{BLOCK_100, block_hash, plan_recovery};
-use crate::common::{SplitMix, number};
+use crate::common::{SplitMix, env_number};
 
 /// Pairs of Raft versions. The history runs on the first, and the recovered cluster on the second.
 const VERSION_PAIRS: [(&str, &str); 6] = [
@@ -437,8 +437,8 @@ fn check_history(seed: u64) -> SubsetCounts {
 /// the first seed.
 #[test]
 fn covered_plan_loses_no_acknowledged_block_and_elects_its_leader() {
-    let count = number("RECOVER_HISTORIES", 12);
-    let first_seed = number("RECOVER_SEED", 1);
+    let count = env_number("RECOVER_HISTORIES", 12);
+    let first_seed = env_number("RECOVER_SEED", 1);
     let next_seed = AtomicU64::new(first_seed);
     let total = Mutex::new(SubsetCounts::default());
     std::thread::scope(|scope| {

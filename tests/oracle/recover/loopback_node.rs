@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::common::{hex, oracle};
+use crate::common::{hex, oracle_path};
 
 /// The time that an expected event may take on a host under load.
 pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -83,7 +83,7 @@ impl LoopbackNode {
     /// Starts the server on its subdirectory of `state_dir`.
     pub(super) fn start(&mut self, raft_version: &str, state_dir: &Path) {
         assert!(!self.is_running(), "{} is already running", self.id);
-        let mut command = Command::new(oracle(raft_version));
+        let mut command = Command::new(oracle_path(raft_version));
         let events = File::options()
             .create(true)
             .append(true)

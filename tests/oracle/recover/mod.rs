@@ -12,15 +12,18 @@ use std::path::{Path, PathBuf};
 
 use op_conductor_init::payload::Head;
 use op_conductor_init::recover::{
-    self, Applied, ApplyOptions, Destination, HeadChoice, Input, MemberChanges, Members, PlanFile,
-    PlanOptions, Planned, WhichHead,
+    self, ApplyOptions, ApplyOutcome, Destination, HeadChoice, Input, MemberChanges, Members,
+    PlanFile, PlanOptions, PlanOutcome, WhichHead,
 };
 use op_conductor_init::state::StateDir;
 
 const BLOCK_100: &[u8] = include_bytes!("../../vectors/payload/v3.ssz");
 
 /// Plans a recovery from `server_dirs` that keeps the members and the highest stored unsafe head.
-fn plan_recovery(server_dirs: &[PathBuf], leader: Option<&str>) -> Result<Planned, recover::Error> {
+fn plan_recovery(
+    server_dirs: &[PathBuf],
+    leader: Option<&str>,
+) -> Result<PlanOutcome, recover::Error> {
     let inputs: Vec<Input> = server_dirs
         .iter()
         .map(|path| Input::read(&StateDir::resolve(path).unwrap()))
@@ -33,7 +36,7 @@ fn plan_recovery(server_dirs: &[PathBuf], leader: Option<&str>) -> Result<Planne
 }
 
 /// Writes the state of all members of `plan` into the new directory `output_dir`.
-fn apply_plan(plan: &PlanFile, output_dir: &Path) -> Applied {
+fn apply_plan(plan: &PlanFile, output_dir: &Path) -> ApplyOutcome {
     recover::apply(plan, Destination::New(output_dir), &ApplyOptions::default()).unwrap()
 }
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::operator::Operator;
 use super::{RAFT_VERSION, flip_page_header_bit, servers_with_directory, stored_head_number};
-use crate::cluster_histories::{Oracle, chain};
+use crate::history_oracle::{HistoryOracle, write_chain_file};
 
 /// One way to break a cluster of three servers.
 struct FaultCase {
@@ -113,7 +113,7 @@ const CASES: [FaultCase; 12] = [
 
 #[test]
 fn advice_repairs_known_faults_and_keeps_blocks_of_quorum() {
-    let block_files = ["v3.ssz", "v4.ssz"].map(|vector| (vector, chain(vector)));
+    let block_files = ["v3.ssz", "v4.ssz"].map(|vector| (vector, write_chain_file(vector)));
     std::thread::scope(|scope| {
         for (seed, case) in CASES.iter().enumerate() {
             let (_, blocks_file) = block_files
@@ -132,8 +132,8 @@ fn assert_advice_repairs(case: &FaultCase, seed: usize, blocks_file: &Path) {
     let state_dir = work_dir.path().join("state");
 
     // Run a cluster, and break it.
-    let mut oracle = Oracle::new(RAFT_VERSION, blocks_file);
-    let history = oracle.history(
+    let mut oracle = HistoryOracle::new(RAFT_VERSION, blocks_file);
+    let history = oracle.create_history(
         &json!({"dir": state_dir, "seed": seed, "servers": 3, "damage": case.oracle_fault}),
     );
     (case.edit_state)(&state_dir);
@@ -166,7 +166,7 @@ fn assert_advice_repairs(case: &FaultCase, seed: usize, blocks_file: &Path) {
     let mut orders = operator.boot_orders;
     orders.push(json!({ "start": servers_with_directory(&state_dir, &history) }));
     let boot = oracle
-        .ask(&json!({"dir": state_dir, "boot": history, "orders": orders}))
+        .send_request(&json!({"dir": state_dir, "boot": history, "orders": orders}))
         .unwrap_or_else(|| panic!("{description}: crashed"));
 
     let context = format!("{description}: {boot:#}, {orders:?}, {history:#}");

@@ -12,7 +12,7 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use op_conductor_init::bolt;
-use op_conductor_init::state::{Depth, Node, StateDir};
+use op_conductor_init::state::{CheckLevel, Node, StateDir};
 use serde_json::Value;
 
 /// The version of hashicorp/raft that creates and boots the clusters.
@@ -43,7 +43,7 @@ fn flip_page_header_bit(path: &Path) {
 fn stored_head_number(state_dir: &Path, id: &str) -> Option<u64> {
     let node = Node::read(
         StateDir::new(state_dir.join(id)),
-        Depth::Content,
+        CheckLevel::Content,
         &mut |_| {},
     )
     .ok()?;

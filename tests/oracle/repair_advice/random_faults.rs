@@ -14,8 +14,8 @@ use tempfile::TempDir;
 
 use super::operator::Operator;
 use super::{RAFT_VERSION, flip_page_header_bit, servers_with_directory, stored_head_number};
-use crate::cluster_histories::{Oracle, chain, copy};
-use crate::common::number;
+use crate::common::env_number;
+use crate::history_oracle::{HistoryOracle, copy_tree, write_chain_file};
 
 /// The number of clusters that are tested in parallel. They mostly wait for Raft's timers.
 const WORKER_COUNT: usize = 6;
@@ -73,8 +73,8 @@ fn advice_repairs_random_clusters_with_two_faults() {
 /// Single failures are tolerated, because timers give a seed a different history in each run, and a
 /// few histories cannot be repaired (see docs/development/differential-testing.md).
 fn assert_advice_repairs_random_clusters(scenarios: &[Scenario]) {
-    let cluster_count = usize::try_from(number("ADVICE_CLUSTERS", 30)).unwrap();
-    let blocks_file = chain("v3.ssz");
+    let cluster_count = usize::try_from(env_number("ADVICE_CLUSTERS", 30)).unwrap();
+    let blocks_file = write_chain_file("v3.ssz");
     let blocks = fs::read(&blocks_file).unwrap();
     let mut repeated_failures = Vec::new();
 
@@ -84,7 +84,7 @@ fn assert_advice_repairs_random_clusters(scenarios: &[Scenario]) {
             cluster_count,
             blocks_file: &blocks_file,
             blocks: &blocks,
-            next_seed: AtomicU64::new(number("CLUSTER_SEED", 0)),
+            next_seed: AtomicU64::new(env_number("CLUSTER_SEED", 0)),
             outcomes: Mutex::default(),
             repeated_failures: Mutex::default(),
         };
@@ -133,7 +133,7 @@ struct RepairBatch<'a> {
 impl RepairBatch<'_> {
     /// Tests one seed after another until the batch has enough outcomes.
     fn run_worker(&self) {
-        let mut oracle = Oracle::new(RAFT_VERSION, self.blocks_file);
+        let mut oracle = HistoryOracle::new(RAFT_VERSION, self.blocks_file);
         while self.outcomes.lock().unwrap().len() < self.cluster_count {
             let seed = self.next_seed.fetch_add(1, Ordering::Relaxed);
             let Some(outcome) = self.break_and_repair(&mut oracle, seed) else {
@@ -191,7 +191,7 @@ impl RepairBatch<'_> {
         };
 
         if let Some(keep_dir) = std::env::var_os("ADVICE_KEEP") {
-            copy(
+            copy_tree(
                 cluster.work_dir.path(),
                 &Path::new(&keep_dir).join(format!("{seed}-{scenario:?}")),
             );
@@ -238,7 +238,8 @@ impl BrokenCluster {
             Scenario::OthersRun => SINGLE_SERVER_FAULTS[selector % SINGLE_SERVER_FAULTS.len()],
             Scenario::TwoFaults => FIRST_FAULTS[selector % FIRST_FAULTS.len()],
         };
-        let history = oracle.history(&json!({"dir": state_dir, "seed": seed, "damage": fault}));
+        let history =
+            oracle.create_history(&json!({"dir": state_dir, "seed": seed, "damage": fault}));
         let server_ids = servers_with_directory(&state_dir, &history);
 
         // The test may inject a second fault.
@@ -278,8 +279,8 @@ impl BrokenCluster {
     ) -> Option<Value> {
         let boot_dir = tempfile::tempdir_in(self.work_dir.path()).unwrap();
         let state_copy = boot_dir.path().join("state");
-        copy(&self.state_dir, &state_copy);
-        oracle.ask(&json!({
+        copy_tree(&self.state_dir, &state_copy);
+        oracle.send_request(&json!({
             "dir": state_copy,
             "boot": self.history,
             "orders": orders,

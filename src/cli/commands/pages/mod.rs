@@ -95,8 +95,8 @@ impl Options {
                 |database| Ok(MetaOutput::new(database.metas(), database.file_len())),
             )?,
             Some(PagesCommand::Map) => self.read_and_print(
-                |database| Ok(text::map::render(&database.survey()?)),
-                |database| Ok(MapOutput::new(&database.survey()?)),
+                |database| Ok(text::map::render(&database.page_map()?)),
+                |database| Ok(MapOutput::new(&database.page_map()?)),
             )?,
         }
         Ok(Verdict::Passed)

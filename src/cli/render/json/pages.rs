@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::bolt::{
-    self, BucketHeader, ElementView, Meta, MetaError, Metas, PageHeader, PageId, PageKind, PageUse,
-    PageView, Survey, TreeItem,
+    self, BucketHeader, ElementView, Meta, MetaError, Metas, PageHeader, PageId, PageKind, PageMap,
+    PageUse, PageView, TreeItem,
 };
 use crate::state::Database;
 
@@ -34,7 +34,7 @@ pub(crate) struct PageListOutput {
 
 impl PageListOutput {
     pub(crate) fn read(database: &Database) -> Result<Self, bolt::Error> {
-        let survey = database.survey()?;
+        let survey = database.page_map()?;
         let fills = read_page_fills(database)?;
         let mut pages = Vec::new();
         for (page_use, first, page_count) in survey.runs() {
@@ -105,7 +105,7 @@ struct CorruptPage {
     error: String,
 }
 
-fn corrupt_pages(survey: &Survey) -> Vec<CorruptPage> {
+fn corrupt_pages(survey: &PageMap) -> Vec<CorruptPage> {
     survey
         .damaged
         .iter()
@@ -146,7 +146,7 @@ impl PageOutput {
         flags: ShowFlags,
     ) -> Result<Self, bolt::Error> {
         let view = database.page(id)?;
-        let page_use = database.survey()?.use_of(id);
+        let page_use = database.page_map()?.use_of(id);
         let mut output = PageOutput {
             page: id.0,
             r#use: page_use_name(page_use),
@@ -384,7 +384,7 @@ pub(crate) struct MapOutput {
 }
 
 impl MapOutput {
-    pub(crate) fn new(survey: &Survey) -> Self {
+    pub(crate) fn new(survey: &PageMap) -> Self {
         let mut by_use = BTreeMap::new();
         for (page_use, _, page_count) in survey.runs() {
             *by_use.entry(page_use_name(page_use)).or_insert(0) += page_count;

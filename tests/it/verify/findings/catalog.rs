@@ -18,8 +18,8 @@ use op_conductor_init::state::SALVAGE_FILE;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::Value;
 
-use crate::common::state::V3;
-use crate::common::{put_closed_file, strict_schema, temp_dir};
+use crate::common::state::V3_PAYLOAD;
+use crate::common::{create_unreadable_file, strict_schema, temp_dir};
 use crate::fixtures::cluster::{BLOCK_HASH_OFFSET, BLOCK_NUMBER_OFFSET, encode_members, patched};
 use crate::verify::findings::fixture::{
     GeneratedCluster, V3_ISTHMUS, V4, at_index_3, command_entry, encode, encode_voters, entry,
@@ -40,17 +40,20 @@ const CASES: &[Case] = &[
         cluster.put("a", LOG_FILE, &Index(3).to_key(), b"x")
     }),
     ("RAFT-003", &[], |cluster| {
-        cluster.put_log("a", 3, &command_entry(7, V3))
+        cluster.put_log("a", 3, &command_entry(7, V3_PAYLOAD))
     }),
     ("RAFT-004", &[], |cluster| {
         cluster.put_log("a", 0, &entry(0, 1, LogType::Noop, b""))
     }),
     ("RAFT-005", &[], |cluster| {
-        cluster.put_log("a", 9, &command_entry(9, V3))
+        cluster.put_log("a", 9, &command_entry(9, V3_PAYLOAD))
     }),
     ("RAFT-005", &[], |cluster| {
-        cluster.snapshot(|meta| meta.replace("\"Index\":1,", "\"Index\":8,"), V3);
-        cluster.put_log("a", 9, &command_entry(9, V3));
+        cluster.snapshot(
+            |meta| meta.replace("\"Index\":1,", "\"Index\":8,"),
+            V3_PAYLOAD,
+        );
+        cluster.put_log("a", 9, &command_entry(9, V3_PAYLOAD));
     }),
     ("RAFT-006", &[], |cluster| {
         cluster.put_log("a", 3, &entry(3, 1, LogType::Noop, b""))
@@ -91,7 +94,10 @@ const CASES: &[Case] = &[
         cluster.put_stable("a", "Other", b"x")
     }),
     ("RAFT-015", &[], |cluster| {
-        let pair = (Index(5).to_key().to_vec(), encode(&command_entry(5, V3)));
+        let pair = (
+            Index(5).to_key().to_vec(),
+            encode(&command_entry(5, V3_PAYLOAD)),
+        );
         cluster.rewrite_store_of_a(LOG_FILE, LOGS_BUCKET, &[pair]);
     }),
     ("RAFT-016", &[], |cluster| {
@@ -119,48 +125,62 @@ const CASES: &[Case] = &[
         fs::create_dir_all(cluster.join("a").join("snapshots/1-1-1")).unwrap()
     }),
     ("SNAP-002", &[], |cluster| {
-        fs::remove_file(cluster.snapshot(str::to_owned, V3).join("state.bin")).unwrap()
+        fs::remove_file(
+            cluster
+                .snapshot(str::to_owned, V3_PAYLOAD)
+                .join("state.bin"),
+        )
+        .unwrap()
     }),
     ("SNAP-003", &[], |cluster| {
-        drop(cluster.snapshot(str::to_owned, &patched(V3, 600, b"\xff\xff")))
+        drop(cluster.snapshot(str::to_owned, &patched(V3_PAYLOAD, 600, b"\xff\xff")))
     }),
     ("SNAP-004", &[], |cluster| {
-        drop(cluster.snapshot(|meta| meta.replace("\"Size\":", "\"Size\":1"), V3))
+        drop(cluster.snapshot(|meta| meta.replace("\"Size\":", "\"Size\":1"), V3_PAYLOAD))
     }),
     ("SNAP-005", &[], |cluster| {
-        drop(cluster.snapshot(|meta| meta.replace("1-1-9", "1-1-8"), V3))
+        drop(cluster.snapshot(|meta| meta.replace("1-1-9", "1-1-8"), V3_PAYLOAD))
     }),
     ("SNAP-006", &[], |cluster| {
-        drop(cluster.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3))
+        drop(cluster.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3_PAYLOAD))
     }),
     ("SNAP-007", &[], |cluster| {
-        drop(cluster.snapshot(|meta| meta.replace("\"Suffrage\":0", "\"Suffrage\":1"), V3))
+        drop(cluster.snapshot(
+            |meta| meta.replace("\"Suffrage\":0", "\"Suffrage\":1"),
+            V3_PAYLOAD,
+        ))
     }),
     ("SNAP-008", &[], |cluster| {
-        drop(cluster.snapshot(|meta| meta.replace("ionIndex\":1", "ionIndex\":2"), V3))
+        drop(cluster.snapshot(
+            |meta| meta.replace("ionIndex\":1", "ionIndex\":2"),
+            V3_PAYLOAD,
+        ))
     }),
     ("SNAP-009", &[], |cluster| {
         drop(cluster.snapshot(
             |meta| meta.replace("\"Address\":\"address", "\"Address\":\"other"),
-            V3,
+            V3_PAYLOAD,
         ))
     }),
     ("SNAP-010", &[], |cluster| {
         drop(cluster.snapshot(str::to_owned, b""))
     }),
     ("SNAP-011", &[], |cluster| {
-        drop(cluster.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3))
+        drop(cluster.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3_PAYLOAD))
     }),
     ("SNAP-012", &[], |cluster| {
-        drop(cluster.snapshot(str::to_owned, V3))
+        drop(cluster.snapshot(str::to_owned, V3_PAYLOAD))
     }),
     ("SNAP-013", &[], |cluster| {
-        cluster.put_log("a", 3, &command_entry(3, V3));
+        cluster.put_log("a", 3, &command_entry(3, V3_PAYLOAD));
 
-        cluster.snapshot(at_index_3, &patched(V3, BLOCK_HASH_OFFSET, b"another"));
+        cluster.snapshot(
+            at_index_3,
+            &patched(V3_PAYLOAD, BLOCK_HASH_OFFSET, b"another"),
+        );
     }),
     ("SNAP-014", &[], |cluster| {
-        let first = cluster.snapshot(str::to_owned, V3);
+        let first = cluster.snapshot(str::to_owned, V3_PAYLOAD);
         for number in 10..19 {
             let copy = first.with_file_name(format!("1-1-{number}"));
             fs::create_dir(&copy).unwrap();
@@ -175,11 +195,15 @@ const CASES: &[Case] = &[
     }),
     ("SNAP-015", &[], |cluster| {
         let name = "1-1-1600000000000";
-        let old = cluster.snapshot(|meta| meta.replace("1-1-9", name), V3);
+        let old = cluster.snapshot(|meta| meta.replace("1-1-9", name), V3_PAYLOAD);
         fs::rename(&old, old.with_file_name(name)).unwrap();
     }),
     ("PAY-001", &[], |cluster| {
-        cluster.put_log("a", 3, &command_entry(3, &patched(V3, 40, b"changed")))
+        cluster.put_log(
+            "a",
+            3,
+            &command_entry(3, &patched(V3_PAYLOAD, 40, b"changed")),
+        )
     }),
     ("PAY-002", &[], |_| ()),
     ("PAY-003", &[], |cluster| {
@@ -187,11 +211,11 @@ const CASES: &[Case] = &[
     }),
     ("PAY-004", &[], |cluster| {
         cluster.put_log("a", 3, &command_entry(3, V4));
-        cluster.put_log("a", 4, &command_entry(4, V3));
+        cluster.put_log("a", 4, &command_entry(4, V3_PAYLOAD));
     }),
     ("PAY-011", &[], |cluster| {
         cluster.put_log("a", 3, &command_entry(3, V4));
-        cluster.put_log("a", 4, &command_entry(4, V3));
+        cluster.put_log("a", 4, &command_entry(4, V3_PAYLOAD));
     }),
     ("PAY-005", &["--for", "v0.1.0-rc.1"], |cluster| {
         cluster.put_log("a", 3, &command_entry(3, V4))
@@ -201,26 +225,26 @@ const CASES: &[Case] = &[
     }),
     ("PAY-007", &[], |cluster| {
         let number = u64::from_le_bytes(
-            V3[BLOCK_NUMBER_OFFSET..BLOCK_NUMBER_OFFSET + 8]
+            V3_PAYLOAD[BLOCK_NUMBER_OFFSET..BLOCK_NUMBER_OFFSET + 8]
                 .try_into()
                 .unwrap(),
         );
-        cluster.put_log("a", 3, &command_entry(3, V3));
+        cluster.put_log("a", 3, &command_entry(3, V3_PAYLOAD));
         cluster.put_log(
             "a",
             4,
             &command_entry(
                 4,
-                &patched(V3, BLOCK_NUMBER_OFFSET, &(number + 1).to_le_bytes()),
+                &patched(V3_PAYLOAD, BLOCK_NUMBER_OFFSET, &(number + 1).to_le_bytes()),
             ),
         );
     }),
     ("PAY-008", &[], |cluster| {
-        cluster.put_log("a", 3, &command_entry(3, V3));
+        cluster.put_log("a", 3, &command_entry(3, V3_PAYLOAD));
         cluster.put_log(
             "a",
             4,
-            &command_entry(4, &patched(V3, BLOCK_HASH_OFFSET, b"another")),
+            &command_entry(4, &patched(V3_PAYLOAD, BLOCK_HASH_OFFSET, b"another")),
         );
     }),
     ("PAY-009", &[], |cluster| {
@@ -313,7 +337,7 @@ const CASES: &[Case] = &[
     ("NODE-019", &[], |cluster| {
         let log = cluster.join("a").join(LOG_FILE);
         fs::remove_file(&log).unwrap();
-        put_closed_file(&log);
+        create_unreadable_file(&log);
     }),
     ("NODE-020", &[], |cluster| {
         fs::write(
@@ -388,9 +412,13 @@ const CASES: &[Case] = &[
             );
         }
         for id in ["a", "b", "c"] {
-            cluster.put_log(id, 2, &with_timestamp(command_entry(2, V3)));
+            cluster.put_log(id, 2, &with_timestamp(command_entry(2, V3_PAYLOAD)));
         }
-        let next = Envelope::decode(V3).unwrap().child().unwrap().encode();
+        let next = Envelope::decode(V3_PAYLOAD)
+            .unwrap()
+            .child()
+            .unwrap()
+            .encode();
         cluster.put_log(replaced_dir, 2, &command_entry(2, &next));
     }),
     ("NODE-035", &[], |cluster| {
@@ -412,7 +440,7 @@ const CASES: &[Case] = &[
         fs::write(cluster.join("a").join(LOG_FILE), db.into_storage()).unwrap();
     }),
     ("CLUSTER-001", &[], |cluster| {
-        cluster.put_log("a", 3, &command_entry(3, V3));
+        cluster.put_log("a", 3, &command_entry(3, V3_PAYLOAD));
         cluster.put_log("b", 3, &command_entry(3, V4));
     }),
     ("CLUSTER-002", &[], |cluster| {
@@ -463,22 +491,22 @@ const CASES: &[Case] = &[
         cluster.put_stable("b", CURRENT_TERM, &1009_u64.to_be_bytes());
     }),
     ("CLUSTER-011", &[], |cluster| {
-        cluster.put_log("a", 3, &command_entry(3, V3));
+        cluster.put_log("a", 3, &command_entry(3, V3_PAYLOAD));
         cluster.put_log(
             "b",
             3,
-            &command_entry(3, &patched(V3, BLOCK_HASH_OFFSET, b"another")),
+            &command_entry(3, &patched(V3_PAYLOAD, BLOCK_HASH_OFFSET, b"another")),
         );
     }),
     ("CLUSTER-012", &[], |cluster| {
         let directory = cluster.snapshot(
             |meta| with_cluster_members(meta).replace("\"CRC\":\"", "\"CRC\":\"AAAA"),
-            V3,
+            V3_PAYLOAD,
         );
         let other = cluster.join("b").join("snapshots");
         fs::create_dir_all(&other).unwrap();
         fs::rename(directory, other.join("1-1-9")).unwrap();
-        cluster.snapshot(with_cluster_members, V3);
+        cluster.snapshot(with_cluster_members, V3_PAYLOAD);
     }),
     ("CLUSTER-013", &[], |cluster| {
         for id in ["b", "c"] {
@@ -530,7 +558,7 @@ const CASES: &[Case] = &[
                 with_cluster_members(meta)
                     .replace("\"Index\":1,\"Term\":1", "\"Index\":2,\"Term\":4")
             },
-            V3,
+            V3_PAYLOAD,
         );
         let only_entry = encode(&with_timestamp(entry(3, 4, LogType::Noop, b"")));
         cluster.rewrite_store_of_a(
@@ -626,7 +654,7 @@ const CASES: &[Case] = &[
         fs::remove_dir_all(cluster.join("b")).unwrap();
         fs::rename(cluster.join("c"), cluster.join("d")).unwrap();
         for id in ["a", "d"] {
-            cluster.put_log(id, 3, &with_timestamp(command_entry(3, V3)));
+            cluster.put_log(id, 3, &with_timestamp(command_entry(3, V3_PAYLOAD)));
         }
         cluster.put_log(
             "d",

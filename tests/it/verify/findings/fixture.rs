@@ -16,7 +16,7 @@ use op_conductor_init::raft::{
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::Value;
 
-use crate::common::state::{Tree, V3, generated, write_tree};
+use crate::common::state::{FileTree, V3_PAYLOAD, generate_file_tree, write_file_tree};
 use crate::common::{command, temp_dir};
 use crate::fixtures::cluster::encode_members;
 use crate::fixtures::verify_report::findings_with_id;
@@ -30,9 +30,9 @@ pub(crate) struct GeneratedCluster(pub(crate) tempfile::TempDir);
 
 impl GeneratedCluster {
     pub(crate) fn new() -> GeneratedCluster {
-        static GENERATED: LazyLock<Tree> = LazyLock::new(|| generated(&[]));
+        static GENERATED: LazyLock<FileTree> = LazyLock::new(|| generate_file_tree(&[]));
         let dir = temp_dir();
-        write_tree(dir.path(), &GENERATED);
+        write_file_tree(dir.path(), &GENERATED);
         GeneratedCluster(dir)
     }
 
@@ -140,14 +140,14 @@ impl GeneratedCluster {
         let directory = self.join("a").join("snapshots/1-1-9");
         fs::create_dir_all(&directory).unwrap();
         let checksum = crc::Crc::<u64>::new(&crc::CRC_64_XZ)
-            .checksum(V3)
+            .checksum(V3_PAYLOAD)
             .to_be_bytes();
         let base64 = base64::prelude::BASE64_STANDARD;
         let crc = base64.encode(checksum);
         let peers = base64.encode(b"\x91\xaaaddress-01");
         let meta = format!(
             r#"{{"Version":1,"ID":"1-1-9","Index":1,"Term":1,"Peers":"{peers}","Configuration":{{"Servers":[{{"Suffrage":0,"ID":"a","Address":"address-01"}}]}},"ConfigurationIndex":1,"Size":{},"CRC":"{crc}"}}"#,
-            V3.len()
+            V3_PAYLOAD.len()
         );
         fs::write(directory.join("meta.json"), change(&meta)).unwrap();
         fs::write(directory.join("state.bin"), state).unwrap();

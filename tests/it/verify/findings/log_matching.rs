@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use op_conductor_init::raft::{AppendedAt, Index, LOGS_BUCKET, Log, LogType};
 use op_conductor_init::state::dir::LOG_FILE;
 
-use crate::common::state::V3;
-use crate::common::{Watching, temp_dir};
+use crate::common::state::V3_PAYLOAD;
+use crate::common::{ProgressCallback, temp_dir};
 use crate::fixtures::verify_report::findings_with_id;
 use crate::verify::findings::fixture::{
     GeneratedCluster, V4, command_entry, encode, encode_voters, entry, finding_ids, generate,
@@ -149,10 +149,10 @@ fn servers_that_differ_from_the_majority_are_reported() {
 fn real_conflict_is_still_reported_if_a_server_changes_during_verify() {
     let cluster = GeneratedCluster::new();
     cluster.append_first_entry();
-    cluster.put_log("a", 3, &with_timestamp(command_entry(3, V3)));
+    cluster.put_log("a", 3, &with_timestamp(command_entry(3, V3_PAYLOAD)));
     cluster.put_log("b", 3, &with_timestamp(command_entry(3, V4)));
     let has_changed = AtomicBool::new(false);
-    let progress = Watching(|_| {
+    let progress = ProgressCallback(|_| {
         if !has_changed.swap(true, Ordering::Relaxed) {
             cluster.put_stable("c", "Other", b"x");
         }
@@ -168,7 +168,7 @@ fn real_conflict_is_still_reported_if_a_server_changes_during_verify() {
     cluster.put_log("a", 3, &with_timestamp(entry(3, 4, LogType::Noop, b"")));
     for servers_change in [false, true] {
         let read_count = AtomicUsize::new(0);
-        let progress = Watching(|_| {
+        let progress = ProgressCallback(|_| {
             // By the last of the seven entries, at least one server has been read completely.
             if read_count.fetch_add(1, Ordering::Relaxed) == 6 && servers_change {
                 for id in ["a", "b", "c"] {

@@ -5,7 +5,7 @@ use std::fs;
 use op_conductor_init::raft::{Index, LOGS_BUCKET, LogType};
 use op_conductor_init::state::dir::LOG_FILE;
 
-use crate::common::state::{V3, run_in};
+use crate::common::state::{V3_PAYLOAD, run_in};
 use crate::fixtures::cluster::{BLOCK_HASH_OFFSET, BLOCK_NUMBER_OFFSET, patched};
 use crate::verify::findings::fixture::{
     GeneratedCluster, V3_ISTHMUS, V4, at_index_3, command_entry, encode, entry, severities,
@@ -15,7 +15,10 @@ use crate::verify::findings::fixture::{
 #[test]
 fn current_term_below_the_snapshot_term_is_an_error() {
     let cluster = GeneratedCluster::new();
-    cluster.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":1009"), V3);
+    cluster.snapshot(
+        |meta| meta.replace("\"Term\":1", "\"Term\":1009"),
+        V3_PAYLOAD,
+    );
     assert_eq!(
         severities(&verify_generated(&cluster, &[]), "RAFT-011"),
         ["error"]
@@ -41,7 +44,7 @@ fn snapshot_term_below_the_term_in_another_log_is_reported() {
                     &format!("\"Index\":2,\"Term\":{term}"),
                 )
             },
-            V3,
+            V3_PAYLOAD,
         );
         let report = verify_generated(&cluster, &[]);
         // If a quorum has committed the other entry, the snapshot is reported as state of another
@@ -58,10 +61,16 @@ fn snapshot_term_below_the_term_in_another_log_is_reported() {
 #[test]
 fn only_the_newest_snapshot_decides_where_the_log_may_start() {
     let cluster = GeneratedCluster::new();
-    let newest = cluster.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3);
+    let newest = cluster.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3_PAYLOAD);
     fs::rename(newest, cluster.join("a").join("snapshots/newest")).unwrap();
-    cluster.snapshot(|meta| meta.replace("\"Index\":1,", "\"Index\":4,"), V3);
-    let pair = (Index(5).to_key().to_vec(), encode(&command_entry(5, V3)));
+    cluster.snapshot(
+        |meta| meta.replace("\"Index\":1,", "\"Index\":4,"),
+        V3_PAYLOAD,
+    );
+    let pair = (
+        Index(5).to_key().to_vec(),
+        encode(&command_entry(5, V3_PAYLOAD)),
+    );
     cluster.rewrite_store_of_a(LOG_FILE, LOGS_BUCKET, &[pair]);
     assert_eq!(
         severities(&verify_generated(&cluster, &[]), "RAFT-015"),
@@ -73,7 +82,7 @@ fn only_the_newest_snapshot_decides_where_the_log_may_start() {
 #[test]
 fn other_block_in_the_snapshot_is_an_error_unless_it_may_precede_the_log() {
     let number = u64::from_le_bytes(
-        V3[BLOCK_NUMBER_OFFSET..BLOCK_NUMBER_OFFSET + 8]
+        V3_PAYLOAD[BLOCK_NUMBER_OFFSET..BLOCK_NUMBER_OFFSET + 8]
             .try_into()
             .unwrap(),
     );
@@ -88,7 +97,11 @@ fn other_block_in_the_snapshot_is_an_error_unless_it_may_precede_the_log() {
         let entry = command_entry(
             3,
             &patched(
-                &patched(V3, BLOCK_NUMBER_OFFSET, &logged_number.to_le_bytes()),
+                &patched(
+                    V3_PAYLOAD,
+                    BLOCK_NUMBER_OFFSET,
+                    &logged_number.to_le_bytes(),
+                ),
                 BLOCK_HASH_OFFSET,
                 b"another",
             ),
@@ -101,7 +114,7 @@ fn other_block_in_the_snapshot_is_an_error_unless_it_may_precede_the_log() {
                 &[(Index(3).to_key().to_vec(), encode(&entry))],
             ),
         }
-        cluster.snapshot(at_index_3, V3);
+        cluster.snapshot(at_index_3, V3_PAYLOAD);
         let count = severities(&verify_generated(&cluster, &[]), "SNAP-013").len();
         assert_eq!(
             count, expected,
@@ -113,10 +126,10 @@ fn other_block_in_the_snapshot_is_an_error_unless_it_may_precede_the_log() {
 /// Releases of op-conductor differ in which block they keep when block numbers decrease.
 #[test]
 fn highest_and_last_block_of_the_log_are_both_valid_in_a_snapshot() {
-    for (state, expected) in [(V4, 0), (V3, 0), (V3_ISTHMUS, 1)] {
+    for (state, expected) in [(V4, 0), (V3_PAYLOAD, 0), (V3_ISTHMUS, 1)] {
         let cluster = GeneratedCluster::new();
         cluster.put_log("a", 3, &command_entry(3, V4));
-        cluster.put_log("a", 4, &command_entry(4, V3));
+        cluster.put_log("a", 4, &command_entry(4, V3_PAYLOAD));
         cluster.snapshot(
             |meta| meta.replace("\"Index\":1,\"Term\":1", "\"Index\":4,\"Term\":4"),
             state,
@@ -151,9 +164,9 @@ fn gap_is_an_error_only_after_the_snapshot() {
         let cluster = GeneratedCluster::new();
         cluster.snapshot(
             |meta| meta.replace("\"Index\":1,", &format!("\"Index\":{snapshot},")),
-            V3,
+            V3_PAYLOAD,
         );
-        cluster.put_log("a", 9, &command_entry(9, V3));
+        cluster.put_log("a", 9, &command_entry(9, V3_PAYLOAD));
         assert_eq!(
             severities(&verify_generated(&cluster, &[]), "RAFT-005"),
             [expected],

@@ -6,7 +6,7 @@ use op_conductor_init::raft::{Index, LogType};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::Value;
 
-use crate::common::state::{V3, run_in};
+use crate::common::state::{V3_PAYLOAD, run_in};
 use crate::common::temp_dir;
 use crate::verify::findings::fixture::{
     GeneratedCluster, command_entry, encode_voters, entry, run_json, severities, verify_generated,
@@ -69,12 +69,12 @@ fn leftover_staging_directory_is_reported_without_any_server() {
 fn server_that_cannot_start_does_not_vote() {
     let cluster = GeneratedCluster::new();
 
-    cluster.put_log("b", 9, &command_entry(9, V3));
+    cluster.put_log("b", 9, &command_entry(9, V3_PAYLOAD));
     assert_eq!(
         verify_generated(&cluster, &[])["next_leaders"],
         serde_json::json!(["a"])
     );
-    cluster.put_log("c", 9, &command_entry(9, V3));
+    cluster.put_log("c", 9, &command_entry(9, V3_PAYLOAD));
     assert_eq!(
         verify_generated(&cluster, &[])["next_leaders"],
         serde_json::json!([])

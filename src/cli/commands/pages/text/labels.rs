@@ -1,6 +1,6 @@
 //! The text for page types, keys, values and corrupt pages that all `pages` subcommands share.
 
-use crate::bolt::{PageUse, Survey};
+use crate::bolt::{PageMap, PageUse};
 use crate::cli::render::json::pages::page_use_name;
 use crate::cli::render::text::wrap;
 
@@ -17,7 +17,7 @@ pub(super) fn page_use_label(page_use: PageUse) -> String {
 }
 
 /// Renders the error of each corrupt page.
-pub(super) fn corrupt_pages_text(survey: &Survey) -> String {
+pub(super) fn corrupt_pages_text(survey: &PageMap) -> String {
     survey
         .damaged
         .iter()

@@ -8,7 +8,7 @@ use crate::state::Database;
 
 /// Renders one row for each run of consecutive pages with the same use.
 pub(crate) fn render(database: &Database) -> Result<String, bolt::Error> {
-    let survey = database.survey()?;
+    let survey = database.page_map()?;
     let fills = read_page_fills(database)?;
 
     let rows = survey.runs().map(|(page_use, first, page_count)| {

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::labels::{corrupt_pages_text, page_use_label};
-use crate::bolt::{PageUse, Survey};
+use crate::bolt::{PageUse, PageMap};
 use crate::cli::render::text::table;
 
 const CELLS_PER_LINE: usize = 64;
@@ -28,7 +28,7 @@ const ALWAYS_SHOWN_PRIORITY: usize = 5;
 type UseCounts = [u64; SYMBOLS.len()];
 
 /// Renders the grid, its legend, and the errors of corrupt pages.
-pub(crate) fn render(survey: &Survey) -> String {
+pub(crate) fn render(survey: &PageMap) -> String {
     let pages_per_cell = survey.page_count().div_ceil(MAX_CELLS).max(1);
     let symbols: Vec<char> = count_pages_per_cell(survey, pages_per_cell)
         .iter()
@@ -56,7 +56,7 @@ pub(crate) fn render(survey: &Survey) -> String {
 /// Counts the pages of each use in each cell.
 ///
 /// The loop advances by cells, not by pages, because one run can span terabytes.
-fn count_pages_per_cell(survey: &Survey, pages_per_cell: u64) -> Vec<UseCounts> {
+fn count_pages_per_cell(survey: &PageMap, pages_per_cell: u64) -> Vec<UseCounts> {
     let cell_count =
         usize::try_from(survey.page_count().div_ceil(pages_per_cell)).unwrap_or_default();
     let mut cells = vec![UseCounts::default(); cell_count];
@@ -96,7 +96,7 @@ fn cell_symbol(counts: &UseCounts) -> char {
 }
 
 /// Renders the symbol, page count and share of each use that occurs in the file.
-fn legend(survey: &Survey) -> String {
+fn legend(survey: &PageMap) -> String {
     let mut counts = UseCounts::default();
     for (page_use, _, page_count) in survey.runs() {
         counts[priority(page_use)] += page_count;

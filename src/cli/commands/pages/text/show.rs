@@ -16,7 +16,7 @@ pub(crate) fn render(
     flags: ShowFlags,
 ) -> Result<String, bolt::Error> {
     let view = database.page(id)?;
-    let page_use = database.survey()?.use_of(id);
+    let page_use = database.page_map()?.use_of(id);
     if flags.redact && page_use == PageUse::Overflow {
         return Ok(format!(
             "Page {id} is hidden, because it continues a value from an earlier page.\n"
