@@ -258,7 +258,7 @@ fn read_bucket(
         }
         failure
     } else {
-        let (check, has_bucket) = reader.check_each(bucket, visit)?;
+        let (check, has_bucket) = reader.check_and_visit(bucket, visit)?;
         store.pages = check.pages;
         findings.extend(page_findings(&check));
         if has_bucket {
@@ -303,7 +303,7 @@ fn visit_pairs(
     bucket: &[u8],
     visit: PairVisitor<'_>,
 ) -> Result<(), bolt::Error> {
-    let bucket = reader.needed(bucket)?;
+    let bucket = reader.require_bucket(bucket)?;
     let mut cursor = bucket.cursor();
     while let Some(pair) = cursor.next()? {
         visit(pair.key, pair.value);

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::Read;
 
 use super::Node;
-use crate::bolt::is_packed;
+use crate::bolt::is_archive;
 use crate::raft::{Index, LogSummary, StableState, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Validity;
@@ -77,7 +77,7 @@ impl Node {
         let mut prefix = Vec::new();
         let read = File::open(self.path.join(file))
             .and_then(|file| file.take(ARCHIVE_HEADER_LEN).read_to_end(&mut prefix));
-        read.is_ok() && is_packed(&prefix)
+        read.is_ok() && is_archive(&prefix)
     }
 
     /// Returns the findings about `file`.
