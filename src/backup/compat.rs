@@ -1,14 +1,15 @@
 //! Names that earlier releases exported.
+//!
+//! Enums are re-exported rather than aliased, so that programs can still import their variants.
 
 // These are the names of release 0.1.0.
+/// The former name of [`BackupFormat`].
+#[deprecated(since = "0.5.0", note = "renamed to `BackupFormat`")]
+pub use super::BackupFormat as Form;
 pub use super::create::NewBackup as Outcome;
 pub use super::legacy::GO_TOOL_FILE as ANCESTORS_FILE;
 pub use super::manifest::DirectoryEntry as FolderEntry;
 use super::{Backup, BackupFormat, BackupInfo, ConcurrentChange, PruneReport};
-
-/// The former name of [`BackupFormat`].
-#[deprecated(since = "0.5.0", note = "renamed to `BackupFormat`")]
-pub type Form = BackupFormat;
 
 /// The former name of [`BackupInfo`].
 #[deprecated(since = "0.5.0", note = "renamed to `BackupInfo`")]
@@ -16,7 +17,7 @@ pub type Listed = BackupInfo;
 
 /// The former name of [`ConcurrentChange`].
 #[deprecated(since = "0.5.0", note = "renamed to `ConcurrentChange`")]
-pub type Movement = ConcurrentChange;
+pub use super::ConcurrentChange as Movement;
 
 /// The former name of [`PruneReport`].
 #[deprecated(since = "0.5.0", note = "renamed to `PruneReport`")]

@@ -1,13 +1,14 @@
 //! Deprecated names that earlier releases exported.
+//!
+//! Enums are re-exported rather than aliased, so that programs can still import their variants.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{Error, IoError, LockRequest, Recovery, Root, Staging, Volume};
-
 /// The former name of [`LockRequest`].
 #[deprecated(since = "0.5.0", note = "renamed to `LockRequest`")]
-pub type Moved<'a> = LockRequest<'a>;
+pub use super::LockRequest as Moved;
+use super::{Error, IoError, LockRequest, Recovery, Root, Staging, Volume};
 
 impl IoError {
     /// The former name of [`IoError::context`].

@@ -1,7 +1,18 @@
 //! Deprecated names from earlier releases.
+//!
+//! Enums are re-exported rather than aliased, so that programs can still import their variants.
 
 use std::path::Path;
 
+/// The former name of [`Cause`].
+#[deprecated(since = "0.5.0", note = "renamed to `Cause`")]
+pub use super::Cause as CallError;
+/// The former name of [`Cause`].
+#[deprecated(since = "0.5.0", note = "renamed to `Cause`")]
+pub use super::Cause as NoImage;
+/// The former name of [`Error`].
+#[deprecated(since = "0.5.0", note = "renamed to `Error`")]
+pub use super::Error as StateCopyError;
 use super::testing::{
     Cluster, ConductorCluster, ConductorImage, Network, NodeEvent, NodeEventKind, OpNodeCall,
     RaftState, SequencerStart, StackConfig,
@@ -11,25 +22,13 @@ use super::{
     TimelineEventKind, check_docker,
 };
 
-/// The former name of [`Cause`].
-#[deprecated(since = "0.5.0", note = "renamed to `Cause`")]
-pub type CallError = Cause;
-
-/// The former name of [`Cause`].
-#[deprecated(since = "0.5.0", note = "renamed to `Cause`")]
-pub type NoImage = Cause;
-
-/// The former name of [`Error`].
-#[deprecated(since = "0.5.0", note = "renamed to `Error`")]
-pub type StateCopyError = Error;
-
 /// The former name of [`TimelineEvent`].
 #[deprecated(since = "0.5.0", note = "renamed to `TimelineEvent`")]
 pub type Moment = TimelineEvent;
 
 /// The former name of [`TimelineEventKind`].
 #[deprecated(since = "0.5.0", note = "renamed to `TimelineEventKind`")]
-pub type Happened = TimelineEventKind;
+pub use super::TimelineEventKind as Happened;
 
 /// The former name of [`Network`].
 #[deprecated(since = "0.5.0", note = "renamed to `Network`")]
@@ -53,11 +52,10 @@ pub type Event = NodeEvent;
 
 /// The former name of [`NodeEventKind`].
 #[deprecated(since = "0.5.0", note = "renamed to `NodeEventKind`")]
-pub type What = NodeEventKind;
-
+pub use super::testing::NodeEventKind as What;
 /// The former name of [`RaftState`].
 #[deprecated(since = "0.5.0", note = "renamed to `RaftState`")]
-pub type State = RaftState;
+pub use super::testing::RaftState as State;
 
 /// The former name of [`StackConfig`].
 #[deprecated(since = "0.5.0", note = "renamed to `StackConfig`")]

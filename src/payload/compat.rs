@@ -1,14 +1,14 @@
 //! Deprecated names from earlier releases.
-
-use super::{HashMatch, Release, TestStatus, Version};
+//!
+//! Enums are re-exported rather than aliased, so that programs can still import their variants.
 
 /// The former name of [`HashMatch`].
 #[deprecated(since = "0.5.0", note = "renamed to `HashMatch`")]
-pub type RightHash = HashMatch;
-
+pub use super::HashMatch as RightHash;
 /// The former name of [`TestStatus`].
 #[deprecated(since = "0.5.0", note = "renamed to `TestStatus`")]
-pub type Tried = TestStatus;
+pub use super::TestStatus as Tried;
+use super::{HashMatch, Release, TestStatus, Version};
 
 impl TestStatus {
     /// The former name of [`TestStatus::description`].

@@ -1,4 +1,6 @@
 //! Names that earlier releases exported from this module.
+//!
+//! Enums are re-exported rather than aliased, so that programs can still import their variants.
 
 use super::{
     ApplyOutcome, Error, ExecutionClient, PlanFile, PlanOutcome, ServerFacts, ServerOutcome,
@@ -19,7 +21,7 @@ pub type Base<'a> = SourceServer<'a>;
 
 /// The former name of [`ServerOutcome`].
 #[deprecated(since = "0.5.0", note = "renamed to `ServerOutcome`")]
-pub type Change = ServerOutcome;
+pub use super::ServerOutcome as Change;
 
 /// The former name of [`ExecutionClient`].
 #[deprecated(since = "0.5.0", note = "renamed to `ExecutionClient`")]

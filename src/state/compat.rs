@@ -1,4 +1,6 @@
 //! Deprecated names that keep programs compiling which were written for earlier releases.
+//!
+//! Enums are re-exported rather than aliased, so that programs can still import their variants.
 
 #![allow(deprecated)]
 
@@ -141,7 +143,7 @@ impl Node {
 
 /// The former name of [`CheckLevel`].
 #[deprecated(since = "0.5.0", note = "renamed to `CheckLevel`")]
-pub type Depth = CheckLevel;
+pub use super::CheckLevel as Depth;
 
 /// The former name of [`ForeignStore`].
 #[deprecated(since = "0.5.0", note = "renamed to `ForeignStore`")]
@@ -149,7 +151,7 @@ pub type OtherStore = ForeignStore;
 
 /// The former name of [`PathKind`].
 #[deprecated(since = "0.5.0", note = "renamed to `PathKind`")]
-pub type Part = PathKind;
+pub use super::PathKind as Part;
 
 /// The former name of [`ServerDirs`].
 #[deprecated(since = "0.5.0", note = "renamed to `ServerDirs`")]

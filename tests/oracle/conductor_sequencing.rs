@@ -99,7 +99,7 @@ impl ClusterConfig {
 }
 
 /// Generated state, and the containers that run on it.
-struct ConductorCluster {
+struct TestCluster {
     conductors: ConductorCluster,
     image: ConductorImage,
     config: ClusterConfig,
@@ -108,10 +108,10 @@ struct ConductorCluster {
     _slot: SemaphorePermit<'static>,
 }
 
-impl ConductorCluster {
+impl TestCluster {
     /// Generates the state and starts the stubs for op-node and the execution client. No
     /// op-conductor runs yet.
-    async fn prepare(config: ClusterConfig) -> ConductorCluster {
+    async fn prepare(config: ClusterConfig) -> TestCluster {
         let slot = CLUSTER_SLOTS.acquire_many(2).await.unwrap();
         check_docker()
             .await
@@ -134,7 +134,7 @@ impl ConductorCluster {
                 .await
                 .unwrap();
         }
-        ConductorCluster {
+        TestCluster {
             conductors,
             image,
             config,
@@ -145,8 +145,8 @@ impl ConductorCluster {
     }
 
     /// Generates the state and starts all servers in a shuffled order.
-    async fn start(config: ClusterConfig) -> ConductorCluster {
-        let mut cluster = ConductorCluster::prepare(config).await;
+    async fn start(config: ClusterConfig) -> TestCluster {
+        let mut cluster = TestCluster::prepare(config).await;
         let mut random = SplitMix(config.leader as u64);
         let mut ids = config.ids();
         while !ids.is_empty() {
@@ -309,13 +309,13 @@ pub(crate) async fn wait_for_stored_state(
 }
 
 async fn assert_cluster_sequences(config: ClusterConfig) {
-    let cluster = ConductorCluster::start(config).await;
+    let cluster = TestCluster::start(config).await;
     cluster.assert_leader_sequences().await;
     cluster.shut_down().await;
 }
 
 async fn assert_cluster_never_sequences(config: ClusterConfig) {
-    let cluster = ConductorCluster::start(config).await;
+    let cluster = TestCluster::start(config).await;
     cluster.assert_no_sequencer_starts().await;
     cluster.shut_down().await;
 }
@@ -326,7 +326,7 @@ async fn assert_sequences_only_on_the_unsafe_head(release: &'static str) {
     let config = ClusterConfig::new(release);
     assert_cluster_sequences(config).await;
 
-    let cluster = ConductorCluster::start(ClusterConfig {
+    let cluster = TestCluster::start(ClusterConfig {
         unsafe_head: None,
         ..config
     })
@@ -385,7 +385,7 @@ async fn execution_client_one_block_behind_receives_the_unsafe_head() {
         client_head: ChainHead::Parent,
         ..ClusterConfig::new("v0.9.4")
     };
-    let cluster = ConductorCluster::start(config).await;
+    let cluster = TestCluster::start(config).await;
     cluster.assert_leader_sequences().await;
 
     let calls = cluster.conductors.calls(&config.leader_id()).await.unwrap();
@@ -405,7 +405,7 @@ async fn five_servers_sequence_with_a_late_leader_and_one_server_down() {
         leader: 4,
         ..ClusterConfig::new("v0.9.4")
     };
-    let mut cluster = ConductorCluster::prepare(config).await;
+    let mut cluster = TestCluster::prepare(config).await;
     for id in ["s1", "s3", "s5"] {
         cluster.start_server(id).await;
     }
@@ -424,7 +424,7 @@ async fn five_servers_sequence_with_a_late_leader_and_one_server_down() {
 #[tokio::test(flavor = "multi_thread")]
 async fn used_state_passes_verify() {
     let config = ClusterConfig::new("v0.9.4");
-    let cluster = ConductorCluster::start(config).await;
+    let cluster = TestCluster::start(config).await;
     cluster.assert_leader_sequences().await;
 
     // Wait until every server has stored the configuration in which it is a voter.
@@ -466,7 +466,7 @@ async fn assert_sequencing_resumes_after_snapshot(release: &'static str) {
         conductor_flags,
         ..ClusterConfig::new(release)
     };
-    let mut cluster = ConductorCluster::start(config).await;
+    let mut cluster = TestCluster::start(config).await;
     cluster.assert_leader_sequences().await;
 
     // Commit enough blocks for every server to take a snapshot.

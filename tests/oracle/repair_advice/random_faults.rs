@@ -152,7 +152,11 @@ impl RepairBatch<'_> {
 
     /// Breaks a random cluster, repairs it as `verify` recommends, and boots it. Returns `None` for
     /// a history that does not fit the scenario.
-    fn break_and_repair(&self, oracle: &mut Oracle<'_>, seed: u64) -> Option<Result<(), String>> {
+    fn break_and_repair(
+        &self,
+        oracle: &mut HistoryOracle<'_>,
+        seed: u64,
+    ) -> Option<Result<(), String>> {
         let scenario = self.scenario;
         let cluster = BrokenCluster::create(oracle, self.blocks, seed, scenario)?;
         let victim = &cluster.victim;
@@ -223,7 +227,7 @@ impl BrokenCluster {
     /// Runs a random cluster and injects the faults of `scenario`. Returns `None` if no block was
     /// acknowledged, or if no server has a block left.
     fn create(
-        oracle: &mut Oracle<'_>,
+        oracle: &mut HistoryOracle<'_>,
         blocks: &[u8],
         seed: u64,
         scenario: Scenario,
@@ -273,7 +277,7 @@ impl BrokenCluster {
     /// Boots a copy of the state and returns the oracle's report, or `None` if the oracle crashed.
     fn boot_copy(
         &self,
-        oracle: &mut Oracle<'_>,
+        oracle: &mut HistoryOracle<'_>,
         orders: &[Value],
         timeout_secs: u32,
     ) -> Option<Value> {
@@ -289,7 +293,7 @@ impl BrokenCluster {
     }
 
     /// Checks that the cluster elects a leader and continues from the expected block.
-    fn check_boot(&self, oracle: &mut Oracle<'_>, orders: &[Value]) -> Result<(), String> {
+    fn check_boot(&self, oracle: &mut HistoryOracle<'_>, orders: &[Value]) -> Result<(), String> {
         let first_boot = self.boot_copy(oracle, orders, DEFAULT_BOOT_TIMEOUT);
         if first_boot.is_some_and(|boot| self.is_successful_boot(&boot)) {
             return Ok(());
