@@ -9,7 +9,7 @@ pub use super::BackupFormat as Form;
 pub use super::create::NewBackup as Outcome;
 pub use super::legacy::GO_TOOL_FILE as ANCESTORS_FILE;
 pub use super::manifest::DirectoryEntry as FolderEntry;
-use super::{Backup, BackupFormat, BackupInfo, ConcurrentChange, PruneReport};
+use super::{Backup, BackupFormat, BackupInfo, PruneReport};
 
 /// The former name of [`BackupInfo`].
 #[deprecated(since = "0.5.0", note = "renamed to `BackupInfo`")]

@@ -14,12 +14,11 @@ pub use super::Cause as NoImage;
 #[deprecated(since = "0.5.0", note = "renamed to `Error`")]
 pub use super::Error as StateCopyError;
 use super::testing::{
-    Cluster, ConductorCluster, ConductorImage, Network, NodeEvent, NodeEventKind, OpNodeCall,
-    RaftState, SequencerStart, StackConfig,
+    Cluster, ConductorCluster, ConductorImage, Network, NodeEvent, OpNodeCall, SequencerStart,
+    StackConfig,
 };
 use super::{
-    Cause, Error, Image, Job, OnProgress, Status, Target, TargetReport, TimelineEvent,
-    TimelineEventKind, check_docker,
+    Error, Image, Job, OnProgress, Status, Target, TargetReport, TimelineEvent, check_docker,
 };
 
 /// The former name of [`TimelineEvent`].

@@ -8,7 +8,7 @@ pub use super::HashMatch as RightHash;
 /// The former name of [`TestStatus`].
 #[deprecated(since = "0.5.0", note = "renamed to `TestStatus`")]
 pub use super::TestStatus as Tried;
-use super::{HashMatch, Release, TestStatus, Version};
+use super::{Release, TestStatus, Version};
 
 impl TestStatus {
     /// The former name of [`TestStatus::description`].

@@ -3,8 +3,8 @@
 //! Enums are re-exported rather than aliased, so that programs can still import their variants.
 
 use super::{
-    ApplyOutcome, Error, ExecutionClient, PlanFile, PlanOutcome, ServerFacts, ServerOutcome,
-    SourceServer, compare_with_plan,
+    ApplyOutcome, Error, ExecutionClient, PlanFile, PlanOutcome, ServerFacts, SourceServer,
+    compare_with_plan,
 };
 pub use crate::raft::{ConfigurationAt as MembersAt, Vote};
 use crate::raft::{Index, Term};
