@@ -91,6 +91,7 @@ mod rpc;
 pub mod salvage;
 pub mod state;
 mod status;
+mod text;
 pub mod verify;
 
 #[doc(hidden)]

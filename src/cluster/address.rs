@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::NameError;
-use crate::report::find_placeholder;
+use crate::text::find_placeholder;
 
 /// The maximum length of a host name (RFC 1035).
 const MAX_HOST_NAME_LEN: usize = 253;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterSpec, Election};
 use crate::raft::{Index, Server, Term};
-use crate::report::{check_version, decode_text};
+use crate::text::{check_version, decode_text};
 
 /// The name of the file.
 pub const CLUSTER_FILE: &str = "cluster.json";

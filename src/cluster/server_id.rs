@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use super::address::canonical_address;
 use super::name_error::{NAME_MAX_LEN, NameError};
 use crate::raft::{Configuration, Server};
-use crate::report::{ascii_look_alike, find_placeholder, trim_pasted};
+use crate::text::{ascii_look_alike, find_placeholder, trim_pasted};
 
 /// Characters that have a special meaning in shells or lists, and are refused in a new id.
 const SPECIAL_CHARACTERS: &str = "\"'`$<>()[]{}=;,|&*?!";

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::JournalError;
 use super::fingerprint::EntryFingerprint;
-use crate::report::check_version;
+use crate::text::check_version;
 
 /// The current format version. Version 1 had only inodes in release 0.1.0, and full fingerprints
 /// in 0.2.0.

@@ -15,7 +15,8 @@ use super::state_copy::{StateCopy, describe_finding};
 use super::target::Target;
 use super::timeline::TimelineEvent;
 use crate::payload::Head;
-use crate::report::{junit, one_line};
+use crate::report::junit;
+use crate::text::one_line;
 
 /// Outcome of a check, or of a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use super::UsedState;
 use crate::cluster::SpecErrors;
-use crate::report::{indented_lines, one_line};
 use crate::state::dir;
+use crate::text::{indented_lines, one_line};
 use crate::{bolt, durable, state};
 
 /// The most files that a message lists.

@@ -5,8 +5,8 @@ use std::fmt;
 use serde_json::json;
 
 use crate::payload::Hash;
-use crate::report::one_line;
 use crate::rpc::{RpcError, StartRejection, encode_request};
+use crate::text::one_line;
 
 /// The failure that ended a handover after its preconditions had been checked.
 #[derive(Debug, thiserror::Error)]

@@ -5,8 +5,8 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use super::{Error, block_json};
 use crate::cluster::strip_kubectl_messages;
 use crate::payload::Envelope;
-use crate::report::{TextError, decode_text, trim_pasted};
 use crate::rpc::{JsonError, truncate_message};
+use crate::text::{TextError, decode_text, trim_pasted};
 
 /// Decodes a block that is given as SSZ, as hexadecimal SSZ or as JSON, or as one of these in
 /// base64.

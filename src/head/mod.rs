@@ -13,9 +13,9 @@ use file_format::decode_file;
 
 use crate::durable::{ReadError, read_input};
 use crate::payload::{Envelope, EnvelopeError, HashMatch, Head};
-use crate::report::TextError;
 pub use crate::rpc::{BlockId, BlockIdError, Endpoint, JsonError, RpcError, TransportError};
 use crate::rpc::{ExecutionClient, MAX_RESPONSE_LEN};
+use crate::text::TextError;
 
 /// The most bytes that are read from a file, which may be a saved response.
 const MAX_FILE_LEN: u64 = MAX_RESPONSE_LEN;

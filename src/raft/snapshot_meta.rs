@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use super::configuration::{Configuration, Server, Suffrage};
 use super::error::{DecodeError, Error};
 use super::log::{Index, Term};
-use crate::report::{KeyPolicy, ValueWithKeyPolicy};
+use crate::text::{KeyPolicy, ValueWithKeyPolicy};
 
 /// Name of the file in which raft describes a snapshot. (hashicorp/raft file_snapshot.go
 /// metaFilePath)

@@ -12,8 +12,8 @@ use super::facts::ServerFacts;
 use super::input::{BlockLocation, Input, Origin};
 use super::rollback_check::mark_rolled_back;
 use super::stored_heads::WhichHead;
-use crate::report::{check_version, decode_text};
 use crate::state::ServerDirs;
+use crate::text::{check_version, decode_text};
 
 /// The output of `recover collect`: the facts about the servers of one host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

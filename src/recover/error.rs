@@ -8,8 +8,8 @@ use crate::cluster::SpecErrors;
 use crate::durable::{IoError, ReadError};
 use crate::payload::{EnvelopeError, Head};
 use crate::raft::{Index, Term};
-use crate::report::{TextError, UnsupportedVersion};
 use crate::state::{self, dir, entries};
+use crate::text::{TextError, UnsupportedVersion};
 use crate::{backup, bolt, durable, plan};
 
 /// An error from planning or applying a recovery. No error changes any state, except

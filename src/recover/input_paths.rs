@@ -13,9 +13,9 @@ use super::input::{Input, Origin};
 use super::rollback_check::mark_rolled_back;
 use crate::backup::{self, Backup, BackupContent};
 use crate::durable::{IoError, open_file, parent, read_input};
-use crate::report::TextError;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::{self, ServerDirs, StateDir, is_server};
+use crate::text::TextError;
 
 /// Size limit for a `recover collect` file, which has a block of up to a few MiB for each server.
 const MAX_COLLECTED_LEN: u64 = 1 << 30;

@@ -16,8 +16,8 @@ use crate::durable::sha256;
 use crate::payload::{Envelope, Head};
 use crate::plan::{NodePlan, Plan, Role};
 use crate::raft::{Configuration, Index, Server, Term};
-use crate::report::{check_version, decode_text};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
+use crate::text::{check_version, decode_text};
 
 /// A recovery plan: the state that each server will start from, and the evidence for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

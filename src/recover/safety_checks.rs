@@ -9,7 +9,8 @@ use super::source_server::SourceServer;
 use crate::cluster::{ClusterSpec, unreachable_members};
 use crate::payload::{EnvelopeError, Head, Release};
 use crate::raft::Index;
-use crate::report::{Finding, FindingId, flag_with_value};
+use crate::report::{Finding, FindingId};
+use crate::text::flag_with_value;
 
 /// The ids of the safety checks that refuse a plan unless they are overridden.
 pub const GUARDS: [&str; 9] = [

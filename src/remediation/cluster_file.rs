@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::cluster::{CLUSTER_FILE, MembersFile};
 use crate::durable::{parent, read_file};
 use crate::raft::Configuration;
-use crate::report::decode_text;
+use crate::text::decode_text;
 
 /// Maximum size of a cluster.json that is read.
 const MAX_CLUSTER_FILE_LEN: u64 = 16 << 20;

@@ -2,7 +2,7 @@
 
 use quick_junit::{Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
-use super::one_line;
+use crate::text::one_line;
 
 /// Creates a test case. `detail` becomes the output of a case that passed, and the message of any
 /// other case. It may have several lines, so the caller must escape its untrusted parts.

@@ -11,8 +11,8 @@ use crate::cluster::{
 };
 use crate::durable::IoError;
 use crate::raft::{Configuration, Server};
-use crate::report::trim_pasted;
 use crate::state::{StoredClusterFile, read_cluster_file};
+use crate::text::trim_pasted;
 
 /// New ids and addresses for restored servers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

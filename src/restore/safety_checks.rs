@@ -7,8 +7,9 @@ use std::path::Path;
 use super::rename::Rename;
 use super::rewrite_members::NewNames;
 use crate::raft::{Configuration, ConfigurationAt};
-use crate::report::{Finding, FindingId, flag_with_value};
+use crate::report::{Finding, FindingId};
 use crate::state::{Validity, dir};
+use crate::text::flag_with_value;
 
 /// The ids of the safety checks that refuse a restore unless they are overridden.
 pub const GUARDS: [&str; 13] = [

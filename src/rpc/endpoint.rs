@@ -23,7 +23,7 @@ use super::tls::TrustStore;
 use super::transport::{base_config, new_agent};
 use super::url::{RpcUrl, redact_uri};
 use crate::cluster::is_same_endpoint;
-use crate::report::redact_urls;
+use crate::text::redact_urls;
 
 /// The most bytes that are read of a response. The largest blocks have a few MiB, and ten times as
 /// many as JSON.

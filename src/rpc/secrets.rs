@@ -7,7 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use ureq::http::{HeaderName, HeaderValue, Uri};
 
 use super::url::user_info;
-use crate::report::{REDACTED, percent_decode};
+use crate::text::{REDACTED, percent_decode};
 
 /// Shorter parts of URLs and headers are taken to be ordinary words, such as `Bearer`, unless their
 /// position says otherwise.

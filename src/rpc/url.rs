@@ -5,7 +5,7 @@ use std::fmt;
 use ureq::http::Uri;
 
 use super::error::RpcError;
-use crate::report::REDACTED;
+use crate::text::REDACTED;
 
 /// A valid `http` or `https` URL. Its user information, path and query may be secret, so `Display`
 /// and `Debug` omit them.

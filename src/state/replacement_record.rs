@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fingerprint::StateFingerprint;
 use crate::durable::{RECORD_FILE, ReadError, is_entry_name, read_file};
-use crate::report::{UnsupportedVersion, check_version};
+use crate::text::{UnsupportedVersion, check_version};
 
 const FORMAT_VERSION: u32 = 1;
 /// Length of the longest record that is read. A server takes about 1 KiB.

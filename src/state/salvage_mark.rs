@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::corruption::REJOIN_HINT;
 use super::path_kind::SALVAGE_FILE;
 use crate::durable::{IoError, ReadError, read_file};
-use crate::report::{Finding, FindingId, check_version, with_sources};
+use crate::report::{Finding, FindingId, with_sources};
+use crate::text::check_version;
 
 /// Maximum length of salvage.json.
 const MAX_MARK_LEN: u64 = 1 << 20;

@@ -19,7 +19,7 @@ use toml::{Table, Value};
 
 use crate::cli::failure::Failure;
 use crate::durable::read_input;
-use crate::report::{TextError, decode_text, describe_toml_error, trim_pasted};
+use crate::text::{TextError, decode_text, describe_toml_error, trim_pasted};
 
 const MAX_FILE_LEN: u64 = 1 << 20;
 

@@ -6,7 +6,7 @@ use anyhow::Context;
 
 use crate::cli::failure::Failure;
 use crate::durable::read_input;
-use crate::report::decode_text;
+use crate::text::decode_text;
 
 /// Reads and decodes a text file of at most `max_len` bytes. Errors start with the name of `flag`.
 pub(super) fn read_text(flag: &str, path: &Path, max_len: u64) -> Result<String, Failure> {

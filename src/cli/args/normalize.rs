@@ -13,8 +13,8 @@ use super::argv::{Argv, takes_path};
 use super::path_url::url_to_local_path;
 use super::secret::takes_secret;
 use crate::cli::failure::Failure;
-use crate::report::{find_placeholder, is_invisible, redact_url, split_list, trim_pasted};
 use crate::status::RpcAddress;
+use crate::text::{find_placeholder, is_invisible, redact_url, split_list, trim_pasted};
 
 /// The subcommands that refer to existing members, whose ids may look like placeholders.
 const SUBCOMMANDS_WITH_EXISTING_IDS: [&str; 3] = ["plan", "apply", "restore"];

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::report::percent_decode;
+use crate::text::percent_decode;
 
 /// Returns the local path that a `file:` URL names, or `None` if `text` is not a URL.
 ///

@@ -10,7 +10,7 @@ use clap::builder::StyledStr;
 
 use super::argv::Argv;
 use crate::cli::failure::Failure;
-use crate::report::{REDACTED, one_line, redact_url, redact_urls};
+use crate::text::{REDACTED, one_line, redact_url, redact_urls};
 
 const HEADER_FLAG: &str = "--rpc-header";
 

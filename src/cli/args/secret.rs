@@ -12,7 +12,7 @@ use anyhow::anyhow;
 
 use super::input_file::read_text;
 use crate::cli::failure::Failure;
-use crate::report::trim_pasted;
+use crate::text::trim_pasted;
 
 /// The maximum size of an `@FILE`, which holds only a few URLs or headers.
 const MAX_FILE_LEN: u64 = 64 << 10;

@@ -10,7 +10,7 @@ use nix::unistd::{Group, Uid, User as PasswdEntry};
 
 use crate::bolt::{MAX_PAGE_SIZE, MIN_PAGE_SIZE, is_page_size};
 use crate::durable::{Owner, parent};
-use crate::report::trim_pasted;
+use crate::text::trim_pasted;
 use crate::verify::User;
 
 /// A longer duration is a typing error, and could overflow the clock when a deadline is computed.

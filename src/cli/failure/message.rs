@@ -3,8 +3,8 @@
 use std::error::Error;
 use std::fmt;
 
-use crate::report::one_line;
 use crate::state::dir;
+use crate::text::one_line;
 use crate::{backup, durable, generate, recover, restore};
 
 /// A list of lines, each of which is escaped when the message is displayed.

@@ -15,7 +15,8 @@ use super::output::print_workflow_commands;
 use super::output_file::tolerate_full_disk;
 use super::text::ResultWord;
 use crate::cli::failure::Failure;
-use crate::report::{Finding, Severity, one_line};
+use crate::report::{Finding, Severity};
+use crate::text::one_line;
 
 /// The environment variable that names the file of the job summary.
 const SUMMARY_ENV_VAR: &str = "GITHUB_STEP_SUMMARY";

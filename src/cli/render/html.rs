@@ -4,7 +4,7 @@
 //! signal.
 
 use crate::cli::failure::Failure;
-use crate::report::{escape_except_newlines, one_line};
+use crate::text::{escape_except_newlines, one_line};
 
 const STYLE: &str = include_str!("page.css");
 

@@ -10,7 +10,8 @@ use super::github::message_with_hint;
 use super::output_file::write_report;
 use crate::cli::failure::{Failure, Verdict};
 use crate::report::junit::{test_case, to_xml};
-use crate::report::{Finding, Severity, one_line};
+use crate::report::{Finding, Severity};
+use crate::text::one_line;
 use crate::verify::Report;
 
 /// Returns a suite with a test case for each finding, and one for each server without findings.

@@ -12,8 +12,8 @@ use super::output;
 use crate::cli::failure::Failure;
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::parent;
-use crate::report::one_line;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
+use crate::text::one_line;
 
 /// The names that an output file must not have.
 const RESERVED_NAMES: [&str; 4] = [LOG_FILE, STABLE_FILE, CLUSTER_FILE, "-"];

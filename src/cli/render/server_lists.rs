@@ -1,7 +1,7 @@
 //! Lists of server ids as parts of a sentence. Every id is escaped.
 
 use super::text::name_list;
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// Maximum number of ids that are joined with "and". A longer list is abridged.
 const MAX_JOINED_IDS: usize = 20;

@@ -12,7 +12,7 @@ const MEMBERS_FORMATS: &str = "Supported formats are cluster.json, peers.json, a
 pub enum MembersError {
     #[error("invalid JSON ({0}). {MEMBERS_FORMATS}")]
     Json(serde_json::Error),
-    #[error("the file is neither JSON nor valid TOML ({}). {MEMBERS_FORMATS}", crate::report::describe_toml_error(.0))]
+    #[error("the file is neither JSON nor valid TOML ({}). {MEMBERS_FORMATS}", crate::text::describe_toml_error(.0))]
     Toml(toml::de::Error),
     #[error("the file contains {found}. {MEMBERS_FORMATS}")]
     Form { found: &'static str },

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::MembersError;
 use super::json_object::{LenientObject, resembles};
 use crate::raft::{Server, Suffrage};
-use crate::report::trim_pasted;
+use crate::text::trim_pasted;
 
 const ID_KEYS: [&str; 2] = ["id", "server_id"];
 const ADDRESS_KEYS: [&str; 3] = ["address", "addr", "raft_addr"];

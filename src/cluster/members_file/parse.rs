@@ -11,7 +11,7 @@ use super::settings::check_format_version;
 use super::{MemberList, MembersError, MembersFile};
 use crate::cluster::strip_kubectl_messages;
 use crate::raft::Suffrage;
-use crate::report::{KeyPolicy, ValueWithKeyPolicy, truncate_with_ellipsis};
+use crate::text::{KeyPolicy, ValueWithKeyPolicy, truncate_with_ellipsis};
 
 /// The maximum number of characters that an error message quotes from an unexpected value.
 const MAX_QUOTED_CHARS: usize = 60;

@@ -7,7 +7,7 @@ use super::json_object::{LenientObject, resembles};
 use crate::cluster::Election;
 use crate::cluster::cluster_file::FORMAT_VERSION;
 use crate::raft::Term;
-use crate::report::trim_pasted;
+use crate::text::trim_pasted;
 
 /// All keys of `cluster.json`, and `version` from a response of `conductor_clusterMembership`.
 const KNOWN_KEYS: [&str; 11] = [

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::cluster::{NameError, check_new_id};
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// The maximum number of errors that are displayed. A corrupt file can cause one for each member.
 const MAX_DISPLAYED_ERRORS: usize = 10;

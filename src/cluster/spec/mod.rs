@@ -19,7 +19,7 @@ pub use warning::SpecWarning;
 use super::server_id::{check_existing_id, check_new_id};
 use super::unreachable_members;
 use crate::raft::{Configuration, Server, Term};
-use crate::report::trim_pasted;
+use crate::text::trim_pasted;
 
 /// Determines which servers can win the first election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]

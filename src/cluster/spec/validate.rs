@@ -6,7 +6,7 @@ use super::{ClusterSpec, Election, SpecError, SpecErrors, SpecField, SpecText};
 use crate::cluster::server_id::{check_new_id, check_user_id};
 use crate::cluster::{NameError, canonical_address, check_address};
 use crate::raft::{Configuration, MAX_INDEX_OR_TERM, Server, Suffrage, Term};
-use crate::report::{split_list, trim_pasted};
+use crate::text::{split_list, trim_pasted};
 
 /// The maximum number of servers. Real clusters have 3 to 7.
 ///

@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 
 use crate::durable::{ReadError, read_file};
 use crate::raft::{self, AppendedAt, Index, Log, LogType, Term};
-use crate::report::{UnsupportedVersion, check_version};
+use crate::text::{UnsupportedVersion, check_version};
 
 /// Maximum length of a payload file, which is the maximum length of a value in bbolt.
 const MAX_PAYLOAD_LEN: u64 = (1 << 31) - 2;

@@ -10,7 +10,7 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::PruneOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::text::{ResultWord, pluralize, result_line};
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// Remove old backups, but always keep the latest valid backup
 ///

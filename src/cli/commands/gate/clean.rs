@@ -4,7 +4,7 @@ use crate::cli::failure::Failure;
 use crate::cli::render::output::print;
 use crate::cli::render::text::{ResultWord, format_bytes, pluralize, result_line};
 use crate::gate;
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// Removes the images, containers and networks of earlier runs, and prints a summary.
 pub(super) async fn remove_leftovers() -> Result<(), Failure> {

@@ -6,7 +6,8 @@ use super::outcome::GateOutcome;
 use super::text::describe_warning;
 use crate::cli::render::github::{escape_markdown, render_annotations, table};
 use crate::gate::{Status, TargetReport};
-use crate::report::{Severity, one_line};
+use crate::report::Severity;
+use crate::text::one_line;
 
 /// Returns the annotations, most important first, because GitHub shows only a few.
 pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
@@ -47,7 +48,14 @@ pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
     } else {
         Severity::Error
     };
-    annotations.insert(0, (severity, "gate".to_owned(), one_line(&outcome.verdict_sentence())));
+    annotations.insert(
+        0,
+        (
+            severity,
+            "gate".to_owned(),
+            one_line(&outcome.verdict_sentence()),
+        ),
+    );
     let mut text = format!(
         "{}{}\n",
         render_annotations(annotations),

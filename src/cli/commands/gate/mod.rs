@@ -38,7 +38,8 @@ use crate::gate::{
     Upgrade, VerbatimFlag,
 };
 use crate::payload::{RELEASES, Release};
-use crate::report::{junit, one_line};
+use crate::report::junit;
+use crate::text::one_line;
 
 /// The maximum size of a settings file or a rollup configuration.
 const MAX_SETTINGS_LEN: u64 = 16 << 20;

@@ -9,7 +9,7 @@ use super::text::check_row;
 use crate::cli::render::github::CiFormat;
 use crate::cli::render::output::{notice, print};
 use crate::gate::Check;
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// Prints the progress of a run.
 pub(super) struct ProgressPrinter {

@@ -5,7 +5,8 @@ use std::fmt::Write;
 use super::outcome::{GateOutcome, short_name};
 use crate::cli::render::text::{pluralize, table, wrap};
 use crate::gate::{Check, StateCopy, Status, TargetReport};
-use crate::report::{Finding, one_line};
+use crate::report::Finding;
+use crate::text::one_line;
 
 /// The column at which the detail of a check starts.
 const DETAIL_COLUMN: usize = 18;

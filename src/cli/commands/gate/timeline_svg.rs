@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use crate::cli::render::html::escape;
 use crate::gate::{TimelineEvent, TimelineEventKind};
-use crate::report::one_line;
+use crate::text::one_line;
 
 const DRAWING_WIDTH: f64 = 900.0;
 const ROW_HEIGHT: f64 = 52.0;

@@ -12,7 +12,7 @@ use crate::cluster::{
     ClusterSettings, ClusterSpec, Election, MembersFile, SpecErrors, SpecField, SpecText,
 };
 use crate::raft::{Configuration, Suffrage, Term};
-use crate::report::split_list;
+use crate::text::split_list;
 
 const MEMBERS_FLAG: &str = "--members";
 

@@ -3,7 +3,7 @@
 use crate::cli::render::next_steps::{NextStep, next_steps};
 use crate::cli::render::text::{ResultWord, paragraph, result_line, table};
 use crate::handover::{HandoverOutcome, InitialState, PlannedCalls, SequencingStatus};
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// The advice if `--to` is already active. The op-nodes do not show whether an earlier run
 /// completed the handover or the flags are swapped.

@@ -6,7 +6,7 @@ use crate::cli::render::text::format_bytes;
 use crate::payload::{Envelope, Head};
 use crate::raft::codec::decode_configuration;
 use crate::raft::{Configuration, Index, Log, LogType, Suffrage};
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// The layout of a table of entries. Rows are printed as they are read, so the column widths are
 /// fixed in advance.

@@ -13,9 +13,10 @@ use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::replacement_notices::report_interrupted_replacement;
 use crate::cli::render::text::{ResultWord, fields, paragraph, pluralize, result_line};
 use crate::durable::open_input;
-use crate::report::{Progress, utf8_reader};
+use crate::report::Progress;
 use crate::state::export_import::{Error, Imported, LineError};
 use crate::state::{ImportedServer, ServerImport, ServerImportError, dir};
+use crate::text::utf8_reader;
 
 /// Create a server directory from the output of `log export`. The lines can be in any order
 #[derive(Debug, clap::Args)]

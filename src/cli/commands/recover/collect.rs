@@ -10,7 +10,7 @@ use crate::cli::render::output::notice;
 use crate::cli::render::stray_files;
 use crate::cli::render::text::{ResultWord, pluralize};
 use crate::recover::{self, CollectedFile};
-use crate::report::one_line;
+use crate::text::one_line;
 
 const HELP: &str = "\
 Examples:

@@ -7,8 +7,8 @@ use crate::cli::leader_guard;
 use crate::cli::render::shell::plan_command;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::remediation::{RestartMethod, RestoreRemedy};
-use crate::report::flag_with_value;
 use crate::restore::RestorePlan;
+use crate::text::flag_with_value;
 
 /// Returns the hint for a plan that at least one safety check refused.
 pub(super) fn refusal_hint(
@@ -20,10 +20,13 @@ pub(super) fn refusal_hint(
         RestoreRemedy::RepairFromLeader => leader_guard::other_leader_hint(),
         RestoreRemedy::RestoreWithRename(rename) => Message::with_command(
             "the state directory belongs to another cluster. To replace that cluster with the backup and keep its ids and addresses, run:",
-            &format!("op-conductor-init restore {} {}{}{}", shell_quote_path(&plan.backup),
-            shell_quote_path(state_dir),
-            rename_flag("--rename-server", &rename.servers),
-            rename_flag("--rename-address", &rename.addresses)),
+            &format!(
+                "op-conductor-init restore {} {}{}{}",
+                shell_quote_path(&plan.backup),
+                shell_quote_path(state_dir),
+                rename_flag("--rename-server", &rename.servers),
+                rename_flag("--rename-address", &rename.addresses)
+            ),
         ),
         RestoreRemedy::Restart(method) => restart_hint(method, plan, state_dir),
         RestoreRemedy::ExplainCheck => Message::with_command(
@@ -34,15 +37,17 @@ pub(super) fn refusal_hint(
 }
 
 /// Returns the hint on how to restart the servers without the restore.
-pub(super) fn restart_hint(method: &RestartMethod, plan: &RestorePlan, state_dir: &Path) -> Message {
+pub(super) fn restart_hint(
+    method: &RestartMethod,
+    plan: &RestorePlan,
+    state_dir: &Path,
+) -> Message {
     let verify = format!("op-conductor-init verify {}", shell_quote_path(state_dir));
     match method {
-        RestartMethod::RepairServer => {
-            Message::with_command(
+        RestartMethod::RepairServer => Message::with_command(
             "to see how to repair this server without a restore, run:",
             &verify,
-        )
-        }
+        ),
         RestartMethod::StartUnchanged => Message::with_command(
             "the current state is healthy, so start op-conductor without restoring. To check the state against an execution client, run:",
             &format!("{verify} --execution-rpc URL"),
@@ -62,9 +67,9 @@ pub(super) fn restart_hint(method: &RestartMethod, plan: &RestorePlan, state_dir
 /// Suggests a recovery from several backups that each hold different servers.
 pub(super) fn recover_from_backups(backups: &[PathBuf]) -> Message {
     Message::with_command(
-            "create a recovery plan from the latest backup of each server:",
-            &plan_command(backups),
-        )
+        "create a recovery plan from the latest backup of each server:",
+        &plan_command(backups),
+    )
 }
 
 /// Renders `flag` with its `OLD=NEW` pairs and a leading space. Returns an empty string if there

@@ -10,8 +10,9 @@ use crate::cli::render::text::{
     ResultWord, format_bytes, narrow_table, or_dash, paragraph, pluralize, result_line,
 };
 use crate::payload::Head;
-use crate::report::{Severity, one_line};
+use crate::report::Severity;
 use crate::restore::{NodeChange, RestorePlan};
+use crate::text::one_line;
 
 /// The maximum number of files that a dry run lists.
 const MAX_LISTED_FILES: usize = 40;

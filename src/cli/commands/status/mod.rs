@@ -23,8 +23,8 @@ use crate::cli::render::actions::{ActionId, RenderedStep};
 use crate::cli::render::text::shell_quote_path;
 use crate::host::ConductorProcess;
 use crate::host::threads::map_concurrently;
-use crate::report::one_line;
 use crate::status::{Limits, Live, Local, ProbeError, RpcAddress};
+use crate::text::one_line;
 
 /// What is said of a cluster.
 #[derive(Debug)]

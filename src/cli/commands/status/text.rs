@@ -3,8 +3,8 @@
 use crate::cli::render::actions::RenderedStep;
 use crate::cli::render::shell::MAX_COLUMNS;
 use crate::cli::render::text::wrap;
-use crate::report::one_line;
 use crate::status::{Live, Member, ProbeError};
+use crate::text::one_line;
 
 const LINES: usize = 15;
 /// A newest block that is older than this many seconds, and has a successor, is of an op-node that

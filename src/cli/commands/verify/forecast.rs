@@ -2,7 +2,7 @@
 
 use crate::cli::render::server_lists::join_with_or;
 use crate::cli::render::text::{name_list, pluralize, wrap};
-use crate::report::truncate_with_ellipsis;
+use crate::text::truncate_with_ellipsis;
 use crate::verify::{
     FaultTolerance, Lead, Sequence, StartupForecast, UnderReplicatedEntries, VotesNeeded,
 };

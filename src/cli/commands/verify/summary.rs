@@ -9,8 +9,9 @@ use crate::cli::render::server_lists::ids_with_verb;
 use crate::cli::render::text::{ResultWord, paragraph, pluralize};
 use crate::raft::Server;
 use crate::remediation::StateOrigin;
-use crate::report::{Category, Finding, FindingId, Severity, one_line};
+use crate::report::{Category, Finding, FindingId, Severity};
 use crate::state::{Node, is_corruption};
+use crate::text::one_line;
 use crate::verify::{Advice, Report, Sequence};
 
 /// The state of the cluster, as reported by the op-conductors that use the checked directories.

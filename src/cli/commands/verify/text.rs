@@ -15,8 +15,9 @@ use crate::durable::parent;
 use crate::host::StoreUser;
 use crate::payload::Release;
 use crate::raft::{Configuration, StableState};
-use crate::report::{Category, Finding, FindingId, Severity, one_line};
+use crate::report::{Category, Finding, FindingId, Severity};
 use crate::state::{Growth, Node, is_corruption};
+use crate::text::one_line;
 use crate::verify::{Advice, Report, VolumeForecast};
 
 /// Maximum number of findings with one id that are shown without `--verbose`.

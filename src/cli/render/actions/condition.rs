@@ -2,7 +2,7 @@
 
 use crate::cli::render::server_lists::{ids_with_verb, join_with_or};
 use crate::remediation::Condition;
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// Returns the condition as a clause that can follow "Only if".
 pub(super) fn describe(condition: &Condition) -> String {

@@ -9,7 +9,8 @@ use crate::cli::render::shell;
 use crate::cli::render::text::{format_bytes, shell_quote, shell_quote_path};
 use crate::raft::Index;
 use crate::remediation::{DirectoryAction, MoveReason, ServerDir};
-use crate::report::{FindingId, one_line};
+use crate::report::FindingId;
+use crate::text::one_line;
 
 /// Renders an action on a state directory.
 pub(super) fn render(action: &DirectoryAction) -> Instruction {

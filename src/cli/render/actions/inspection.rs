@@ -7,7 +7,7 @@ use super::{Instruction, VerifyCommand};
 use crate::cli::render::server_lists::{ids_with_noun, join_with_and};
 use crate::cli::render::text::shell_quote_path;
 use crate::remediation::{DEFAULT_RPC_PORT, Inspection};
-use crate::report::one_line;
+use crate::text::one_line;
 use crate::verify::Cause;
 
 /// Renders an inspection. Those that run `verify` again are based on `verify_command`.

@@ -8,7 +8,7 @@ use crate::cli::render::server_lists::ids_with_noun;
 use crate::remediation::{
     AddPurpose, DEFAULT_RPC_PORT, LeaderRpc, MemberAddress, MembershipAction,
 };
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// The configuration version with which op-conductor accepts a change to any configuration.
 const ANY_CONFIGURATION_VERSION: u64 = 0;

@@ -6,7 +6,7 @@ use super::Instruction;
 use crate::cli::render::server_lists::{ids_with_noun, ids_with_verb, join_with_and, join_with_or};
 use crate::cli::render::text::shell_quote;
 use crate::remediation::{ProcessAction, StateOrigin, StopReason};
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// Renders a start or a stop.
 pub(super) fn render(action: &ProcessAction) -> Instruction {

@@ -16,7 +16,7 @@ use crate::remediation::{
     ApplyScope, GenerateTarget, PlanFlags, PlanMembers, RecoveryAction, RecoveryProposal,
     RenamedFields, ServerDir,
 };
-use crate::report::{flag_with_value, one_line};
+use crate::text::{flag_with_value, one_line};
 
 /// The flags with which the operator lists members that no file names.
 const MEMBER_PLACEHOLDERS: &str = "--server-ids ID,ID,ID --nodes HOST:PORT,HOST:PORT,HOST:PORT";

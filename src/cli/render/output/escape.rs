@@ -3,7 +3,7 @@
 //! The GitHub runner scans every line that a job prints. It accepts `::command` after leading white
 //! space, and the legacy form `##[command]` anywhere (actions/runner, ActionCommand.cs).
 
-use crate::report::escape_except_newlines;
+use crate::text::escape_except_newlines;
 
 /// Escapes control characters except newlines, and both forms of workflow commands.
 pub(super) fn escape_text(text: &str) -> String {

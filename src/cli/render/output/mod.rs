@@ -23,7 +23,7 @@ use serde::Serialize;
 use super::color;
 use super::text::wrap;
 use crate::cli::failure::Failure;
-use crate::report::{escape_except_newlines, one_line};
+use crate::text::{escape_except_newlines, one_line};
 
 /// The version of the JSON output of all subcommands. While it is 1, keys are only ever added.
 const FORMAT_VERSION: u32 = 1;

@@ -12,7 +12,7 @@ pub(crate) use quoting::{shell_quote, shell_quote_path};
 pub(crate) use tables::{fields, narrow_table, table};
 
 use crate::raft::LogSummary;
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// The width of the text output.
 pub(crate) const MAX_COLUMNS: usize = 80;

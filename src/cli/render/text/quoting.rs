@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// Returns `argument` in a form that fits on one line and that a shell reads back unchanged. Quotes
 /// are added only if they are needed.
@@ -54,7 +54,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::report::escape_except_newlines;
+    use crate::text::escape_except_newlines;
 
     #[test]
     fn argument_is_quoted_only_if_a_shell_would_change_it() {

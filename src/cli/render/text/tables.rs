@@ -3,7 +3,7 @@
 use comfy_table::{Table, presets};
 
 use super::{MAX_COLUMNS, wrap};
-use crate::report::one_line;
+use crate::text::one_line;
 
 /// Renders a table without borders.
 pub(crate) fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {

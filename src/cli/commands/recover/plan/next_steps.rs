@@ -7,7 +7,7 @@ use crate::cli::render::output_file::unused_plan_name;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::raft::Suffrage;
 use crate::recover::PlanFile;
-use crate::report::flag_with_value;
+use crate::text::flag_with_value;
 
 /// Returns the steps that carry out a plan. `output` is the file that the plan was written to.
 pub(super) fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<NextStep> {

@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, Read};
 use std::ops::Range;
 
-use super::encoding::{ByteOrder, check_not_compressed};
+use super::decoding::{ByteOrder, check_not_compressed};
 
 /// The number of UTF-16 code units that are converted at a time.
 const CHUNK_UNITS: usize = 32 * 1024;

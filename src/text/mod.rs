@@ -1,0 +1,25 @@
+//! Text utilities that all other modules share.
+//!
+//! They decode and clean up the text that users provide, and escape and redact text before it is
+//! printed.
+
+mod decoding;
+mod escape;
+mod format_version;
+mod json_key_policy;
+mod redact;
+mod user_input;
+mod utf16_reader;
+
+pub use decoding::{TextError, decode_text};
+pub(crate) use escape::{
+    escape_except_newlines, indented_lines, is_invisible, one_line, truncate_with_ellipsis,
+};
+pub use format_version::UnsupportedVersion;
+pub(crate) use format_version::check_version;
+pub(crate) use json_key_policy::{KeyPolicy, ValueWithKeyPolicy};
+pub(crate) use redact::{REDACTED, describe_toml_error, redact_url, redact_urls};
+pub(crate) use user_input::{
+    ascii_look_alike, find_placeholder, flag_with_value, percent_decode, split_list, trim_pasted,
+};
+pub(crate) use utf16_reader::utf8_reader;
