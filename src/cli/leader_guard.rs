@@ -29,7 +29,10 @@ pub(crate) fn check_no_other_leader(
 /// Returns the error finding that refuses to replace state while `other_leader` is the leader.
 pub(crate) fn other_leader_finding(other_leader: OtherLeader) -> Finding {
     let OtherLeader {
-local_id: id, leader_id: leader, leader_rpc: rpc, } = other_leader;
+        local_id: id,
+        leader_id: leader,
+        leader_rpc: rpc,
+    } = other_leader;
 
     let message = format!(
         "the cluster is running with {leader} as its leader. If the state of {id} were replaced, {id} would lose votes and log entries but still take part in elections"

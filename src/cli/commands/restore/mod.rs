@@ -31,7 +31,7 @@ use crate::cli::render::replacement_notices::{
 use crate::cli::render::text::name_list;
 use crate::recover::explain_head_mismatch;
 use crate::remediation;
-use crate::report::{FindingId};
+use crate::report::FindingId;
 use crate::restore::{
     self, BackupChoice, Error, GUARDS, LatestBackup, PreparedRestore, Rename, RestoreOptions,
     RestorePlan,

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::labels::{corrupt_pages_text, page_use_label};
-use crate::bolt::{PageUse, PageMap};
+use crate::bolt::{PageMap, PageUse};
 use crate::cli::render::text::table;
 
 const CELLS_PER_LINE: usize = 64;

@@ -167,7 +167,8 @@ impl Options {
             None => remedy_hint(&recover::choose_plan_remedy(
                 &planned.refused_by,
                 replay_from,
-            )).into(),
+            ))
+            .into(),
         };
         let error = anyhow!(
             "refused by {}: no plan was written",
