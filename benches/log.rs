@@ -123,7 +123,7 @@ fn bench_write(criterion: &mut Criterion) {
         group.throughput(size.throughput());
         group.bench_function(BenchmarkId::new("bulk", size), |bencher| {
             iter_in_new_dir(bencher, |dir| {
-                bulk_write_log(create_file(&dir.join("db")), &entries)
+                bulk_write_log(create_file(&dir.join("db")), &entries);
             });
         });
         group.bench_function(BenchmarkId::new("jammdb", size), |bencher| {
@@ -174,10 +174,10 @@ fn bench_read(criterion: &mut Criterion) {
 
         group.throughput(size.throughput());
         group.bench_function(BenchmarkId::new("scan", size), |bencher| {
-            bencher.iter(|| scan_log(&server_dir))
+            bencher.iter(|| scan_log(&server_dir));
         });
         group.bench_function(BenchmarkId::new("scan by jammdb", size), |bencher| {
-            bencher.iter(|| jammdb_scan_log(&reference_db))
+            bencher.iter(|| jammdb_scan_log(&reference_db));
         });
         group.bench_function(BenchmarkId::new("check", size), |bencher| {
             bencher.iter(|| {

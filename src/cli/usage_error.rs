@@ -17,7 +17,7 @@ pub(super) fn report(error: &clap::Error, argv: &Argv<'_>, warnings: &[String]) 
     match error.kind() {
         ErrorKind::DisplayHelp => help::print_requested(argv),
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            help::print_for_missing_arguments(argv)
+            help::print_for_missing_arguments(argv);
         }
         ErrorKind::DisplayVersion => print_redacted(error, argv),
         _ => report_invalid_usage(error, argv, warnings),

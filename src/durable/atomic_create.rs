@@ -68,7 +68,7 @@ impl AtomicCreate {
                 Err(error)
                     if error.has_io_kind(io::ErrorKind::NotFound) && retry_count < MAX_RETRIES =>
                 {
-                    retry_count += 1
+                    retry_count += 1;
                 }
                 Err(error) => {
                     created_dirs.remove(&mut disk);

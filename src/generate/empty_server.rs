@@ -88,7 +88,7 @@ impl EmptyServer<'_> {
                     .nodes
                     .extend(nodes.into_iter().filter(|node| node.id != self.id)),
                 Err(error) if is_missing_state(&error) => {
-                    evidence.without_state.push(with_sources(&error))
+                    evidence.without_state.push(with_sources(&error));
                 }
                 Err(error) => return Err(ClusterSearchError::PeerState(error)),
             }

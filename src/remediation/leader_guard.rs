@@ -38,7 +38,7 @@ pub(crate) fn find_other_leader(
         }
     }
     servers.retain(|server| is_hosted_here(server, limits));
-    let local_id = servers.first()?.it.id.clone();
+    let local_id = servers.first()?.process.id.clone();
 
     let cluster = Live::of_machine(servers, limits);
     let leader_id = cluster.leader.as_deref()?;
@@ -72,7 +72,7 @@ fn local_servers_using(dirs: &[&Path], limits: Limits) -> Vec<Local> {
 
 /// Returns whether the server is running on this host, or has a Raft address of this host.
 fn is_hosted_here(server: &Local, limits: Limits) -> bool {
-    let conductor = &server.it;
+    let conductor = &server.process;
     let own_entry = server
         .servers
         .iter()

@@ -64,7 +64,7 @@ impl fmt::Display for Location {
         }
         match (self.first_index, self.last_index) {
             (Some(first), Some(last)) if first != last => {
-                parts.push(format!("index {first}..{last}"))
+                parts.push(format!("index {first}..{last}"));
             }
             (Some(first), _) => parts.push(format!("index {first}")),
             _ => {}

@@ -149,7 +149,7 @@ impl Endpoint {
                         && error.is_retryable()
                         && Instant::now() < deadline =>
                 {
-                    sleep(RETRY_INTERVAL)
+                    sleep(RETRY_INTERVAL);
                 }
                 result => return result,
             }

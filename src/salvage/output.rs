@@ -57,7 +57,7 @@ impl SalvageOutput {
         let file = self.stage.files.create_file(&path)?;
         match self.source.path().join(name).metadata() {
             Ok(original) if original.is_file() => {
-                self.stage.files.copy_attributes(&path, &original)?
+                self.stage.files.copy_attributes(&path, &original)?;
             }
             _ => self.stage.files.set_mode(&path, FILE_MODE)?,
         }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::Error;
 use super::corruption::{REJOIN_HINT, corruption_finding};
 use crate::bolt::{
-    self, Attempts, Limits, LiveSource, Metas, PageCounts, PageId, ReadAt, Reader, TxId,
+    self, LiveSource, Metas, PageCounts, PageId, ReadAt, Reader, Retry, RetryPolicy, TxId,
 };
 use crate::durable::{IoError, open_file};
 use crate::raft::{CONF_BUCKET, LOGS_BUCKET};
@@ -160,7 +160,7 @@ pub fn read_committed<T>(
     mut read: impl FnMut(&Database) -> Result<T, bolt::Error>,
 ) -> Result<T, Error> {
     bolt::read_committed(
-        Limits::FEW_PAGES,
+        RetryPolicy::FEW_PAGES,
         || open_file(path),
         |reader, _| read(reader),
     )
@@ -193,7 +193,7 @@ pub(super) fn read_store(
     bucket: &[u8],
     mut on_event: impl FnMut(ReadEvent<'_>),
 ) -> Result<CheckedStore, Error> {
-    let mut attempts = Attempts::new(Limits::ALL_PAGES);
+    let mut attempts = Retry::new(RetryPolicy::ALL_PAGES);
     loop {
         let reader = match attempts.next(|| open_file(path)) {
             Ok(reader) => reader,
@@ -206,7 +206,7 @@ pub(super) fn read_store(
             }
             Err(error) => return Err(Error::from_live_read(path, error)),
         };
-        if attempts.earlier() > 0 {
+        if attempts.retry_count() > 0 {
             on_event(ReadEvent::Restart);
         }
 

@@ -19,12 +19,12 @@ impl Listed {
     /// Those of conductor_clusterMembership, or of `info`.
     pub(super) fn all(configuration: Option<&Value>) -> Vec<Listed> {
         let servers = configuration
-            .and_then(|it| it.get("servers")?.as_array())
+            .and_then(|membership| membership.get("servers")?.as_array())
             .into_iter()
             .flatten();
-        let server = |it: &Value| {
-            let text = |key| it.get(key).and_then(Value::as_str).map(str::to_owned);
-            let is_voter = it
+        let server = |entry: &Value| {
+            let text = |key| entry.get(key).and_then(Value::as_str).map(str::to_owned);
+            let is_voter = entry
                 .get("suffrage")
                 .is_some_and(|suffrage| suffrage == 0 || suffrage == "voter");
             Some(Listed {
@@ -73,15 +73,15 @@ impl Member {
     ) -> Vec<Member> {
         let distance = servers
             .iter()
-            .find_map(|it| Some(known(&it.id)?.port.wrapping_sub(it.place().1)));
-        let member = |it: &Listed| {
-            let (host, port) = it.place();
-            let rpc = known(&it.id).unwrap_or_else(|| {
+            .find_map(|listed| Some(known(&listed.id)?.port.wrapping_sub(listed.place().1)));
+        let member = |listed: &Listed| {
+            let (host, port) = listed.place();
+            let rpc = known(&listed.id).unwrap_or_else(|| {
                 RpcAddress::new(host, port.wrapping_add(distance.unwrap_or_default()))
             });
             let (answer, passed, reason, lacks, could_lead) = (None, None, None, None, None);
             Member {
-                listed: it.clone(),
+                listed: listed.clone(),
                 rpc,
                 answer,
                 passed,
@@ -123,8 +123,9 @@ impl Member {
     ) {
         let is_ours = |answer: &BatchResponse| {
             let theirs = Listed::all(answer.get("conductor_clusterMembership"));
-            let [one, other] = [&theirs, members]
-                .map(|all| BTreeSet::from_iter(all.iter().map(|it| (&it.id, &it.address))));
+            let [one, other] = [&theirs, members].map(|all| {
+                BTreeSet::from_iter(all.iter().map(|server| (&server.id, &server.address)))
+            });
             let differing: BTreeSet<&String> = one
                 .symmetric_difference(&other)
                 .map(|(id, _)| *id)
@@ -134,9 +135,9 @@ impl Member {
                 && answer.leader_id().is_some_and(|id| id != self.id());
             !theirs.is_empty() && differing.len() < 2 && !is_other
         };
-        let answer = answer.and_then(|it| {
-            if is_ours(&it) {
-                Ok(it)
+        let answer = answer.and_then(|response| {
+            if is_ours(&response) {
+                Ok(response)
             } else {
                 Err(ProbeError::WrongServer)
             }

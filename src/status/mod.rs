@@ -74,7 +74,7 @@ impl Default for Limits {
 /// An op-conductor of this machine, with what it or its files say.
 #[derive(Debug, Clone)]
 pub(crate) struct Local {
-    pub it: ConductorProcess,
+    pub process: ConductorProcess,
     /// The members that it knows.
     pub servers: Vec<Listed>,
     /// Whether its files can be read at all: a dead disk answers nothing.
@@ -147,29 +147,29 @@ impl Probe {
 
 impl Local {
     /// Asks an op-conductor of this machine for the members, else its files.
-    pub(crate) fn new(it: ConductorProcess, limits: Limits) -> Local {
+    pub(crate) fn new(process: ConductorProcess, limits: Limits) -> Local {
         let mut local = Local {
-            it,
+            process,
             servers: Vec::new(),
             has_volume: true,
             is_full: false,
             newest: None,
         };
         if matches!(
-            local.it.stage,
+            local.process.stage,
             StartupStage::Listening | StartupStage::PermissionDenied
         ) {
-            let names = NameResolver::from_root(&local.it.root, limits.each);
+            let names = NameResolver::from_root(&local.process.root, limits.each);
 
-            if let Ok(told) = query(&names, &local.it.rpc, Batch::Conductor, limits.patient) {
+            if let Ok(told) = query(&names, &local.process.rpc, Batch::Conductor, limits.patient) {
                 local.servers = Listed::all(told.get("conductor_clusterMembership"));
             }
         }
         if let Some(dir) = local
-            .it
+            .process
             .dir
             .as_deref()
-            .filter(|_| local.it.stage == StartupStage::Listening)
+            .filter(|_| local.process.stage == StartupStage::Listening)
         {
             let free = run_with_timeout(
                 "stat",
@@ -192,7 +192,7 @@ impl Local {
 
     /// Members and newest block of its files, which it may write meanwhile.
     fn read_files(&mut self, limits: Limits) {
-        let Some(dir) = self.it.dir.as_deref().filter(|_| self.has_volume) else {
+        let Some(dir) = self.process.dir.as_deref().filter(|_| self.has_volume) else {
             return;
         };
         match info(dir, limits) {
@@ -201,7 +201,7 @@ impl Local {
             Ok(state) => {
                 // The log of one that is down lacks what the others confirmed since.
                 self.newest = self
-                    .it
+                    .process
                     .pid
                     .map(|_| state.pointer("/unsafe_head/number").and_then(Value::as_u64));
                 if self.servers.is_empty() {
@@ -233,15 +233,15 @@ impl Live {
     pub(crate) fn of_machine(here: Vec<Local>, limits: Limits) -> Live {
         let names = here
             .first()
-            .map(|first| NameResolver::from_root(&first.it.root, limits.each))
+            .map(|first| NameResolver::from_root(&first.process.root, limits.each))
             .unwrap_or_default();
         let servers = here
             .iter()
-            .map(|it| &it.servers)
+            .map(|local| &local.servers)
             .find(|servers| !servers.is_empty())
             .cloned()
             .unwrap_or_default();
-        let own = |id: &str| at(&here, id).map(|local| local.it.rpc.clone());
+        let own = |id: &str| at(&here, id).map(|local| local.process.rpc.clone());
         let members = Member::all(&servers, own);
         Live {
             here,
@@ -269,11 +269,13 @@ impl Live {
         let machine = names.resolve(&url.host);
         let there: Vec<&Listed> = servers
             .iter()
-            .filter(|it| machine.is_some() && names.resolve(it.place().0) == machine)
+            .filter(|server| machine.is_some() && names.resolve(server.place().0) == machine)
             .collect();
         let asked = match there.as_slice() {
             [one] => Some(*one),
-            _ => servers.iter().find(|it| Some(it.id.as_str()) == leader),
+            _ => servers
+                .iter()
+                .find(|server| Some(server.id.as_str()) == leader),
         };
         // Behind another name, ports may be other ones too.
         let asked = asked.ok_or(ProbeError::UnidentifiedServer)?;
@@ -301,7 +303,7 @@ impl Live {
             || live
                 .members
                 .iter()
-                .any(|it| it.could_lead != Some(true) && !it.is_down)
+                .any(|member| member.could_lead != Some(true) && !member.is_down)
         {
             live.watch();
         }
@@ -317,11 +319,11 @@ impl Live {
 
     /// The address of a member's machine, as the op-conductor `it` finds it.
     pub(crate) fn address(
-        it: &ConductorProcess,
+        process: &ConductorProcess,
         member: &Listed,
         limits: Limits,
     ) -> Option<IpAddr> {
-        NameResolver::from_root(&it.root, limits.each).resolve(member.place().0)
+        NameResolver::from_root(&process.root, limits.each).resolve(member.place().0)
     }
 
     /// The op-conductor of this machine that is this server. Another one may wait for the same
@@ -331,7 +333,7 @@ impl Live {
     }
 
     pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|it| it.listed.is_voter)
+        self.members.iter().filter(|member| member.listed.is_voter)
     }
 
     /// Votes that a leader needs.
@@ -342,25 +344,28 @@ impl Live {
     /// The RPC of the leader, if it answers, and the report has no error against it.
     pub(crate) fn leader_apart(&self, report: &Report) -> Option<String> {
         let is_unfit = |id| {
-            report
-                .findings
-                .iter()
-                .any(|it| it.severity == Severity::Error && it.place.node.as_deref() == Some(id))
+            report.findings.iter().any(|finding| {
+                finding.severity == Severity::Error && finding.place.node.as_deref() == Some(id)
+            })
         };
         let leader = self
             .answers()
-            .find(|it| self.leader.as_deref() == Some(it.id()) && !is_unfit(it.id()));
-        leader.map(|it| it.rpc.to_string())
+            .find(|member| self.leader.as_deref() == Some(member.id()) && !is_unfit(member.id()));
+        leader.map(|member| member.rpc.to_string())
     }
 
     /// Members that answer.
     pub(crate) fn answers(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|it| it.answer.is_some())
+        self.members.iter().filter(|member| member.answer.is_some())
     }
 
     /// Asks all at once.
     fn look(&mut self, limit: Duration) {
-        let listed: Vec<Listed> = self.members.iter().map(|it| it.listed.clone()).collect();
+        let listed: Vec<Listed> = self
+            .members
+            .iter()
+            .map(|member| member.listed.clone())
+            .collect();
         let (node_answers, probes) = threads::join(
             || self.query_local_nodes(limit),
             || threads::map_concurrently(&self.members, |member| self.probe(member, limit)),
@@ -392,9 +397,9 @@ impl Live {
     /// Returns the responses of the op-nodes that local op-conductors use, by server id.
     fn query_local_nodes(&self, limit: Duration) -> BTreeMap<String, BatchResponse> {
         let responses = threads::map_concurrently(&self.here, |local| {
-            let url = RpcAddress::from_url(local.it.flags.get("node.rpc")?)?;
+            let url = RpcAddress::from_url(local.process.flags.get("node.rpc")?)?;
             let answers = query(&self.names, &url, Batch::OpNode, limit).ok()?;
-            Some((local.it.id.clone(), answers))
+            Some((local.process.id.clone(), answers))
         });
         responses
             .into_iter()
@@ -425,15 +430,19 @@ impl Live {
     }
 
     fn find_leader(&mut self) {
-        let leads = |it: &&Member| {
-            it.is("conductor_leader") == Some(true)
-                && it.is("conductor_leaderOverridden") != Some(true)
+        let leads = |member: &&Member| {
+            member.is("conductor_leader") == Some(true)
+                && member.is("conductor_leaderOverridden") != Some(true)
         };
         // Followers go on naming a dead leader until they have elected another one.
-        let is_alive = |id: &&str| self.members.iter().any(|it| it.id() == *id && !it.is_down);
+        let is_alive = |id: &&str| {
+            self.members
+                .iter()
+                .any(|member| member.id() == *id && !member.is_down)
+        };
         let named: Vec<&str> = self
             .answers()
-            .filter_map(|it| it.answer.as_ref()?.leader_id())
+            .filter_map(|member| member.answer.as_ref()?.leader_id())
             .filter(is_alive)
             .collect();
         let leader = match self.answers().filter(leads).collect::<Vec<_>>()[..] {
@@ -482,15 +491,15 @@ impl Live {
             .collect();
         self.block_seconds = configs
             .iter()
-            .find_map(|it| it.get("block_time")?.as_u64())
+            .find_map(|config| config.get("block_time")?.as_u64())
             .unwrap_or(self.block_seconds);
         let chain = self
             .here
             .iter()
-            .find_map(|local| local.it.chain.as_deref())
+            .find_map(|local| local.process.chain.as_deref())
             .filter(|chain| chain.starts_with("0x"));
         let is_other =
-            |it: &&Value| it.pointer("/genesis/l2/hash").and_then(Value::as_str) != chain;
+            |config: &&Value| config.pointer("/genesis/l2/hash").and_then(Value::as_str) != chain;
         self.is_foreign = chain.is_some() && configs.iter().any(is_other);
         // An op-node that answers for the first time may just be ahead of the others: that is no
         // newer block.
@@ -522,7 +531,7 @@ impl Live {
         // blocks may be made that don't arrive here.
         let is_seen = match &self.leader {
             Some(leader) => self.first.contains_key(leader),
-            None => self.voters().filter(|it| it.is_silent()).count() < self.quorum(),
+            None => self.voters().filter(|member| member.is_silent()).count() < self.quorum(),
         };
         self.stands = newest.is_some()
             && !self.rises
@@ -573,7 +582,7 @@ impl Live {
             () => None,
         };
         // The leader doesn't make them, or there can't be one.
-        let can_lead = self.voters().filter(|it| !it.is_down).count() >= self.quorum();
+        let can_lead = self.voters().filter(|member| !member.is_down).count() >= self.quorum();
         self.is_elsewhere = self.goes_on == Some(true)
             && !self.members.is_empty()
             && (self.sequences == Some(false) || !can_lead);
@@ -582,6 +591,6 @@ impl Live {
 
 fn at<'a>(here: &'a [Local], id: &str) -> Option<&'a Local> {
     here.iter()
-        .filter(|local| local.it.id == id)
-        .min_by_key(|local| local.it.stage != StartupStage::Listening)
+        .filter(|local| local.process.id == id)
+        .min_by_key(|local| local.process.stage != StartupStage::Listening)
 }

@@ -37,7 +37,7 @@ impl LogHistory {
         let Log { index, term, .. } = *entry;
         match self.spans.last_mut() {
             Some(span) if span.term == term && span.last.checked_add(1) == Some(index.0) => {
-                span.last = index.0
+                span.last = index.0;
             }
             _ => self.spans.push(TermSpan {
                 first: index.0,

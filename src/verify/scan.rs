@@ -121,7 +121,7 @@ impl ClusterScan {
             let result = match dir.foreign_store() {
                 Some(store) => Ok(Node::from_foreign_store(dir, &store)),
                 None => Node::read(dir, depth, &mut |entry: Option<&Log<'_>>| {
-                    collector.visit(entry, progress)
+                    collector.visit(entry, progress);
                 }),
             };
             match result {

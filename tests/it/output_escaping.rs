@@ -9,7 +9,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::common::command::command;
-use crate::common::state::{cluster, tree, write_tree};
+use crate::common::state::{create_test_cluster, read_file_tree, write_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{Cluster, block, encode_members, noop};
 
@@ -115,7 +115,7 @@ impl Workspace {
         let root = temp_dir();
         let state_dir = root.path().join(format!("state-{FORGED_NAME}"));
         let output_dir = root.path().join(format!("out-{FORGED_NAME}"));
-        write_tree(&state_dir, &tree(source));
+        write_file_tree(&state_dir, &read_file_tree(source));
         for name in OUTPUT_DIRS {
             fs::create_dir_all(output_dir.join(name)).unwrap();
         }
@@ -223,7 +223,7 @@ fn cluster_with_forged_id() -> Cluster {
 #[test]
 fn forged_directory_names_start_no_line() {
     let source = temp_dir();
-    let workspace = Workspace::new(&cluster(source.path()), "a");
+    let workspace = Workspace::new(&create_test_cluster(source.path()), "a");
     fs::write(workspace.state_dir.join(FORGED_NAME), "").unwrap();
     fs::write(workspace.server_dir.join(FORGED_NAME), "").unwrap();
     fs::create_dir_all(workspace.server_dir.join("snapshots").join(FORGED_NAME)).unwrap();
@@ -260,7 +260,7 @@ fn forged_address_and_missing_member_start_no_line() {
 #[test]
 fn forged_network_starts_no_line() {
     let source = temp_dir();
-    let workspace = Workspace::new(&cluster(source.path()), "a");
+    let workspace = Workspace::new(&create_test_cluster(source.path()), "a");
     let path = workspace.state_dir.join("cluster.json");
     let mut cluster_file: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
     cluster_file["network"] = FORGED_NAME.into();

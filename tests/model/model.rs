@@ -95,7 +95,7 @@ impl Model for RaftModel {
         let mut cluster = previous.clone();
         match action {
             Action::Campaign(id) if self.has_pre_vote => {
-                cluster.step_server(id, Server::start_pre_vote)
+                cluster.step_server(id, Server::start_pre_vote);
             }
             Action::Campaign(id) => cluster.step_server(id, Server::start_election),
             Action::Restart(id) => {
@@ -118,13 +118,13 @@ impl Model for RaftModel {
             Action::ToggleMember { leader, target } => {
                 cluster.bounds.membership_changes -= 1;
                 cluster.step_server(leader, |server, effects| {
-                    server.toggle_member(target, effects)
+                    server.toggle_member(target, effects);
                 });
             }
             Action::Deliver(position) => {
                 let message = &previous.network[position];
                 cluster.step_server(message.to, |server, effects| {
-                    server.receive(message, effects)
+                    server.receive(message, effects);
                 });
             }
             Action::Recover {

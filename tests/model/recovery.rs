@@ -139,7 +139,7 @@ impl Recovery {
     fn inject_bug(&self, server: &mut Server, source: &Server) {
         match self.injected_bug {
             Some(InjectedBug::SnapshotAtSourcePosition) => {
-                server.snapshot.term = source.last_position().term
+                server.snapshot.term = source.last_position().term;
             }
             Some(InjectedBug::NoConfigurationInLog) => {
                 server.log.remove(0);

@@ -104,7 +104,7 @@ fn walk_visits_buckets_and_pages_from_left_to_right() {
                     }
                 }
                 TreeItem::Inline(_, name, _) => {
-                    names.push(format!("inline {}", String::from_utf8_lossy(name)))
+                    names.push(format!("inline {}", String::from_utf8_lossy(name)));
                 }
                 TreeItem::Damaged(..) => panic!("{item:?}"),
             }
@@ -147,7 +147,7 @@ fn corrupt_leaf_is_reported_and_other_pages_are_still_mapped() {
         .walk_tree(&mut |item| {
             match item {
                 TreeItem::Page(page) if page.kind == PageKind::Leaf && page.depth > 0 => {
-                    depths.push(page.depth)
+                    depths.push(page.depth);
                 }
                 TreeItem::Damaged(depth, ..) => depths.push(depth),
                 _ => {}

@@ -142,7 +142,7 @@ impl<R: ReadAt> Reader<R> {
                     damaged += 1;
                 }
                 Some(SkipReason::Cycle | SkipReason::TooDeep | SkipReason::Overlap(_)) => {
-                    damaged += 1
+                    damaged += 1;
                 }
             }
         }

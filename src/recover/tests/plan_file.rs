@@ -57,7 +57,7 @@ fn inconsistent_plan_is_not_applied() {
         "{error}"
     );
     let error = apply_edited(&file, |file| {
-        Arc::make_mut(&mut file.members[0]).id = "../a".to_owned()
+        Arc::make_mut(&mut file.members[0]).id = "../a".to_owned();
     });
     assert!(matches!(error, Error::Members(_)), "{error}");
     let error = apply_edited(&file, |file| file.index = Index(u64::MAX));

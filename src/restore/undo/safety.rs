@@ -60,7 +60,7 @@ impl UndoEvidence {
         };
         match &kept.provenance {
             Provenance::Recorded(servers) => {
-                evidence.add_recorded_servers(servers, kept, targets, root)
+                evidence.add_recorded_servers(servers, kept, targets, root);
             }
             Provenance::Legacy => evidence.add_legacy_servers(kept, targets),
             Provenance::InvalidRecord(reason) => evidence

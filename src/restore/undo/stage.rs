@@ -84,7 +84,7 @@ impl StagePlan {
                         // The safety checks report an entry that was deleted from the kept
                         // directory.
                         Err(error) if error.is_not_found() => {
-                            plan.removals.push(entry.name.clone())
+                            plan.removals.push(entry.name.clone());
                         }
                         added => added?,
                     }

@@ -89,7 +89,7 @@ fn stage_server(
     match destination {
         Destination::InPlace => stage.keep_directory(dir.id())?,
         Destination::Directory(_) => {
-            copy_other_files(dir.path(), Path::new(dir.id()), Path::new(""), stage)?
+            copy_other_files(dir.path(), Path::new(dir.id()), Path::new(""), stage)?;
         }
     }
 
@@ -365,7 +365,7 @@ mod tests {
         let reader = Reader::open(&*database).unwrap();
         let page_size = reader.metas().page_size;
         let (_, leaf, ..) = reader
-            .survey()
+            .page_map()
             .unwrap()
             .runs()
             .find(|(kind, ..)| *kind == crate::bolt::PageUse::Leaf)

@@ -173,5 +173,7 @@ fn most_reliable_members(intact: &[&Node], report: &Report) -> Arc<Configuration
 
 /// Returns whether a leader would reach itself at some member's address, and step down.
 pub(super) fn deposes_leaders(unreachable: &[UnreachableMember]) -> bool {
-    unreachable.iter().any(|member| member.is_loopback())
+    unreachable
+        .iter()
+        .any(super::super::forecast::reachability::UnreachableMember::is_loopback)
 }

@@ -242,7 +242,7 @@ pub(crate) const CORRUPTION_CASES: &[CorruptionCase] = &[
     }),
     ("a leaf that is a branch too", &["BOLT-016"], |file| {
         file.set_header(file.child(0), |header| {
-            header.flags = LEAF_PAGE | BRANCH_PAGE
+            header.flags = LEAF_PAGE | BRANCH_PAGE;
         });
     }),
     ("a leaf that is nothing", &["BOLT-016"], |file| {

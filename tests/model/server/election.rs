@@ -53,7 +53,7 @@ impl Server {
         let configuration = self.latest.configuration;
         match self.role {
             Role::PreCandidate(votes) if configuration.is_quorum(votes) => {
-                self.start_election(effects)
+                self.start_election(effects);
             }
             Role::Candidate(votes) if configuration.is_quorum(votes) => self.become_leader(effects),
             _ => {}

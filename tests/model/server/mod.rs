@@ -234,28 +234,28 @@ impl Server {
         let term = message.request_term;
         match &message.rpc {
             Rpc::PreVoteRequest { last_entry } => {
-                self.handle_pre_vote_request(from, term, *last_entry, effects)
+                self.handle_pre_vote_request(from, term, *last_entry, effects);
             }
             Rpc::PreVoteResponse(response) => {
-                self.handle_pre_vote_response(from, term, *response, effects)
+                self.handle_pre_vote_response(from, term, *response, effects);
             }
             Rpc::VoteRequest { last_entry } => {
-                self.handle_vote_request(from, term, *last_entry, effects)
+                self.handle_vote_request(from, term, *last_entry, effects);
             }
             Rpc::VoteResponse(response) => {
-                self.handle_vote_response(from, term, *response, effects)
+                self.handle_vote_response(from, term, *response, effects);
             }
             Rpc::AppendEntriesRequest(request) => {
-                self.handle_append_entries(from, term, request, effects)
+                self.handle_append_entries(from, term, request, effects);
             }
             Rpc::AppendEntriesResponse(response) => {
-                self.handle_append_response(from, term, *response, effects)
+                self.handle_append_response(from, term, *response, effects);
             }
             Rpc::InstallSnapshotRequest(snapshot) => {
-                self.handle_install_snapshot(from, term, *snapshot, effects)
+                self.handle_install_snapshot(from, term, *snapshot, effects);
             }
             Rpc::InstallSnapshotResponse(response) => {
-                self.handle_snapshot_response(from, term, *response, effects)
+                self.handle_snapshot_response(from, term, *response, effects);
             }
         }
     }

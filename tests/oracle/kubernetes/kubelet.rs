@@ -201,7 +201,7 @@ pub(super) fn run_kubectl_job(job: &Value, config_maps: &mut ConfigMaps) {
             // The remaining command waits for the pods. The tests run it only when all three are
             // ready.
             _ => {
-                run_kubectl(3, &args).unwrap_or_else(|stderr| panic!("kubectl {args:?}: {stderr}"))
+                run_kubectl(3, &args).unwrap_or_else(|stderr| panic!("kubectl {args:?}: {stderr}"));
             }
         }
     }

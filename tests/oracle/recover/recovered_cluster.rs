@@ -55,7 +55,7 @@ impl<'a> RecoveredCluster<'a> {
         std::fs::write(&plan_path, plan.encode()).unwrap();
 
         let mut members = Vec::new();
-        for server in plan.members.iter() {
+        for server in &plan.members {
             let mut node = LoopbackNode::new(&server.id, &events_dir);
             node.raft_address.clone_from(&server.address);
             let state_dir = match &stale_member {

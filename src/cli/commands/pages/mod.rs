@@ -75,7 +75,7 @@ impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         match self.command {
             None | Some(PagesCommand::List) => {
-                self.read_and_print(text::list::render, PageListOutput::read)?
+                self.read_and_print(text::list::render, PageListOutput::read)?;
             }
             Some(PagesCommand::Show { id, hex }) => {
                 let flags = ShowFlags {
@@ -88,7 +88,7 @@ impl Options {
                 )?;
             }
             Some(PagesCommand::Tree) => {
-                self.read_and_print(text::tree::render, TreeOutput::read)?
+                self.read_and_print(text::tree::render, TreeOutput::read)?;
             }
             Some(PagesCommand::Meta) => self.read_and_print(
                 |database| Ok(text::meta::render(database.metas(), database.file_len())),

@@ -134,7 +134,7 @@ fn check_clusters(
     }
     answers.extend(answer_each(
         &clusters(locals),
-        |cluster| name(&cluster[0].it),
+        |cluster| name(&cluster[0].process),
         |cluster| vec![judge(cluster.clone(), apart, limits)],
     ));
     answers
@@ -173,18 +173,21 @@ fn clusters(mut locals: Vec<Local>) -> Vec<Vec<Local>> {
     locals.sort_by_key(|local| {
         (
             local.servers.is_empty(),
-            local.it.pid.is_none(),
-            local.it.dir.clone(),
+            local.process.pid.is_none(),
+            local.process.dir.clone(),
         )
     });
     let mut found: Vec<Vec<Local>> = Vec::new();
     for local in locals {
         let is_same = |cluster: &Vec<Local>| {
             let first = &cluster[0];
-            let has_member = local.servers.iter().any(|it| first.servers.contains(it));
-            let chains = [&first.it.chain, &local.it.chain];
+            let has_member = local
+                .servers
+                .iter()
+                .any(|server| first.servers.contains(server));
+            let chains = [&first.process.chain, &local.process.chain];
             // Two that wait for the same databases are one server.
-            (has_member || first.it.dir.is_some() && first.it.dir == local.it.dir)
+            (has_member || first.process.dir.is_some() && first.process.dir == local.process.dir)
                 && (chains[0] == chains[1] || chains.iter().any(|chain| chain.is_none()))
         };
         match found.iter_mut().find(|cluster| is_same(cluster)) {
@@ -198,8 +201,8 @@ fn clusters(mut locals: Vec<Local>) -> Vec<Vec<Local>> {
 /// Members are asked if an op-conductor here runs, which asks them too; or if this machine is one
 /// of theirs. Else the files may be a copy, and the members production.
 fn judge(cluster: Vec<Local>, apart: Option<u32>, limits: Limits) -> Answer {
-    let name = name(&cluster[0].it);
-    let runs = cluster.iter().any(|local| local.it.pid.is_some());
+    let name = name(&cluster[0].process);
+    let runs = cluster.iter().any(|local| local.process.pid.is_some());
     // Without members there is nobody to ask.
     let is_alone = |local: &&Local| !runs && (!local.has_volume || local.servers.is_empty());
     if let Some(step) = cluster
@@ -210,8 +213,11 @@ fn judge(cluster: Vec<Local>, apart: Option<u32>, limits: Limits) -> Answer {
         return step_alone(name, *step, Verdict::Failed);
     }
     let is_own = |local: &Local| {
-        let own = local.servers.iter().find(|it| it.id == local.it.id);
-        own.and_then(|it| Live::address(&local.it, it, limits))
+        let own = local
+            .servers
+            .iter()
+            .find(|server| server.id == local.process.id);
+        own.and_then(|server| Live::address(&local.process, server, limits))
             .is_some_and(|ip| UdpSocket::bind((ip, 0)).is_ok())
     };
     let doubt = if runs || cluster.iter().any(is_own) {
@@ -231,20 +237,20 @@ fn judge(cluster: Vec<Local>, apart: Option<u32>, limits: Limits) -> Answer {
     step_alone(name, step, Verdict::Inconclusive)
 }
 
-fn name(it: &ConductorProcess) -> String {
-    it.dir.as_deref().map_or_else(
-        || format!("op-conductor {}", it.pid.unwrap_or_default()),
+fn name(process: &ConductorProcess) -> String {
+    process.dir.as_deref().map_or_else(
+        || format!("op-conductor {}", process.pid.unwrap_or_default()),
         shell_quote_path,
     )
 }
 
-fn out_of_reach(it: &ConductorProcess) -> Answer {
+fn out_of_reach(process: &ConductorProcess) -> Answer {
     let text = format!(
         "Whether the chain of {} goes on can't be seen from here: it is in another network.",
-        name(it)
+        name(process)
     );
     step_alone(
-        name(it),
+        name(process),
         run(
             ActionId::VerifyAsRoot,
             text + " Ask as root:",

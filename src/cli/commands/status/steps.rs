@@ -30,10 +30,14 @@ const NO_OTHER_SEQUENCER: &str =
 
 /// The steps that are known.
 pub(crate) fn all(live: &Live) -> Vec<RenderedStep> {
-    let mut steps: Vec<RenderedStep> = live.here.iter().filter_map(|it| rescue(live, it)).collect();
+    let mut steps: Vec<RenderedStep> = live
+        .here
+        .iter()
+        .filter_map(|local| rescue(live, local))
+        .collect();
     let awake: Vec<&Member> = live
         .answers()
-        .filter(|it| it.is("conductor_paused") != Some(true))
+        .filter(|member| member.is("conductor_paused") != Some(true))
         .collect();
     if live.is_elsewhere && !awake.is_empty() {
         steps.push(send(
@@ -80,7 +84,7 @@ fn call(members: &[&Member], method: &str) -> String {
     curl_command(
         &members
             .iter()
-            .map(|it| it.rpc.to_string())
+            .map(|member| member.rpc.to_string())
             .collect::<Vec<_>>(),
         method,
         &[],
@@ -105,7 +109,7 @@ fn alone(live: &Live, why: &str, mut step: RenderedStep) -> RenderedStep {
 /// Whether the files of an op-conductor could be read; an error with what to do if it can't work on
 /// them.
 pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<RenderedStep>> {
-    let (id, Some(own)) = (&local.it.id, local.it.dir.as_deref()) else {
+    let (id, Some(own)) = (&local.process.id, local.process.dir.as_deref()) else {
         return Ok(false);
     };
     if !local.has_volume {
@@ -126,17 +130,18 @@ pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Rend
         return Ok(false);
     };
     let user = local
-        .it
+        .process
         .user
         .as_deref()
         .and_then(|user| values::parse_user(user).ok());
     report.check_start(user.clone(), |_| true);
-    let is_fault =
-        |it: &Finding| it.severity == Severity::Error || it.is(FindingId::NestedDirectory);
+    let is_fault = |finding: &Finding| {
+        finding.severity == Severity::Error || finding.is(FindingId::NestedDirectory)
+    };
     if !report
         .findings
         .iter()
-        .any(|it| is_fault(it) && it.place.node.as_ref().is_none_or(|of| of == id))
+        .any(|finding| is_fault(finding) && finding.place.node.as_ref().is_none_or(|of| of == id))
     {
         return Ok(true);
     }
@@ -170,11 +175,15 @@ pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Rend
 
 /// Puts deleted databases back. A frozen server confirms nothing more, so the copies are whole.
 fn rescue(live: &Live, local: &Local) -> Option<RenderedStep> {
-    let it = &local.it;
-    let (dir, pid, first) = (it.dir.as_ref()?, it.pid?, it.deleted_stores().next()?);
+    let process = &local.process;
+    let (dir, pid, first) = (
+        process.dir.as_ref()?,
+        process.pid?,
+        process.deleted_stores().next()?,
+    );
     let text = format!(
         "The databases of {} were deleted, and op-conductor still has them. Don't stop it",
-        it.id
+        process.id
     );
     if let Some(lost) = cannot_go_on(local) {
         return Some(step(ActionId::KeepRunning, format!("{text}: {lost}.")));
@@ -194,7 +203,8 @@ fn rescue(live: &Live, local: &Local) -> Option<RenderedStep> {
         )
     }));
     lines.extend(
-        it.deleted_stores()
+        process
+            .deleted_stores()
             .map(|store| format!("cp -p {} {}", file(store.fd), shell_quote_path(&store.path))),
     );
     let (then, start) = restart(pid);
@@ -216,10 +226,10 @@ fn rescue(live: &Live, local: &Local) -> Option<RenderedStep> {
 fn cannot_go_on(local: &Local) -> Option<&'static str> {
     let unread = "they can't be read at this moment";
     let links = temp_dir("look").ok()?;
-    let dir = local.it.dir.as_ref()?;
+    let dir = local.process.dir.as_ref()?;
     symlink(dir.join("snapshots"), links.path().join("snapshots")).ok()?;
-    for store in &local.it.stores {
-        let (pid, name) = (local.it.pid?, store.path.file_name()?);
+    for store in &local.process.stores {
+        let (pid, name) = (local.process.pid?, store.path.file_name()?);
         symlink(
             format!("/proc/{pid}/fd/{}", store.fd),
             links.path().join(name),
@@ -231,8 +241,8 @@ fn cannot_go_on(local: &Local) -> Option<&'static str> {
         Ok(state) => {
             let has_snapshot = state
                 .get("snapshots")
-                .and_then(|it| it.as_array())
-                .is_some_and(|it| !it.is_empty());
+                .and_then(|value| value.as_array())
+                .is_some_and(|value| !value.is_empty());
             let is_whole = has_snapshot
                 || state.get("first_index").and_then(serde_json::Value::as_u64) == Some(1);
             (!is_whole).then_some("their snapshot is gone, so it must be added again")
@@ -290,13 +300,17 @@ fn start(live: &Live) -> Vec<RenderedStep> {
     let runs = |id: &str| {
         live.here
             .iter()
-            .any(|local| local.it.id == id && local.it.pid.is_some())
+            .any(|local| local.process.id == id && local.process.pid.is_some())
     };
     let of_here = |local: &Local| {
-        let (it, id, pid) = (&local.it, &local.it.id, local.it.pid.unwrap_or_default());
+        let (process, id, pid) = (
+            &local.process,
+            &local.process.id,
+            local.process.pid.unwrap_or_default(),
+        );
         let waits =
             |who: &str| format!("Op-conductor {pid} waits: {who} has the databases of {id}.");
-        match it.stage {
+        match process.stage {
             StartupStage::WaitingForLock(Some(other)) => Some(run(
                 ActionId::CheckLockHolder,
                 waits(&format!("process {other}")),
@@ -312,7 +326,7 @@ fn start(live: &Live) -> Vec<RenderedStep> {
             StartupStage::Stopped if !runs(id) => Some(fault(local, Some(live)).map_or_else(
                 |step| *step,
                 |is_sound| {
-                    let service = it.service.as_ref().map(|name| {
+                    let service = process.service.as_ref().map(|name| {
                         run(
                             ActionId::StartServers,
                             "Start it:",
@@ -345,9 +359,9 @@ fn start(live: &Live) -> Vec<RenderedStep> {
     let mut steps: Vec<RenderedStep> = live.here.iter().filter_map(of_here).collect();
     let gone = live
         .voters()
-        .filter(|it| it.is_down && live.at(it.id()).is_none());
+        .filter(|member| member.is_down && live.at(member.id()).is_none());
     let gone: Vec<String> = gone
-        .map(|it| format!("{} ({})", it.id(), it.host()))
+        .map(|member| format!("{} ({})", member.id(), member.host()))
         .collect();
     if !gone.is_empty() {
         let start = alone(
@@ -358,9 +372,14 @@ fn start(live: &Live) -> Vec<RenderedStep> {
                 format!("Start op-conductor on {}.", few(&gone)),
             ),
         );
-        let dir = live.here.iter().find_map(|local| local.it.dir.as_deref());
+        let dir = live
+            .here
+            .iter()
+            .find_map(|local| local.process.dir.as_deref());
         steps.push(
-            match dir.filter(|_| live.voters().filter(|it| !it.is_down).count() < live.quorum()) {
+            match dir
+                .filter(|_| live.voters().filter(|member| !member.is_down).count() < live.quorum())
+            {
                 Some(dir) => {
                     let plan = format!("op-conductor-init recover plan {}", shell_quote_path(dir));
                     run(
@@ -382,16 +401,16 @@ fn start(live: &Live) -> Vec<RenderedStep> {
 fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
     // The leader itself, if it is here.
     let leader = live.leader.as_deref().and_then(|leader| live.at(leader));
-    let (it, newest) = leader
+    let (process, newest) = leader
         .into_iter()
         .chain(&live.here)
-        .find_map(|local| Some((&local.it, local.newest?)))?;
+        .find_map(|local| Some((&local.process, local.newest?)))?;
     let head = live
         .head
         .as_ref()
         .filter(|_| live.goes_on == Some(false) && live.answers().count() >= live.quorum())?;
     // Its path may be a key.
-    let node = it
+    let node = process
         .flags
         .get("node.rpc")
         .and_then(RpcAddress::from_url)
@@ -405,7 +424,7 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
             let step = send(
                 ActionId::ReplayBlocks,
                 "This gives them back; do it on each machine:",
-                replay_blocks_command(&shell_quote_path(it.dir.as_ref()?), next, &node),
+                replay_blocks_command(&shell_quote_path(process.dir.as_ref()?), next, &node),
             );
             return Some(alone(
                 live,
@@ -426,8 +445,8 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<RenderedStep> {
             call(awake, "conductor_pause"),
         ));
     }
-    let member = |id: &str| live.answers().find(|it| it.id() == id);
-    let (leader, own) = (member(live.leader.as_deref()?)?, member(&it.id)?);
+    let member = |id: &str| live.answers().find(|member| member.id() == id);
+    let (leader, own) = (member(live.leader.as_deref()?)?, member(&process.id)?);
     if leader.id() == own.id() {
         return Some(alone(
             live,
@@ -461,10 +480,10 @@ fn lead(live: &Live) -> Vec<RenderedStep> {
     let mut steps = Vec::new();
     let paused: Vec<&Member> = live
         .answers()
-        .filter(|it| it.is("conductor_paused") == Some(true))
+        .filter(|member| member.is("conductor_paused") == Some(true))
         .collect();
     if !paused.is_empty() {
-        let names: Vec<String> = paused.iter().map(|it| it.id().to_owned()).collect();
+        let names: Vec<String> = paused.iter().map(|member| member.id().to_owned()).collect();
         let (who, wake) = match paused.len() {
             1 => (format!("{} is", names[0]), "Wake it:"),
             all if all == live.members.len() => ("All are".to_owned(), "Wake them:"),
@@ -480,17 +499,17 @@ fn lead(live: &Live) -> Vec<RenderedStep> {
             ),
         ));
     }
-    for it in live.answers().filter(|_| live.goes_on.is_some()) {
-        if let Some(lacks) = it.lacks {
+    for member in live.answers().filter(|_| live.goes_on.is_some()) {
+        if let Some(lacks) = member.lacks {
             steps.push(step(
                 ActionId::CheckDependency,
                 format!(
                     "Op-conductor of {} can't reach its {lacks}. Does that run?",
-                    it.id()
+                    member.id()
                 ),
             ));
-        } else if it.is("conductor_sequencerHealthy") == Some(false) {
-            let is_leader = live.leader.as_deref() == Some(it.id());
+        } else if member.is("conductor_sequencerHealthy") == Some(false) {
+            let is_leader = live.leader.as_deref() == Some(member.id());
             let then = if is_leader {
                 "may lose the lead"
             } else {
@@ -498,7 +517,11 @@ fn lead(live: &Live) -> Vec<RenderedStep> {
             };
             steps.push(step(
                 ActionId::CheckUnhealthyServer,
-                format!("{} is unhealthy, and {then}: {}", it.id(), why(live, it)),
+                format!(
+                    "{} is unhealthy, and {then}: {}",
+                    member.id(),
+                    why(live, member)
+                ),
             ));
         }
     }
@@ -507,28 +530,28 @@ fn lead(live: &Live) -> Vec<RenderedStep> {
 
 /// The checks of op-conductor, as far as they can be repeated from here.
 /// (op-conductor/health/monitor.go)
-fn why(live: &Live, it: &Member) -> String {
-    let (Some(local), Some(node)) = (live.at(it.id()), live.nodes.get(it.id())) else {
+fn why(live: &Live, member: &Member) -> String {
+    let (Some(local), Some(node)) = (live.at(member.id()), live.nodes.get(member.id())) else {
         return "look there.".to_owned();
     };
     let limit = |flag| {
         local
-            .it
+            .process
             .flags
             .get(flag)
-            .and_then(|it| it.parse::<i64>().ok())
+            .and_then(|value| value.parse::<i64>().ok())
             .unwrap_or_default()
     };
     let peers = node
         .get("opp2p_peerStats")
-        .and_then(|it| it.get("connected")?.as_i64());
+        .and_then(|value| value.get("connected")?.as_i64());
     let least = limit("healthcheck.min-peer-count");
     if let Some(peers) = peers.filter(|peers| *peers < least) {
         return format!("its op-node has {peers} peers, and {least} are wanted.");
     }
     let made = node
         .get("optimism_syncStatus")
-        .and_then(|it| it.pointer("/unsafe_l2/timestamp")?.as_i64());
+        .and_then(|value| value.pointer("/unsafe_l2/timestamp")?.as_i64());
     match node
         .clock
         .zip(made)
@@ -546,8 +569,8 @@ pub(crate) fn hint(live: &Live) -> RenderedStep {
     let hidden = live
         .here
         .iter()
-        .find(|local| local.it.stage == StartupStage::PermissionDenied)
-        .and_then(|local| local.it.pid);
+        .find(|local| local.process.stage == StartupStage::PermissionDenied)
+        .and_then(|local| local.process.pid);
     if let Some(pid) = hidden {
         let text = format!("Op-conductor {pid} is another user's. More is known to root:");
         return run(
@@ -559,7 +582,7 @@ pub(crate) fn hint(live: &Live) -> RenderedStep {
     if let Some(silent) = live
         .members
         .iter()
-        .find(|it| it.is_silent() && live.at(it.id()).is_none())
+        .find(|member| member.is_silent() && live.at(member.id()).is_none())
     {
         let reason = silent.reason.unwrap_or(ProbeError::Failed);
         let text = format!(

@@ -132,9 +132,9 @@ impl World {
         ];
         let process = world.proc.path().join("7");
         fs::create_dir_all(state.join(ids[0])).unwrap();
-        ["fd", "net"]
-            .iter()
-            .for_each(|name| fs::create_dir_all(process.join(name)).unwrap());
+        for name in ["fd", "net"] {
+            fs::create_dir_all(process.join(name)).unwrap();
+        }
         fs::write(process.join("comm"), "op-conductor\n").unwrap();
         fs::write(
             process.join("cmdline"),

@@ -19,8 +19,8 @@ const ID: usize = 40;
 pub(crate) fn page(live: &Live, steps: &[RenderedStep]) -> String {
     let top: String = [headline(live), reserve(live)]
         .iter()
-        .filter(|it| !it.is_empty())
-        .map(|it| wrapped(it))
+        .filter(|paragraph| !paragraph.is_empty())
+        .map(|paragraph| wrapped(paragraph))
         .collect();
     let mut end = steps.first().map(said).unwrap_or_default();
     // There is a blank line before each part.
@@ -101,12 +101,16 @@ fn reserve(live: &Live) -> String {
     if live.goes_on != Some(true) || live.leader.is_none() || live.is_elsewhere {
         return String::new();
     }
-    let count = |holds: &dyn Fn(&Member) -> bool| live.voters().filter(|it| holds(it)).count();
+    let count =
+        |holds: &dyn Fn(&Member) -> bool| live.voters().filter(|member| holds(member)).count();
     let (all, needed) = (live.voters().count(), live.quorum());
-    let (up, most) = (count(&|it| it.answer.is_some()), count(&|it| !it.is_down));
+    let (up, most) = (
+        count(&|member| member.answer.is_some()),
+        count(&|member| !member.is_down),
+    );
     let (able, unable) = (
-        count(&|it| it.could_lead == Some(true)),
-        count(&|it| it.could_lead == Some(false)),
+        count(&|member| member.could_lead == Some(true)),
+        count(&|member| member.could_lead == Some(false)),
     );
     match () {
         () if all == 1 => "It is the only server: its loss stops the chain.".to_owned(),
@@ -127,23 +131,27 @@ fn reserve(live: &Live) -> String {
 /// A row for each server; where there is no room, only for those of which there is something to
 /// say.
 fn rows(live: &Live, room: usize) -> String {
-    let id = |it: &Member| one_line(it.id()).chars().take(ID).collect::<String>();
+    let id = |member: &Member| one_line(member.id()).chars().take(ID).collect::<String>();
     let width = live
         .members
         .iter()
-        .map(|it| id(it).chars().count())
+        .map(|member| id(member).chars().count())
         .max()
         .unwrap_or_default();
-    let row = |it: &Member| {
-        let here = if live.at(it.id()).is_some() { '*' } else { ' ' };
-        let remarks = remarks(live, it);
-        let is_usual = remarks.is_empty() && !it.is_down && live.leader.is_some();
-        let cells: Vec<String> = role(live, it)
+    let row = |member: &Member| {
+        let here = if live.at(member.id()).is_some() {
+            '*'
+        } else {
+            ' '
+        };
+        let remarks = remarks(live, member);
+        let is_usual = remarks.is_empty() && !member.is_down && live.leader.is_some();
+        let cells: Vec<String> = role(live, member)
             .map(str::to_owned)
             .into_iter()
             .chain(remarks)
             .collect();
-        let line = format!("{here} {:<width$}  {}", id(it), cells.join(", "))
+        let line = format!("{here} {:<width$}  {}", id(member), cells.join(", "))
             .trim_end()
             .to_owned();
         (
@@ -180,20 +188,20 @@ fn role(live: &Live, server: &Member) -> Option<&'static str> {
 }
 
 /// Returns everything that is unusual about a server.
-fn remarks(live: &Live, it: &Member) -> Vec<String> {
-    let is = |method| it.is(method) == Some(true);
+fn remarks(live: &Live, member: &Member) -> Vec<String> {
+    let is = |method| member.is(method) == Some(true);
     let mut words = Vec::new();
-    let silence = it
+    let silence = member
         .reason
         .map(|reason| reason.to_string())
         .unwrap_or_default();
-    words.push(if it.is_silent() {
+    words.push(if member.is_silent() {
         silence
     } else {
         String::new()
     });
     let marks = [
-        (!it.listed.is_voter, "has no vote"),
+        (!member.listed.is_voter, "has no vote"),
         (is("conductor_paused"), "PAUSED"),
         (is("conductor_leaderOverridden"), "override"),
     ];
@@ -203,14 +211,14 @@ fn remarks(live: &Live, it: &Member) -> Vec<String> {
             .filter(|(holds, _)| *holds)
             .map(|(_, word)| word.to_owned()),
     );
-    if let Some(lacks) = it.lacks {
+    if let Some(lacks) = member.lacks {
         words.push(format!("its {lacks} DOESN'T ANSWER"));
-    } else if it.answer.is_some() && it.reason == Some(ProbeError::Timeout) {
+    } else if member.answer.is_some() && member.reason == Some(ProbeError::Timeout) {
         words.push(format!("its op-node or client: {}", ProbeError::Timeout));
-    } else if it.is("conductor_sequencerHealthy") == Some(false) {
+    } else if member.is("conductor_sequencerHealthy") == Some(false) {
         words.push("UNHEALTHY".to_owned());
     }
-    let own = live.nodes.get(it.id()).and_then(|node| {
+    let own = live.nodes.get(member.id()).and_then(|node| {
         node.get("optimism_syncStatus")?
             .pointer("/unsafe_l2/number")?
             .as_u64()
