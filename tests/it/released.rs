@@ -6,7 +6,7 @@ mod conductor;
 mod json_shape;
 #[rustfmt::skip]
 #[path = "../released/library/mod.rs"]
-#[allow(deprecated, unreachable_pub, reason = "the programs are kept as their users wrote them")]
+#[allow(deprecated, unreachable_pub, clippy::disallowed_names, reason = "the programs are kept as their users wrote them")]
 mod library;
 mod replay;
 

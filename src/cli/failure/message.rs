@@ -86,7 +86,8 @@ impl Message {
         }
     }
 
-    /// Returns the text without escapes, for JSON.
+    /// Returns the text for JSON, without adding escapes. An error that is a list has already
+    /// escaped its items.
     pub(super) fn unescaped(&self) -> String {
         self.lines.join("\n")
     }
