@@ -143,7 +143,7 @@ releases:
         --upgrade v0.1.0..v1.12.2,v1.12.2..v0.7.3,v0.7.3..v0.9.3,v0.9.3..v0.9.4,v0.9.4..v1.19.6,v0.1.0..v1.19.6 \
         --html target/releases.html
 
-# Run `gate` on each kind of corruption in tests/common/damage, and start the states in which `verify` finds no error.
+# Run `gate` on each kind of corruption in tests/common/bolt_corruption, and start the states in which `verify` finds no error.
 damage-verdicts:
     ALL_DAMAGE=1 cargo test --features gate --test oracle gate_verdicts::corruption -- --nocapture
 
