@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use crate::common::command::run;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
+
 /// Each partial command line, and some of the completions that the shell must offer for it.
 const CASES: [(&str, &[&str]); 10] = [
     (

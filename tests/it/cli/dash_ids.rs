@@ -8,6 +8,9 @@ use crate::common::command::format_output;
 use crate::common::state::{V3_PAYLOAD_PATH, run_in};
 use crate::common::temp_dir;
 
+/// The finding that committed entries may be lost.
+const ENTRIES_MAY_BE_LOST: &str = "RECOVER-001";
+
 const IDS: [&str; 3] = ["-q", "--force", "-h"];
 
 /// Generates a cluster with these ids in `state`.
@@ -23,7 +26,8 @@ fn generate(dir: &Path) {
         "--unsafe-head",
         V3_PAYLOAD_PATH,
     ];
-    assert_eq!(run_in(dir, &args).0, 0);
+    let (code, _, stderr) = run_in(dir, &args);
+    assert_eq!(code, 0, "{stderr}");
 }
 
 /// Plans a recovery of the cluster in `dir`, and returns the printed plan.
@@ -37,7 +41,7 @@ fn plan_recovery(dir: &Path) -> String {
             "--output",
             "plan.json",
             "--allow",
-            "RECOVER-001",
+            ENTRIES_MAY_BE_LOST,
         ],
     );
     assert_eq!(status, 0, "{stdout}{stderr}");
@@ -101,5 +105,6 @@ fn verify_prints_a_working_command_for_a_server_that_lacks_the_plan() {
         }
     }
 
-    assert_eq!(run_in(dir.path(), &verify).0, 0, "{report:#}");
+    let (code, _, stderr) = run_in(dir.path(), &verify);
+    assert_eq!(code, 0, "{report:#}: {stderr}");
 }

@@ -5,6 +5,7 @@ use insta::assert_snapshot;
 use crate::common::command::{THREE_SERVER_FLAGS, command};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{file_names, stderr_text, stdout_json};
+
 #[test]
 fn variables_set_flags() {
     let dir = temp_dir();
@@ -45,10 +46,8 @@ fn variables_set_flags() {
         .env("OP_CONDUCTOR_INIT_OWNER", "x");
     let stderr = stderr_text(&command.output().unwrap());
     assert!(stderr.contains("--owner"), "{stderr}");
-    assert!(
-        stderr.contains("\nnote: ") && stderr.contains("OP_CONDUCTOR_INIT_OWNER"),
-        "{stderr}"
-    );
+    assert!(stderr.contains("\nnote: "), "{stderr}");
+    assert!(stderr.contains("OP_CONDUCTOR_INIT_OWNER"), "{stderr}");
 
     // With a valid owner, the dry run takes effect.
     let output = command

@@ -7,6 +7,7 @@ use insta::assert_snapshot;
 use crate::common::command::{format_output, run};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{run_line, stdout_text};
+
 #[test]
 fn help_lists_the_subcommands_and_the_exit_status() {
     let help = format_output(&run_line(temp_dir().path(), "--help"));
@@ -58,12 +59,14 @@ fn short_help_fits_on_one_screen() {
     for subcommand in subcommands {
         let output = run_line(dir.path(), &format!("{subcommand} -h"));
         let text = stdout_text(&output);
+        assert!(output.status.success(), "{subcommand}: {text}");
         assert!(
-            output.status.success() && text.contains("Usage: op-conductor-init"),
+            text.contains("Usage: op-conductor-init"),
             "{subcommand}: {text}"
         );
+        assert!(text.lines().count() < 24, "{subcommand}: {text}");
         assert!(
-            text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80),
+            text.lines().all(|line| line.chars().count() <= 80),
             "{subcommand}: {text}"
         );
     }
@@ -138,8 +141,9 @@ fn completions_and_man_pages_are_generated() {
     let dir = temp_dir();
     for shell in ["bash", "zsh", "fish"] {
         let output = run(dir.path(), &["completions", shell]);
+        assert!(output.status.success(), "{shell}");
         assert!(
-            output.status.success() && output.stdout.windows(8).any(|window| window == b"generate"),
+            output.stdout.windows(8).any(|window| window == b"generate"),
             "{shell}"
         );
     }

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::common::state::{create_test_cluster, run_in};
 use crate::common::{SplitMix, temp_dir};
+
 /// Returns four random fragments that have a special meaning to terminals, shells or GitHub.
 fn random_fragments(random: &mut SplitMix) -> String {
     const FRAGMENTS: [&str; 8] = [
@@ -32,8 +33,9 @@ fn assert_output_is_escaped(dir: &Path, args: &[&str]) {
             || line.trim_start().starts_with("::error title=FORGED");
         let has_control_sequence =
             line.contains("##[") || line.contains(['\u{202e}', '\u{1b}', '\r']);
+        assert!(!is_forged, "{args:?}: {line:?}\n{stdout}{stderr}");
         assert!(
-            !is_forged && !has_control_sequence,
+            !has_control_sequence,
             "{args:?}: {line:?}\n{stdout}{stderr}"
         );
     }

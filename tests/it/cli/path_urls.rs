@@ -43,7 +43,8 @@ fn any_other_url_is_refused_and_creates_nothing() {
             "verify state --junit",
         ] {
             let args: Vec<&str> = line.split(' ').chain([url]).collect();
-            assert_eq!(run_in(dir.path(), &args).0, 2, "{args:?}");
+            let (code, _, stderr) = run_in(dir.path(), &args);
+            assert_eq!(code, 2, "{args:?}: {stderr}");
         }
     }
     assert!(
@@ -58,9 +59,8 @@ fn directory_named_like_a_url_is_used_only_with_an_explicit_relative_path() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
     fs::create_dir_all(dir.path().join("s3:/bucket")).unwrap();
-    assert_eq!(run_in(dir.path(), &["backup", "state", "s3://bucket"]).0, 2);
-    assert_eq!(
-        run_in(dir.path(), &["backup", "state", "./s3:/bucket"]).0,
-        0
-    );
+    let (code, _, stderr) = run_in(dir.path(), &["backup", "state", "s3://bucket"]);
+    assert_eq!(code, 2, "{stderr}");
+    let (code, _, stderr) = run_in(dir.path(), &["backup", "state", "./s3:/bucket"]);
+    assert_eq!(code, 0, "{stderr}");
 }

@@ -6,6 +6,7 @@ use crate::common::command::{command, format_output};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{run_line, stderr_text};
 use crate::fixtures::sample_state::run_generate;
+
 /// The result of [`shown`] for a command that succeeds and prints nothing.
 const SILENT_SUCCESS: &str = "exit 0\n-- stdout\n-- stderr\n";
 
@@ -38,19 +39,21 @@ fn failing_command_prints_only_its_errors_and_result() {
     ] {
         let output = run_line(dir.path(), &format!("{line} -q"));
         let stderr = stderr_text(&output);
-        assert!(
-            output.status.code() == Some(1) && output.stdout.is_empty(),
+        assert_eq!(
+            output.status.code(),
+            Some(1),
             "{line}: {}",
             format_output(&output)
         );
         assert!(
-            stderr.contains("error[") && stderr.contains("FAILED: "),
-            "{line}: {stderr}"
+            output.stdout.is_empty(),
+            "{line}: {}",
+            format_output(&output)
         );
-        assert!(
-            !stderr.contains("warning[") && !stderr.contains("sequencer-3  "),
-            "{line}: {stderr}"
-        );
+        assert!(stderr.contains("error["), "{line}: {stderr}");
+        assert!(stderr.contains("FAILED: "), "{line}: {stderr}");
+        assert!(!stderr.contains("warning["), "{line}: {stderr}");
+        assert!(!stderr.contains("sequencer-3  "), "{line}: {stderr}");
     }
 }
 

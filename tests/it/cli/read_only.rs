@@ -128,9 +128,10 @@ fn no_read_only_command_changes_anything_or_waits_for_a_lock() {
         let output = run_line(dir.path(), line);
         let text = format_output(&output);
         assert!(
-            matches!(output.status.code(), Some(0 | 1)) && !text.contains("waited"),
+            matches!(output.status.code(), Some(0 | 1)),
             "{line}: {text}"
         );
+        assert!(!text.contains("waited"), "{line}: {text}");
         assert_eq!(metadata_tree(dir.path()), before, "{line}");
     }
 }

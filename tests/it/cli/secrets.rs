@@ -50,9 +50,10 @@ fn assert_hidden(dir: &Path, secret: &str, line: &str, extra: &[&str]) {
             .unwrap();
         let text = format_output(&output);
         assert!(
-            matches!(output.status.code(), Some(1 | 2)) && !text.contains(secret),
+            matches!(output.status.code(), Some(1 | 2)),
             "{args:?}: {text}"
         );
+        assert!(!text.contains(secret), "{args:?}: {text}");
     }
 }
 
@@ -155,8 +156,9 @@ fn syntax_error_does_not_quote_the_line() {
         .env("OP_CONDUCTOR_INIT_CONFIG", "config.toml")
         .output()
         .unwrap();
+    assert_eq!(output.status.code(), Some(2), "{}", format_output(&output));
     assert!(
-        output.status.code() == Some(2) && !format_output(&output).contains("SECRET"),
+        !format_output(&output).contains("SECRET"),
         "{}",
         format_output(&output)
     );

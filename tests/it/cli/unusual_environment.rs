@@ -12,6 +12,9 @@ use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_execution_client;
 
+/// A stack size that no system can map.
+const UNMAPPABLE_STACK_LEN: u64 = 1 << 60;
+
 fn command_line(dir: &Path, line: &str) -> Command {
     command(dir, &line.split(' ').collect::<Vec<_>>())
 }
@@ -20,7 +23,7 @@ fn command_line(dir: &Path, line: &str) -> Command {
 /// be mapped.
 fn run_without_threads(dir: &Path, line: &str) -> Output {
     command_line(dir, line)
-        .env("RUST_MIN_STACK", (1_u64 << 60).to_string())
+        .env("RUST_MIN_STACK", UNMAPPABLE_STACK_LEN.to_string())
         .output()
         .unwrap()
 }
@@ -49,17 +52,21 @@ fn non_utf8_variable_changes_no_exit_status() {
             .success()
     );
     let latin1 = OsStr::from_bytes(b"caf\xe9");
-    for line in [
-        "verify state",
-        "info state",
-        "recover plan state",
-        "restore backups new --dry-run",
+    for (line, expected_status) in [
+        ("verify state", 0),
+        ("info state", 0),
+        // Freshly generated state does not count toward a quorum, so the plan is refused.
+        ("recover plan state", 1),
+        ("restore backups new --dry-run", 0),
     ] {
-        let expected = command_line(dir.path(), line)
-            .output()
-            .unwrap()
-            .status
-            .code();
+        let baseline = command_line(dir.path(), line).output().unwrap();
+        assert_eq!(
+            baseline.status.code(),
+            Some(expected_status),
+            "{line}: {}",
+            format_output(&baseline)
+        );
+
         let variables = [
             (OsStr::new("X"), latin1),
             (latin1, OsStr::new("x")),
@@ -71,7 +78,7 @@ fn non_utf8_variable_changes_no_exit_status() {
             .unwrap();
         assert_eq!(
             output.status.code(),
-            expected,
+            Some(expected_status),
             "{line}: {}",
             format_output(&output)
         );
@@ -98,19 +105,24 @@ fn unreachable_servers_give_the_same_exit_status_without_threads() {
     let dir = temp_dir();
     let url = start_unresponsive_server();
     let generate = "generate --nodes a:1,b:1 --server-ids a,b --initial-leader a --only a --if-absent --output-dir new";
-    for line in [
-        format!("verify {url}"),
-        format!("{generate} --peer-rpc {url}"),
+    for (line, expected_status) in [
+        // `verify` has nothing to check.
+        (format!("verify {url}"), 2),
+        // `generate` refuses, because no peer can confirm that the cluster has never run.
+        (format!("{generate} --peer-rpc {url}"), 1),
     ] {
-        let expected = command_line(dir.path(), &line)
-            .output()
-            .unwrap()
-            .status
-            .code();
+        let baseline = command_line(dir.path(), &line).output().unwrap();
+        assert_eq!(
+            baseline.status.code(),
+            Some(expected_status),
+            "{line}: {}",
+            format_output(&baseline)
+        );
+
         let output = run_without_threads(dir.path(), &line);
         assert_eq!(
             output.status.code(),
-            expected,
+            Some(expected_status),
             "{line}: {}",
             format_output(&output)
         );
@@ -128,7 +140,7 @@ fn local_server_is_checked_without_threads() {
         .env("OP_CONDUCTOR_RAFT_SERVER_ID", "a")
         .env("OP_CONDUCTOR_RAFT_STORAGE_DIR", dir.path().join("state"));
     let output = verify
-        .env("RUST_MIN_STACK", (1_u64 << 60).to_string())
+        .env("RUST_MIN_STACK", UNMAPPABLE_STACK_LEN.to_string())
         .output()
         .unwrap();
     assert_eq!(output.status.code(), Some(1), "{}", format_output(&output));

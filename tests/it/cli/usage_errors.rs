@@ -6,6 +6,7 @@ use crate::common::command::{format_output, run};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{file_names, run_line, split_args, stderr_text, stdout_json};
 use crate::fixtures::sample_state::{generate_abc, run_generate};
+
 #[test]
 fn all_errors_in_the_member_list_are_reported_together() {
     let args = split_args("generate --nodes a:0,a --server-ids x,../y,X --initial-leader z");

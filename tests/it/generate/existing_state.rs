@@ -55,10 +55,9 @@ fn force_keeps_the_replaced_state_and_leaves_other_directories() {
 
     let output = run_generate(dir.path(), &["--force", "--initial-term", "5"]);
     let note = stderr_text(&output);
-    assert!(
-        note.starts_with("note: ") && note.contains("sequencer-9") && note.lines().count() == 1,
-        "{note}"
-    );
+    assert!(note.starts_with("note: "), "{note}");
+    assert!(note.contains("sequencer-9"), "{note}");
+    assert!(note.lines().count() == 1, "{note}");
 
     // The last line is the command that restores the replaced state.
     let stdout = stdout_text(&output);

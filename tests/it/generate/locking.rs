@@ -10,6 +10,7 @@ use crate::common::command::{THREE_SERVER_FLAGS, command, format_output};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::file_names;
 use crate::fixtures::sample_state::run_generate;
+
 #[test]
 fn running_server_is_reported_and_nothing_is_replaced() {
     let dir = temp_dir();

@@ -8,6 +8,7 @@ use crate::common::command::format_output;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{file_names, stderr_text, stdout_text};
 use crate::fixtures::sample_state::run_generate;
+
 #[test]
 fn generate_prints_the_cluster_and_the_next_steps() {
     let dir = temp_dir();

@@ -155,7 +155,10 @@ fn head_of_a_chain_that_is_producing_blocks_is_refused() {
         .unwrap()
         .as_secs();
 
-    for (next_head, status) in [(101, 1), (100, 0)] {
+    // The command reads the head, its parent, and the head again.
+    for is_producing_blocks in [true, false] {
+        let next_head = if is_producing_blocks { 101 } else { 100 };
+        let status = if is_producing_blocks { 1 } else { 0 };
         let url = serve_blocks(vec![
             recent_block(100, now),
             recent_block(99, now),
@@ -166,12 +169,12 @@ fn head_of_a_chain_that_is_producing_blocks_is_refused() {
         assert_eq!(output.status.code(), Some(status), "{error}");
         assert_eq!(
             error.contains("block 101") && error.contains("block 100"),
-            status == 1,
+            is_producing_blocks,
             "{error}"
         );
         assert_eq!(
             error.contains("hint: ") && error.contains("handover"),
-            status == 1,
+            is_producing_blocks,
             "{error}"
         );
     }
@@ -228,18 +231,14 @@ fn hash_check_cannot_be_disabled_by_a_variable() {
     assert_eq!(refused.status.code(), Some(2));
     let error = stderr_text(&refused);
     assert!(
-        error.contains(&format!("\nerror: --unsafe-head {path}: "))
-            && error.contains(BLOCK_100_HASH),
+        error.contains(&format!("\nerror: --unsafe-head {path}: ")),
         "{error}"
     );
-    assert!(
-        error.starts_with("warning: ") && error.contains("OP_CONDUCTOR_INIT_NO_HASH_CHECK"),
-        "{error}"
-    );
-    assert!(
-        error.contains("hint: ") && error.contains("--no-hash-check"),
-        "{error}"
-    );
+    assert!(error.contains(BLOCK_100_HASH), "{error}");
+    assert!(error.starts_with("warning: "), "{error}");
+    assert!(error.contains("OP_CONDUCTOR_INIT_NO_HASH_CHECK"), "{error}");
+    assert!(error.contains("hint: "), "{error}");
+    assert!(error.contains("--no-hash-check"), "{error}");
 
     // Only the flag disables the check.
     assert!(
@@ -331,12 +330,9 @@ fn url_and_headers_can_be_read_from_files() {
         };
         let output = dry_run(&[&[flag, &value], other_flags].concat(), &[]);
         let error = stderr_text(&output);
-        assert!(
-            output.status.code() == Some(2)
-                && error.contains(expected)
-                && !error.contains("secret"),
-            "{error}"
-        );
+        assert_eq!(output.status.code(), Some(2), "{error}");
+        assert!(error.contains(expected), "{error}");
+        assert!(!error.contains("secret"), "{error}");
     }
 }
 
@@ -353,10 +349,8 @@ fn block_or_header_without_an_execution_client_is_a_usage_error() {
             } else {
                 "--unsafe-head"
             };
-            assert!(
-                error.contains(extra[0]) && error.contains(related_flag),
-                "{error}"
-            );
+            assert!(error.contains(extra[0]), "{error}");
+            assert!(error.contains(related_flag), "{error}");
         }
     }
 
@@ -396,18 +390,14 @@ fn proxy_variables_and_no_proxy_are_honoured() {
         let error = connection_error(&[proxy]);
         assert!(error.contains(proxy_url), "{name}: {error}");
         let error = connection_error(&[proxy, ("NO_PROXY", "client.invalid")]);
-        assert!(
-            error.contains("http://client.invalid") && !error.contains(proxy_url),
-            "{name}: {error}"
-        );
+        assert!(error.contains("http://client.invalid"), "{name}: {error}");
+        assert!(!error.contains(proxy_url), "{name}: {error}");
     }
 
     // `HTTPS_PROXY` does not apply to an `http` URL.
     let error = connection_error(&[("HTTPS_PROXY", "http://127.0.0.1:1")]);
-    assert!(
-        error.contains("http://client.invalid") && !error.contains(proxy_url),
-        " {error}"
-    );
+    assert!(error.contains("http://client.invalid"), " {error}");
+    assert!(!error.contains(proxy_url), " {error}");
 }
 
 /// The variable is the one that curl uses for the certificate of a private authority.

@@ -102,8 +102,9 @@ fn systemd_unit_generates_the_state_once_from_its_variables() {
     // The first start generates the state.
     fs::write(&state_env, &text).unwrap();
     let first = run_exec_start_pre(config_dir.path());
+    assert!(first.status.success(), "{first:?}");
     assert!(
-        first.status.success() && volume.path("sequencer-1/raft-log.db").is_file(),
+        volume.path("sequencer-1/raft-log.db").is_file(),
         "{first:?}"
     );
 
@@ -130,5 +131,6 @@ fn op_conductor_receives_no_variable_of_this_program() {
     );
     let pods = read_deploy_file("kubernetes/statefulset.yaml");
     let (_, container) = pods.split_once("\n      containers:").unwrap();
-    assert!(!container.contains("OP_CONDUCTOR_INIT") && !container.contains("envFrom"));
+    assert!(!container.contains("OP_CONDUCTOR_INIT"));
+    assert!(!container.contains("envFrom"));
 }

@@ -17,11 +17,10 @@ fn dangling_link_is_not_treated_as_absent_state() {
     let volume = Volume::new();
     symlink("../disk", volume.path("a")).unwrap();
     let (code, output) = volume.start("a", &["--first-start"]);
-    assert!(
-        code != 0 && output.contains("(os error"),
-        "{code}: {output}"
-    );
-    assert!(volume.path("a").is_symlink() && !volume.dir.path().join("disk").exists());
+    assert_ne!(code, 0, "{output}");
+    assert!(output.contains("(os error"), "{output}");
+    assert!(volume.path("a").is_symlink());
+    assert!(!volume.dir.path().join("disk").exists());
 }
 
 #[test]
@@ -29,10 +28,8 @@ fn unreadable_neighbor_prevents_generation() {
     let volume = Volume::new();
     symlink("b", volume.path("b")).unwrap();
     let (code, output) = volume.start("a", &["--first-start"]);
-    assert!(
-        code != 0 && output.contains("(os error"),
-        "{code}: {output}"
-    );
+    assert_ne!(code, 0, "{output}");
+    assert!(output.contains("(os error"), "{output}");
     assert!(!volume.path("a").exists());
 }
 
@@ -41,7 +38,8 @@ fn running_server_is_read_without_its_locks() {
     let volume = Volume::new();
     volume.add_used_member("a");
     let _locks = lock(&[StateDir::new(volume.path("a"))], Duration::ZERO).unwrap();
-    assert_snapshot!(volume.without_path(&volume.start("a", &[]).1));
+    let (_, output) = volume.start("a", &[]);
+    assert_snapshot!(volume.without_path(&output));
     assert_eq!(volume.start_json("a", &[])["outcome"], "kept");
 }
 
@@ -64,7 +62,7 @@ fn concurrent_containers_generate_the_state_once() {
 #[test]
 fn order_and_spelling_of_members_do_not_matter() {
     let volume = Volume::new();
-    assert_eq!(volume.generate(&["--only", "a"]).0, 0);
+    volume.generate(&["--only", "a"]);
     let flags = [
         "--nodes",
         "c.example:50050,A.example.:50050,b.example:50050",
@@ -72,19 +70,18 @@ fn order_and_spelling_of_members_do_not_matter() {
         "c,a,b",
     ];
     let (code, output) = volume.start("a", &flags);
-    assert!(code == 0 && output.starts_with("OK: "), "{output}");
+    assert_eq!(code, 0, "{output}");
+    assert!(output.starts_with("OK: "), "{output}");
     assert_eq!(volume.start_json("a", &flags)["outcome"], "kept");
 }
 
 #[test]
 fn generated_neighbor_does_not_prevent_generation() {
     let volume = Volume::new();
-    assert_eq!(volume.generate(&["--only", "a"]).0, 0);
+    volume.generate(&["--only", "a"]);
     let (code, output) = volume.start("b", &["--first-start"]);
-    assert!(
-        code == 0 && volume.path("b").join("raft-log.db").exists(),
-        "{code}: {output}"
-    );
+    assert_eq!(code, 0, "{output}");
+    assert!(volume.path("b").join("raft-log.db").exists(), "{output}");
 }
 
 #[test]
@@ -93,17 +90,15 @@ fn invalid_id_is_not_used_as_a_path() {
     volume.add_used_member("b");
     for id in ["", "../data/b", "."] {
         let (code, output) = volume.start(id, &[]);
-        assert!(
-            code == 2 && output.contains("--only"),
-            "{id:?}: {code}: {output}"
-        );
+        assert_eq!(code, 2, "{id:?}: {output}");
+        assert!(output.contains("--only"), "{id:?}: {output}");
     }
 }
 
 #[test]
 fn generated_state_of_the_leader_is_refused_for_another_server() {
     let volume = Volume::new();
-    assert_eq!(volume.generate(&["--only", "a"]).0, 0);
+    volume.generate(&["--only", "a"]);
     fs::rename(volume.path("a"), volume.path("b")).unwrap();
     let (code, output) = volume.start("b", &[]);
     assert_eq!(code, 1, "{output}");
@@ -120,8 +115,8 @@ fn generated_state_of_the_leader_is_refused_for_another_server() {
     }
 }
 
-/// Starts server `a` with this initial leader, and asserts that its state is kept. Returns whether
-/// the output warns that the state was generated from other flags.
+/// Starts server `a` with `leader` as the initial leader, and asserts that its state is kept.
+/// Returns whether the output warns that the state was generated from other flags.
 fn warns_of_other_flags(volume: &Volume, leader: &str) -> bool {
     let flags = ["--initial-leader", leader];
     let (code, output) = volume.start("a", &flags);
@@ -132,13 +127,20 @@ fn warns_of_other_flags(volume: &Volume, leader: &str) -> bool {
 
 #[test]
 fn changed_flags_cause_a_warning_until_the_server_has_run() {
+    let original_leader = "a";
+    let changed_leader = "b";
     let volume = Volume::new();
 
-    assert_eq!(volume.generate(&["--only", "a"]).0, 0);
-    assert!(!warns_of_other_flags(&volume, "a") && warns_of_other_flags(&volume, "b"));
+    // Freshly generated state is compared with the flags.
+    volume.generate(&["--only", "a"]);
+    assert!(!warns_of_other_flags(&volume, original_leader));
+    assert!(warns_of_other_flags(&volume, changed_leader));
+
+    // Once the state has been used, the initial leader no longer matters.
     fs::remove_dir_all(volume.path("a")).unwrap();
     volume.add_used_member("a");
-    assert!(!warns_of_other_flags(&volume, "a") && !warns_of_other_flags(&volume, "b"));
+    assert!(!warns_of_other_flags(&volume, original_leader));
+    assert!(!warns_of_other_flags(&volume, changed_leader));
 }
 
 /// Operators would otherwise forget to clear the first-start marker in Kubernetes.
@@ -148,16 +150,19 @@ fn first_start_on_used_state_prints_the_command_that_clears_the_marker() {
     volume.generate(&[]);
     let command = r#"kubectl patch configmap op-conductor-first-start --patch '{"data":{"first-start":"false"}}'"#;
 
-    assert!(
-        !volume.start("a", &["--first-start"]).1.contains(command),
-        "no server has run yet"
-    );
+    let (_, output) = volume.start("a", &["--first-start"]);
+    assert!(!output.contains(command), "no server has run yet");
+
+    // An entry that a leader has appended marks the state as used.
+    let index = 3;
+    let term = 4;
     append_log_entry(
         &volume.path("a").join("raft-log.db"),
-        3,
-        4,
+        index,
+        term,
         LogType::Noop,
         None,
     );
-    assert!(volume.start("a", &["--first-start"]).1.contains(command));
+    let (_, output) = volume.start("a", &["--first-start"]);
+    assert!(output.contains(command), "{output}");
 }

@@ -58,14 +58,16 @@ impl Volume {
         self.data().join(name)
     }
 
-    /// Runs a plain `generate` on the volume.
-    fn generate(&self, extra_flags: &[&str]) -> (i32, String, String) {
-        run(&[
+    /// Runs a plain `generate` on the volume, and asserts that it succeeds.
+    #[track_caller]
+    fn generate(&self, extra_flags: &[&str]) {
+        let (code, _, stderr) = run(&[
             &GENERATE_ARGS[..],
             &["--output-dir", self.data().to_str().unwrap()],
             extra_flags,
         ]
-        .concat())
+        .concat());
+        assert_eq!(code, 0, "{stderr}");
     }
 
     /// Runs the init container of server `only`, and returns its exit status and all its output on

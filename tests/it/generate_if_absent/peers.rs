@@ -9,6 +9,9 @@ use insta::assert_snapshot;
 
 use super::{ABC, FOUR_SERVERS, Volume, read_files};
 
+/// The leader id that op-conductor reports while there is no leader.
+const NO_LEADER: &str = "";
+
 /// Starts a mock op-conductor whose cluster has the members `ids`, and returns its URL. Successive
 /// queries for the leader return `leaders` in order, and the last one from then on.
 fn start_mock_conductor(ids: &[&str], leaders: &[&str]) -> String {
@@ -101,10 +104,9 @@ fn new_member_gets_no_state_but_the_rpc_call_that_adds_it() {
             "d.example:50050"
         };
         let call = format!("\"d\", \"{address}\", 0");
-        assert!(
-            code == 0 && output.contains("conductor_addServerAsVoter") && output.contains(&call),
-            "{code}: {output}"
-        );
+        assert_eq!(code, 0, "{output}");
+        assert!(output.contains("conductor_addServerAsVoter"), "{output}");
+        assert!(output.contains(&call), "{output}");
         assert!(read_files(&volume.data()).is_empty());
     }
 }
@@ -129,11 +131,8 @@ fn only_a_sole_member_without_peers_is_generated_without_first_start() {
     ] {
         let volume = Volume::new();
         let (actual_code, output) = volume.start("a", flags);
-        assert_eq!(
-            (actual_code, volume.path("a").exists()),
-            (expected_code, expected_code == 0),
-            "{output}"
-        );
+        assert_eq!(actual_code, expected_code, "{output}");
+        assert_eq!(volume.path("a").exists(), expected_code == 0, "{output}");
     }
 }
 
@@ -142,11 +141,12 @@ fn first_start_is_required_if_all_peers_are_down() {
     let volume = Volume::new();
     let peers = ["--peer-rpc", "http://127.0.0.1:1,http://127.0.0.1:2"];
     let (code, output) = volume.start("a", &peers);
-    assert!(
-        code == 1 && output.contains("--first-start") && output.contains("recover --help"),
-        "{output}"
-    );
+    assert_eq!(code, 1, "{output}");
+    assert!(output.contains("--first-start"), "{output}");
+    assert!(output.contains("recover --help"), "{output}");
     assert!(read_files(&volume.data()).is_empty());
+
+    // With the flag, the operator confirms that the cluster has never run.
     let (code, output) = volume.start("a", &[&peers[..], &["--first-start"]].concat());
     assert_eq!(code, 0, "{output}");
     assert!(volume.path("a/raft-log.db").is_file());
@@ -168,25 +168,22 @@ fn unresponsive_peer_prevents_generation() {
             &url,
         ],
     );
-    assert!(
-        code == 1 && output.contains(&url) && output.contains("no_proxy"),
-        "{code}: {output}"
-    );
+    assert_eq!(code, 1, "{output}");
+    assert!(output.contains(&url), "{output}");
+    assert!(output.contains("no_proxy"), "{output}");
     assert!(read_files(&volume.data()).is_empty());
 }
 
 #[test]
 fn peers_without_a_leader_allow_a_first_start_and_are_otherwise_polled() {
-    let url = start_mock_conductor(ABC, &[""]);
+    let url = start_mock_conductor(ABC, &[NO_LEADER]);
     let volume = Volume::new();
     let (code, output) = volume.start("a", &["--peer-rpc", &url, "--first-start"]);
-    assert!(
-        code == 0 && volume.path("a/raft-log.db").is_file(),
-        "{output}"
-    );
+    assert_eq!(code, 0, "{output}");
+    assert!(volume.path("a/raft-log.db").is_file(), "{output}");
 
     // Without `--first-start`, the command waits for the election to end.
-    let url = start_mock_conductor(ABC, &["", "", "b"]);
+    let url = start_mock_conductor(ABC, &[NO_LEADER, NO_LEADER, "b"]);
     let volume = Volume::new();
     assert_eq!(volume.start_json("a", &["--peer-rpc", &url])["leader"], "b");
 }
@@ -198,15 +195,11 @@ fn missing_peer_directories_are_reported_at_a_first_start() {
         "a",
         &["--first-start", "--peer-state", "/nowhere/B;/nowhere/C"],
     );
-    assert!(
-        code == 0 && volume.path("a/raft-log.db").is_file(),
-        "{code}: {output}"
-    );
-    assert!(
-        output.contains("note: --peer-state: ")
-            && output.contains("/nowhere/B:")
-            && output.contains("/nowhere/C:")
-    );
+    assert_eq!(code, 0, "{output}");
+    assert!(volume.path("a/raft-log.db").is_file(), "{output}");
+    assert!(output.contains("note: --peer-state: "));
+    assert!(output.contains("/nowhere/B:"));
+    assert!(output.contains("/nowhere/C:"));
 }
 
 #[test]
@@ -215,17 +208,17 @@ fn used_state_in_a_peer_directory_prevents_generation() {
     let other = Volume::new();
     let peer_dir = other.data();
     let peer = ["--peer-state", peer_dir.to_str().unwrap()];
-    assert_eq!(
-        volume.start("a", &peer).0,
-        1,
-        "an empty directory proves nothing"
-    );
+
+    let (code, _) = volume.start("a", &peer);
+    assert_eq!(code, 1, "an empty directory proves nothing");
+
     other.add_used_member("b");
     let (code, output) = volume.start("a", &[&peer[..], &["--first-start"]].concat());
 
     // Without a leader, an empty server must not be the one that completes a quorum.
+    assert_eq!(code, 1, "{output}");
     assert!(
-        code == 1 && output.contains(other.path("b").to_str().unwrap()),
+        output.contains(other.path("b").to_str().unwrap()),
         "{output}"
     );
     assert!(read_files(&volume.data()).is_empty());
@@ -235,16 +228,17 @@ fn used_state_in_a_peer_directory_prevents_generation() {
 fn unreadable_state_in_a_peer_directory_prevents_generation() {
     let volume = Volume::new();
     let other = Volume::new();
-    assert_eq!(other.generate(&["--only", "b"]).0, 0);
+    other.generate(&["--only", "b"]);
     fs::write(other.path("b/raft-log.db"), "").unwrap();
     let peers = other.data();
     let (code, output) = volume.start(
         "a",
         &["--first-start", "--peer-state", peers.to_str().unwrap()],
     );
+    assert_eq!(code, 1, "{output}");
     assert!(
-        code == 1 && output.contains(other.path("b").to_str().unwrap()),
-        "{code}: {output}"
+        output.contains(other.path("b").to_str().unwrap()),
+        "{output}"
     );
     assert!(read_files(&volume.data()).is_empty());
 }

@@ -11,6 +11,9 @@ use crate::common::state::{V3_PAYLOAD_PATH, add_snapshot};
 use crate::fixtures::cluster::{Cluster, members, noop};
 use crate::replace::stage_interrupted_replacement;
 
+/// The page size of the test databases, whose first two pages are the meta pages.
+const PAGE_SIZE: usize = 4096;
+
 /// The outcome of the init container.
 #[derive(PartialEq)]
 enum Outcome {
@@ -91,7 +94,7 @@ const CASES: &[Case] = &[
         name: "a first generation that was killed half-way",
         prepare: |volume| {
             let other = Volume::new();
-            assert_eq!(other.generate(&["--only", "a"]).0, 0);
+            other.generate(&["--only", "a"]);
             stage_interrupted_replacement(
                 &volume.data(),
                 &[
@@ -107,7 +110,7 @@ const CASES: &[Case] = &[
         name: "a first generation that was killed half-way, and others may write to what it left",
         prepare: |volume| {
             let other = Volume::new();
-            assert_eq!(other.generate(&["--only", "a"]).0, 0);
+            other.generate(&["--only", "a"]);
             stage_interrupted_replacement(&volume.data(), &[("a", &other.path("a"))]);
             fs::set_permissions(
                 volume.path(".op-conductor-init-dead"),
@@ -121,7 +124,7 @@ const CASES: &[Case] = &[
     },
     Case {
         name: "generated",
-        prepare: |volume| assert_eq!(volume.generate(&["--only", "a"]).0, 0),
+        prepare: |volume| volume.generate(&["--only", "a"]),
         flags: &[],
         expected: Outcome::Kept,
     },
@@ -129,7 +132,7 @@ const CASES: &[Case] = &[
         name: "run, and beside it another server's generation was killed half-way",
         prepare: |volume| {
             let other = Volume::new();
-            assert_eq!(other.generate(&["--only", "b"]).0, 0);
+            other.generate(&["--only", "b"]);
             volume.add_used_member("a");
             stage_interrupted_replacement(&volume.data(), &[("b", &other.path("b"))]);
         },
@@ -138,13 +141,13 @@ const CASES: &[Case] = &[
     },
     Case {
         name: "generated, and the flags have another term since",
-        prepare: |volume| assert_eq!(volume.generate(&["--only", "a"]).0, 0),
+        prepare: |volume| volume.generate(&["--only", "a"]),
         flags: &["--initial-term", "9"],
         expected: Outcome::Kept,
     },
     Case {
         name: "generated, and the flags have another address since",
-        prepare: |volume| assert_eq!(volume.generate(&["--only", "a"]).0, 0),
+        prepare: |volume| volume.generate(&["--only", "a"]),
         flags: &[
             "--nodes",
             "a.example:50050,b.new:50050,c.example:50050",
@@ -174,12 +177,7 @@ const CASES: &[Case] = &[
     Case {
         name: "has run, with a snapshot",
         prepare: |volume| {
-            assert_eq!(
-                volume
-                    .generate(&["--only", "a", "--unsafe-head", V3_PAYLOAD_PATH])
-                    .0,
-                0
-            );
+            volume.generate(&["--only", "a", "--unsafe-head", V3_PAYLOAD_PATH]);
             add_snapshot(&volume.path("a"), 2, 1);
         },
         flags: &[],
@@ -288,7 +286,7 @@ const CASES: &[Case] = &[
     Case {
         name: "the generated state of another server",
         prepare: |volume| {
-            assert_eq!(volume.generate(&["--only", "b"]).0, 0);
+            volume.generate(&["--only", "b"]);
             fs::rename(volume.path("b"), volume.path("a")).unwrap();
         },
         flags: &[],
@@ -313,13 +311,13 @@ const CASES: &[Case] = &[
     },
     Case {
         name: "the state of another network",
-        prepare: |volume| assert_eq!(volume.generate(&["--only", "a", "--network", "one"]).0, 0),
+        prepare: |volume| volume.generate(&["--only", "a", "--network", "one"]),
         flags: &["--network", "two"],
         expected: Outcome::Refused,
     },
     Case {
         name: "generated, and the network is the same",
-        prepare: |volume| assert_eq!(volume.generate(&["--only", "a", "--network", "one"]).0, 0),
+        prepare: |volume| volume.generate(&["--only", "a", "--network", "one"]),
         flags: &["--network", "one"],
         expected: Outcome::Kept,
     },
@@ -364,7 +362,7 @@ const CASES: &[Case] = &[
         prepare: |volume| {
             volume.add_used_member("a");
             let mut bytes = fs::read(volume.path("a/raft-stable.db")).unwrap();
-            bytes[..8192].fill(0);
+            bytes[..2 * PAGE_SIZE].fill(0);
             fs::write(volume.path("a/raft-stable.db"), bytes).unwrap();
         },
         flags: &[],
@@ -446,10 +444,7 @@ const CASES: &[Case] = &[
     Case {
         name: "only the description of another cluster is there",
         prepare: |volume| {
-            assert_eq!(
-                volume.generate(&["--only", "a", "--initial-term", "7"]).0,
-                0
-            );
+            volume.generate(&["--only", "a", "--initial-term", "7"]);
             fs::remove_dir_all(volume.path("a")).unwrap();
         },
         flags: &["--first-start"],
@@ -473,6 +468,8 @@ fn each_volume_state_has_the_expected_outcome_and_output() {
         let before = read_files(volume.dir.path());
         let (code, output) = volume.start("a", flags);
         let is_unchanged = read_files(volume.dir.path()) == before;
+
+        // Generated state must also be recognized at the next start.
         let is_expected = match expected {
             Outcome::Generated => {
                 let (second_code, second_output) = volume.start("a", flags);
@@ -487,6 +484,8 @@ fn each_volume_state_has_the_expected_outcome_and_output() {
         if *expected != Outcome::Generated {
             outputs += &format!("## {name}\n{}\n\n", volume.without_path(&output));
         }
+
+        // No output may suggest `--force`, because that flag can lose data.
         if !is_expected || output.contains("--force") || output.contains("panicked") {
             failures.push(format!(
                 "{name}: status {code}, {}\n{output}",

@@ -5,6 +5,7 @@ use insta::assert_snapshot;
 use crate::common::command::format_output;
 use crate::fixtures::command_line::run_line;
 use crate::fixtures::sample_state::server_with_log;
+
 #[test]
 fn cut_prints_its_result_first() {
     let dir = server_with_log(9, 10);

@@ -10,6 +10,7 @@ use crate::common::state::{add_snapshot, create_test_cluster, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{run_line, split_args, stderr_text, stdout_json};
 use crate::fixtures::sample_state::{generate_abc, server_with_log, write_log};
+
 #[test]
 fn diff_names_the_first_index_that_differs() {
     let dir = generate_abc();
@@ -24,10 +25,8 @@ fn diff_names_the_first_index_that_differs() {
     );
     assert_eq!(same.status.code(), Some(0));
     let same = stdout_json(&same);
-    assert_eq!(
-        (&same["equal"]["last_index"], &same["differs"]),
-        (&Value::from(3), &Value::Null)
-    );
+    assert_eq!(same["equal"]["last_index"], 3);
+    assert_eq!(same["differs"], Value::Null);
 }
 
 /// A log has such a gap after the server has installed a snapshot from the leader.
@@ -49,7 +48,9 @@ fn gap_in_one_log_is_not_a_difference_but_fails_a_full_export() {
     );
 
     // With a snapshot, the logs are equal in either order.
-    add_snapshot(&dir.path().join("holed"), 30, 3);
+    let gap_end_index = 30;
+    let gap_end_term = 3;
+    add_snapshot(&dir.path().join("holed"), gap_end_index, gap_end_term);
     for order in [["node", "holed"], ["holed", "node"]] {
         let output = run(
             dir.path(),
@@ -57,11 +58,8 @@ fn gap_in_one_log_is_not_a_difference_but_fails_a_full_export() {
         );
         assert_eq!(output.status.code(), Some(0), "{}", format_output(&output));
         let report = stdout_json(&output);
-        assert_eq!(
-            (&report["only_in_one"], &report["differs"]),
-            (&Value::from(20), &Value::Null),
-            "{report}"
-        );
+        assert_eq!(report["only_in_one"], 20, "{report}");
+        assert_eq!(report["differs"], Value::Null, "{report}");
     }
     assert_snapshot!(
         "diff_with_gap",
@@ -71,13 +69,9 @@ fn gap_in_one_log_is_not_a_difference_but_fails_a_full_export() {
     // An export across the gap fails, but the range after the gap can be exported.
     fs::remove_dir_all(dir.path().join("holed/snapshots")).unwrap();
     let output = run_line(dir.path(), "log export --state-dir holed");
-    assert_eq!(
-        (
-            output.status.code(),
-            output.stdout.iter().filter(|byte| **byte == b'\n').count()
-        ),
-        (Some(2), 20)
-    );
+    assert_eq!(output.status.code(), Some(2));
+    let line_count = output.stdout.iter().filter(|byte| **byte == b'\n').count();
+    assert_eq!(line_count, 20, "the entries on both sides of the gap");
     assert_snapshot!("export_with_gap", stderr_text(&output));
     assert_eq!(
         run_line(dir.path(), "log export --state-dir holed 31..")
@@ -92,7 +86,8 @@ fn logs_that_differ_at_their_first_index_are_not_called_disjoint() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
     let generate = "generate --nodes x:1 --server-ids x --initial-leader x --output-dir other";
-    assert_eq!(run_in(dir.path(), &split_args(generate)).0, 0);
+    let (code, _, stderr) = run_in(dir.path(), &split_args(generate));
+    assert_eq!(code, 0, "{stderr}");
 
     let (status, stdout, _) = run_in(dir.path(), &["log", "diff", "state/a", "other/x"]);
 

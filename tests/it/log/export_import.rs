@@ -10,6 +10,7 @@ use crate::common::command::{format_output, run};
 use crate::common::state::V3_PAYLOAD_PATH;
 use crate::fixtures::command_line::{run_line, split_args, stderr_text, stdout_text, transcript};
 use crate::fixtures::sample_state::{generate_abc, server_with_log, used_cluster};
+
 /// Returns whether `log diff` finds the log in `imported_dir` equal to that of server b.
 fn equals_original(dir: &TempDir, imported_dir: &str) -> bool {
     run(dir.path(), &["log", "diff", "raft-state/b", imported_dir])
@@ -98,25 +99,24 @@ fn export_of_a_range_contains_only_that_range() {
 
 #[test]
 fn corrupt_meta_page_is_reported_and_no_older_state_is_exported() {
+    const PAGE_SIZE: usize = 4096;
+    const TXID_OFFSET: usize = 64;
     let dir = server_with_log(9, 10);
 
-    // Zero the meta page with the higher transaction id, which is at offset 64.
+    // Zero the meta page with the higher transaction id.
     let log = dir.path().join("node/raft-log.db");
     let mut bytes = fs::read(&log).unwrap();
-    let meta_offset = if bytes[4096 + 64] > bytes[64] {
-        4096
+    let meta_offset = if bytes[PAGE_SIZE + TXID_OFFSET] > bytes[TXID_OFFSET] {
+        PAGE_SIZE
     } else {
         0
     };
-    bytes[meta_offset..meta_offset + 4096].fill(0);
+    bytes[meta_offset..meta_offset + PAGE_SIZE].fill(0);
     fs::write(&log, bytes).unwrap();
 
     let output = run_line(dir.path(), "log export --state-dir node");
-    assert!(
-        output.status.code() == Some(2) && output.stdout.is_empty(),
-        "{}",
-        format_output(&output)
-    );
+    assert_eq!(output.status.code(), Some(2), "{}", format_output(&output));
+    assert!(output.stdout.is_empty(), "{}", format_output(&output));
     assert_snapshot!("export_with_corrupt_meta_page", format_output(&output));
     let output = run_line(dir.path(), "log --state-dir node");
     assert_snapshot!("log_with_corrupt_meta_page", format_output(&output));

@@ -75,12 +75,13 @@ fn entries_without_a_valid_block_are_described() {
         ..Log::new(Index(2), Term(2), LogType::Noop, None)
     };
     encode_log(&log, &mut value);
-    assert_eq!(value[0], 0x86);
+    assert_eq!(value[0], 0x86, "a fixmap of six fields");
+    let map16_of_six_fields: [u8; 3] = [0xde, 0, 6];
     put_store_value(
         &log_b,
         LOGS_BUCKET,
         &Index(2).to_key(),
-        &[&[0xde, 0, 6], &value[1..]].concat(),
+        &[&map16_of_six_fields[..], &value[1..]].concat(),
     );
 
     let lines = [

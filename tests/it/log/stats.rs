@@ -6,6 +6,7 @@ use crate::common::command::format_output;
 use crate::fixtures::cluster::{ABC, Cluster, block, noops};
 use crate::fixtures::command_line::{run_line, transcript};
 use crate::fixtures::sample_state::server_with_log;
+
 /// Replaces the number of hours until the disk is full, because it depends on the free space.
 fn mask_hours_until_full(text: &str) -> String {
     let (before, after) = text.split_once(" hours").unwrap();

@@ -9,15 +9,16 @@ use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM};
 use op_conductor_init::state::dir::STABLE_FILE;
 use serde_json::Value;
 
-use super::StoppedCluster;
+use super::{LATER_TERM, NOT_PLANNED_STATE, StoppedCluster};
 use crate::common::state::{put_store_value, read_file_tree, run};
 
 #[test]
 fn apply_warns_about_neighbors_that_keep_their_old_state() {
     let stopped = StoppedCluster::new();
     let plan = stopped.path("plan.json");
-    let planned = stopped.run(&["recover", "plan", stopped.state_dir(), "--output", &plan]);
-    assert_eq!(planned.0, 0, "{planned:?}");
+    let (code, stdout, stderr) =
+        stopped.run(&["recover", "plan", stopped.state_dir(), "--output", &plan]);
+    assert_eq!(code, 0, "{stdout}{stderr}");
 
     // Leave only the state that the host of `b` has.
     fs::remove_dir_all(stopped.server("a")).unwrap();
@@ -31,12 +32,14 @@ fn apply_warns_about_neighbors_that_keep_their_old_state() {
         "--only",
     ];
     let (code, _, stderr) = run(&[&apply_only[..], &["a"]].concat());
-    assert!(
-        code == 0 && stderr.starts_with("warning:") && stderr.contains(" b."),
-        "{stderr}"
-    );
+    assert_eq!(code, 0, "{stderr}");
+    assert!(stderr.starts_with("warning:"), "{stderr}");
+    assert!(stderr.contains(" b."), "{stderr}");
+
+    // Once `b` is recovered too, no neighbor has its old state.
     let (code, _, stderr) = run(&[&apply_only[..], &["b"]].concat());
-    assert!(code == 0 && !stderr.contains("warning:"), "{stderr}");
+    assert_eq!(code, 0, "{stderr}");
+    assert!(!stderr.contains("warning:"), "{stderr}");
 }
 
 #[test]
@@ -47,11 +50,13 @@ fn server_that_ran_after_planning_needs_a_new_plan() {
         &stopped.state.join("b").join(STABLE_FILE),
         CONF_BUCKET,
         CURRENT_TERM.as_bytes(),
-        &1006_u64.to_be_bytes(),
+        &LATER_TERM.to_be_bytes(),
     );
     let before = read_file_tree(&stopped.state);
     let plan = stopped.path("plan.json");
     let state = stopped.state_dir();
+
+    // The plan is refused for `b`, whose term has advanced.
     let (code, _, stderr) = run(&[
         "recover",
         "apply",
@@ -61,13 +66,17 @@ fn server_that_ran_after_planning_needs_a_new_plan() {
         "--only",
         "b",
     ]);
+    assert_eq!(code, 1, "{stderr}");
     assert!(
-        code == 1 && stderr.contains("op-conductor-init recover plan "),
+        stderr.contains("op-conductor-init recover plan "),
         "{stderr}"
     );
     assert_eq!(read_file_tree(&stopped.state), before);
+
+    // `verify` reports the mismatch too.
     let (code, stdout, _) = run(&["verify", "--state-dir", state, "--expect", &plan]);
-    assert!(code == 1 && stdout.contains("RECOVER-009"), "{stdout}");
+    assert_eq!(code, 1, "{stdout}");
+    assert!(stdout.contains(NOT_PLANNED_STATE), "{stdout}");
 }
 
 #[test]
@@ -77,19 +86,16 @@ fn verify_suggests_apply_for_servers_without_the_planned_state() {
     let state = stopped.state_dir();
     let (code, _, stderr) = run(&["recover", "plan", state, "--remove", "b", "--output", &plan]);
     assert_eq!(code, 0, "{stderr}");
-    assert_eq!(
-        run(&[
-            "recover",
-            "apply",
-            &plan,
-            "--state-dir",
-            state,
-            "--only",
-            "a"
-        ])
-        .0,
-        0
-    );
+    let (code, _, stderr) = run(&[
+        "recover",
+        "apply",
+        &plan,
+        "--state-dir",
+        state,
+        "--only",
+        "a",
+    ]);
+    assert_eq!(code, 0, "{stderr}");
 
     // Server `c` still needs the plan, and the removed server `b` must be moved away.
     let (code, stdout, _) = stopped.run(&[

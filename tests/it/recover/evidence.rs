@@ -11,6 +11,10 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::{
+    CHECKSUM_MISMATCH, ENTRIES_MAY_BE_LOST, HEAD_REPLACED, LATER_TERM, LEADER_TERM,
+    LOST_SERVERS_MAY_RETURN, NOT_PLANNED_STATE, ORIGIN_UNKNOWN,
+};
 use crate::common::state::{
     V3_PAYLOAD, V3_PAYLOAD_PATH, append_log_entry, create_test_cluster, put_store_value,
     read_file_tree, run_in, write_file_tree,
@@ -36,9 +40,9 @@ impl Workspace {
         for id in SERVERS {
             let log = state.join(id).join(LOG_FILE);
             append_log_entry(&log, 3, 4, LogType::Noop, None);
-            append_log_entry(&log, 4, 1005, LogType::Noop, None);
-            append_log_entry(&log, 5, 1005, LogType::Command, Some(&block));
-            workspace.set_stable(id, CURRENT_TERM, &1005_u64.to_be_bytes());
+            append_log_entry(&log, 4, LEADER_TERM, LogType::Noop, None);
+            append_log_entry(&log, 5, LEADER_TERM, LogType::Command, Some(&block));
+            workspace.set_stable(id, CURRENT_TERM, &LEADER_TERM.to_be_bytes());
         }
         workspace
     }
@@ -105,12 +109,10 @@ impl Workspace {
     fn assert_only_copies(&self, inputs: &str) {
         let (status, output) = self.run(&format!("recover plan {inputs}"));
         let coverage = &output["plan"]["coverage"];
-        assert_eq!(
-            (status, &coverage["covered"], &coverage["counted"]),
-            (1, &json!(false), &json!([])),
-            "{inputs}"
-        );
-        assert_eq!(output["refused_by"][0], "RECOVER-001", "{inputs}");
+        assert_eq!(status, 1, "{inputs}");
+        assert_eq!(coverage["covered"], false, "{inputs}");
+        assert_eq!(coverage["counted"], json!([]), "{inputs}");
+        assert_eq!(output["refused_by"][0], ENTRIES_MAY_BE_LOST, "{inputs}");
         assert_eq!(
             values(&output["plan"]["inputs"], "origin")[0],
             "backup",
@@ -128,10 +130,8 @@ impl Workspace {
             assert_eq!(status, 1, "{plan}, {id}: {output:#}");
             let (status, output) = self.run(&format!("verify state/{id} --expect {plan}"));
             let ids = values(&output["findings"], "id");
-            assert!(
-                status == 1 && ids.contains(&"RECOVER-009"),
-                "{plan}, {id}: {ids:?}"
-            );
+            assert_eq!(status, 1, "{plan}, {id}: {ids:?}");
+            assert!(ids.contains(&NOT_PLANNED_STATE), "{plan}, {id}: {ids:?}");
         }
         assert!(
             read_file_tree(&self.path("state")) == before,
@@ -207,6 +207,8 @@ fn a_backup_with_a_broken_manifest_does_not_count() {
     let manifest = workspace.path("saved/manifest.json");
     let sums = workspace.path("saved/SHA256SUMS");
     let intact = fs::read(&manifest).unwrap();
+
+    // The manifest is truncated, empty, without fields, or missing.
     for content in [&intact[..100], b"", b"{}"] {
         fs::write(&manifest, content).unwrap();
         workspace.assert_only_copies("saved");
@@ -214,10 +216,12 @@ fn a_backup_with_a_broken_manifest_does_not_count() {
     fs::remove_file(&manifest).unwrap();
     workspace.assert_only_copies("saved");
 
+    // Without the checksum list, a truncated manifest still identifies the backup.
     fs::remove_file(&sums).unwrap();
     fs::write(&manifest, &intact[..100]).unwrap();
     workspace.assert_only_copies("saved");
 
+    // Without either file, the name of the directory identifies the backup.
     fs::remove_file(&manifest).unwrap();
     fs::rename(
         workspace.path("saved"),
@@ -308,12 +312,11 @@ fn facts_collected_from_copies_do_not_count() {
     workspace.succeed("recover collect salvaged/b --output b.json");
     workspace.assert_only_copies("a.json b.json");
 
+    // Facts from the original state do count.
     workspace.succeed("recover collect state --output state.json");
     let output = workspace.succeed("recover plan state.json");
-    assert_eq!(
-        (&output["plan"]["coverage"]["covered"], &output["findings"]),
-        (&json!(true), &json!([]))
-    );
+    assert_eq!(output["plan"]["coverage"]["covered"], true);
+    assert_eq!(output["findings"], json!([]));
 }
 
 #[test]
@@ -324,7 +327,7 @@ fn a_changed_backup_is_detected_however_it_is_passed() {
         &workspace.path("saved/a").join(STABLE_FILE),
         CONF_BUCKET,
         CURRENT_TERM.as_bytes(),
-        &1006_u64.to_be_bytes(),
+        &LATER_TERM.to_be_bytes(),
     );
     workspace.succeed("recover collect saved --output facts.json");
     for inputs in ["saved", "saved/a saved/b saved/c", "facts.json"] {
@@ -338,7 +341,7 @@ fn a_changed_backup_is_detected_however_it_is_passed() {
         }
         assert_eq!(
             damage,
-            [("a", vec!["BACKUP-002"]), ("b", vec![]), ("c", vec![])],
+            [("a", vec![CHECKSUM_MISMATCH]), ("b", vec![]), ("c", vec![])],
             "{inputs}"
         );
     }
@@ -358,7 +361,7 @@ fn facts_without_an_origin_count_with_a_warning() {
 
     let output = workspace.succeed("recover plan state/a b.json");
     assert_eq!(output["plan"]["coverage"]["counted"], json!(["a", "b"]));
-    assert_eq!(values(&output["findings"], "id"), ["RECOVER-015"]);
+    assert_eq!(values(&output["findings"], "id"), [ORIGIN_UNKNOWN]);
     let output = workspace.succeed("recover plan state/a b.json state/c");
     assert_eq!(
         output["findings"],
@@ -373,16 +376,19 @@ fn a_second_plan_from_the_same_facts_is_not_treated_as_applied() {
     fs::copy(V3_PAYLOAD_PATH, workspace.path("head.ssz")).unwrap();
     workspace.succeed("recover plan state --initial-leader a --output first.json");
     workspace.succeed("recover plan state --initial-leader b --output leader.json");
-    workspace.succeed(
-        "recover plan state --unsafe-head head.ssz --allow RECOVER-003 --output head.json",
-    );
+    workspace.succeed(&format!(
+        "recover plan state --unsafe-head head.ssz --allow {HEAD_REPLACED} --output head.json"
+    ));
     workspace.succeed("recover plan state --set c=new.example:50050 --output address.json");
+
+    // After the first plan is applied, the state matches none of the others.
     workspace.succeed("recover apply first.json state");
     let others = ["leader.json", "head.json", "address.json"];
     for plan in others {
         workspace.assert_not_applied(plan);
     }
 
+    // After an election, the state still matches only the first plan.
     workspace.elect("first.json", "a");
     for plan in others {
         workspace.assert_not_applied(plan);
@@ -409,6 +415,8 @@ fn applied_state_that_was_corrupted_is_not_treated_as_applied() {
     let workspace = Workspace::new();
     workspace.succeed("recover plan state --output plan.json");
     workspace.succeed("recover apply plan.json state");
+
+    // Empty the log of a, remove the log of b, and flip a bit in the snapshot of c.
     fs::write(workspace.path("state/a").join(LOG_FILE), "").unwrap();
     fs::remove_file(workspace.path("state/b").join(LOG_FILE)).unwrap();
     let head = workspace
@@ -463,11 +471,12 @@ fn a_plan_applies_after_all_its_prose_is_rewritten() {
     let workspace = Workspace::new();
     workspace.back_up();
     // A plan from a backup has reasons and overrides, so it holds every kind of prose.
-    workspace.succeed("recover plan saved --allow RECOVER-001,RECOVER-002 --output plan.json");
+    workspace.succeed(&format!("recover plan saved --allow {ENTRIES_MAY_BE_LOST},{LOST_SERVERS_MAY_RETURN} --output plan.json"));
     let mut plan = workspace.read_json("plan.json");
     assert!(reword(&mut plan, "", "other words") >= 16);
     workspace.write_json("reworded.json", &plan);
 
+    // The reworded plan writes the same files, and is then recognized as applied.
     workspace.succeed("recover apply plan.json --output-dir expected");
     let output = workspace.succeed("recover apply reworded.json state");
     assert_eq!(values(&output["servers"], "change"), ["written"; 3]);
@@ -484,19 +493,20 @@ fn facts_give_the_same_plan_after_all_their_prose_is_rewritten() {
     append_log_entry(
         &workspace.path("state/b").join(LOG_FILE),
         9,
-        1005,
+        LEADER_TERM,
         LogType::Noop,
         None,
     );
-    workspace.set_stable("c", CURRENT_TERM, &1006_u64.to_be_bytes());
+    workspace.set_stable("c", CURRENT_TERM, &LATER_TERM.to_be_bytes());
     write_file_tree(
         &workspace.path("state/.replaced-20260131-235959/c"),
         &read_file_tree(&workspace.path("state/c")),
     );
-    workspace.set_stable("c", CURRENT_TERM, &1005_u64.to_be_bytes());
+    workspace.set_stable("c", CURRENT_TERM, &LEADER_TERM.to_be_bytes());
     workspace.succeed("recover collect state --output facts.json");
     fs::copy(workspace.path("facts.json"), workspace.path("other.json")).unwrap();
 
+    // Plan before and after one copy of the facts is reworded, and compare all but the prose.
     let line = "recover plan state/a facts.json other.json";
     let (status, mut expected) = workspace.run(line);
     let mut facts = workspace.read_json("other.json");
@@ -505,5 +515,6 @@ fn facts_give_the_same_plan_after_all_their_prose_is_rewritten() {
     let (reworded_status, mut reworded) = workspace.run(line);
     reword(&mut expected, "", "");
     reword(&mut reworded, "", "");
-    assert_eq!((reworded_status, reworded), (status, expected));
+    assert_eq!(reworded_status, status);
+    assert_eq!(reworded, expected);
 }

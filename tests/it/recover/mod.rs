@@ -20,8 +20,38 @@ use crate::common::state::{
 };
 use crate::common::temp_dir;
 
-/// A stopped cluster of `a`, `b` and `c`. Server `a` was the leader in term 1005, and `c` lacks the
-/// latest block, 101.
+/// The finding that committed entries may be lost.
+const ENTRIES_MAY_BE_LOST: &str = "RECOVER-001";
+
+/// The finding that lost servers could reach the recovered cluster.
+const LOST_SERVERS_MAY_RETURN: &str = "RECOVER-002";
+
+/// The finding that the plan would roll back or replace the unsafe head.
+const HEAD_REPLACED: &str = "RECOVER-003";
+
+/// The finding that the source server's state is corrupt.
+const SOURCE_CORRUPT: &str = "RECOVER-005";
+
+/// The finding that an input server is still running.
+const SERVER_RUNNING: &str = "RECOVER-008";
+
+/// The finding that a server does not have the planned state.
+const NOT_PLANNED_STATE: &str = "RECOVER-009";
+
+/// The finding that collected facts may come from a backup.
+const ORIGIN_UNKNOWN: &str = "RECOVER-015";
+
+/// The finding that a file of a backup does not match its checksum.
+const CHECKSUM_MISMATCH: &str = "BACKUP-002";
+
+/// The term in which the test clusters have elected their first leader and committed block 101.
+const LEADER_TERM: u64 = 1005;
+
+/// A term that a server reaches only if it runs again.
+const LATER_TERM: u64 = LEADER_TERM + 1;
+
+/// A stopped cluster of `a`, `b` and `c`. Server `a` was the leader in [`LEADER_TERM`], and `c`
+/// lacks the latest block, 101.
 struct StoppedCluster {
     dir: TempDir,
     state: PathBuf,
@@ -39,15 +69,15 @@ impl StoppedCluster {
         for id in ["a", "b", "c"] {
             let log = state.join(id).join(LOG_FILE);
             append_log_entry(&log, 3, 4, LogType::Noop, None);
-            append_log_entry(&log, 4, 1005, LogType::Noop, None);
+            append_log_entry(&log, 4, LEADER_TERM, LogType::Noop, None);
             if id != "c" {
-                append_log_entry(&log, 5, 1005, LogType::Command, Some(&block));
+                append_log_entry(&log, 5, LEADER_TERM, LogType::Command, Some(&block));
             }
             put_store_value(
                 &state.join(id).join(STABLE_FILE),
                 CONF_BUCKET,
                 CURRENT_TERM.as_bytes(),
-                &1005_u64.to_be_bytes(),
+                &LEADER_TERM.to_be_bytes(),
             );
         }
         StoppedCluster { dir, state }
@@ -71,6 +101,12 @@ impl StoppedCluster {
         let (code, stdout, stderr) = run(args);
         let dir = self.dir.path().to_str().unwrap();
         (code, stdout.replace(dir, "DIR"), stderr.replace(dir, "DIR"))
+    }
+
+    /// Runs a command like [`Self::run`], and returns only its standard output.
+    fn stdout(&self, args: &[&str]) -> String {
+        let (_, stdout, _) = self.run(args);
+        stdout
     }
 
     /// Writes a plan from `inputs` to plan.json, and returns its content.

@@ -21,7 +21,7 @@ fn cluster_is_recovered_from_two_of_three_servers() {
     let stopped = StoppedCluster::new();
     let server_a = stopped.server("a");
     let info = ["info", "--entries", "2", "--state-dir", &server_a];
-    insta::assert_snapshot!(stopped.run(&info).1);
+    insta::assert_snapshot!(stopped.stdout(&info));
 
     // Plan from `a` and `c`.
     let plan = stopped.path("plan.json");
@@ -34,7 +34,8 @@ fn cluster_is_recovered_from_two_of_three_servers() {
         &plan,
     ];
     let (code, stdout, stderr) = stopped.run(&args);
-    assert_eq!((code, stderr.as_str()), (0, ""));
+    assert_eq!(code, 0);
+    assert_eq!(stderr.as_str(), "");
     insta::assert_snapshot!(stdout);
 
     // Apply the plan to each server, including the lost one.
@@ -50,10 +51,8 @@ fn cluster_is_recovered_from_two_of_three_servers() {
             "--only",
             id,
         ]);
-        assert_eq!(
-            (code, &output["servers"]),
-            (0, &json!([{"id": id, "change": "written"}]))
-        );
+        assert_eq!(code, 0);
+        assert_eq!(output["servers"], json!([{"id": id, "change": "written"}]));
     }
 
     // The result matches the plan.
@@ -68,12 +67,13 @@ fn cluster_is_recovered_from_two_of_three_servers() {
     ]);
     assert_eq!(code, 0, "{stdout}");
     insta::assert_snapshot!(stdout);
-    insta::assert_snapshot!(stopped.run(&info).1);
+    insta::assert_snapshot!(stopped.stdout(&info));
 
     // Applying the plan again changes nothing.
     let (code, output) = run_json(&["recover", "apply", &plan, "--state-dir", state]);
     let unchanged = ["a", "b", "c"].map(|id| json!({"id": id, "change": "unchanged"}));
-    assert_eq!((code, &output["servers"]), (0, &json!(unchanged)));
+    assert_eq!(code, 0);
+    assert_eq!(output["servers"], json!(unchanged));
 }
 
 #[test]
@@ -82,18 +82,18 @@ fn collect_and_apply_print_their_result_first() {
     let facts = stopped.path("b.json");
     let plan = stopped.path("plan.json");
     let output = stopped.path("new");
-    let collected = stopped
-        .run(&[
-            "recover",
-            "collect",
-            &stopped.server("b"),
-            "--output",
-            &facts,
-        ])
-        .1;
+    let collected = stopped.stdout(&[
+        "recover",
+        "collect",
+        &stopped.server("b"),
+        "--output",
+        &facts,
+    ]);
     stopped.plan(&[stopped.server("a"), facts]);
     let apply = ["recover", "apply", &plan, "--output-dir", &output];
-    insta::assert_snapshot!([collected, stopped.run(&apply).1, stopped.run(&apply).1].join("--\n"));
+    insta::assert_snapshot!(
+        [collected, stopped.stdout(&apply), stopped.stdout(&apply)].join("--\n")
+    );
 }
 
 #[test]
@@ -110,10 +110,9 @@ fn plan_matches_its_schema_and_planning_changes_nothing() {
     let (code, stdout, _) = run(&["recover", "plan", stopped.state_dir(), "--format", "json"]);
     let output: Value = serde_json::from_str(&stdout).unwrap();
     assert_matches_schema("recover-plan", &output);
-    assert_eq!(
-        (code, &output["status"], &output["plan"]["servers"]),
-        (0, &"planned".into(), &plan["servers"])
-    );
+    assert_eq!(code, 0);
+    assert_eq!(output["status"], "planned");
+    assert_eq!(output["plan"]["servers"], plan["servers"]);
 }
 
 #[test]
@@ -122,20 +121,22 @@ fn every_json_output_matches_its_schema() {
 
     let plan = stopped.path("plan.json");
     let facts = stopped.path("b.json");
-    let refused = run_json(&["recover", "plan", &stopped.server("c"), "--output", &plan]).1;
+
+    // One server is not a quorum, so this plan is refused.
+    let (_, refused) = run_json(&["recover", "plan", &stopped.server("c"), "--output", &plan]);
     assert_matches_schema("recover-plan", &refused);
     assert_eq!(refused["status"], "refused");
-    assert_matches_schema(
-        "recover-collect",
-        &run_json(&[
-            "recover",
-            "collect",
-            &stopped.server("b"),
-            "--output",
-            &facts,
-        ])
-        .1,
-    );
+
+    let (_, collected) = run_json(&[
+        "recover",
+        "collect",
+        &stopped.server("b"),
+        "--output",
+        &facts,
+    ]);
+    assert_matches_schema("recover-collect", &collected);
+
+    // The first `apply` writes the state, and the second finds it unchanged.
     stopped.plan(&[
         stopped.server("a"),
         stopped.server("b"),
@@ -148,6 +149,8 @@ fn every_json_output_matches_its_schema() {
         "--state-dir",
         stopped.state_dir(),
     ];
-    assert_matches_schema("recover-apply", &run_json(&apply).1);
-    assert_matches_schema("recover-apply", &run_json(&apply).1);
+    let (_, written) = run_json(&apply);
+    assert_matches_schema("recover-apply", &written);
+    let (_, unchanged) = run_json(&apply);
+    assert_matches_schema("recover-apply", &unchanged);
 }

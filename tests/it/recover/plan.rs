@@ -10,7 +10,10 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::state::{StateDir, lock};
 use serde_json::{Value, json};
 
-use super::{StoppedCluster, run_json};
+use super::{
+    ENTRIES_MAY_BE_LOST, HEAD_REPLACED, LEADER_TERM, LOST_SERVERS_MAY_RETURN, SERVER_RUNNING,
+    SOURCE_CORRUPT, StoppedCluster, run_json,
+};
 use crate::common::state::{
     V3_PAYLOAD, V3_PAYLOAD_PATH, append_log_entry, create_test_cluster, run,
 };
@@ -27,7 +30,10 @@ fn plan_from_one_of_three_servers_is_refused_with_the_possible_loss() {
     assert!(!Path::new(&plan).exists());
 
     // The refusal can be overridden, with ids in any case.
-    let allow = "recover-001,RECOVER-002";
+    let allow = format!(
+        "{},{LOST_SERVERS_MAY_RETURN}",
+        ENTRIES_MAY_BE_LOST.to_lowercase()
+    );
     let (code, _, stderr) = run(&[
         "recover",
         "plan",
@@ -35,7 +41,7 @@ fn plan_from_one_of_three_servers_is_refused_with_the_possible_loss() {
         "--output",
         &plan,
         "--allow",
-        allow,
+        &allow,
     ]);
     assert_eq!(code, 0, "{stderr}");
 }
@@ -51,7 +57,8 @@ fn server_may_be_given_by_its_database_files() {
         &files[0],
         &files[1],
     ]);
-    assert!(code == 0 && stderr.is_empty(), "{stdout}{stderr}");
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    assert!(stderr.is_empty(), "{stdout}{stderr}");
 }
 
 #[test]
@@ -59,23 +66,22 @@ fn salvaged_server_does_not_count_toward_the_quorum() {
     let stopped = StoppedCluster::new();
     let plan = stopped.path("plan.json");
     let out = stopped.path("out");
-    let salvaged = run(&[
+    let (code, stdout, stderr) = run(&[
         "salvage",
         "--state-dir",
         &stopped.server("c"),
         "--output-dir",
         &out,
     ]);
-    assert_eq!(salvaged.0, 0, "nothing was lost: {salvaged:?}");
-    let inputs = [&stopped.server("a"), &stopped.path("out/c")];
+    assert_eq!(code, 0, "nothing was lost: {stdout}{stderr}");
+    let intact = stopped.server("a");
+
     // A mark that cannot be read has the same effect.
     fs::write(stopped.state.join("b/salvage.json"), "{").unwrap();
-    for salvaged in [inputs[1], &stopped.server("b")] {
-        let (code, output) = run_json(&["recover", "plan", inputs[0], salvaged, "--output", &plan]);
-        assert_eq!(
-            (code, &output["plan"]["coverage"]["counted"]),
-            (1, &json!(["a"]))
-        );
+    for salvaged in [&stopped.path("out/c"), &stopped.server("b")] {
+        let (code, output) = run_json(&["recover", "plan", &intact, salvaged, "--output", &plan]);
+        assert_eq!(code, 1);
+        assert_eq!(output["plan"]["coverage"]["counted"], json!(["a"]));
     }
 }
 
@@ -94,7 +100,8 @@ fn existing_plan_is_not_overwritten_by_a_different_one() {
         "--output",
         &plan,
     ]);
-    assert!(code == 1 && stderr.contains(&plan), "{stderr}");
+    assert_eq!(code, 1, "{stderr}");
+    assert!(stderr.contains(&plan), "{stderr}");
     assert_eq!(fs::read(&plan).unwrap(), before);
 }
 
@@ -169,19 +176,24 @@ fn invalid_input_is_named_in_the_error() {
     let file = stopped.path("file");
     fs::write(&file, "hello").unwrap();
     let (code, _, stderr) = stopped.run(&["recover", "plan", &file]);
-    assert!(code == 2 && stderr.contains("DIR/file"), "{stderr}");
+    assert_eq!(code, 2, "{stderr}");
+    assert!(stderr.contains("DIR/file"), "{stderr}");
+
+    // An empty directory is named too, and so is an empty backup inside it.
     let empty = stopped.path("empty");
     fs::create_dir(&empty).unwrap();
     let (code, _, stderr) = stopped.run(&["recover", "plan", &empty]);
-    assert!(code == 2 && stderr.contains("DIR/empty"), "{stderr}");
+    assert_eq!(code, 2, "{stderr}");
+    assert!(stderr.contains("DIR/empty"), "{stderr}");
     fs::create_dir(stopped.dir.path().join("empty/raft-backup-20260101-000000")).unwrap();
     let (_, _, stderr) = stopped.run(&["recover", "plan", &empty]);
-    assert!(
-        stderr.contains("DIR/empty") && stderr.contains("raft-backup-20260101-000000"),
-        "{stderr}"
-    );
+    assert!(stderr.contains("DIR/empty"), "{stderr}");
+    assert!(stderr.contains("raft-backup-20260101-000000"), "{stderr}");
+
+    // `recover apply` names a file that is not a plan.
     let (code, _, stderr) = stopped.run(&["recover", "apply", &file, "--state-dir", "."]);
-    assert!(code == 2 && stderr.contains("DIR/file"), "{stderr}");
+    assert_eq!(code, 2, "{stderr}");
+    assert!(stderr.contains("DIR/file"), "{stderr}");
 }
 
 /// Returns the checks that refuse a plan from these two servers.
@@ -201,7 +213,7 @@ fn running_server_and_corrupt_source_server_are_refused_by_separate_checks() {
 
     assert_eq!(
         refusals(&servers),
-        json!(["RECOVER-001", "RECOVER-002", "RECOVER-008"])
+        json!([ENTRIES_MAY_BE_LOST, LOST_SERVERS_MAY_RETURN, SERVER_RUNNING])
     );
     drop(running);
 
@@ -220,12 +232,12 @@ fn running_server_and_corrupt_source_server_are_refused_by_separate_checks() {
         append_log_entry(
             &Path::new(server).join(LOG_FILE),
             6,
-            1005,
+            LEADER_TERM,
             LogType::Command,
             Some(&block),
         );
     }
-    assert_eq!(refusals(&servers), json!(["RECOVER-005"]));
+    assert_eq!(refusals(&servers), json!([SOURCE_CORRUPT]));
 }
 
 #[test]
@@ -241,6 +253,8 @@ fn file_with_a_later_format_version_is_refused_with_the_release_that_wrote_it() 
         &facts,
     ]);
     stopped.plan(&[stopped.server("a"), facts.clone()]);
+
+    // Raise the format version of both files.
     for file in [&facts, &plan] {
         let text = fs::read_to_string(file).unwrap();
         fs::write(
@@ -255,10 +269,9 @@ fn file_with_a_later_format_version_is_refused_with_the_release_that_wrote_it() 
         ["recover", "apply", &plan, "--state-dir=."],
     ] {
         let (code, _, stderr) = stopped.run(&args);
-        assert!(
-            code == 2 && stderr.contains("version 2") && stderr.contains(release),
-            "{args:?}: {stderr}"
-        );
+        assert_eq!(code, 2, "{args:?}: {stderr}");
+        assert!(stderr.contains("version 2"), "{args:?}: {stderr}");
+        assert!(stderr.contains(release), "{args:?}: {stderr}");
     }
 }
 
@@ -289,7 +302,7 @@ fn flags_change_the_members_leader_and_head() {
                 "--unsafe-head",
                 &head,
                 "--allow",
-                "RECOVER-003",
+                HEAD_REPLACED,
             ],
             &flags[..],
         ]
@@ -312,8 +325,6 @@ fn plan_for_freshly_generated_state_suggests_generate() {
         V3_PAYLOAD_PATH,
     ]);
     assert_eq!(code, 1, "{stderr}");
-    assert!(
-        stdout.contains("RECOVER-001") && stdout.contains("`generate`"),
-        "{stdout}"
-    );
+    assert!(stdout.contains(ENTRIES_MAY_BE_LOST), "{stdout}");
+    assert!(stdout.contains("`generate`"), "{stdout}");
 }

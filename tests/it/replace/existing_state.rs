@@ -11,6 +11,18 @@ use crate::backup::set_file_len;
 use crate::common::state::{add_snapshot, read_file_tree, run};
 use crate::restore::restore;
 
+/// The finding that the restore would roll back the term.
+const TERM_ROLLED_BACK: &str = "GUARD-002";
+
+/// The finding that the restore would lose a vote.
+const VOTE_LOST: &str = "GUARD-003";
+
+/// The finding that the restore would roll back the log.
+const LOG_ROLLED_BACK: &str = "GUARD-004";
+
+/// The finding that the current state cannot be read.
+const STATE_UNREADABLE: &str = "GUARD-010";
+
 /// Makes the state in a server directory unreadable.
 type Corruption = fn(&Path);
 
@@ -33,10 +45,13 @@ const CORRUPTIONS: [(&str, Corruption); 4] = [
 /// Returns whether `stderr` names server `b` together with the term and the unsafe head of its used
 /// state.
 fn describes_used_state(stderr: &str) -> bool {
+    const TERM: &str = "1004";
+    const HEAD_NUMBER: &str = "100";
+
     let words: Vec<&str> = stderr
         .split(|character: char| !character.is_alphanumeric())
         .collect();
-    ["b", "1004", "100"]
+    ["b", TERM, HEAD_NUMBER]
         .iter()
         .all(|expected| words.contains(expected))
 }
@@ -47,7 +62,8 @@ fn unreadable_state_is_not_assumed_to_be_older_than_the_backup() {
     let backup = fixture.back_up(&fixture.state);
     for (case, corrupt) in CORRUPTIONS {
         let state = fixture.path(&case.replace(' ', "-"));
-        assert_eq!(fixture.generate(&state, &["--initial-term", "50"]).0, 0);
+        let (code, _, stderr) = fixture.generate(&state, &["--initial-term", "50"]);
+        assert_eq!(code, 0, "{stderr}");
         for id in ["a", "b", "c"] {
             corrupt(&state.join(id));
         }
@@ -61,14 +77,19 @@ fn unreadable_state_is_not_assumed_to_be_older_than_the_backup() {
             plan["plan"]["refused_by"]
                 .as_array()
                 .unwrap()
-                .contains(&json!("GUARD-010")),
+                .contains(&json!(STATE_UNREADABLE)),
             "{case}: {plan:#}"
         );
         assert_eq!(plan["plan"]["nodes"][0]["now"], Value::Null);
 
         // Even if the checks are allowed, the unreadable state cannot be discarded, because it may
         // be the only copy.
-        let guards = ["GUARD-002", "GUARD-003", "GUARD-004", "GUARD-010"];
+        let guards = [
+            TERM_ROLLED_BACK,
+            VOTE_LOST,
+            LOG_ROLLED_BACK,
+            STATE_UNREADABLE,
+        ];
         let allow: Vec<&str> = guards.iter().flat_map(|id| ["--allow", id]).collect();
         let (code, _, stderr) = restore(
             &backup,
@@ -77,11 +98,10 @@ fn unreadable_state_is_not_assumed_to_be_older_than_the_backup() {
         );
         assert_eq!(code, 1, "{stderr}");
         assert!(read_file_tree(&state) == before, "{case}");
-        assert_eq!(
-            restore(&backup, &state, &[&["--force"], &allow[..]].concat()).0,
-            0,
-            "{case}"
-        );
+
+        // The restore succeeds if the unreadable state is kept.
+        let (code, _, stderr) = restore(&backup, &state, &[&["--force"], &allow[..]].concat());
+        assert_eq!(code, 0, "{case}: {stderr}");
     }
 }
 
@@ -113,10 +133,9 @@ fn generate_describes_the_used_state_that_it_would_replace() {
     ];
     let output = ["generate", "--output-dir", fixture.state.to_str().unwrap()];
     let (code, _, stderr) = run(&[&output[..], &nodes].concat());
-    assert!(
-        code == 1 && describes_used_state(&stderr) && !stderr.contains("--force"),
-        "{stderr}"
-    );
+    assert_eq!(code, 1, "{stderr}");
+    assert!(describes_used_state(&stderr), "{stderr}");
+    assert!(!stderr.contains("--force"), "{stderr}");
 
     // With `--force`, the state is still described.
     let (code, _, stderr) = fixture.generate(&fixture.state, &["--initial-term", "9", "--force"]);
@@ -129,11 +148,8 @@ fn generate_describes_the_used_state_that_it_would_replace() {
 fn single_server_is_not_generated_next_to_used_servers() {
     let fixture = Fixture::new();
     add_snapshot(&fixture.state.join("b"), 2, 1);
-    assert_eq!(
-        fixture.generate(&fixture.state, &["--only", "a"]).0,
-        0,
-        "an existing server is left unchanged"
-    );
+    let (code, _, stderr) = fixture.generate(&fixture.state, &["--only", "a"]);
+    assert_eq!(code, 0, "an existing server is left unchanged: {stderr}");
 
     // A missing server must be re-added through the leader, unless `--force` is given.
     fs::remove_dir_all(fixture.state.join("a")).unwrap();
@@ -141,17 +157,11 @@ fn single_server_is_not_generated_next_to_used_servers() {
     let (code, _, stderr) = fixture.generate(&fixture.state, &["--only", "a"]);
     assert_eq!(code, 1, "{stderr}");
     assert!(describes_used_state(&stderr), "{stderr}");
-    assert!(
-        stderr.contains("conductor_addServerAsVoter") && !stderr.contains("--force"),
-        "{stderr}"
-    );
+    assert!(stderr.contains("conductor_addServerAsVoter"), "{stderr}");
+    assert!(!stderr.contains("--force"), "{stderr}");
     assert_unchanged(&fixture.state, &before);
-    assert_eq!(
-        fixture
-            .generate(&fixture.state, &["--only", "a", "--force"])
-            .0,
-        0
-    );
+    let (code, _, stderr) = fixture.generate(&fixture.state, &["--only", "a", "--force"]);
+    assert_eq!(code, 0, "{stderr}");
 }
 
 #[test]
@@ -213,8 +223,8 @@ fn renames_are_validated_like_the_names_of_a_new_cluster() {
         assert_eq!(code, 1, "{rename:?}: {stderr}");
         assert!(!target.exists(), "{rename:?}");
     }
-    assert_eq!(
-        restore(&backup, &target, &["--force", "--rename-server", "a=A1"]).0,
-        0
-    );
+
+    // A valid id is accepted.
+    let (code, _, stderr) = restore(&backup, &target, &["--force", "--rename-server", "a=A1"]);
+    assert_eq!(code, 0, "{stderr}");
 }

@@ -41,7 +41,8 @@ fn compact_in_place_replaces_only_the_databases() {
     // Only the databases are new files, and they keep their mode.
     assert_eq!(others.each_ref().map(|path| inode(path)), other_inodes);
     assert_eq!(inode(&server), directory_inode);
-    assert!(inode(&log) != log_inode && inode(&stable) != stable_inode);
+    assert!(inode(&log) != log_inode);
+    assert!(inode(&stable) != stable_inode);
     assert_eq!(permission_bits(&log), 0o640);
     assert_eq!(
         fs::read(fixture.path("volume/1-2-3/state.bin")).unwrap(),
@@ -71,10 +72,8 @@ fn foreign_files_are_neither_discarded_nor_restored() {
     fs::create_dir(fixture.state.join("a/keys")).unwrap();
     let (code, _, stderr) = fixture.restore(&backup, &["--force", "--discard-replaced"]);
     assert_eq!(code, 0, "{stderr}");
-    assert!(
-        has_note_about(&stderr, "a/helper") && stderr.contains("a/jwt.hex"),
-        "{stderr}"
-    );
+    assert!(has_note_about(&stderr, "a/helper"), "{stderr}");
+    assert!(stderr.contains("a/jwt.hex"), "{stderr}");
     assert!(!fixture.state.join("a/helper").exists());
     let first_file = fixture
         .state

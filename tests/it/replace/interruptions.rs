@@ -16,6 +16,9 @@ use crate::backup::run_backup;
 use crate::common::ProgressCallback;
 use crate::common::state::{put_store_value, read_file_tree, run};
 
+/// The exit status of a process that SIGINT (signal 2) has ended.
+const EXIT_ON_SIGINT: i32 = 128 + 2;
+
 #[test]
 fn replacement_with_missing_files_is_refused_with_a_command_that_resolves_it() {
     let fixture = Fixture::new();
@@ -128,7 +131,8 @@ fn half_replaced_server_is_checked_after_the_replacement_is_finished() {
         "--output-dir",
         planned.to_str().unwrap(),
     ];
-    assert_eq!(run(&flags).0, 0);
+    let (code, _, stderr) = run(&flags);
+    assert_eq!(code, 0, "{stderr}");
 
     // Stage the planned files, and swap only the log into place.
     let server = fixture.state.join("a");
@@ -198,7 +202,8 @@ fn compact_of_corrupt_state_leaves_an_interrupted_replacement_unfinished() {
     let intact = fs::read(&log).unwrap();
     fs::write(&log, vec![7; 40_000]).unwrap();
     let before = read_file_tree(&fixture.state);
-    assert_ne!(fixture.compact(&["--in-place"]).0, 0);
+    let (code, _, stderr) = fixture.compact(&["--in-place"]);
+    assert_ne!(code, 0, "{stderr}");
     assert_unchanged(&fixture.state, &before);
 
     // Once the log is intact, the replacement is finished.
@@ -239,8 +244,11 @@ fn command_killed_after_its_swap_is_cleaned_up_by_the_same_command() {
             output.to_str().unwrap(),
         ],
     ] {
+        // Leave the output as a command does that is killed between its swap and its cleanup.
         stage_interrupted_replacement(&output, &[("a", &fixture.newer.join("a"))]);
         fs::rename(output.join(".op-conductor-init-dead/new/a"), &created).unwrap();
+
+        // The command refuses to overwrite that output, but finishes the cleanup.
         let before = read_file_tree(&created);
         let (code, _, stderr) = run(&command);
         assert_eq!(code, 1, "{stderr}");
@@ -378,6 +386,6 @@ fn interrupt_at_the_prompt_leaves_nothing_behind() {
     // Type Ctrl-C, and keep the input open, because its end would decline the prompt.
     let mut stdin = child.stdin.take().unwrap();
     stdin.write_all(b"\x03").unwrap();
-    assert_eq!(child.wait().unwrap().code(), Some(128 + 2));
+    assert_eq!(child.wait().unwrap().code(), Some(EXIT_ON_SIGINT));
     assert_unchanged(&fixture.state, &before);
 }

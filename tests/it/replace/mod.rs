@@ -21,6 +21,9 @@ use crate::common::state::{FileTree, V3_PAYLOAD_PATH, create_test_cluster, read_
 use crate::common::temp_dir;
 use crate::restore::restore;
 
+/// The finding that committed entries may be lost.
+const ENTRIES_MAY_BE_LOST: &str = "RECOVER-001";
+
 const NODES: &str = "a.example:50050,b.example:50050,c.example:50050";
 
 /// The flags with which `generate` creates the cluster of [`Fixture`].
@@ -50,12 +53,8 @@ impl Fixture {
         let state = create_test_cluster(dir.path());
         let newer = dir.path().join("newer");
         let fixture = Fixture { dir, state, newer };
-        assert_eq!(
-            fixture
-                .generate(&fixture.newer, &["--initial-term", "50"])
-                .0,
-            0
-        );
+        let (code, _, stderr) = fixture.generate(&fixture.newer, &["--initial-term", "50"]);
+        assert_eq!(code, 0, "{stderr}");
         fixture
     }
 
@@ -90,7 +89,7 @@ impl Fixture {
             "plan",
             self.state.to_str().unwrap(),
             "--allow",
-            "RECOVER-001",
+            ENTRIES_MAY_BE_LOST,
             "--output",
             &plan,
         ];

@@ -31,13 +31,10 @@ fn output_inside_a_server_directory_is_refused_through_any_path() {
 #[test]
 fn server_directory_is_refused_as_the_output_directory() {
     let fixture = Fixture::new();
-    let [server_b, state, newer_b, server_c] = [
-        fixture.state.join("b"),
-        fixture.state.clone(),
-        fixture.newer.join("b"),
-        fixture.state.join("c"),
-    ]
-    .map(|path| path.to_str().unwrap().to_owned());
+    let state = fixture.state.to_str().unwrap().to_owned();
+    let server_b = fixture.state.join("b").to_str().unwrap().to_owned();
+    let server_c = fixture.state.join("c").to_str().unwrap().to_owned();
+    let newer_b = fixture.newer.join("b").to_str().unwrap().to_owned();
     let before = read_file_tree(fixture.dir.path());
     let generate = fixture.generate(
         Path::new(&server_b),

@@ -11,6 +11,9 @@ use super::{CLUSTER_FLAGS, Fixture, assert_unchanged};
 use crate::common::state::read_file_tree;
 use crate::common::temp_dir;
 
+/// The finding that there is not enough disk space for the restore.
+const NOT_ENOUGH_SPACE: &str = "GUARD-009";
+
 #[test]
 fn restore_without_enough_free_space_is_refused_before_copying() {
     let fixture = Fixture::new();
@@ -22,8 +25,9 @@ fn restore_without_enough_free_space_is_refused_before_copying() {
     let before = read_file_tree(&fixture.state);
     let (code, stdout, stderr) = fixture.restore(&backup, &["--force"]);
     assert_eq!(code, 1, "{stderr}");
+    assert!(stderr.contains(NOT_ENOUGH_SPACE), "{stdout}{stderr}");
     assert!(
-        stderr.contains("GUARD-009") && stdout.contains("error[GUARD-009]"),
+        stdout.contains(&format!("error[{NOT_ENOUGH_SPACE}]")),
         "{stdout}{stderr}"
     );
     assert_unchanged(&fixture.state, &before);
@@ -117,6 +121,8 @@ fn soft_limit_on_open_files_is_raised_and_the_hard_limit_is_reported() {
         "state",
         "--initial-leader",
     ];
+
+    // Each command raises the soft limit as far as it needs to.
     succeed_with_soft_limit(
         dir.path(),
         &[&["generate"], &cluster_flags[..], &["n0"]].concat(),

@@ -12,6 +12,9 @@ use crate::backup::run_backup;
 use crate::common::state::{add_snapshot, read_file_tree, run};
 use crate::restore::restore;
 
+/// The finding that only part of a used cluster would be restored.
+const PARTIAL_RESTORE: &str = "GUARD-005";
+
 /// Returns the message of the error for a symbolic link at `path`.
 fn symlink_error(path: PathBuf) -> String {
     durable::Error::Symlink { path }.to_string()
@@ -26,10 +29,8 @@ fn linked_server_directory_is_refused_or_stays_a_link() {
     symlink("../disk/volume-7", fixture.state.join("b")).unwrap();
 
     // Commands on the parent directory would replace the link, so they are refused.
-    let before = (
-        read_file_tree(&fixture.state),
-        read_file_tree(&fixture.path("disk")),
-    );
+    let state_before = read_file_tree(&fixture.state);
+    let disk_before = read_file_tree(&fixture.path("disk"));
     for (code, _, stderr) in [
         fixture.generate(&fixture.state, &["--initial-term", "50", "--force"]),
         fixture.restore(&backup, &["--force"]),
@@ -40,13 +41,8 @@ fn linked_server_directory_is_refused_or_stays_a_link() {
             stderr.contains(&symlink_error(fixture.state.join("b"))),
             "{stderr}"
         );
-        assert!(
-            (
-                read_file_tree(&fixture.state),
-                read_file_tree(&fixture.path("disk"))
-            ) == before,
-            "a refusal changes nothing"
-        );
+        assert_unchanged(&fixture.state, &state_before);
+        assert_unchanged(&fixture.path("disk"), &disk_before);
     }
 
     // Commands on the link itself change the files in its target.
@@ -62,7 +58,7 @@ fn linked_server_directory_is_refused_or_stays_a_link() {
         restore(
             &backup,
             &server,
-            &["--force", "--node", "b", "--allow", "GUARD-005"],
+            &["--force", "--node", "b", "--allow", PARTIAL_RESTORE],
         ),
     ] {
         assert_eq!(code, 0, "{stderr}");
@@ -82,14 +78,15 @@ fn replacement_is_refused_if_a_server_has_linked_files() {
     let plan = fixture.plan_recovery();
     fs::create_dir(fixture.path("disk")).unwrap();
     for name in ["snapshots", "raft-log.db"] {
+        // Move the file to another disk, and leave a link in its place.
         let link = fixture.state.join("b").join(name);
         _ = fs::rename(&link, fixture.path("disk").join(name));
         fs::create_dir_all(fixture.path("disk/snapshots")).unwrap();
         symlink(fixture.path("disk").join(name), &link).unwrap();
-        let before = (
-            read_file_tree(&fixture.state),
-            read_file_tree(&fixture.path("disk")),
-        );
+        let state_before = read_file_tree(&fixture.state);
+        let disk_before = read_file_tree(&fixture.path("disk"));
+
+        // Each command that would replace the link is refused.
         let mut results = vec![
             fixture.generate(&fixture.state, &["--initial-term", "50", "--force"]),
             fixture.restore(&backup, &["--force"]),
@@ -102,14 +99,11 @@ fn replacement_is_refused_if_a_server_has_linked_files() {
         for (code, _, stderr) in results {
             assert_eq!(code, 1, "{stderr}");
             assert!(stderr.contains(&symlink_error(link.clone())), "{stderr}");
-            assert!(
-                (
-                    read_file_tree(&fixture.state),
-                    read_file_tree(&fixture.path("disk"))
-                ) == before,
-                "a refusal changes nothing"
-            );
+            assert_unchanged(&fixture.state, &state_before);
+            assert_unchanged(&fixture.path("disk"), &disk_before);
         }
+
+        // Move the file back for the next round.
         fs::remove_file(&link).unwrap();
         fs::rename(fixture.path("disk").join(name), &link).unwrap();
     }
@@ -171,14 +165,14 @@ fn output_inside_a_linked_snapshots_directory_is_refused() {
 
 /// Runs `verify` with a JUnit report at `report`, and returns its exit status.
 fn verify_with_report(state: &Path, report: &Path) -> i32 {
-    run(&[
+    let (code, _, _) = run(&[
         "verify",
         "--state-dir",
         state.to_str().unwrap(),
         "--junit",
         report.to_str().unwrap(),
-    ])
-    .0
+    ]);
+    code
 }
 
 #[test]
@@ -196,6 +190,8 @@ fn output_file_replaces_a_link_and_not_its_target() {
         0
     );
     assert!(!fixture.path("report.xml").is_symlink());
+
+    // A report cannot overwrite a database directly either.
     assert_eq!(
         verify_with_report(&fixture.state, &fixture.state.join("a/raft-log.db")),
         2
@@ -208,9 +204,7 @@ fn output_file_replaces_a_link_and_not_its_target() {
         fixture.path("man/op-conductor-init.1"),
     )
     .unwrap();
-    assert_eq!(
-        run(&["man", "--output-dir", fixture.path("man").to_str().unwrap()]).0,
-        0
-    );
+    let (code, _, stderr) = run(&["man", "--output-dir", fixture.path("man").to_str().unwrap()]);
+    assert_eq!(code, 0, "{stderr}");
     assert_unchanged(&fixture.state, &before);
 }
