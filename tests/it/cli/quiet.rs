@@ -7,7 +7,7 @@ use crate::common::temp_dir;
 use crate::fixtures::command_line::{run_line, stderr_text};
 use crate::fixtures::sample_state::run_generate;
 
-/// The result of [`shown`] for a command that succeeds and prints nothing.
+/// The result of [`format_output`] for a command that succeeds and prints nothing.
 const SILENT_SUCCESS: &str = "exit 0\n-- stdout\n-- stderr\n";
 
 #[test]

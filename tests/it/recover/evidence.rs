@@ -471,7 +471,10 @@ fn a_plan_applies_after_all_its_prose_is_rewritten() {
     let workspace = Workspace::new();
     workspace.back_up();
     // A plan from a backup has reasons and overrides, so it holds every kind of prose.
-    workspace.succeed(&format!("recover plan saved --allow {ENTRIES_MAY_BE_LOST},{LOST_SERVERS_MAY_RETURN} --output plan.json"));
+    let allow = format!("{ENTRIES_MAY_BE_LOST},{LOST_SERVERS_MAY_RETURN}");
+    workspace.succeed(&format!(
+        "recover plan saved --allow {allow} --output plan.json"
+    ));
     let mut plan = workspace.read_json("plan.json");
     assert!(reword(&mut plan, "", "other words") >= 16);
     workspace.write_json("reworded.json", &plan);

@@ -35,7 +35,7 @@ fn cluster_is_recovered_from_two_of_three_servers() {
     ];
     let (code, stdout, stderr) = stopped.run(&args);
     assert_eq!(code, 0);
-    assert_eq!(stderr.as_str(), "");
+    assert_eq!(stderr, "");
     insta::assert_snapshot!(stdout);
 
     // Apply the plan to each server, including the lost one.

@@ -41,8 +41,8 @@ fn compact_in_place_replaces_only_the_databases() {
     // Only the databases are new files, and they keep their mode.
     assert_eq!(others.each_ref().map(|path| inode(path)), other_inodes);
     assert_eq!(inode(&server), directory_inode);
-    assert!(inode(&log) != log_inode);
-    assert!(inode(&stable) != stable_inode);
+    assert_ne!(inode(&log), log_inode);
+    assert_ne!(inode(&stable), stable_inode);
     assert_eq!(permission_bits(&log), 0o640);
     assert_eq!(
         fs::read(fixture.path("volume/1-2-3/state.bin")).unwrap(),

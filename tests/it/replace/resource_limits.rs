@@ -122,7 +122,7 @@ fn soft_limit_on_open_files_is_raised_and_the_hard_limit_is_reported() {
         "--initial-leader",
     ];
 
-    // Each command raises the soft limit as far as it needs to.
+    // Each command succeeds, because it raises the soft limit.
     succeed_with_soft_limit(
         dir.path(),
         &[&["generate"], &cluster_flags[..], &["n0"]].concat(),
