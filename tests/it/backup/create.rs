@@ -12,8 +12,8 @@ use op_conductor_init::state::{StateDir, lock};
 use serde_json::Value;
 
 use super::{
-    back_up, backup_path, cluster_with_snapshots, create_backup, permission_bits, run_backup,
-    set_file_len, verify_backup,
+    EIGHT_TIB, back_up, backup_path, cluster_with_snapshots, create_backup, permission_bits,
+    run_backup, set_file_len, verify_backup,
 };
 use crate::common::state::{add_snapshot, create_test_cluster, read_file_tree, run, run_in};
 use crate::common::temp_dir;
@@ -49,10 +49,8 @@ fn stopped_cluster_is_copied_byte_for_byte_with_valid_checksums() {
 
     // The manifest describes a server as `info` does.
     let server_a = &created["manifest"]["nodes"][0];
-    assert_eq!(
-        (&server_a["id"], &server_a["running"]),
-        (&"a".into(), &false.into())
-    );
+    assert_eq!(server_a["id"], "a");
+    assert_eq!(server_a["running"], false);
     let (_, info, _) = run(&[
         "info",
         "--format",
@@ -75,7 +73,7 @@ fn stopped_cluster_is_copied_byte_for_byte_with_valid_checksums() {
             "{key} must match the output of info"
         );
     }
-    assert_eq!(verify_backup(&directory).0, 0);
+    assert_eq!(verify_backup(&directory).code, 0);
 }
 
 #[test]
@@ -99,12 +97,17 @@ fn archive_verifies_like_a_directory_and_has_a_frame_checksum() {
     );
 }
 
-/// Returns the mode, user id and group id of each entry of an archive, by its path below the
-/// top-level directory. Asserts that every entry has the modification time `created`.
-fn read_archive_headers(
-    archive: &Path,
-    created: jiff::Timestamp,
-) -> BTreeMap<PathBuf, (u32, u64, u64)> {
+/// The permission bits and the owner that a tar header records.
+#[derive(Debug, PartialEq)]
+struct Access {
+    mode: u32,
+    uid: u64,
+    gid: u64,
+}
+
+/// Returns the mode and owner of each entry of an archive, by its path below the top-level
+/// directory. Asserts that every entry has the modification time `created`.
+fn read_archive_headers(archive: &Path, created: jiff::Timestamp) -> BTreeMap<PathBuf, Access> {
     let mut archive = tar::Archive::new(zstd::Decoder::new(File::open(archive).unwrap()).unwrap());
     let mut headers = BTreeMap::new();
     for entry in archive.entries().unwrap().map(Result::unwrap) {
@@ -116,11 +119,11 @@ fn read_archive_headers(
         let path: PathBuf = entry.path().unwrap().components().skip(1).collect();
         headers.insert(
             path,
-            (
-                header.mode().unwrap(),
-                header.uid().unwrap(),
-                header.gid().unwrap(),
-            ),
+            Access {
+                mode: header.mode().unwrap(),
+                uid: header.uid().unwrap(),
+                gid: header.gid().unwrap(),
+            },
         );
     }
     headers
@@ -137,13 +140,8 @@ fn archive_records_modes_and_owners() {
     // A directory backup keeps the modes.
     let created = create_backup(&state, &backups, &[]);
     let directory = backup_path(&created);
-    assert_eq!(
-        (
-            permission_bits(&directory.join("a")),
-            permission_bits(&directory.join("a/raft-log.db"))
-        ),
-        (0o750, 0o640)
-    );
+    assert_eq!(permission_bits(&directory.join("a")), 0o750);
+    assert_eq!(permission_bits(&directory.join("a/raft-log.db")), 0o640);
 
     // An archive also records the owners. Only root can change an owner, so this call may fail.
     let _ = chown(&log, Some(5), Some(7));
@@ -157,20 +155,42 @@ fn archive_records_modes_and_owners() {
     let headers = read_archive_headers(&backup_path(&created), created_at);
     assert_eq!(
         headers[Path::new("a/raft-log.db")],
-        (0o640, owner.uid().into(), owner.gid().into())
+        Access {
+            mode: 0o640,
+            uid: owner.uid().into(),
+            gid: owner.gid().into()
+        }
     );
     let owner = fs::metadata(state.join("a")).unwrap();
     assert_eq!(
         headers[Path::new("a")],
-        (0o750, owner.uid().into(), owner.gid().into())
+        Access {
+            mode: 0o750,
+            uid: owner.uid().into(),
+            gid: owner.gid().into()
+        }
     );
     assert!(
         headers.contains_key(Path::new("b/snapshots/1-2-1")),
         "{headers:?}"
     );
+
+    // The top-level directory and the manifest have no source, so they are private to root.
     assert_eq!(
-        [headers[Path::new("")], headers[Path::new("manifest.json")]],
-        [(0o700, 0, 0), (0o600, 0, 0)]
+        headers[Path::new("")],
+        Access {
+            mode: 0o700,
+            uid: 0,
+            gid: 0
+        }
+    );
+    assert_eq!(
+        headers[Path::new("manifest.json")],
+        Access {
+            mode: 0o600,
+            uid: 0,
+            gid: 0
+        }
     );
 }
 
@@ -251,19 +271,16 @@ fn sparse_database_is_copied_only_up_to_its_used_length() {
     let (_dir, state, backups) = cluster_with_snapshots();
     let log = state.join("a/raft-log.db");
     let before = fs::read(&log).unwrap();
-    set_file_len(&log, 8 << 40);
+    set_file_len(&log, EIGHT_TIB);
     for running in [false, true] {
         let locks =
             running.then(|| lock(&[StateDir::new(state.join("a"))], Duration::ZERO).unwrap());
         let created = create_backup(&state, &backups, &[]);
         assert_eq!(created["manifest"]["nodes"][0]["running"], running);
         let copy = fs::read(backup_path(&created).join("a/raft-log.db")).unwrap();
-        assert!(
-            !copy.is_empty() && before.starts_with(&copy),
-            "{} bytes",
-            copy.len()
-        );
-        assert_eq!(verify_backup(&backup_path(&created)).0, 0);
+        assert!(!copy.is_empty(), "{} bytes", copy.len());
+        assert!(before.starts_with(&copy), "{} bytes", copy.len());
+        assert_eq!(verify_backup(&backup_path(&created)).code, 0);
         drop(locks);
     }
 }
@@ -279,10 +296,8 @@ fn salvage_mark_is_not_reported_as_left_out() {
     fs::write(state.join("b/jwt.hex"), "secret").unwrap();
     let (code, stdout, stderr) = run_backup(&state, &backups, &[]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    assert!(
-        stderr.contains("jwt.hex") && !stderr.contains("salvage.json"),
-        "{stdout}{stderr}"
-    );
+    assert!(stderr.contains("jwt.hex"), "{stdout}{stderr}");
+    assert!(!stderr.contains("salvage.json"), "{stdout}{stderr}");
 }
 
 #[test]
@@ -314,14 +329,13 @@ fn several_sources_form_one_backup_and_the_target_must_not_hold_state() {
         .iter()
         .map(|node| node["id"].clone())
         .collect();
-    assert!(code == 0 && ids == ["a", "c"], "{stdout}{stderr}");
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    assert_eq!(ids, ["a", "c"], "{stdout}{stderr}");
 
     // No server may be given twice.
-    assert!(
-        run_in(dir.path(), &["backup", "state", "state/a", "to"])
-            .2
-            .contains(&Error::Twice { id: "a".to_owned() }.to_string())
-    );
+    let (_, _, stderr) = run_in(dir.path(), &["backup", "state", "state/a", "to"]);
+    let expected = Error::Twice { id: "a".to_owned() };
+    assert!(stderr.contains(&expected.to_string()), "{stderr}");
 
     // If the target is omitted, the last server directory must not be treated as the target.
     let before = read_file_tree(&state);
@@ -329,15 +343,15 @@ fn several_sources_form_one_backup_and_the_target_must_not_hold_state() {
     let expected = Error::HoldsState {
         path: "state/b".into(),
     };
-    assert!(
-        code == 1 && stderr.contains(&expected.to_string()) && read_file_tree(&state) == before,
-        "{stderr}"
-    );
+    assert_eq!(code, 1, "{stderr}");
+    assert!(stderr.contains(&expected.to_string()), "{stderr}");
+    assert!(read_file_tree(&state) == before, "{stderr}");
 }
 
 /// Returns whether a command warns that the state may not be the one that op-conductor uses.
 fn warns_of_unused_state(dir: &Path, args: &[&str]) -> bool {
-    run_in(dir, args).2.contains("--raft.storage.dir")
+    let (_, _, stderr) = run_in(dir, args);
+    stderr.contains("--raft.storage.dir")
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::fs;
 use op_conductor_init::backup::{Error, NoBackup};
 use serde_json::Value;
 
-use super::{back_up, cluster_with_snapshots, create_backup, has_hint_of};
+use super::{UNREADABLE_ARCHIVE, back_up, cluster_with_snapshots, create_backup, has_hint_of};
 use crate::common::state::run;
 
 #[test]
@@ -60,7 +60,7 @@ fn unreadable_backups_are_sorted_by_name_and_listed_with_the_reason() {
         [&state, &state.join("a")].map(|source| back_up(source, &backups, &["--archive"]));
     let [first, last] = ["20200101", "20990101"]
         .map(|day| backups.join(format!("raft-backup-{day}-000000.tar.zst")));
-    fs::write(&first, b"\x28\xb5\x2f\xfdxxxxxxxxxxxxxxxx").unwrap();
+    fs::write(&first, UNREADABLE_ARCHIVE).unwrap();
     fs::create_dir(last.with_extension("")).unwrap();
     let (_, stdout, _) = run(&[
         "backups",

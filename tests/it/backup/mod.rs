@@ -1,6 +1,7 @@
 //! Tests of `backup` and `backups`, and the fixtures that they share.
 
 mod create;
+pub(crate) mod finding_ids;
 mod list;
 mod prune;
 mod refusals;
@@ -20,6 +21,12 @@ use tempfile::TempDir;
 
 use crate::common::state::{add_snapshot, create_test_cluster, run};
 use crate::common::temp_dir;
+
+/// The length of a sparse file that no test disk could hold in full.
+const EIGHT_TIB: u64 = 8 << 40;
+
+/// The magic number of a zstd frame, followed by bytes that are not a frame.
+const UNREADABLE_ARCHIVE: &[u8] = b"\x28\xb5\x2f\xfdxxxxxxxxxxxxxxxx";
 
 /// Creates three servers with one snapshot each. Returns the temporary directory, the state
 /// directory, and a path for backups that does not exist yet.
@@ -63,8 +70,24 @@ pub(crate) fn back_up(state: &Path, backups: &Path, flags: &[&str]) -> PathBuf {
     backup_path(&create_backup(state, backups, flags))
 }
 
-/// Runs `backups verify`, and returns its exit status and the ids of its errors and warnings.
-fn verify_backup(backup: &Path) -> (i32, Vec<String>) {
+/// The result of `backups verify`.
+#[derive(Debug, PartialEq)]
+struct Verification {
+    code: i32,
+    /// The ids of the errors and warnings. Notes are left out.
+    finding_ids: Vec<String>,
+}
+
+impl Verification {
+    /// The result for a backup without errors or warnings.
+    const CLEAN: Verification = Verification {
+        code: 0,
+        finding_ids: Vec::new(),
+    };
+}
+
+/// Runs `backups verify` on one backup.
+fn verify_backup(backup: &Path) -> Verification {
     let (code, stdout, stderr) = run(&[
         "backups",
         "verify",
@@ -74,14 +97,30 @@ fn verify_backup(backup: &Path) -> (i32, Vec<String>) {
     ]);
     let report: Value =
         serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}"));
-    let ids = report["findings"]
+    let finding_ids = report["findings"]
         .as_array()
         .unwrap()
         .iter()
         .filter(|finding| finding["severity"] != "note")
         .map(|finding| finding["id"].as_str().unwrap().to_owned())
         .collect();
-    (code, ids)
+    Verification { code, finding_ids }
+}
+
+/// Recomputes every hash in the `SHA256SUMS` of a backup, so that an edited file matches again.
+pub(crate) fn update_checksums(backup: &Path) {
+    let path = backup.join("SHA256SUMS");
+    let old_sums = fs::read_to_string(&path).unwrap();
+    let files = old_sums
+        .lines()
+        .map(|line| line.split_once("  ").unwrap().1);
+    let output = Command::new("sha256sum")
+        .args(files)
+        .current_dir(backup)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    fs::write(path, output.stdout).unwrap();
 }
 
 /// Creates a named pipe, which blocks any program that opens it like a regular file.

@@ -10,7 +10,10 @@ use op_conductor_init::durable;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{back_up, cluster_with_snapshots, create_fifo, set_file_len};
+use super::{
+    UNREADABLE_ARCHIVE, back_up, cluster_with_snapshots, create_fifo, set_file_len,
+    update_checksums,
+};
 use crate::common::state::{create_test_cluster, run};
 use crate::common::temp_dir;
 
@@ -33,10 +36,35 @@ impl Fixture {
         }
     }
 
-    /// Backs up one server, or all if `server` is empty, and returns the name of the backup.
-    fn backup(&self, server: &str, flags: &[&str]) -> String {
-        let path = back_up(&self.state.join(server), &self.backups, flags);
+    /// Backs up all servers, and returns the name of the backup.
+    fn backup_all(&self) -> String {
+        self.backup(&self.state, &[])
+    }
+
+    /// Backs up all servers into an archive, and returns its name.
+    fn archive_all(&self) -> String {
+        self.backup(&self.state, &["--archive"])
+    }
+
+    /// Backs up one server, and returns the name of the backup.
+    fn backup_server(&self, id: &str) -> String {
+        self.backup(&self.state.join(id), &[])
+    }
+
+    fn backup(&self, source: &Path, flags: &[&str]) -> String {
+        let path = back_up(source, &self.backups, flags);
         path.file_name().unwrap().to_str().unwrap().to_owned()
+    }
+
+    /// Returns the arguments of a `backups prune` that keeps one backup and prints text.
+    fn keep_one_args(&self) -> [&str; 5] {
+        [
+            "backups",
+            "prune",
+            self.backups.to_str().unwrap(),
+            "--keep",
+            "1",
+        ]
     }
 
     /// Renames a backup, and returns its new name.
@@ -132,7 +160,7 @@ fn sorted(names: &[&String]) -> Vec<String> {
 #[test]
 fn symlink_to_the_newest_backup_is_not_counted_as_a_backup() {
     let fixture = Fixture::new();
-    let [_, _, newest] = [(); 3].map(|()| fixture.backup("", &[]));
+    let [_, _, newest] = [(); 3].map(|()| fixture.backup_all());
     symlink(&newest, fixture.backups.join("raft-backup-latest")).unwrap();
     fixture.prune(&["--keep", "1"]);
     assert_eq!(
@@ -144,11 +172,13 @@ fn symlink_to_the_newest_backup_is_not_counted_as_a_backup() {
 #[test]
 fn age_comes_from_the_manifest_and_not_from_the_name() {
     let fixture = Fixture::new();
-    let oldest = fixture.backup("", &[]);
+    let oldest = fixture.backup_all();
     let oldest = fixture.rename(&oldest, "raft-backup-before-upgrade");
-    let middle = fixture.backup("", &[]);
+    let middle = fixture.backup_all();
     let middle = fixture.rename(&middle, "raft-backup-20990101-000000");
-    let newest = fixture.backup("", &[]);
+    let newest = fixture.backup_all();
+
+    // Both `list` and `prune` order the backups by their creation time.
     let (_, stdout, _) = run(&[
         "backups",
         "list",
@@ -171,14 +201,15 @@ fn age_comes_from_the_manifest_and_not_from_the_name() {
 #[test]
 fn each_set_of_servers_keeps_its_own_backups() {
     let fixture = Fixture::new();
-    let created: Vec<String> = ["b", "b", "c", "c", "", ""]
-        .map(|path| fixture.backup(path, &[]))
-        .into();
+    let [_, newest_of_b] = [(); 2].map(|()| fixture.backup_server("b"));
+    let [_, newest_of_c] = [(); 2].map(|()| fixture.backup_server("c"));
+    let [_, newest_of_all] = [(); 2].map(|()| fixture.backup_all());
+
     assert_eq!(fixture.prune(&["--keep", "2"])["removed"], json!([]));
     fixture.prune(&["--keep", "1"]);
     assert_eq!(
         fixture.names(),
-        sorted(&[&created[1], &created[3], &created[5]])
+        sorted(&[&newest_of_b, &newest_of_c, &newest_of_all])
     );
 }
 
@@ -186,7 +217,7 @@ fn each_set_of_servers_keeps_its_own_backups() {
 fn server_at_another_address_belongs_to_another_cluster() {
     let fixture = Fixture::new();
     let other = Fixture::new();
-    let kept = [fixture.backup("a", &[]), fixture.backup("a", &[])];
+    let kept = [fixture.backup_server("a"), fixture.backup_server("a")];
 
     // Back up a server with the same id and another address into the same directory.
     let nodes = [
@@ -208,7 +239,7 @@ fn server_at_another_address_belongs_to_another_cluster() {
         state: other.state.clone(),
         ..fixture
     };
-    let moved = fixture.backup("a", &[]);
+    let moved = fixture.backup_server("a");
     assert_eq!(
         fixture.prune(&["--keep", "1"])["kept"],
         json!([kept[1], moved])
@@ -218,7 +249,7 @@ fn server_at_another_address_belongs_to_another_cluster() {
 #[test]
 fn nothing_is_removed_if_no_backup_verifies() {
     let fixture = Fixture::new();
-    let created = [(); 3].map(|()| fixture.backup("", &[]));
+    let created = [(); 3].map(|()| fixture.backup_all());
     for name in &created {
         fixture.corrupt(name);
     }
@@ -230,14 +261,8 @@ fn nothing_is_removed_if_no_backup_verifies() {
 #[test]
 fn nothing_is_removed_if_a_backup_cannot_be_checked() {
     let fixture = Fixture::new();
-    let created = [(); 3].map(|()| fixture.backup("", &["--archive"]));
-    let prune_args = [
-        "backups",
-        "prune",
-        fixture.backups.to_str().unwrap(),
-        "--keep",
-        "1",
-    ];
+    let created = [(); 3].map(|()| fixture.archive_all());
+    let prune_args = fixture.keep_one_args();
     let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
         .env("TMPDIR", fixture.state.join("nowhere"))
         .args(prune_args)
@@ -254,7 +279,9 @@ fn nothing_is_removed_if_a_backup_cannot_be_checked() {
 #[test]
 fn only_leftover_directories_of_killed_commands_are_cleaned_up() {
     let fixture = Fixture::new();
-    fixture.backup("", &[]);
+    fixture.backup_all();
+
+    // Both names look like leftovers, but only one is a directory.
     let leftover = fixture.backups.join(".op-conductor-init~new-dead");
     fs::create_dir(&leftover).unwrap();
     fs::write(leftover.join("archive"), "half").unwrap();
@@ -266,26 +293,21 @@ fn only_leftover_directories_of_killed_commands_are_cleaned_up() {
     let dry_run = fixture.prune(&["--keep", "1", "--dry-run"]);
     assert!(leftover.exists());
     let pruned = fixture.prune(&["--keep", "1"]);
-    assert_eq!(
-        (&dry_run["cleaned"], &pruned["cleaned"]),
-        (&pruned["cleaned"], &json!([".op-conductor-init~new-dead"]))
-    );
-    assert!(!leftover.exists() && fs::symlink_metadata(&pipe).is_ok());
+    assert_eq!(dry_run["cleaned"], pruned["cleaned"]);
+    assert_eq!(pruned["cleaned"], json!([".op-conductor-init~new-dead"]));
+    assert!(!leftover.exists());
+    assert!(fs::symlink_metadata(&pipe).is_ok());
 }
 
 #[test]
 fn prune_needs_the_lock_on_the_backup_directory() {
     let fixture = Fixture::new();
-    fixture.backup("", &[]);
+    fixture.backup_all();
     let directory_lock = fs::File::open(&fixture.backups).unwrap();
     directory_lock.lock().unwrap();
-    let prune_args = [
-        "backups",
-        "prune",
-        fixture.backups.to_str().unwrap(),
-        "--keep",
-        "1",
-    ];
+    let prune_args = fixture.keep_one_args();
+
+    // While the directory is locked, only a dry run succeeds.
     let locked = durable::Error::Locked {
         path: fixture.backups.clone(),
         lock_timeout: Duration::ZERO,
@@ -298,6 +320,8 @@ fn prune_needs_the_lock_on_the_backup_directory() {
         0,
         "a dry run needs no lock"
     );
+
+    // Pruning succeeds once the lock is released.
     drop(directory_lock);
     assert_eq!(run(&prune_args).0, 0);
 }
@@ -306,7 +330,7 @@ fn prune_needs_the_lock_on_the_backup_directory() {
 fn backup_dated_in_the_future_does_not_displace_the_newest() {
     let fixture = Fixture::new();
     let [old, new, ahead] = ["old", "new", "ahead"]
-        .map(|name| fixture.rename(&fixture.backup("", &[]), &format!("raft-backup-{name}")));
+        .map(|name| fixture.rename(&fixture.backup_all(), &format!("raft-backup-{name}")));
 
     // Move one backup 200 years ahead, and update its checksums.
     let manifest = fixture.backups.join(&ahead).join("manifest.json");
@@ -314,36 +338,19 @@ fn backup_dated_in_the_future_does_not_displace_the_newest() {
     let (before, rest) = text.split_once("\"created\": \"").unwrap();
     let rest = rest.strip_prefix("20").unwrap();
     fs::write(&manifest, format!("{before}\"created\": \"22{rest}")).unwrap();
-    let sums = "sha256sum $(find . -type f ! -name SHA256SUMS) | sed 's, ./, ,' > SHA256SUMS";
-    assert!(
-        Command::new("sh")
-            .current_dir(manifest.parent().unwrap())
-            .args(["-c", sums])
-            .status()
-            .unwrap()
-            .success()
-    );
+    update_checksums(&fixture.backups.join(&ahead));
 
     // Only the old backup is removed.
     let pruned = fixture.prune(&["--keep", "1"]);
-    assert_eq!(
-        (&pruned["removed"][0], &pruned["from_the_future"][0]),
-        (&old.into(), &ahead.clone().into())
-    );
+    assert_eq!(pruned["removed"][0], old);
+    assert_eq!(pruned["from_the_future"][0], ahead);
 
     // The text output has a note about the backup from the future.
-    let (code, stdout, stderr) = run(&[
-        "backups",
-        "prune",
-        fixture.backups.to_str().unwrap(),
-        "--keep",
-        "1",
-    ]);
-    assert!(code == 0 && stdout.starts_with("OK:"), "{stdout}");
-    assert!(
-        stderr.starts_with("note:") && stderr.ends_with(&format!(": {ahead}\n")),
-        "{stderr}"
-    );
+    let (code, stdout, stderr) = run(&fixture.keep_one_args());
+    assert_eq!(code, 0, "{stdout}");
+    assert!(stdout.starts_with("OK:"), "{stdout}");
+    assert!(stderr.starts_with("note:"), "{stderr}");
+    assert!(stderr.ends_with(&format!(": {ahead}\n")), "{stderr}");
     assert_eq!(pruned["kept"], json!([new, ahead]));
     assert_eq!(fixture.names(), sorted(&[&new, &ahead]));
 }
@@ -351,11 +358,8 @@ fn backup_dated_in_the_future_does_not_displace_the_newest() {
 #[test]
 fn corrupt_archive_never_counts_as_the_last_valid_backup() {
     let fixture = Fixture::new();
-    let [oldest, valid, truncated] = [(); 3].map(|()| fixture.backup("", &["--archive"]));
-    let unreadable = fixture.rename(
-        &fixture.backup("", &["--archive"]),
-        "raft-backup-other.tar.zst",
-    );
+    let [oldest, valid, truncated] = [(); 3].map(|()| fixture.archive_all());
+    let unreadable = fixture.rename(&fixture.archive_all(), "raft-backup-other.tar.zst");
 
     // Truncate the newest archive, and leave only the magic number of the renamed one.
     let end = fs::metadata(fixture.backups.join(&truncated))
@@ -364,17 +368,14 @@ fn corrupt_archive_never_counts_as_the_last_valid_backup() {
         - 3;
     set_file_len(&fixture.backups.join(&truncated), end);
 
-    fs::write(
-        fixture.backups.join(&unreadable),
-        b"\x28\xb5\x2f\xfdxxxxxxxxxxxxxxxx",
-    )
-    .unwrap();
+    fs::write(fixture.backups.join(&unreadable), UNREADABLE_ARCHIVE).unwrap();
+
+    // The last valid archive is kept in addition to the newest one.
+
     let pruned = fixture.prune(&["--keep", "1"]);
     assert_eq!(pruned["left"], json!([unreadable]));
-    assert_eq!(
-        (&pruned["last_sound"], &pruned["kept"]),
-        (&json!([valid]), &json!([valid, truncated]))
-    );
+    assert_eq!(pruned["last_sound"], json!([valid]));
+    assert_eq!(pruned["kept"], json!([valid, truncated]));
     assert_eq!(
         fixture.names(),
         sorted(&[&valid, &truncated, &unreadable]),
@@ -387,19 +388,14 @@ fn corrupt_archive_never_counts_as_the_last_valid_backup() {
 fn nothing_is_removed_if_a_manifest_or_checksum_list_cannot_be_opened() {
     for name in ["manifest.json", "SHA256SUMS"] {
         let fixture = Fixture::new();
-        let [first, _] = [(); 2].map(|()| fixture.backup("", &[]));
+        let [first, _] = [(); 2].map(|()| fixture.backup_all());
         let file = fixture.backups.join(&first).join(name);
         fs::remove_file(&file).unwrap();
         symlink(name, &file).unwrap();
         let before = fixture.names();
-        let (code, _, stderr) = run(&[
-            "backups",
-            "prune",
-            fixture.backups.to_str().unwrap(),
-            "--keep",
-            "1",
-        ]);
-        assert!(code == 2 && stderr.contains(&first), "{name}: {stderr}");
+        let (code, _, stderr) = run(&fixture.keep_one_args());
+        assert_eq!(code, 2, "{name}: {stderr}");
+        assert!(stderr.contains(&first), "{name}: {stderr}");
         assert_eq!(fixture.names(), before);
     }
 }
@@ -416,12 +412,10 @@ fn backups_of_the_go_tool_are_never_removed() {
         old.join("a/raft-log.db"),
     )
     .unwrap();
-    let newest = fixture.backup("", &[]);
+    let newest = fixture.backup_all();
     let pruned = fixture.prune(&["--keep", "1"]);
-    assert_eq!(
-        (&pruned["left"][0], &pruned["kept"]),
-        (&"raft-backup-20200101-000000".into(), &json!([newest]))
-    );
+    assert_eq!(pruned["left"][0], "raft-backup-20200101-000000");
+    assert_eq!(pruned["kept"], json!([newest]));
     assert!(old.join("a/raft-log.db").is_file());
 }
 
@@ -429,18 +423,12 @@ fn backups_of_the_go_tool_are_never_removed() {
 fn text_output_lists_what_is_removed() {
     let fixture = Fixture::new();
     for name in ["raft-backup-1", "raft-backup-2"] {
-        fixture.rename(&fixture.backup("", &[]), name);
+        fixture.rename(&fixture.backup_all(), name);
     }
     fs::create_dir(fixture.backups.join(".op-conductor-init~new-dead")).unwrap();
     fs::create_dir(fixture.backups.join("raft-backup-0")).unwrap();
     fs::write(fixture.backups.join("raft-backup-0/manifest.json"), "{}").unwrap();
-    let prune_args = [
-        "backups",
-        "prune",
-        fixture.backups.to_str().unwrap(),
-        "--keep",
-        "1",
-    ];
+    let prune_args = fixture.keep_one_args();
     let dry = run(&[&prune_args[..], &["--dry-run"]].concat());
     assert_eq!(fixture.names().len(), 4, "a dry run removes nothing");
     let done = run(&prune_args);

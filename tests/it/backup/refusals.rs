@@ -8,7 +8,9 @@ use std::time::Duration;
 use op_conductor_init::backup::Error;
 use op_conductor_init::state::{StateDir, lock};
 
-use super::{cluster_with_snapshots, create_fifo, has_hint_of, run_backup, set_file_len};
+use super::{
+    EIGHT_TIB, cluster_with_snapshots, create_fifo, has_hint_of, run_backup, set_file_len,
+};
 use crate::common::state::read_file_tree;
 
 #[test]
@@ -58,9 +60,10 @@ fn corrupt_state_is_refused_and_leaves_no_backup_directory() {
                 &Error::NotSound {
                     findings: Vec::new()
                 }
-            ) && stderr.contains("raft-log.db"),
+            ),
             "{stderr}"
         );
+        assert!(stderr.contains("raft-log.db"), "{stderr}");
         assert!(
             !backups.exists(),
             "the backup directory must not be created"
@@ -105,22 +108,18 @@ fn backup_is_refused_if_free_space_is_insufficient() {
 
     // A sparse file of 8 TiB uses no disk space, but its copy would.
     let snapshot_file = state.join("a/snapshots/1-2-1/state.bin");
-    set_file_len(&snapshot_file, 8 << 40);
+    set_file_len(&snapshot_file, EIGHT_TIB);
     let (code, _, stderr) = run_backup(&state, &backups, &[]);
-    assert!(
-        code == 2 && stderr.contains("backups prune"),
-        "{code}: {stderr}"
-    );
+    assert_eq!(code, 2, "{code}: {stderr}");
+    assert!(stderr.contains("backups prune"), "{code}: {stderr}");
     assert!(!backups.exists());
 
     // An archive needs the space twice, because it is packed from a copy on the same disk.
     let disk = rustix::fs::statvfs(&state).unwrap();
     set_file_len(&snapshot_file, disk.f_bavail * disk.f_frsize / 4 * 3);
     let (code, _, stderr) = run_backup(&state, &backups, &["--archive"]);
-    assert!(
-        code == 2 && stderr.contains("backups prune"),
-        "{code}: {stderr}"
-    );
+    assert_eq!(code, 2, "{code}: {stderr}");
+    assert!(stderr.contains("backups prune"), "{code}: {stderr}");
 }
 
 #[test]
@@ -131,10 +130,8 @@ fn fifo_in_a_snapshot_directory_is_refused_without_blocking() {
     let expected = Error::Unusual {
         path: state.join("a/snapshots/1-2-1/pipe"),
     };
-    assert!(
-        code == 2 && stderr.contains(&expected.to_string()),
-        "{stderr}"
-    );
+    assert_eq!(code, 2, "{stderr}");
+    assert!(stderr.contains(&expected.to_string()), "{stderr}");
 }
 
 /// A symbolic link to itself cannot be opened, but the error is not "file not found".
@@ -149,10 +146,8 @@ fn file_that_cannot_be_opened_is_an_error_and_is_not_skipped_or_retried() {
             fs::remove_file(&path).unwrap();
             symlink(path.file_name().unwrap(), &path).unwrap();
             let (code, _, stderr) = run_backup(&state, &backups, &[]);
-            assert!(
-                code == 2 && stderr.contains(path.to_str().unwrap()),
-                "{stderr}"
-            );
+            assert_eq!(code, 2, "{stderr}");
+            assert!(stderr.contains(path.to_str().unwrap()), "{stderr}");
         }
     }
 }

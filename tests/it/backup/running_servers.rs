@@ -12,8 +12,8 @@ use op_conductor_init::raft::{CONF_BUCKET, Index, LogType};
 use op_conductor_init::state::{StateDir, lock};
 
 use super::{
-    back_up, backup_path, cluster_with_snapshots, create_backup, has_hint_of, run_backup,
-    verify_backup,
+    Verification, back_up, backup_path, cluster_with_snapshots, create_backup, has_hint_of,
+    run_backup, verify_backup,
 };
 use crate::common::ProgressCallback;
 use crate::common::state::{add_snapshot, append_log_entry, put_store_value};
@@ -70,7 +70,7 @@ fn backup_is_consistent_while_the_server_rotates_snapshots() {
         let created: Vec<PathBuf> = (0..12).map(|_| back_up(&node, &backups, &[])).collect();
         done.store(true, Ordering::Relaxed);
         for directory in created {
-            assert_eq!(verify_backup(&directory), (0, vec![]));
+            assert_eq!(verify_backup(&directory), Verification::CLEAN);
             assert!(
                 (1..=2).contains(&fs::read_dir(directory.join("a/snapshots")).unwrap().count())
             );
@@ -90,10 +90,8 @@ fn snapshot_beyond_the_end_of_the_log_is_retried_and_then_an_error() {
         attempts: 10,
         last: ConcurrentChange::Snapshot { index: Index(9) },
     };
-    assert!(
-        stderr.contains(&expected.to_string()) && has_hint_of(&stderr, &expected),
-        "{stderr}"
-    );
+    assert!(stderr.contains(&expected.to_string()), "{stderr}");
+    assert!(has_hint_of(&stderr, &expected), "{stderr}");
     assert!(!backups.exists());
 }
 
@@ -134,7 +132,7 @@ fn busy_log_with_a_gap_below_its_snapshot_is_copied_entry_by_entry() {
         Some(&b"value"[..]),
         "other buckets are copied too"
     );
-    assert_eq!(verify_backup(&created.path).0, 0);
+    assert_eq!(verify_backup(&created.path).code, 0);
 }
 
 /// op-conductor creates the two databases one after the other, and Raft could not start from a copy
@@ -167,7 +165,7 @@ fn copy_is_retried_while_a_database_is_still_missing() {
                 fs::rename(&set_aside, node.join(missing)).unwrap();
             }
         });
-        assert_eq!(verify_backup(&created.path).0, 0, "{missing}");
+        assert_eq!(verify_backup(&created.path).code, 0, "{missing}");
     }
 }
 
@@ -185,7 +183,7 @@ fn snapshot_that_is_replaced_during_the_copy_is_superseded_by_the_new_one() {
             fs::remove_dir_all(node.join("snapshots/1-2-1")).unwrap();
         }
     });
-    assert_eq!(verify_backup(&created.path).0, 0);
+    assert_eq!(verify_backup(&created.path).code, 0);
     assert!(created.path.join("a/snapshots/1-1-1/state.bin").is_file());
 }
 
@@ -206,7 +204,7 @@ fn locked_server_is_copied_without_its_locks() {
         .map(|node| node["running"].as_bool().unwrap())
         .collect();
     assert_eq!(running, [false, true, false]);
-    assert_eq!(verify_backup(&backup_path(&created)).0, 0);
+    assert_eq!(verify_backup(&backup_path(&created)).code, 0);
 }
 
 #[test]
@@ -221,7 +219,7 @@ fn salvage_mark_is_copied_from_a_running_server() {
         fs::read_to_string(backup_path(&created).join("b/salvage.json")).unwrap(),
         mark
     );
-    assert_eq!(verify_backup(&backup_path(&created)).0, 0);
+    assert_eq!(verify_backup(&backup_path(&created)).code, 0);
 }
 
 /// This is the state of a server that has just taken a snapshot.
@@ -237,7 +235,7 @@ fn snapshot_that_covers_the_entire_log_is_accepted() {
     let _locks = lock(&[StateDir::new(state.join("a"))], Duration::ZERO).unwrap();
     let created = create_backup(&state.join("a"), &backups, &[]);
     assert_eq!(created["manifest"]["nodes"][0]["running"], true);
-    assert_eq!(verify_backup(&backup_path(&created)).0, 0);
+    assert_eq!(verify_backup(&backup_path(&created)).code, 0);
 }
 
 /// The second copy of a server can have entries of a newer term than the copies of the other

@@ -8,6 +8,7 @@ use op_conductor_init::raft::LogType;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::finding_ids::{BLOCK_HASH_MISMATCH, CHECKSUM_MISMATCH};
 use crate::common::log_corruption::corrupt_block;
 use crate::common::state::run_in;
 use crate::common::temp_dir;
@@ -65,6 +66,11 @@ impl Backups {
         )
     }
 
+    fn exit_status(&self, command: &str) -> i32 {
+        let (code, _, _) = self.run(command);
+        code
+    }
+
     /// Backs up a cluster, and returns the relative path of the backup.
     fn add(&self, cluster: &Cluster) -> String {
         self.add_directory(cluster.0.path())
@@ -119,7 +125,7 @@ fn prune_keeps_the_newest_backup_that_passes_verification() {
         let oldest = backups.add_directory(&cluster_at(100).0.path().join("a"));
         let valid = backups.add_directory(&cluster_at(101).0.path().join("a"));
         let newest = backups.add_directory(&failing.0.path().join("a"));
-        assert_eq!(backups.run(&format!("backups verify {newest}")).0, 1);
+        assert_eq!(backups.exit_status(&format!("backups verify {newest}")), 1);
 
         let (pruned, _) = backups.prune();
         assert_eq!(pruned["removed"], json!([file_name(&oldest)]));
@@ -127,7 +133,7 @@ fn prune_keeps_the_newest_backup_that_passes_verification() {
             pruned["kept"],
             json!([file_name(&valid), file_name(&newest)])
         );
-        assert_eq!(backups.run(&format!("backups verify {valid}")).0, 0);
+        assert_eq!(backups.exit_status(&format!("backups verify {valid}")), 0);
     }
 }
 
@@ -148,7 +154,8 @@ fn prune_keeps_the_intact_backup_if_all_share_a_cluster_error() {
     let oldest = backups.add(&cluster_with_unreachable_member(100));
     backups.add(&cluster_with_unreachable_member(101));
     backups.add(&with_corrupt_block(cluster_with_unreachable_member(102)));
-    assert_eq!(backups.prune().0["removed"], json!([file_name(&oldest)]));
+    let (pruned, _) = backups.prune();
+    assert_eq!(pruned["removed"], json!([file_name(&oldest)]));
 }
 
 #[test]
@@ -158,9 +165,10 @@ fn backup_reports_a_block_with_a_wrong_hash() {
         Backups::new().run(&format!("backup {} backups", cluster.0.path().display()));
     assert_eq!(code, 0, "{stderr}");
     assert!(
-        has_finding(&output["findings"], "PAY-001") && stderr.contains("warning"),
+        has_finding(&output["findings"], BLOCK_HASH_MISMATCH),
         "{output:#}\n{stderr}"
     );
+    assert!(stderr.contains("warning"), "{output:#}\n{stderr}");
 }
 
 #[test]
@@ -179,11 +187,8 @@ fn restore_reports_a_backup_whose_date_is_corrupt_as_skipped() {
     fs::write(manifest, content.to_string()).unwrap();
 
     let (code, output, stderr) = backups.run("restore backups new --force");
-    assert_eq!(
-        (code, &output["plan"]["backup"]),
-        (0, &json!(intact)),
-        "{stderr}"
-    );
+    assert_eq!(code, 0, "{stderr}");
+    assert_eq!(output["plan"]["backup"], json!(intact), "{stderr}");
     assert_eq!(output["skipped"].as_array().unwrap().len(), 1, "{output:#}");
 }
 
@@ -196,12 +201,11 @@ fn restore_skips_corrupt_backups_and_reports_the_blocks_lost() {
     backups.break_checksum(&wrong_checksum);
 
     let (code, output, stderr) = backups.run("restore backups new --force");
-    assert_eq!(
-        (code, &output["plan"]["backup"]),
-        (0, &json!(intact)),
-        "{stderr}"
-    );
+    assert_eq!(code, 0, "{stderr}");
+    assert_eq!(output["plan"]["backup"], json!(intact), "{stderr}");
     assert_matches_schema("restore", &output);
+
+    // The skipped backups end at blocks 108 and 104, and the restored one at block 101.
     let skipped: Vec<Value> = output["skipped"]
         .as_array()
         .unwrap()
@@ -217,15 +221,13 @@ fn restore_skips_corrupt_backups_and_reports_the_blocks_lost() {
     assert_eq!(
         skipped,
         [
-            json!([wrong_checksum, "BACKUP-002", 7]),
-            json!([wrong_hash, "PAY-001", 3])
+            json!([wrong_checksum, CHECKSUM_MISMATCH, 7]),
+            json!([wrong_hash, BLOCK_HASH_MISMATCH, 3])
         ]
     );
-    assert!(
-        stderr.contains(&wrong_checksum) && stderr.contains(&wrong_hash),
-        "{stderr}"
-    );
-    assert_eq!(backups.run("verify new").0, 0);
+    assert!(stderr.contains(&wrong_checksum), "{stderr}");
+    assert!(stderr.contains(&wrong_hash), "{stderr}");
+    assert_eq!(backups.exit_status("verify new"), 0);
 }
 
 #[test]
@@ -234,15 +236,14 @@ fn restore_takes_the_newest_backup_with_a_warning_if_all_have_a_wrong_hash() {
     backups.add(&with_corrupt_block(cluster_at(100)));
     let newest = backups.add(&with_corrupt_block(cluster_at(101)));
     let (code, output, stderr) = backups.run("restore backups new --force");
-    assert_eq!(
-        (code, &output["plan"]["backup"], &output["skipped"]),
-        (0, &json!(newest), &json!([])),
-        "{stderr}"
-    );
+    assert_eq!(code, 0, "{stderr}");
+    assert_eq!(output["plan"]["backup"], json!(newest), "{stderr}");
+    assert_eq!(output["skipped"], json!([]), "{stderr}");
     assert!(
-        has_finding(&output["plan"]["findings"], "PAY-001") && stderr.contains("PAY-001"),
+        has_finding(&output["plan"]["findings"], BLOCK_HASH_MISMATCH),
         "{stderr}"
     );
+    assert!(stderr.contains(BLOCK_HASH_MISMATCH), "{stderr}");
 }
 
 #[test]
@@ -251,10 +252,8 @@ fn restore_does_not_skip_a_backup_for_a_cluster_error() {
     backups.add(&cluster_with_unreachable_member(100));
     let newest = backups.add(&cluster_with_unreachable_member(101));
     let (_, output, _) = backups.run("restore backups new --dry-run");
-    assert_eq!(
-        (&output["plan"]["backup"], &output["skipped"]),
-        (&json!(newest), &json!([]))
-    );
+    assert_eq!(output["plan"]["backup"], json!(newest));
+    assert_eq!(output["skipped"], json!([]));
 }
 
 #[test]
@@ -264,7 +263,7 @@ fn restore_names_the_only_backup_and_its_failed_checksum() {
     backups.break_checksum(&only);
     let (code, _, stderr) = backups.run("restore backups new --force");
     assert_eq!(code, 1);
-    for expected in [file_name(&only), "BACKUP-002", "a/raft-log.db"] {
+    for expected in [file_name(&only), CHECKSUM_MISMATCH, "a/raft-log.db"] {
         assert!(stderr.contains(expected), "{expected}: {stderr}");
     }
     assert!(!backups.path("new", "a").exists());
@@ -277,7 +276,7 @@ fn restore_does_not_fall_back_to_another_cluster() {
     other.server("x", 2, &["x"], &block_chain(0));
     backups.add(&other);
     backups.break_checksum(&backups.add(&cluster_at(101)));
-    assert_eq!(backups.run("restore backups new --force").0, 1);
+    assert_eq!(backups.exit_status("restore backups new --force"), 1);
     assert!(!backups.path("new", "x").exists());
 }
 
@@ -291,13 +290,8 @@ fn restore_of_one_server_reports_a_newer_backup_without_a_readable_manifest() {
 
     let (_, output, _) = backups.run("restore backups new --node a --dry-run");
     assert_eq!(output["plan"]["backup"], intact);
-    assert_eq!(
-        (
-            &output["skipped"][0]["backup"],
-            &output["skipped"][0]["blocks_lost"]
-        ),
-        (&json!(truncated), &Value::Null)
-    );
+    assert_eq!(output["skipped"][0]["backup"], json!(truncated));
+    assert_eq!(output["skipped"][0]["blocks_lost"], Value::Null);
 }
 
 #[test]
@@ -307,10 +301,8 @@ fn recover_plan_reports_the_backup_that_it_skips() {
     let corrupt = backups.add(&cluster_at(105));
     backups.break_checksum(&corrupt);
     let (_, _, stderr) = backups.run("recover plan backups --output plan.json");
-    assert!(
-        stderr.contains(&corrupt) && stderr.contains("BACKUP-002"),
-        "{stderr}"
-    );
+    assert!(stderr.contains(&corrupt), "{stderr}");
+    assert!(stderr.contains(CHECKSUM_MISMATCH), "{stderr}");
 }
 
 #[test]
@@ -319,6 +311,8 @@ fn checksum_list_may_be_written_by_another_tool() {
     let backup = backups.add(&cluster_at(100));
     let path = backups.path(&backup, "SHA256SUMS");
     let original = fs::read_to_string(&path).unwrap();
+
+    // Windows tools write a byte order mark, upper-case hashes, a binary marker and CRLF.
     let mut rewritten = String::from('\u{feff}');
     for (hash, file) in original.lines().map(|line| line.split_once("  ").unwrap()) {
         rewritten += &format!("{} *{file}\r\n", hash.to_uppercase());
@@ -335,6 +329,9 @@ fn checksum_list_may_be_written_by_another_tool() {
         (wrong_name.as_bytes(), 1),
     ] {
         fs::write(&path, sums).unwrap();
-        assert_eq!(backups.run(&format!("backups verify {backup}")).0, status);
+        assert_eq!(
+            backups.exit_status(&format!("backups verify {backup}")),
+            status
+        );
     }
 }

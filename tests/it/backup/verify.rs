@@ -7,7 +7,13 @@ use std::process::Command;
 
 use op_conductor_init::backup::{Error, NoBackup};
 
-use super::{back_up, cluster_with_snapshots, create_fifo, has_hint_of, verify_backup};
+use super::finding_ids::{
+    CHECKSUM_LIST_DIFFERS, CHECKSUM_MISMATCH, FILE_MISSING, FILE_NOT_IN_MANIFEST, MADE_BY_GO_TOOL,
+    SERVER_DESCRIPTION_WRONG,
+};
+use super::{
+    Verification, back_up, cluster_with_snapshots, create_fifo, has_hint_of, verify_backup,
+};
 use crate::common::state::{create_test_cluster, run};
 use crate::common::temp_dir;
 
@@ -22,7 +28,7 @@ fn checksum_list_may_be_in_any_order() {
         .collect();
     lines.reverse();
     fs::write(&sums, lines.concat()).unwrap();
-    assert_eq!(verify_backup(sums.parent().unwrap()), (0, vec![]));
+    assert_eq!(verify_backup(sums.parent().unwrap()), Verification::CLEAN);
 }
 
 /// Flips the lowest bit of the byte at `offset` in a file, which may be read-only.
@@ -40,45 +46,53 @@ fn edit_manifest(backup: &Path, from: &str, to: &str) {
     fs::write(path, text.replacen(from, to, 1)).unwrap();
 }
 
+/// The exit status of a verification that finds at most warnings.
+const PASSES: i32 = 0;
+/// The exit status of a verification that finds an error.
+const FAILS: i32 = 1;
+
 /// Corrupts a new backup, and asserts that its verification reports `id` and exits with `status`.
 #[track_caller]
 fn assert_detected(id: &str, status: i32, corrupt: fn(&Path)) {
     let (_dir, state, backups) = cluster_with_snapshots();
     let backup = back_up(&state, &backups, &[]);
     corrupt(&backup);
-    let (code, ids) = verify_backup(&backup);
-    assert!(ids.contains(&id.to_owned()), "{id}: {ids:?}");
+    let Verification { code, finding_ids } = verify_backup(&backup);
+    assert!(
+        finding_ids.contains(&id.to_owned()),
+        "{id}: {finding_ids:?}"
+    );
     assert_eq!(code, status, "{id}");
 }
 
 #[test]
 fn each_kind_of_corruption_has_its_finding() {
-    assert_detected("BACKUP-001", 1, |backup| {
+    assert_detected(FILE_MISSING, FAILS, |backup| {
         fs::remove_file(backup.join("b/raft-stable.db")).unwrap()
     });
-    assert_detected("BACKUP-002", 1, |backup| {
+    assert_detected(CHECKSUM_MISMATCH, FAILS, |backup| {
         fs::write(backup.join("cluster.json"), "{}").unwrap()
     });
-    assert_detected("BACKUP-003", 0, |backup| {
+    assert_detected(FILE_NOT_IN_MANIFEST, PASSES, |backup| {
         fs::write(backup.join("a/more"), "").unwrap()
     });
-    assert_detected("BACKUP-004", 1, |backup| {
+    assert_detected(CHECKSUM_LIST_DIFFERS, FAILS, |backup| {
         edit_manifest(backup, "0600", "0644")
     });
-    assert_detected("BACKUP-004", 0, |backup| {
+    assert_detected(CHECKSUM_LIST_DIFFERS, PASSES, |backup| {
         fs::remove_file(backup.join("SHA256SUMS")).unwrap()
     });
-    assert_detected("BACKUP-005", 1, |backup| {
+    assert_detected(SERVER_DESCRIPTION_WRONG, FAILS, |backup| {
         edit_manifest(backup, "\"current_term\": ", "\"current_term\": 1")
     });
-    assert_detected("BACKUP-002", 1, |backup| {
+    assert_detected(CHECKSUM_MISMATCH, FAILS, |backup| {
         flip_bit(&backup.join("c/raft-log.db"), 5000)
     });
-    assert_detected("BACKUP-002", 1, |backup| {
+    assert_detected(CHECKSUM_MISMATCH, FAILS, |backup| {
         flip_bit(&backup.join("a/snapshots/1-2-1/state.bin"), 600)
     });
     // The Go tool's metadata file is unexpected in a backup that has a manifest.
-    assert_detected("BACKUP-003", 0, |backup| {
+    assert_detected(FILE_NOT_IN_MANIFEST, PASSES, |backup| {
         fs::write(backup.join("backup-metadata.txt"), "").unwrap()
     });
 }
@@ -99,10 +113,10 @@ fn backup_of_the_go_tool_passes_with_a_warning() {
         "Source directory: /data\n",
     )
     .unwrap();
-    assert_eq!(
-        verify_backup(&go_backup),
-        (0, vec!["BACKUP-006".to_owned()])
-    );
+
+    let verification = verify_backup(&go_backup);
+    assert_eq!(verification.code, 0);
+    assert_eq!(verification.finding_ids, [MADE_BY_GO_TOOL]);
 }
 
 #[test]
@@ -114,10 +128,8 @@ fn fifo_in_a_backup_is_refused_without_blocking() {
     let expected = Error::Unusual {
         path: directory.join("a/pipe"),
     };
-    assert!(
-        code == 2 && stderr.contains(&expected.to_string()),
-        "{code}: {stderr}"
-    );
+    assert_eq!(code, 2, "{code}: {stderr}");
+    assert!(stderr.contains(&expected.to_string()), "{code}: {stderr}");
 }
 
 #[test]
@@ -158,8 +170,9 @@ fn archive_that_is_corrupt_at_any_offset_or_truncated_fails() {
         path: archive,
         source: std::io::ErrorKind::UnexpectedEof.into(),
     };
+    assert_eq!(code, 1, "truncated: {code}, {stderr}");
     assert!(
-        code == 1 && has_hint_of(&stderr, &expected),
+        has_hint_of(&stderr, &expected),
         "truncated: {code}, {stderr}"
     );
 }
@@ -172,10 +185,11 @@ fn backup_without_any_database_reports_each_missing_file() {
         fs::remove_file(directory.join(name)).unwrap();
     }
     fs::remove_dir_all(directory.join("b/snapshots")).unwrap();
-    assert_eq!(
-        verify_backup(&directory),
-        (1, vec!["BACKUP-001".to_owned(); 4])
-    );
+
+    // Two databases and the two files of the snapshot are missing.
+    let verification = verify_backup(&directory);
+    assert_eq!(verification.code, 1);
+    assert_eq!(verification.finding_ids, [FILE_MISSING; 4]);
 }
 
 #[test]
@@ -211,10 +225,8 @@ fn archive_packed_by_another_tool_is_refused_with_its_format() {
         );
         let (code, _, stderr) = run(&["backups", "verify", archive.to_str().unwrap()]);
         assert_eq!(code, 1, "{stderr}");
-        assert!(
-            stderr.contains(&reason.to_string()) && stderr.contains("tar -xf"),
-            "{stderr}"
-        );
+        assert!(stderr.contains(&reason.to_string()), "{stderr}");
+        assert!(stderr.contains("tar -xf"), "{stderr}");
     }
 
     // A file that is not an archive at all has its own message.

@@ -6,8 +6,10 @@ use std::process::Output;
 
 use serde_json::Value;
 
-use super::{ABC, Fixture, read_state, restore, run_suggested_command};
+use super::finding_ids::{COMMITTED_ENTRIES_AT_RISK, LOST_SERVERS_MAY_RETURN};
+use super::{ABC, Fixture, GENERATED_TERM, read_state, restore, run_suggested_command};
 use crate::backup::back_up;
+use crate::backup::finding_ids::CHECKSUM_MISMATCH;
 use crate::common::command::command;
 use crate::common::state::run_in;
 
@@ -19,8 +21,9 @@ fn output_names_the_backup_that_was_chosen() {
         &fixture.state,
         &["--dry-run"],
     );
+    assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(
-        code == 0 && stdout.contains(fixture.backup.to_str().unwrap()),
+        stdout.contains(fixture.backup.to_str().unwrap()),
         "{stdout}{stderr}"
     );
 }
@@ -45,8 +48,9 @@ fn newest_valid_backup_is_restored() {
     let newer_backup = back_up(&fixture.state, &backups, &[]);
     let new_state = read_state(&fixture.state);
     let (code, stdout, stderr) = run_in(dir, &["restore", "backups", "first", "--force"]);
+    assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(
-        code == 0 && read_state(&dir.join("first")) == new_state,
+        read_state(&dir.join("first")) == new_state,
         "{stdout}{stderr}"
     );
 
@@ -54,21 +58,19 @@ fn newest_valid_backup_is_restored() {
     fs::write(newer_backup.join("b/raft-stable.db"), "").unwrap();
     let output = restore_latest(dir, &["second"]);
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        stderr.contains("BACKUP-002") && read_state(&dir.join("second")) == old_state,
-        "{stderr}"
-    );
+    assert!(stderr.contains(CHECKSUM_MISMATCH), "{stderr}");
+    assert!(read_state(&dir.join("second")) == old_state, "{stderr}");
 
     // `latest` needs both a target and the backup directory.
-    assert!(
-        restore_latest(dir, &[]).status.code() == Some(2) && !dir.join("latest").exists(),
+    assert_eq!(
+        restore_latest(dir, &[]).status.code(),
+        Some(2),
         "no directory is guessed"
     );
+    assert!(!dir.join("latest").exists(), "no directory is guessed");
     let (code, _, stderr) = run_in(dir, &["restore", "latest", "third", "--force"]);
-    assert!(
-        code == 2 && stderr.contains("OP_CONDUCTOR_INIT_BACKUP_DIR"),
-        "{stderr}"
-    );
+    assert_eq!(code, 2, "{stderr}");
+    assert!(stderr.contains("OP_CONDUCTOR_INIT_BACKUP_DIR"), "{stderr}");
 }
 
 #[test]
@@ -77,13 +79,14 @@ fn per_host_backups_are_never_restored_together() {
     let dir = fixture.dir.path();
     let per_host = fixture.dir.path().join("each");
     back_up(&fixture.state.join("a"), &per_host, &[]);
-    fixture.append_noop("a", 4, 1_004);
+    fixture.append_noop("a", 4, GENERATED_TERM);
     let newest = ["a", "b", "c"].map(|id| back_up(&fixture.state.join(id), &per_host, &[]));
 
     // The refusal suggests a recovery from the newest backup of each server.
     for source in [&per_host, &newest[1]] {
         let (code, stdout, stderr) = restore(source, &dir.join("new"), &["--force"]);
-        assert!(code == 1 && !dir.join("new/b").exists(), "{stdout}{stderr}");
+        assert_eq!(code, 1, "{stdout}{stderr}");
+        assert!(!dir.join("new/b").exists(), "{stdout}{stderr}");
         let [a, b, c] = newest.each_ref().map(|path| path.display());
         let suggestion = format!(
             "op-conductor-init recover plan {c} {b} {a} --execution-rpc URL --output plan.json\n"
@@ -93,7 +96,8 @@ fn per_host_backups_are_never_restored_together() {
 
     // That command, and a plan from the directory, both start from the longest log.
     let (_, _, stderr) = restore(&per_host, &dir.join("new"), &["--force"]);
-    let allow = ["--allow", "RECOVER-001,RECOVER-002", "--format", "json"];
+    let risks = [COMMITTED_ENTRIES_AT_RISK, LOST_SERVERS_MAY_RETURN].join(",");
+    let allow = ["--allow", &risks, "--format", "json"];
     let plan_from_directory = [&["recover", "plan", "each"][..], &allow].concat();
     for (code, stdout, stderr) in [
         run_suggested_command(dir, &stderr, &allow),
@@ -101,19 +105,18 @@ fn per_host_backups_are_never_restored_together() {
     ] {
         let output: Value = serde_json::from_str(&stdout).unwrap();
         let base = &output["plan"]["base"];
-        assert!(
-            code == 0 && base["id"] == "a" && base["index"] == 4,
-            "{stdout}{stderr}"
-        );
+        assert_eq!(code, 0, "{stdout}{stderr}");
+        assert_eq!(base["id"], "a", "{stdout}{stderr}");
+        assert_eq!(base["index"], 4, "{stdout}{stderr}");
     }
-    let text = run_in(dir, &["recover", "plan", "each", allow[0], allow[1]]).1;
+    let (_, text, _) = run_in(dir, &["recover", "plan", "each", "--allow", &risks]);
     assert!(text.contains("recover apply plan-2.json"), "{text}");
 }
 
 /// Returns the conditional recovery command that `verify` suggests for the backups in `dir`/each.
 fn suggested_recovery(dir: &Path) -> String {
-    let output: Value =
-        serde_json::from_str(&run_in(dir, &["verify", "each", "--format", "json"]).1).unwrap();
+    let (_, stdout, _) = run_in(dir, &["verify", "each", "--format", "json"]);
+    let output: Value = serde_json::from_str(&stdout).unwrap();
     let steps = output["what_to_do"]["steps"].as_array().unwrap();
     steps
         .iter()
@@ -128,16 +131,14 @@ fn verify_suggests_a_recovery_from_all_per_host_backups() {
     let dir = fixture.dir.path();
     let per_host = fixture.dir.path().join("each");
     for id in ABC {
-        fixture.append_noop(id, 4, 1_004);
+        fixture.append_noop(id, 4, GENERATED_TERM);
     }
 
     // With a backup of only one server, the others must be removed.
     back_up(&fixture.state.join("a"), &per_host, &[]);
     let suggestion = suggested_recovery(dir);
-    assert!(
-        suggestion.contains("each/raft-backup-") && suggestion.contains("--remove b,c"),
-        "{suggestion}"
-    );
+    assert!(suggestion.contains("each/raft-backup-"), "{suggestion}");
+    assert!(suggestion.contains("--remove b,c"), "{suggestion}");
 
     // With backups of all servers, the directory is the only input.
     for id in ["b", "c"] {

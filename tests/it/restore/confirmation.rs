@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use op_conductor_init::raft::LogType;
 use serde_json::Value;
 
+use super::finding_ids::LOG_ROLLBACK;
 use super::{Fixture, numbers_in, restore};
 use crate::common::state::{add_snapshot, append_log_entry, read_file_tree};
 use crate::fixtures::cluster::block;
@@ -55,10 +56,8 @@ fn restore_without_a_terminal_needs_force() {
     let before = read_file_tree(&fixture.state);
     let (code, _, stderr) = fixture.restore(&[]);
     assert_eq!(code, 1);
-    assert!(
-        stderr.contains("--force") && stderr.contains("--dry-run"),
-        "{stderr}"
-    );
+    assert!(stderr.contains("--force"), "{stderr}");
+    assert!(stderr.contains("--dry-run"), "{stderr}");
     assert!(read_file_tree(&fixture.state) == before);
 }
 
@@ -107,10 +106,8 @@ fn only_yes_confirms_the_prompt() {
     for input in ["n\n", "\n", "yess\n", ""] {
         let (code, screen) = restore_on_terminal(&fixture, input, "");
         assert_eq!(code, 1, "{input:?}: {screen}");
-        assert!(
-            !screen.contains("error:") && !screen.contains("OK:"),
-            "{input:?}: {screen}"
-        );
+        assert!(!screen.contains("error:"), "{input:?}: {screen}");
+        assert!(!screen.contains("OK:"), "{input:?}: {screen}");
         assert!(read_file_tree(&fixture.state) == before, "{input:?}");
     }
     let (_, screen) = restore_on_terminal(&fixture, "n\n", "--format json");
@@ -130,7 +127,7 @@ fn prompt_names_the_current_and_the_restored_block() {
         LogType::Command,
         Some(&block(105).1),
     );
-    let (_, screen) = restore_on_terminal(&fixture, "n\n", "--allow GUARD-004");
+    let (_, screen) = restore_on_terminal(&fixture, "n\n", &format!("--allow {LOG_ROLLBACK}"));
     let prompt = screen.lines().find(|line| line.contains("[y/N]")).unwrap();
     assert_eq!(numbers_in(prompt), [3, 105, 100], "{screen}");
 }

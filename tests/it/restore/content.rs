@@ -2,11 +2,13 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use super::finding_ids::PARTIAL_RESTORE;
 use super::{Fixture, read_state, restore, undo_command};
 use crate::backup::{back_up, permission_bits};
 use crate::common::state::{add_snapshot, read_file_tree, run};
+use crate::salvage::finding_ids::SALVAGE_MARK;
 
 #[test]
 fn directory_and_archive_restore_the_same_files() {
@@ -34,9 +36,9 @@ fn directory_and_archive_restore_the_same_files() {
             read_file_tree(&elsewhere) == before,
             "a new directory has no replaced state"
         );
-        let modes = ["a", "a/raft-log.db", "a/snapshots"]
-            .map(|path| permission_bits(&elsewhere.join(path)));
-        assert_eq!(modes, [0o755, 0o600, 0o755]);
+        assert_eq!(permission_bits(&elsewhere.join("a")), 0o755);
+        assert_eq!(permission_bits(&elsewhere.join("a/raft-log.db")), 0o600);
+        assert_eq!(permission_bits(&elsewhere.join("a/snapshots")), 0o755);
         let (code, stdout, _) = run(&["verify", "--state-dir", elsewhere.to_str().unwrap()]);
         assert_eq!(code, 0, "{stdout}");
     }
@@ -72,8 +74,9 @@ fn foreign_files_in_a_backup_are_reported_and_not_restored() {
     let backup = back_up(&fixture.state, &fixture.backups(), &[]);
     let (code, _, stderr) = restore(&backup, &fixture.state, &["--force", "--node", "a"]);
     let note = stderr.lines().find(|line| line.contains("notes"));
+    assert_eq!(code, 0, "{stderr}");
     assert!(
-        code == 0 && note.is_some_and(|line| line.ends_with(": a/snapshots/1-2-1/notes")),
+        note.is_some_and(|line| line.ends_with(": a/snapshots/1-2-1/notes")),
         "{stderr}"
     );
     assert!(!fixture.state.join("a/snapshots/1-2-1/notes").exists());
@@ -93,7 +96,7 @@ fn restore_into_a_linked_directory_removes_snapshots_that_the_backup_lacks() {
     let (code, _, stderr) = restore(
         &backup,
         &server,
-        &["--force", "--node", "a", "--allow", "GUARD-005"],
+        &["--force", "--node", "a", "--allow", PARTIAL_RESTORE],
     );
     assert_eq!(code, 0, "{stderr}");
     assert_eq!(fs::read_dir(volume.join("snapshots")).unwrap().count(), 0);
@@ -132,19 +135,23 @@ fn go_backup_restored_into_a_linked_directory_leaves_no_snapshots_or_salvage_mar
     symlink(&disk, &server).unwrap();
 
     // Restore through the link.
-    let (code, stdout, stderr) = restore(&go_backup, &server, &["--force", "--allow", "GUARD-005"]);
+    let (code, stdout, stderr) = restore(
+        &go_backup,
+        &server,
+        &["--force", "--allow", PARTIAL_RESTORE],
+    );
     assert_eq!(code, 0, "{stdout}{stderr}");
     let (_, stdout, _) = run(&["verify", "--state-dir", server.to_str().unwrap()]);
     assert!(
-        !stdout.contains("NODE-018"),
+        !stdout.contains(SALVAGE_MARK),
         "the salvage mark must be gone: {stdout}"
     );
+    assert!(server.is_symlink());
     assert!(
-        server.is_symlink()
-            && fs::read_dir(disk.join("snapshots"))
-                .unwrap()
-                .next()
-                .is_none()
+        fs::read_dir(disk.join("snapshots"))
+            .unwrap()
+            .next()
+            .is_none()
     );
 }
 
@@ -161,18 +168,26 @@ fn next_restore_removes_the_staging_directory_of_an_interrupted_one() {
     assert!(read_state(&fixture.state) == before);
 }
 
-/// Returns the user id, group id and permission bits of a file.
-fn owner_and_mode(path: &Path) -> (u32, u32, u32) {
-    let metadata = fs::metadata(path).unwrap();
-    (metadata.uid(), metadata.gid(), metadata.mode() & 0o7777)
+#[derive(Debug, PartialEq)]
+struct Owner {
+    uid: u32,
+    gid: u32,
 }
 
-/// Restores `backup` into the new directory `target`, and returns the owner and mode of the log of
-/// server `a`.
-fn restored_owner_and_mode(backup: &Path, target: &Path, flags: &[&str]) -> (u32, u32, u32) {
+fn owner(path: &Path) -> Owner {
+    let metadata = fs::metadata(path).unwrap();
+    Owner {
+        uid: metadata.uid(),
+        gid: metadata.gid(),
+    }
+}
+
+/// Restores `backup` into the new directory `target`, and returns the path of the log of server
+/// `a`.
+fn restore_and_locate_log(backup: &Path, target: &Path, flags: &[&str]) -> PathBuf {
     let (code, _, stderr) = restore(backup, target, &[&["--force"], flags].concat());
     assert_eq!(code, 0, "{stderr}");
-    owner_and_mode(&target.join("a/raft-log.db"))
+    target.join("a/raft-log.db")
 }
 
 #[test]
@@ -181,10 +196,9 @@ fn modes_are_restored() {
     let log = fixture.state.join("a/raft-log.db");
     fs::set_permissions(&log, Permissions::from_mode(0o640)).unwrap();
     let backup = back_up(&fixture.state, &fixture.backups(), &[]);
-    assert_eq!(
-        restored_owner_and_mode(&backup, &fixture.dir.path().join("restored"), &[]),
-        owner_and_mode(&log)
-    );
+    let restored = restore_and_locate_log(&backup, &fixture.dir.path().join("restored"), &[]);
+    assert_eq!(owner(&restored), owner(&log));
+    assert_eq!(permission_bits(&restored), permission_bits(&log));
 }
 
 #[test]
@@ -196,21 +210,27 @@ fn owners_and_modes_are_restored_unless_another_owner_is_given() {
     fs::set_permissions(&log, Permissions::from_mode(0o640)).unwrap();
     chown(&log, Some(1234), Some(4321)).unwrap();
     let backup = back_up(&fixture.state, &dir.join("backups"), &[]);
+
+    let restored = restore_and_locate_log(&backup, &dir.join("as-it-was"), &[]);
     assert_eq!(
-        restored_owner_and_mode(&backup, &dir.join("as-it-was"), &[]),
-        (1234, 4321, 0o640)
+        owner(&restored),
+        Owner {
+            uid: 1234,
+            gid: 4321
+        }
     );
-    assert_eq!(
-        restored_owner_and_mode(&backup, &dir.join("given"), &["--owner", "5:6"]),
-        (5, 6, 0o640)
-    );
+    assert_eq!(permission_bits(&restored), 0o640);
+
+    let restored = restore_and_locate_log(&backup, &dir.join("given"), &["--owner", "5:6"]);
+    assert_eq!(owner(&restored), Owner { uid: 5, gid: 6 });
+    assert_eq!(permission_bits(&restored), 0o640);
 }
 
-/// Returns the user id and group id of a file.
-fn owner(path: &Path) -> (u32, u32) {
-    let metadata = fs::metadata(path).unwrap();
-    (metadata.uid(), metadata.gid())
-}
+const ROOT: Owner = Owner { uid: 0, gid: 0 };
+const SERVICE_USER: Owner = Owner {
+    uid: 1000,
+    gid: 1001,
+};
 
 /// op-conductor could not open files that belong to the user who made or restored the backup.
 #[test]
@@ -219,14 +239,18 @@ fn restored_files_get_the_owner_of_the_state_that_they_replace() {
     let fixture = Fixture::new();
 
     for entry in ["a", "a/raft-log.db", "a/raft-stable.db"] {
-        chown(fixture.state.join(entry), Some(1000), Some(1001)).unwrap();
+        chown(
+            fixture.state.join(entry),
+            Some(SERVICE_USER.uid),
+            Some(SERVICE_USER.gid),
+        )
+        .unwrap();
     }
     let (code, _, stderr) = fixture.restore(&["--force"]);
     assert_eq!(code, 0, "{stderr}");
-    assert_eq!(
-        ["a", "a/raft-log.db", "b/raft-log.db"].map(|path| owner(&fixture.state.join(path))),
-        [(1000, 1001), (1000, 1001), (0, 0)]
-    );
+    assert_eq!(owner(&fixture.state.join("a")), SERVICE_USER);
+    assert_eq!(owner(&fixture.state.join("a/raft-log.db")), SERVICE_USER);
+    assert_eq!(owner(&fixture.state.join("b/raft-log.db")), ROOT);
     assert!(
         ["1000:1001", "0:0", "--owner"]
             .iter()
@@ -236,11 +260,17 @@ fn restored_files_get_the_owner_of_the_state_that_they_replace() {
 
     // A server that has no state gets the owner of the parent directory.
     fs::remove_dir_all(fixture.state.join("b")).unwrap();
-    chown(&fixture.state, Some(1000), Some(1001)).unwrap();
+    chown(
+        &fixture.state,
+        Some(SERVICE_USER.uid),
+        Some(SERVICE_USER.gid),
+    )
+    .unwrap();
     let (code, _, stderr) = fixture.restore(&["--force"]);
+    assert_eq!(code, 0, "{stderr}");
     assert_eq!(
-        (code, owner(&fixture.state.join("b/raft-log.db"))),
-        (0, (1000, 1001)),
+        owner(&fixture.state.join("b/raft-log.db")),
+        SERVICE_USER,
         "{stderr}"
     );
 }

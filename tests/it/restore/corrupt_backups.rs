@@ -2,13 +2,15 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::Command;
 
 use op_conductor_init::bolt::{BulkWriter, Reader};
 use op_conductor_init::raft::{CONF_BUCKET, LOGS_BUCKET};
 use serde_json::Value;
 
+use super::finding_ids::{BACKUP_INVALID, LOG_ROLLBACK, PARTIAL_RESTORE, SNAPSHOT_MISSING};
 use super::{Fixture, assert_refused_until_allowed, read_state, restore};
+use crate::backup::finding_ids::{CHECKSUM_MISMATCH, MADE_BY_GO_TOOL};
+use crate::backup::update_checksums;
 use crate::common::state::{read_file_tree, write_file_tree};
 
 /// Returns the corrupted content of a file, or `None` if the file is to be removed.
@@ -59,7 +61,7 @@ fn corruption_of_any_file_is_refused_and_changes_nothing() {
 fn backup_that_fails_verification_is_refused() {
     let fixture = Fixture::new();
     fs::write(fixture.backup.join("cluster.json"), "{}").unwrap();
-    assert_refused_until_allowed(&fixture, &[], &["GUARD-007"]);
+    assert_refused_until_allowed(&fixture, &[], &[BACKUP_INVALID]);
 }
 
 /// All hashes are correct, but the state differs from its description in the manifest.
@@ -70,16 +72,8 @@ fn backup_whose_manifest_describes_other_state_is_refused() {
     let mut manifest: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
     manifest["nodes"][0]["info"]["last_index"] = 9.into();
     fs::write(path, manifest.to_string()).unwrap();
-    let sums = "sha256sum $(cut -c67- SHA256SUMS) >sums && mv sums SHA256SUMS";
-    assert!(
-        Command::new("sh")
-            .args(["-c", sums])
-            .current_dir(&fixture.backup)
-            .status()
-            .unwrap()
-            .success()
-    );
-    assert_refused_until_allowed(&fixture, &[], &["GUARD-007"]);
+    update_checksums(&fixture.backup);
+    assert_refused_until_allowed(&fixture, &[], &[BACKUP_INVALID]);
 }
 
 #[test]
@@ -102,10 +96,11 @@ fn backup_without_any_database_is_refused() {
         plan["plan"]["refused_by"]
             .as_array()
             .unwrap()
-            .contains(&"GUARD-007".into()),
+            .contains(&BACKUP_INVALID.into()),
         "{plan:#}"
     );
-    assert!(code == 1 && read_file_tree(&fixture.state) == before);
+    assert_eq!(code, 1);
+    assert!(read_file_tree(&fixture.state) == before);
 }
 
 /// Renaming fails on a corrupt database too, but the corruption is the more useful error.
@@ -116,7 +111,7 @@ fn corrupt_backup_is_refused_as_corrupt_when_servers_are_renamed() {
     let (code, stdout, stderr) = fixture.restore(&["--force", "--rename-server", "a=x"]);
     assert_eq!(code, 1, "{stdout}{stderr}");
     assert!(
-        format!("{stdout}{stderr}").contains("BACKUP-002"),
+        format!("{stdout}{stderr}").contains(CHECKSUM_MISMATCH),
         "{stdout}{stderr}"
     );
 }
@@ -127,7 +122,8 @@ fn gzip_archive_is_refused_with_the_command_that_unpacks_it() {
     let packed = fixture.dir.path().join("raft-backup.tar.gz");
     fs::write(&packed, b"\x1f\x8b\x08\x00").unwrap();
     let (code, _, stderr) = restore(&packed, &fixture.state, &["--force"]);
-    assert!(code == 1 && stderr.contains("tar -xf"), "{code}: {stderr}");
+    assert_eq!(code, 1, "{code}: {stderr}");
+    assert!(stderr.contains("tar -xf"), "{code}: {stderr}");
 }
 
 /// Creates a backup in the format of the Go tool. The databases of `server` are copied to
@@ -165,6 +161,8 @@ fn keep_only_entry(log: &Path, index: u64) {
 fn backup_of_the_go_tool_is_restored_with_a_warning_unless_its_log_has_a_gap() {
     let fixture = Fixture::new();
     let before = read_state(&fixture.state.join("a"));
+
+    // The Go tool stores the databases of a single server without a subdirectory.
     let of_cluster = fixture
         .dir
         .path()
@@ -186,14 +184,15 @@ fn backup_of_the_go_tool_is_restored_with_a_warning_unless_its_log_has_a_gap() {
         "",
     );
 
+    // Both layouts are restored.
     for backup in [&of_cluster, &of_server] {
         let (code, stdout, stderr) = restore(
             backup,
             &fixture.state,
-            &["--force", "--node", "a", "--allow", "GUARD-005"],
+            &["--force", "--node", "a", "--allow", PARTIAL_RESTORE],
         );
         assert_eq!(code, 0, "{stdout}{stderr}");
-        assert!(stdout.contains("BACKUP-006"), "{stdout}");
+        assert!(stdout.contains(MADE_BY_GO_TOOL), "{stdout}");
         let after = read_state(&fixture.state.join("a"));
         assert_eq!(after["raft-log.db"], before["raft-log.db"]);
         assert!(
@@ -214,10 +213,10 @@ fn backup_of_the_go_tool_is_restored_with_a_warning_unless_its_log_has_a_gap() {
             "--node",
             "a",
             "--allow",
-            "GUARD-005",
+            PARTIAL_RESTORE,
             "--allow",
-            "GUARD-004",
+            LOG_ROLLBACK,
         ],
-        &["GUARD-008"],
+        &[SNAPSHOT_MISSING],
     );
 }

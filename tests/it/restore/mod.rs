@@ -4,6 +4,7 @@ mod backup_directory;
 mod confirmation;
 mod content;
 mod corrupt_backups;
+mod finding_ids;
 mod rename;
 mod running_cluster;
 mod safety_checks;
@@ -16,7 +17,7 @@ use std::path::{Path, PathBuf};
 use op_conductor_init::bolt::Db;
 use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{
-    AppendedAt, CONF_BUCKET, CURRENT_TERM, Index, LOGS_BUCKET, Log, LogType, Term,
+    AppendedAt, CONF_BUCKET, CURRENT_TERM, Index, LAST_VOTE_TERM, LOGS_BUCKET, Log, LogType, Term,
 };
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Value, json};
@@ -29,6 +30,12 @@ use crate::common::state::{
 use crate::common::temp_dir;
 
 const ABC: [&str; 3] = ["a", "b", "c"];
+
+/// The current term of every server in a new [`Fixture`].
+const GENERATED_TERM: u64 = 1004;
+
+/// A term that the servers reach only after the backup.
+const LATER_TERM: u64 = GENERATED_TERM + 5;
 
 /// A cluster of three servers with one snapshot each, and a backup of all three.
 struct Fixture {
@@ -79,6 +86,10 @@ impl Fixture {
 
     fn set_term(&self, id: &str, term: u64) {
         self.set_stable(id, CURRENT_TERM, &term.to_be_bytes());
+    }
+
+    fn set_vote_term(&self, id: &str, term: u64) {
+        self.set_stable(id, LAST_VOTE_TERM, &term.to_be_bytes());
     }
 
     /// Appends an entry to the log of a server, as if it came from the leader of `term`.
@@ -199,11 +210,11 @@ fn assert_severity(output: &Value, guards: &[&str], severity: &str) {
         .iter()
         .filter(|finding| guards.contains(&finding["id"].as_str().unwrap()))
         .collect();
+    assert!(!findings.is_empty(), "{findings:?}");
     assert!(
-        !findings.is_empty()
-            && findings
-                .iter()
-                .all(|finding| finding["severity"] == severity),
+        findings
+            .iter()
+            .all(|finding| finding["severity"] == severity),
         "{findings:?}"
     );
 }

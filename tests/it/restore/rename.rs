@@ -7,6 +7,7 @@ use op_conductor_init::raft::LogType;
 use op_conductor_init::restore::Error;
 use serde_json::{Value, json};
 
+use super::finding_ids::OTHER_CLUSTER;
 use super::{Fixture, restore};
 use crate::backup::back_up;
 use crate::common::state::{append_log_entry, read_file_tree, run};
@@ -32,10 +33,8 @@ fn assert_renamed(server: &Path) {
     assert_eq!(info["nodes"][0]["vote"]["candidate"], "x.test:1");
 
     let meta = fs::read_to_string(server.join("snapshots/1-2-1/meta.json")).unwrap();
-    assert!(
-        meta.contains(r#""ID":"x","Address":"x.test:1""#) && !meta.contains("a.example"),
-        "{meta}"
-    );
+    assert!(meta.contains(r#""ID":"x","Address":"x.test:1""#), "{meta}");
+    assert!(!meta.contains("a.example"), "{meta}");
 }
 
 #[test]
@@ -70,11 +69,8 @@ fn new_names_replace_the_old_ones_everywhere() {
             "json",
         ]);
         let report: Value = serde_json::from_str(&stdout).unwrap();
-        assert_eq!(
-            (code, &report["next_leaders"]),
-            (0, &json!(["x"])),
-            "{report:#}"
-        );
+        assert_eq!(code, 0, "{report:#}");
+        assert_eq!(report["next_leaders"], json!(["x"]), "{report:#}");
         assert!(
             report["findings"].as_array().unwrap().is_empty(),
             "{report:#}"
@@ -101,7 +97,8 @@ fn renames_accumulate_and_each_server_gets_only_one() {
             "c=z",
         ],
     );
-    assert_eq!((code, stderr.as_str()), (0, ""));
+    assert_eq!(code, 0);
+    assert_eq!(stderr, "");
     assert!(["x", "y", "z"].iter().all(|id| target.join(id).is_dir()));
 
     // Two new names for one server are an error.
@@ -115,10 +112,8 @@ fn renames_accumulate_and_each_server_gets_only_one() {
         first: "x".to_owned(),
         second: "y".to_owned(),
     };
-    assert!(
-        code == 1 && stderr.contains(&expected.to_string()),
-        "{stderr}"
-    );
+    assert_eq!(code, 1, "{stderr}");
+    assert!(stderr.contains(&expected.to_string()), "{stderr}");
 }
 
 /// A cluster that another tool has set up has no cluster.json.
@@ -133,7 +128,8 @@ fn rename_works_without_cluster_json() {
         &target,
         &["--force", "--rename-server", "a=x"],
     );
-    assert!(code == 0 && target.join("x").is_dir(), "{stderr}");
+    assert_eq!(code, 0, "{stderr}");
+    assert!(target.join("x").is_dir(), "{stderr}");
 }
 
 #[test]
@@ -141,6 +137,7 @@ fn rename_of_a_single_server_or_with_invalid_names_is_refused() {
     let fixture = Fixture::new();
     let before = read_file_tree(&fixture.state);
 
+    // A single server cannot be renamed without the other members.
     let (code, _, stderr) = fixture.restore(&["--force", "--node", "a", "--rename-server", "a=x"]);
     assert_eq!(code, 1, "{stderr}");
     assert!(
@@ -153,6 +150,8 @@ fn rename_of_a_single_server_or_with_invalid_names_is_refused() {
         ),
         "{stderr}"
     );
+
+    // The old name must exist, and the new name must be unique and not empty.
     assert_eq!(fixture.restore(&["--force", "--rename-server", "z=x"]).0, 2);
     assert_eq!(
         fixture
@@ -173,6 +172,8 @@ fn rename_of_a_single_server_or_with_invalid_names_is_refused() {
 #[test]
 fn suggested_renames_restore_a_backup_over_another_cluster() {
     let fixture = Fixture::new();
+
+    // Create a used cluster with other ids and addresses.
     let staging = temp_dir();
     let state = staging.path().join("state");
     let nodes = [
@@ -204,10 +205,9 @@ fn suggested_renames_restore_a_backup_over_another_cluster() {
 
     // The restore is refused, and its last line suggests the renames.
     let (code, stdout, stderr) = restore(&fixture.backup, &state, &["--force"]);
-    assert!(
-        code == 1 && stderr.contains("GUARD-011") && stderr.matches("GUARD-").count() == 1,
-        "{stdout}{stderr}"
-    );
+    assert_eq!(code, 1, "{stdout}{stderr}");
+    assert!(stderr.contains(OTHER_CLUSTER), "{stdout}{stderr}");
+    assert_eq!(stderr.matches("GUARD-").count(), 1, "{stdout}{stderr}");
     let proposed = stderr.lines().last().unwrap().trim();
     assert!(
         proposed

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use serde_json::{Value, json};
 
 use super::ABC;
+use super::finding_ids::{CLUSTER_HAS_LEADER, COMMITTED_ENTRIES_AT_RISK};
 use crate::common::command::command;
 use crate::common::state::{V3_PAYLOAD_PATH, read_file_tree};
 use crate::common::temp_dir;
@@ -107,6 +108,13 @@ struct Host<'a> {
 }
 
 impl Host<'_> {
+    /// Runs a command line that must succeed.
+    #[track_caller]
+    fn run_ok(&self, line: &str) {
+        let (code, output) = self.run(line);
+        assert_eq!(code, 0, "{line}: {output}");
+    }
+
     /// Runs a command line with op-conductor's environment variables. Returns its exit status, and
     /// its standard output followed by its standard error.
     fn run(&self, line: &str) -> (i32, String) {
@@ -139,23 +147,19 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
     let generate = format!(
         "generate --nodes {nodes} --server-ids a,b,c --initial-leader a --unsafe-head {V3_PAYLOAD_PATH} --output-dir state"
     );
-    assert_eq!(
-        [
-            host.run(&generate).0,
-            host.run("backup state backups").0,
-            host.run("restore backups copy --force").0
-        ],
-        [0; 3]
-    );
-    assert_eq!(host.run(&format!("{generate} --if-absent --only a")).0, 0);
+    host.run_ok(&generate);
+    host.run_ok("backup state backups");
+    host.run_ok("restore backups copy --force");
+    host.run_ok(&format!("{generate} --if-absent --only a"));
     assert_eq!(mock.connection_count.load(Ordering::SeqCst), 0);
 
     // Planning only prints a warning.
-    let (code, output) = host.run("recover plan state --output plan.json --allow RECOVER-001");
-    assert!(
-        code == 0 && output.starts_with("WARNING") && output.contains("GUARD-013"),
-        "{output}"
-    );
+    let (code, output) = host.run(&format!(
+        "recover plan state --output plan.json --allow {COMMITTED_ENTRIES_AT_RISK}"
+    ));
+    assert_eq!(code, 0, "{output}");
+    assert!(output.starts_with("WARNING"), "{output}");
+    assert!(output.contains(CLUSTER_HAS_LEADER), "{output}");
 
     // A restore and a recovery are refused.
     let before = read_file_tree(&dir.join("state"));
@@ -163,27 +167,30 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
     let apply = "recover apply plan.json --state-dir state --only a";
     for line in [restore, apply] {
         let (code, output) = host.run(line);
+        assert_eq!(code, 1, "{output}");
         assert!(
-            code == 1 && output.contains("error[GUARD-013]") && output.contains(&addresses[1]),
+            output.contains(&format!("error[{CLUSTER_HAS_LEADER}]")),
             "{output}"
         );
-        assert!(
-            !output.contains("--allow") && output.ends_with("op-conductor-init verify\n"),
-            "{output}"
-        );
+        assert!(output.contains(&addresses[1]), "{output}");
+        assert!(!output.contains("--allow"), "{output}");
+        assert!(output.ends_with("op-conductor-init verify\n"), "{output}");
         assert!(read_file_tree(&dir.join("state")) == before);
     }
 
     // The check can be overridden, and does not apply to state that already matches the plan.
-    assert_eq!(host.run(&format!("{apply} --allow GUARD-013")).0, 0);
-    assert_eq!(host.run(apply).0, 0);
+    host.run_ok(&format!("{apply} --allow {CLUSTER_HAS_LEADER}"));
+    host.run_ok(apply);
 
     // Without local state, the members are read from the backup.
     fs::remove_dir_all(dir.join("state")).unwrap();
-    assert!(host.run(restore).1.contains("error[GUARD-013]"));
+    let (_, output) = host.run(restore);
+    assert!(
+        output.contains(&format!("error[{CLUSTER_HAS_LEADER}]")),
+        "{output}"
+    );
 
     // Without a leader, the restore succeeds.
     mock.has_leader.store(false, Ordering::SeqCst);
-    let (code, output) = host.run(restore);
-    assert_eq!(code, 0, "{output}");
+    host.run_ok(restore);
 }

@@ -5,22 +5,29 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use op_conductor_init::raft::{LAST_VOTE_CAND, LAST_VOTE_TERM, LogType};
+use op_conductor_init::raft::{LAST_VOTE_CAND, LogType};
 use op_conductor_init::restore::Error;
 use op_conductor_init::state::{StateDir, lock};
 use serde_json::{Value, json};
 
-use super::{ABC, Fixture, assert_refused_until_allowed, numbers_in, restore, single_line};
+use super::finding_ids::{
+    DIRECTORY_NAME_MISMATCH, LOG_ROLLBACK, OTHER_CLUSTER, PARTIAL_RESTORE, SERVER_RUNNING,
+    TERM_ROLLBACK, VOTE_LOST,
+};
+use super::{
+    ABC, Fixture, GENERATED_TERM, LATER_TERM, assert_refused_until_allowed, numbers_in, restore,
+    single_line,
+};
 use crate::backup::back_up;
 use crate::common::state::{append_log_entry, create_test_cluster, run, run_in};
 use crate::common::temp_dir;
-use crate::fixtures::cluster::{Cluster, block, noops};
+use crate::fixtures::cluster::{Cluster, block, block_chain, identical_servers, members, noops};
 
 #[test]
 fn locked_database_is_refused() {
     let fixture = Fixture::new();
     let _locks = lock(&[StateDir::new(fixture.state.join("b"))], Duration::ZERO).unwrap();
-    assert_refused_until_allowed(&fixture, &["--lock-timeout", "10ms"], &["GUARD-001"]);
+    assert_refused_until_allowed(&fixture, &["--lock-timeout", "10ms"], &[SERVER_RUNNING]);
 }
 
 /// A deleted database has no path, so its lock cannot be found.
@@ -39,10 +46,9 @@ fn process_that_holds_a_deleted_database_open_is_refused_and_named() {
     let (code, stdout, _) = restore(&fixture.backup, &fixture.state, &["--force"]);
     holder.kill().and_then(|()| holder.wait()).unwrap();
     let process = format!("{} (sleep)", holder.id());
-    assert!(
-        code == 1 && stdout.contains("GUARD-001") && single_line(&stdout).contains(&process),
-        "{stdout}"
-    );
+    assert_eq!(code, 1, "{stdout}");
+    assert!(stdout.contains(SERVER_RUNNING), "{stdout}");
+    assert!(single_line(&stdout).contains(&process), "{stdout}");
 }
 
 #[test]
@@ -54,8 +60,9 @@ fn refusal_for_a_running_server_never_suggests_allow() {
         fixture.restore(&["--force", "--lock-timeout", "10ms"]),
         run(&["recover", "plan", state]),
     ] {
+        assert_eq!(code, 1, "{stdout}{stderr}");
         assert!(
-            code == 1 && !format!("{stdout}{stderr}").contains("--allow"),
+            !format!("{stdout}{stderr}").contains("--allow"),
             "{stdout}{stderr}"
         );
     }
@@ -78,41 +85,41 @@ fn freshly_generated_state_does_not_block_a_restore() {
 #[test]
 fn rollback_of_a_term_vote_or_log_is_refused() {
     let fixture = Fixture::new();
-    fixture.set_term("b", 1009);
-    assert_refused_until_allowed(&fixture, &[], &["GUARD-002"]);
+    fixture.set_term("b", LATER_TERM);
+    assert_refused_until_allowed(&fixture, &[], &[TERM_ROLLBACK]);
 
     let fixture = Fixture::new();
-    fixture.set_stable("b", LAST_VOTE_TERM, &1004_u64.to_be_bytes());
+    fixture.set_vote_term("b", GENERATED_TERM);
     fixture.set_stable("b", LAST_VOTE_CAND, b"c.example:50050");
-    assert_refused_until_allowed(&fixture, &[], &["GUARD-003"]);
+    assert_refused_until_allowed(&fixture, &[], &[VOTE_LOST]);
 
     let fixture = Fixture::new();
     fixture.append_noop("b", 4, 4);
-    assert_refused_until_allowed(&fixture, &[], &["GUARD-004"]);
+    assert_refused_until_allowed(&fixture, &[], &[LOG_ROLLBACK]);
 }
 
 #[test]
 fn peer_that_is_ahead_of_the_backup_is_refused() {
     let fixture = Fixture::new();
     let other = Fixture::new();
-    other.set_term("c", 1009);
-    other.set_stable("c", LAST_VOTE_TERM, &1009_u64.to_be_bytes());
-    other.append_noop("c", 4, 1009);
+    other.set_term("c", LATER_TERM);
+    other.set_vote_term("c", LATER_TERM);
+    other.append_noop("c", 4, LATER_TERM);
     let peer = other.state.join("c");
     assert_refused_until_allowed(
         &fixture,
         &["--peer-state", peer.to_str().unwrap()],
-        &["GUARD-002", "GUARD-003", "GUARD-004"],
+        &[TERM_ROLLBACK, VOTE_LOST, LOG_ROLLBACK],
     );
 }
 
 #[test]
 fn server_in_the_same_directory_counts_as_a_peer() {
     let fixture = Fixture::new();
-    fixture.set_term("b", 1009);
-    fixture.set_stable("b", LAST_VOTE_TERM, &1009_u64.to_be_bytes());
+    fixture.set_term("b", LATER_TERM);
+    fixture.set_vote_term("b", LATER_TERM);
     fixture.set_stable("b", LAST_VOTE_CAND, b"a.example:50050");
-    assert_refused_until_allowed(&fixture, &["--node", "a"], &["GUARD-002", "GUARD-003"]);
+    assert_refused_until_allowed(&fixture, &["--node", "a"], &[TERM_ROLLBACK, VOTE_LOST]);
 }
 
 /// In a cluster that never ran, no server can have acknowledged an entry.
@@ -136,13 +143,18 @@ fn single_server_may_be_restored_alone_only_if_the_cluster_never_ran() {
         // A server that has newer entries may not.
         append_log_entry(&state.join("a/raft-log.db"), 5, 4, LogType::Noop, None);
         let (code, stdout, _) = restore(&backup, &state, &["--force", "--node", "a"]);
-        assert!(code == 1 && stdout.contains("GUARD-005"), "{stdout}");
+        assert_eq!(code, 1, "{stdout}");
+        assert!(stdout.contains(PARTIAL_RESTORE), "{stdout}");
 
         // Without any current state, the backup decides.
         fs::remove_dir_all(&state).unwrap();
         let (code, stdout, stderr) = restore(&backup, &state, &["--force", "--node", "a"]);
         assert_eq!(code, i32::from(has_run), "{stdout}{stderr}");
-        assert_eq!(stdout.contains("GUARD-005"), has_run, "{stdout}{stderr}");
+        assert_eq!(
+            stdout.contains(PARTIAL_RESTORE),
+            has_run,
+            "{stdout}{stderr}"
+        );
     }
 }
 
@@ -150,7 +162,7 @@ fn single_server_may_be_restored_alone_only_if_the_cluster_never_ran() {
 fn single_server_of_a_used_cluster_is_refused() {
     let fixture = Fixture::new();
     fs::remove_dir_all(fixture.state.join("a")).unwrap();
-    assert_refused_until_allowed(&fixture, &["--node", "a"], &["GUARD-005"]);
+    assert_refused_until_allowed(&fixture, &["--node", "a"], &[PARTIAL_RESTORE]);
 }
 
 #[test]
@@ -168,11 +180,23 @@ fn directory_named_after_another_server_is_refused() {
     let single = back_up(&fixture.state.join("a"), &fixture.backups(), &[]);
     let (code, stdout, _) = restore(&single, &other.join("x"), &["--force", "--format", "json"]);
     let plan: Value = serde_json::from_str(&stdout).unwrap();
-    assert_eq!(plan["plan"]["refused_by"], json!(["GUARD-005"]), "{plan:#}");
-    assert_eq!((code, other.exists()), (1, false));
+    assert_eq!(
+        plan["plan"]["refused_by"],
+        json!([PARTIAL_RESTORE]),
+        "{plan:#}"
+    );
+    assert_eq!(code, 1);
+    assert!(!other.exists());
 
     // If that is allowed, the server gets a subdirectory.
-    let allow = ["--force", "--allow", "GUARD-005", "--allow", "guard-006"];
+    let lower_case_id = DIRECTORY_NAME_MISMATCH.to_lowercase();
+    let allow = [
+        "--force",
+        "--allow",
+        PARTIAL_RESTORE,
+        "--allow",
+        &lower_case_id,
+    ];
     assert_eq!(restore(&single, &other.join("x"), &allow).0, 0);
     assert!(
         other.join("x/a/raft-log.db").is_file(),
@@ -183,13 +207,13 @@ fn directory_named_after_another_server_is_refused() {
     fs::rename(other.join("x/a"), other.join("y")).unwrap();
     let (code, stdout, _) = restore(&single, &other.join("y"), &["--force"]);
     let text = single_line(&stdout);
+    assert_eq!(code, 1, "{stdout}");
     assert!(
-        code == 1
-            && text.contains("error[GUARD-006]: y:")
-            && text.contains("\"y\"")
-            && text.contains("\"a\""),
+        text.contains(&format!("error[{DIRECTORY_NAME_MISMATCH}]: y:")),
         "{stdout}"
     );
+    assert!(text.contains("\"y\""), "{stdout}");
+    assert!(text.contains("\"a\""), "{stdout}");
     assert_eq!(restore(&single, &other.join("y"), &allow).0, 0);
 }
 
@@ -208,12 +232,12 @@ fn refusals(fixture: &Fixture, backup: &Path, flags: &[&str]) -> Vec<String> {
 
 /// Returns whether a restore is refused because the backup belongs to another cluster.
 fn is_refused_as_foreign(fixture: &Fixture, backup: &Path, flags: &[&str]) -> bool {
-    refusals(fixture, backup, flags).contains(&"GUARD-011".to_owned())
+    refusals(fixture, backup, flags).contains(&OTHER_CLUSTER.to_owned())
 }
 
 /// Appends a configuration entry with these members to the log of server `id`.
 fn append_configuration(fixture: &Fixture, id: &str, index: u64, member_ids: &[&str]) {
-    let (kind, data) = crate::fixtures::cluster::members(member_ids);
+    let (kind, data) = members(member_ids);
     append_log_entry(
         &fixture.state.join(id).join("raft-log.db"),
         index,
@@ -243,16 +267,15 @@ fn backup_of_another_cluster_with_the_same_ids_is_refused() {
     let other = back_up(&state, &staging.path().join("backups"), &[]);
 
     // The addresses show that the clusters differ.
-    assert!(
-        is_refused_as_foreign(&fixture, &other, &[])
-            && is_refused_as_foreign(&fixture, &other, &["--node", "a"])
-    );
+    assert!(is_refused_as_foreign(&fixture, &other, &[]));
+    assert!(is_refused_as_foreign(&fixture, &other, &["--node", "a"]));
     let (_, stdout, _) = restore(&other, &fixture.state, &["--dry-run"]);
     let text = single_line(&stdout);
     assert!(
-        text.contains("error[GUARD-011]") && text.contains("a.staging:50050"),
+        text.contains(&format!("error[{OTHER_CLUSTER}]")),
         "{stdout}"
     );
+    assert!(text.contains("a.staging:50050"), "{stdout}");
 
     // The backup is accepted if its addresses are renamed to those of the target.
     let renamed = "a.staging:50050=a.example:50050,b.staging:50050=b.example:50050,c.staging:50050=c.example:50050";
@@ -273,7 +296,7 @@ fn restore_is_refused_if_members_were_added_since_the_backup() {
     append_configuration(&fixture, "a", 4, &["a", "d", "e"]);
     let refused = refusals(&fixture, &fixture.backup, &[]);
     assert!(
-        refused.contains(&"GUARD-005".to_owned()),
+        refused.contains(&PARTIAL_RESTORE.to_owned()),
         "d and e keep newer state: {refused:?}"
     );
 }
@@ -312,7 +335,7 @@ fn members_removed_before_the_backup_do_not_block_a_full_restore() {
     let backup = back_up(&fixture.state, &fixture.backups(), &[]);
     let refused = refusals(&fixture, &backup, &[]);
     assert!(
-        !refused.contains(&"GUARD-006".to_owned()),
+        !refused.contains(&DIRECTORY_NAME_MISMATCH.to_owned()),
         "c has its own name: {refused:?}"
     );
 }
@@ -325,36 +348,34 @@ fn last_line(text: &str) -> &str {
 /// This is the most common refusal during an incident, and operators copy its last line.
 #[test]
 fn rollback_to_an_older_block_is_reported_once_and_ends_with_the_next_command() {
-    let servers = crate::fixtures::cluster::identical_servers(&[(2, block(100))]);
+    // Back up a cluster at block 100, and then append block 101.
+    let servers = identical_servers(&[(2, block(100))]);
     let backups = temp_dir();
     let state = servers.0.path();
     let backup = back_up(state, backups.path(), &[]);
+    let (_, (_, block_101)) = &block_chain(1)[1];
     for id in ABC {
         append_log_entry(
             &state.join(id).join("raft-log.db"),
             3,
             2,
             LogType::Command,
-            Some(&crate::fixtures::cluster::block_chain(1)[1].1.1),
+            Some(block_101),
         );
     }
 
     // The refusal is short, names both blocks, and does not suggest `--allow`.
     let (code, stdout, stderr) = restore(&backup, state, &["--force"]);
     let text = single_line(&stdout);
-    assert!(
-        code == 1 && stdout.matches("GUARD-").count() == 1,
-        "{stdout}"
-    );
-    let (_, finding) = text.split_once("error[GUARD-004]: ").unwrap();
-    assert!(
-        finding.contains("a, b, c") && numbers_in(finding) == [101, 100],
-        "{stdout}"
-    );
-    assert!(
-        stdout.starts_with("REFUSED:") && stdout.lines().count() < 20,
-        "{stdout}"
-    );
+    assert_eq!(code, 1, "{stdout}");
+    assert_eq!(stdout.matches("GUARD-").count(), 1, "{stdout}");
+    let (_, finding) = text
+        .split_once(&format!("error[{LOG_ROLLBACK}]: "))
+        .unwrap();
+    assert!(finding.contains("a, b, c"), "{stdout}");
+    assert_eq!(numbers_in(finding), [101, 100], "{stdout}");
+    assert!(stdout.starts_with("REFUSED:"), "{stdout}");
+    assert!(stdout.lines().count() < 20, "{stdout}");
     assert!(
         !format!("{stdout}{stderr}").contains("--allow"),
         "{stdout}{stderr}"
@@ -399,18 +420,20 @@ fn recovery_plan_for_other_state_is_refused_with_the_next_command() {
     let apply = ["recover", "apply", "plan.json", "state"];
 
     // A server has advanced since the plan was made.
-    fixture.append_noop("a", 4, 1_004);
+    fixture.append_noop("a", 4, GENERATED_TERM);
     let (code, _, stderr) = run_in(dir, &apply);
+    assert_eq!(code, 1, "{stderr}");
     assert!(
-        code == 1 && stderr.ends_with("plan state --execution-rpc URL --output plan-2.json\n"),
+        stderr.ends_with("plan state --execution-rpc URL --output plan-2.json\n"),
         "{stderr}"
     );
 
     // A server has become unreadable.
     fs::write(fixture.state.join("a/raft-log.db"), "noise").unwrap();
     let (code, _, stderr) = run_in(dir, &apply);
+    assert_eq!(code, 1, "{stderr}");
     assert!(
-        code == 1 && stderr.ends_with("\n  mv state/a state/.a-old\n"),
+        stderr.ends_with("\n  mv state/a state/.a-old\n"),
         "{stderr}"
     );
 

@@ -2,10 +2,12 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::process::Command;
 
 use op_conductor_init::restore::Error;
 
+use super::finding_ids::{CURRENT_STATE_UNREADABLE, LOG_ROLLBACK, PARTIAL_RESTORE};
 use super::{Fixture, read_state, restore};
 use crate::common::state::read_file_tree;
 
@@ -20,7 +22,7 @@ fn single_server_is_restored_next_to_others_with_or_without_cluster_json() {
     let before = read_state(&fixture.state);
 
     // The other servers may have newer entries than the backup.
-    let allow = ["--allow", "GUARD-004", "--allow", "GUARD-005"];
+    let allow = ["--allow", LOG_ROLLBACK, "--allow", PARTIAL_RESTORE];
     let (code, _, stderr) = restore(
         &backup,
         &fixture.state,
@@ -45,6 +47,16 @@ fn single_server_is_restored_next_to_others_with_or_without_cluster_json() {
     assert!(fixture.state.join("b/raft-log.db").is_file());
 }
 
+/// One way to request the restore of a single server.
+struct Case<'a> {
+    backup: &'a Path,
+    target: &'a Path,
+    /// The value of `--node`.
+    node: Option<&'a str>,
+    /// The server directory that the restore must write.
+    written: &'a Path,
+}
+
 #[test]
 fn single_server_is_restored_to_its_directory_however_the_target_is_given() {
     let fixture = Fixture::new();
@@ -55,53 +67,72 @@ fn single_server_is_restored_to_its_directory_however_the_target_is_given() {
     let flags = [
         "--force",
         "--allow",
-        "GUARD-004",
+        LOG_ROLLBACK,
         "--allow",
-        "GUARD-005",
+        PARTIAL_RESTORE,
         "--allow",
-        "GUARD-010",
+        CURRENT_STATE_UNREADABLE,
     ];
     let root = fixture.dir.path();
 
-    // Each case has a backup, a target, a value for `--node`, and the directory that must be
-    // written.
-    for (backup, state, node, directory) in [
-        (
-            &fixture.backup,
-            fixture.state.clone(),
-            Some("b"),
-            fixture.state.join("b"),
-        ),
-        (
-            &fixture.backup,
-            fixture.state.join("b"),
-            Some("b"),
-            fixture.state.join("b"),
-        ),
-        (
-            &single,
-            fixture.state.clone(),
-            None,
-            fixture.state.join("b"),
-        ),
-        (
-            &single,
-            fixture.state.join("b"),
-            None,
-            fixture.state.join("b"),
-        ),
-        (&single, root.join("x/b"), None, root.join("x/b")),
-        (&fixture.backup, root.join("y"), Some("b"), root.join("y/b")),
-    ] {
-        if directory.exists() {
-            fs::remove_file(directory.join("raft-stable.db")).unwrap();
+    let parent = &fixture.state;
+    let server = &fixture.state.join("b");
+    let all = &fixture.backup;
+    let cases = [
+        Case {
+            backup: all,
+            target: parent,
+            node: Some("b"),
+            written: server,
+        },
+        Case {
+            backup: all,
+            target: server,
+            node: Some("b"),
+            written: server,
+        },
+        Case {
+            backup: &single,
+            target: parent,
+            node: None,
+            written: server,
+        },
+        Case {
+            backup: &single,
+            target: server,
+            node: None,
+            written: server,
+        },
+        Case {
+            backup: &single,
+            target: &root.join("x/b"),
+            node: None,
+            written: &root.join("x/b"),
+        },
+        Case {
+            backup: all,
+            target: &root.join("y"),
+            node: Some("b"),
+            written: &root.join("y/b"),
+        },
+    ];
+    for Case {
+        backup,
+        target,
+        node,
+        written,
+    } in cases
+    {
+        // Remove a file, so that the comparison passes only if the restore writes here.
+        if written.exists() {
+            fs::remove_file(written.join("raft-stable.db")).unwrap();
         }
         let node = node.map_or(vec![], |id| vec!["--node", id]);
-        let (code, stdout, stderr) = restore(backup, &state, &[&flags[..], &node].concat());
-        assert_eq!(code, 0, "{state:?}: {stdout}{stderr}");
+        let (code, stdout, stderr) = restore(backup, target, &[&flags[..], &node].concat());
+        assert_eq!(code, 0, "{target:?}: {stdout}{stderr}");
         assert!(
-            read_file_tree(&directory) == expected,
-            "replaced state is kept outside the server directory: {state:?}"
+            read_file_tree(written) == expected,
+            "replaced state is kept outside the server directory: {target:?}"
         );
     }
 }
@@ -113,7 +144,8 @@ fn empty_directory_named_after_the_server_is_its_own() {
     let single = fixture.back_up_server_b();
     let server = fixture.dir.path().join("new/b");
     fs::create_dir_all(&server).unwrap();
-    let (code, stdout, stderr) = restore(&single, &server, &["--force", "--allow", "GUARD-005"]);
+    let (code, stdout, stderr) =
+        restore(&single, &server, &["--force", "--allow", PARTIAL_RESTORE]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(server.join("raft-log.db").is_file());
 }
@@ -123,14 +155,14 @@ fn several_servers_are_not_restored_into_the_directory_of_one() {
     let fixture = Fixture::new();
     let before = read_file_tree(&fixture.state);
     let (code, _, stderr) = restore(&fixture.backup, &fixture.state.join("a"), &["--force"]);
+    assert_eq!(code, 1, "{stderr}");
     assert!(
-        code == 1
-            && stderr.contains(
-                &Error::OneDirectory {
-                    path: fixture.state.join("a")
-                }
-                .to_string()
-            ),
+        stderr.contains(
+            &Error::OneDirectory {
+                path: fixture.state.join("a")
+            }
+            .to_string()
+        ),
         "{stderr}"
     );
     assert!(read_file_tree(&fixture.state) == before);
@@ -162,7 +194,7 @@ fn target_inside_a_server_directory_is_refused() {
     let single = fixture.back_up_server_b();
     let inside = fixture.state.join("b/snapshots");
     let before = read_file_tree(&fixture.state);
-    let (code, _, stderr) = restore(&single, &inside, &["--force", "--allow", "GUARD-005"]);
+    let (code, _, stderr) = restore(&single, &inside, &["--force", "--allow", PARTIAL_RESTORE]);
     assert_eq!(code, 1, "{stderr}");
     insta::assert_snapshot!(stderr.replace(fixture.state.to_str().unwrap(), "state"));
     assert_eq!(read_file_tree(&fixture.state), before);
@@ -177,10 +209,9 @@ fn directory_that_cannot_be_inspected_is_not_treated_as_the_servers_own() {
     fs::create_dir(&state).unwrap();
     symlink("loop", state.join("loop")).unwrap();
     let (code, stdout, stderr) = restore(&single, &state, &["--force"]);
-    assert!(
-        code == 2 && stderr.contains("other/loop") && stderr.contains("os error"),
-        "{code}: {stdout}{stderr}"
-    );
+    assert_eq!(code, 2, "{code}: {stdout}{stderr}");
+    assert!(stderr.contains("other/loop"), "{code}: {stdout}{stderr}");
+    assert!(stderr.contains("os error"), "{code}: {stdout}{stderr}");
     assert!(state.join("loop").is_symlink());
 }
 
@@ -190,8 +221,7 @@ fn locked_target_is_refused_after_the_lock_timeout() {
     let directory_lock = File::open(&fixture.state).unwrap();
     directory_lock.lock().unwrap();
     let (code, _, stderr) = fixture.restore(&["--force", "--lock-timeout", "10ms"]);
-    assert!(
-        code == 1 && stderr.contains("10ms") && stderr.contains("--lock-timeout"),
-        "{code}: {stderr}"
-    );
+    assert_eq!(code, 1, "{code}: {stderr}");
+    assert!(stderr.contains("10ms"), "{code}: {stderr}");
+    assert!(stderr.contains("--lock-timeout"), "{code}: {stderr}");
 }

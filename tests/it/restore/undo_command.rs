@@ -8,9 +8,11 @@ use std::time::Duration;
 use op_conductor_init::raft::LAST_VOTE_CAND;
 use op_conductor_init::state::dir::LOG_FILE;
 
+use super::finding_ids::{BACKUP_INVALID, LOG_ROLLBACK, TERM_ROLLBACK};
 use super::{ABC, Fixture, read_state, restore, run_line, run_suggested_command, undo_command};
 use crate::backup::back_up;
 use crate::common::state::{FileTree, create_test_cluster, read_file_tree, run_in};
+use crate::salvage::finding_ids::CUT_MAY_LOSE_COMMITS;
 
 /// Reads the state without the hidden entries at any level.
 fn read_visible_state(directory: &Path) -> FileTree {
@@ -23,14 +25,17 @@ fn read_visible_state(directory: &Path) -> FileTree {
 fn assert_undone(fixture: &Fixture, line: &str, before: &FileTree) {
     let dir = fixture.dir.path();
     let (code, stdout, stderr) = run_line(dir, line);
+    assert_eq!(code, 0, "{line}: {stdout}{stderr}");
     assert!(
-        code == 0 && *before != read_visible_state(&fixture.state),
+        *before != read_visible_state(&fixture.state),
         "{line}: {stdout}{stderr}"
     );
 
     let (code, stdout, stderr) = run_suggested_command(dir, undo_command(&stdout), &["--force"]);
-    assert!(
-        code == 0 && *before == read_visible_state(&fixture.state),
+    assert_eq!(code, 0, "{line}: {stdout}{stderr}");
+    assert_eq!(
+        *before,
+        read_visible_state(&fixture.state),
         "{line}: {stdout}{stderr}"
     );
 }
@@ -56,7 +61,7 @@ fn printed_command_undoes_the_replacement_of_server_directories() {
     );
 
     for line in [
-        "restore backups state --force --allow GUARD-002",
+        &format!("restore backups state --force --allow {TERM_ROLLBACK}"),
         "generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b --force",
         "recover apply plan.json --state-dir state",
         "recover apply plan.json --state-dir state/b --only b",
@@ -70,7 +75,7 @@ fn printed_command_undoes_the_replacement_of_databases_and_keeps_snapshots() {
     for line in [
         "compact state --in-place",
         "compact state/b --in-place",
-        "log cut state/b --after 3 --allow CUT-001",
+        &format!("log cut state/b --after 3 --allow {CUT_MAY_LOSE_COMMITS}"),
         "salvage state/b --in-place",
     ] {
         let fixture = Fixture::new();
@@ -99,10 +104,8 @@ fn undo_after_later_replacements_is_refused_only_if_it_loses_something() {
     fixture.set_term("b", 2_000);
     replace_state(dir, "compact state/b --in-place");
     let (code, stdout, stderr) = run_suggested_command(dir, &first_undo, &["--dry-run"]);
-    assert!(
-        code == 1 && stderr.contains("GUARD-002"),
-        "{stdout}{stderr}"
-    );
+    assert_eq!(code, 1, "{stdout}{stderr}");
+    assert!(stderr.contains(TERM_ROLLBACK), "{stdout}{stderr}");
 }
 
 #[test]
@@ -125,10 +128,8 @@ fn undo_removes_the_snapshots_of_the_restored_state() {
     let (code, restored, stderr) = restore(&longer, &fixture.state, &["--force"]);
     assert_eq!(code, 0, "{restored}{stderr}");
     let (code, stdout, stderr) = run_suggested_command(fixture.dir.path(), &restored, &["--force"]);
-    assert!(
-        code == 0 && before == read_state(&fixture.state),
-        "{stdout}{stderr}"
-    );
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    assert!(before == read_state(&fixture.state), "{stdout}{stderr}");
 }
 
 #[test]
@@ -137,7 +138,7 @@ fn undo_is_refused_once_the_new_state_has_been_used() {
     for id in ABC {
         fixture.set_term(id, 2_000);
     }
-    let (_, restored, _) = fixture.restore(&["--force", "--allow", "GUARD-002"]);
+    let (_, restored, _) = fixture.restore(&["--force", "--allow", TERM_ROLLBACK]);
 
     // The new state stays behind the old one, so a comparison of the two would show no loss.
     fixture.set_stable("b", LAST_VOTE_CAND, b"b.example:50050");
@@ -148,14 +149,14 @@ fn undo_is_refused_once_the_new_state_has_been_used() {
         .unwrap();
     let before = read_file_tree(&fixture.state);
     let (code, stdout, stderr) = run_suggested_command(fixture.dir.path(), &restored, &["--force"]);
+    assert_eq!(code, 1, "{stdout}{stderr}");
     assert!(
-        code == 1 && stdout.contains("error[GUARD-004]") && stdout.contains(" b "),
+        stdout.contains(&format!("error[{LOG_ROLLBACK}]")),
         "{stdout}{stderr}"
     );
-    assert!(
-        read_file_tree(&fixture.state) == before && !stderr.contains("--allow"),
-        "{stderr}"
-    );
+    assert!(stdout.contains(" b "), "{stdout}{stderr}");
+    assert!(read_file_tree(&fixture.state) == before, "{stderr}");
+    assert!(!stderr.contains("--allow"), "{stderr}");
 }
 
 #[test]
@@ -165,8 +166,6 @@ fn undo_is_refused_if_the_kept_state_lacks_a_database() {
     let kept = Path::new(restored.trim_end().rsplit_once(' ').unwrap().1);
     fs::remove_file(kept.join("b/raft-stable.db")).unwrap();
     let (code, stdout, stderr) = run_suggested_command(fixture.dir.path(), &restored, &["--force"]);
-    assert!(
-        code == 1 && stderr.contains("GUARD-007"),
-        "{stdout}{stderr}"
-    );
+    assert_eq!(code, 1, "{stdout}{stderr}");
+    assert!(stderr.contains(BACKUP_INVALID), "{stdout}{stderr}");
 }

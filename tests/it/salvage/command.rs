@@ -10,13 +10,24 @@ use op_conductor_init::raft::{CONF_BUCKET, LOGS_BUCKET, LogType};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use super::finding_ids::{
+    ALREADY_SALVAGED, LAST_TRANSACTION_UNKNOWN, SALVAGE_MARK, SNAPSHOT_NOT_REBUILT,
+    SNAPSHOT_REBUILT,
+};
 use crate::backup::permission_bits;
 use crate::common::state::{add_snapshot, append_log_entry, create_test_cluster, run};
 use crate::common::temp_dir;
 
+const PAGE_SIZE: usize = 4096;
+
+/// Destroys the meta page of the last transaction, which is page 1 in a generated log.
+fn zero_newer_meta_page(log: &mut [u8]) {
+    log[PAGE_SIZE..2 * PAGE_SIZE].fill(0);
+}
+
 /// Creates a cluster in `state`, corrupts the log of server `a`, and salvages it into `out`.
 /// Returns the directory that holds both, and the exit status of `salvage`.
-fn salvage_corrupt_log(corrupt: impl FnOnce(&mut Vec<u8>)) -> (TempDir, i32) {
+fn salvage_corrupt_log(corrupt: impl FnOnce(&mut [u8])) -> (TempDir, i32) {
     let dir = temp_dir();
     let state = create_test_cluster(dir.path());
     let log = state.join("a/raft-log.db");
@@ -60,7 +71,7 @@ fn severity_of_mark(state: &Path) -> Option<String> {
     let findings = report["findings"].as_array().unwrap();
     let mark = findings
         .iter()
-        .find(|finding| finding["id"] == "NODE-018")?;
+        .find(|finding| finding["id"] == SALVAGE_MARK)?;
     Some(mark["severity"].as_str().unwrap().to_owned())
 }
 
@@ -69,15 +80,14 @@ fn zero_freelist(path: &Path) -> Vec<u8> {
     let mut bytes = fs::read(path).unwrap();
     let page =
         usize::try_from(Reader::open(&bytes[..]).unwrap().meta().freelist.unwrap().0).unwrap();
-    bytes[page * 4096..(page + 1) * 4096].fill(0);
+    bytes[page * PAGE_SIZE..][..PAGE_SIZE].fill(0);
     fs::write(path, &bytes).unwrap();
     bytes
 }
 
 #[test]
 fn state_with_possible_loss_fails_verify_and_is_not_backed_up() {
-    // Destroy the meta page of the last transaction.
-    let (dir, code) = salvage_corrupt_log(|log| log[4096..8192].fill(0));
+    let (dir, code) = salvage_corrupt_log(zero_newer_meta_page);
     assert_eq!(code, 1);
     let state = install_salvaged_server(&dir);
     assert_eq!(severity_of_mark(&state).as_deref(), Some("error"));
@@ -95,7 +105,8 @@ fn state_with_possible_loss_fails_verify_and_is_not_backed_up() {
         "--backup-dir",
         &backups,
     ]);
-    assert!(code == 1 && stderr.contains("NODE-018"), "{code}: {stderr}");
+    assert_eq!(code, 1, "{code}: {stderr}");
+    assert!(stderr.contains(SALVAGE_MARK), "{code}: {stderr}");
 }
 
 #[test]
@@ -121,7 +132,8 @@ fn missing_database_is_reported_and_replaced_by_an_empty_one() {
         assert!(
             doubts
                 .iter()
-                .any(|doubt| doubt["id"] == "SALVAGE-001" && doubt["place"]["file"] == file),
+                .any(|doubt| doubt["id"] == LAST_TRANSACTION_UNKNOWN
+                    && doubt["place"]["file"] == file),
             "{stdout}"
         );
         fs::rename(dir.path().join(file), state.join("a").join(file)).unwrap();
@@ -140,7 +152,7 @@ fn missing_database_is_reported_and_replaced_by_an_empty_one() {
 /// The old mark is not copied next to the new one.
 #[test]
 fn salvaged_state_can_be_salvaged_again() {
-    let (dir, _) = salvage_corrupt_log(|log| log[4096..8192].fill(0));
+    let (dir, _) = salvage_corrupt_log(zero_newer_meta_page);
     let state = install_salvaged_server(&dir);
     let again = path_string(dir.path(), "again");
     let (code, stdout, stderr) = run(&[
@@ -150,7 +162,8 @@ fn salvaged_state_can_be_salvaged_again() {
         "--output-dir",
         &again,
     ]);
-    assert_eq!((code, stderr.as_str()), (1, ""), "{stdout}");
+    assert_eq!(code, 1, "{stdout}");
+    assert_eq!(stderr, "", "{stdout}");
     assert_eq!(
         severity_of_mark(Path::new(&again)).as_deref(),
         Some("error")
@@ -159,14 +172,15 @@ fn salvaged_state_can_be_salvaged_again() {
 
 #[test]
 fn possible_loss_is_still_reported_by_a_second_salvage() {
-    let (dir, _) = salvage_corrupt_log(|log| log[4096..8192].fill(0));
+    let (dir, _) = salvage_corrupt_log(zero_newer_meta_page);
     let (code, stdout, _) = run(&[
         "salvage",
         "--state-dir",
         &path_string(dir.path(), "out/a"),
         "--in-place",
     ]);
-    assert!(code == 1 && stdout.contains("SALVAGE-011"), "{stdout}");
+    assert_eq!(code, 1, "{stdout}");
+    assert!(stdout.contains(ALREADY_SALVAGED), "{stdout}");
 }
 
 #[test]
@@ -218,6 +232,8 @@ fn salvage_in_place_repairs_the_databases_and_keeps_the_old_ones() {
     let corrupt_log = zero_freelist(&log);
     let verify = ["verify", "--state-dir", state.to_str().unwrap()];
     assert_eq!(run(&verify).0, 1);
+
+    // The freelist holds no data, so nothing is lost and the state gets no mark.
     let (code, stdout, stderr) = run(&[
         "salvage",
         "--in-place",
@@ -226,7 +242,8 @@ fn salvage_in_place_repairs_the_databases_and_keeps_the_old_ones() {
         "--state-dir",
         &path_string(&state, "a"),
     ]);
-    assert_eq!((code, stderr.as_str()), (0, ""), "{stdout}");
+    assert_eq!(code, 0, "{stdout}");
+    assert_eq!(stderr, "", "{stdout}");
     assert_eq!(
         serde_json::from_str::<Value>(&stdout).unwrap()["nothing_lost"],
         true,
@@ -257,7 +274,10 @@ fn salvage_in_place_repairs_the_databases_and_keeps_the_old_ones() {
 fn older_meta_page_rolls_back_the_log_and_keeps_the_vote() {
     let dir = temp_dir();
     let state = create_test_cluster(dir.path());
+
+    // The generated log ends at index 3. One more transaction appends index 4.
     append_log_entry(&state.join("a/raft-log.db"), 4, 4, LogType::Noop, None);
+
     let out = path_string(dir.path(), "out");
     let args = [
         "salvage",
@@ -271,33 +291,37 @@ fn older_meta_page_rolls_back_the_log_and_keeps_the_vote() {
         &out,
     ];
     let (code, stdout, stderr) = run(&args);
-    assert_eq!((code, stderr.as_str()), (1, ""));
+    assert_eq!(code, 1);
+    assert_eq!(stderr, "");
+
+    // The appended entry is gone, and the generated vote is unchanged.
+    let generated_vote_term = 1004;
     let output: Value = serde_json::from_str(&stdout).unwrap();
-    assert_eq!(
-        (&output["entries"][0]["last_index"], &output["vote"]["term"]),
-        (&3.into(), &1004.into())
-    );
+    assert_eq!(output["entries"][0]["last_index"], 3);
+    assert_eq!(output["vote"]["term"], generated_vote_term);
+
+    // The finding describes the log before and after the last transaction.
     let message = output["doubts"][0]["message"].as_str().unwrap();
-    let numbers: Vec<&str> = message.matches(char::is_numeric).collect();
-    assert_eq!(
-        numbers,
-        ["1", "3", "4", "1", "4", "4"],
-        "first index, last index and term of both logs: {message}"
-    );
+    insta::assert_snapshot!(message, @"the log was read from the previous database version, as requested. That version has entries 1 to 3 (last term 4), and the current version has entries 1 to 4 (last term 4)");
+}
+
+/// The outcome of a salvage of a server that lost one file of its snapshot.
+struct SnapshotSalvage {
+    code: i32,
+    /// The content of the file before it was lost.
+    original: Vec<u8>,
+    /// The content of the file in the salvaged state, if the file exists there.
+    salvaged: Option<Vec<u8>>,
 }
 
 /// Salvages a server after `edit_log` has changed its log and `file` of its snapshot was emptied.
-/// Returns the original content of that file, its salvaged content, and the exit status.
-fn salvage_with_empty_snapshot_file(
-    file: &str,
-    edit_log: impl FnOnce(&Path),
-) -> (Vec<u8>, Option<Vec<u8>>, i32) {
+fn salvage_with_empty_snapshot_file(file: &str, edit_log: impl FnOnce(&Path)) -> SnapshotSalvage {
     let dir = temp_dir();
     let node = create_test_cluster(dir.path()).join("a");
     add_snapshot(&node, 2, 1);
     edit_log(&node.join("raft-log.db"));
     let path = format!("snapshots/1-2-1/{file}");
-    let before = fs::read(node.join(&path)).unwrap();
+    let original = fs::read(node.join(&path)).unwrap();
     fs::write(node.join(&path), "").unwrap();
 
     // Salvage in place does not repair snapshots.
@@ -307,7 +331,8 @@ fn salvage_with_empty_snapshot_file(
         node.to_str().unwrap(),
         "--in-place",
     ]);
-    assert!(code == 1 && stdout.contains("SALVAGE-014"), "{stdout}");
+    assert_eq!(code, 1, "{stdout}");
+    assert!(stdout.contains(SNAPSHOT_NOT_REBUILT), "{stdout}");
 
     let out = path_string(dir.path(), "out");
     let (code, stdout, _) = run(&[
@@ -319,33 +344,36 @@ fn salvage_with_empty_snapshot_file(
     ]);
     assert!(
         stdout.contains(if code == 0 {
-            "SALVAGE-015"
+            SNAPSHOT_REBUILT
         } else {
-            "SALVAGE-014"
+            SNAPSHOT_NOT_REBUILT
         }),
         "{stdout}"
     );
-    (
-        before,
-        fs::read(dir.path().join("out/a").join(path)).ok(),
+    SnapshotSalvage {
         code,
-    )
+        original,
+        salvaged: fs::read(dir.path().join("out/a").join(path)).ok(),
+    }
 }
 
 #[test]
 fn lost_snapshot_file_is_rebuilt_only_if_the_log_has_its_entries() {
     for file in ["meta.json", "state.bin"] {
-        let (before, after, code) = salvage_with_empty_snapshot_file(file, |_| ());
-        assert_eq!((code, after.as_deref()), (0, Some(&before[..])), "{file}");
+        let with_log = salvage_with_empty_snapshot_file(file, |_| ());
+        assert_eq!(with_log.code, 0, "{file}");
+        assert_eq!(with_log.salvaged, Some(with_log.original), "{file}");
+
         // An empty log cannot prove the content of the snapshot.
-        let (_, after, code) = salvage_with_empty_snapshot_file(file, |log| {
+        let without_log = salvage_with_empty_snapshot_file(file, |log| {
             let mut writer = BulkWriter::new(fs::File::create(log).unwrap(), 4096).unwrap();
             for name in [&b"logs"[..], b"conf"] {
                 writer.bucket(name, 0).unwrap().finish().unwrap();
             }
             writer.finish().unwrap();
         });
-        assert_eq!((code, after), (1, Some(Vec::new())), "{file}");
+        assert_eq!(without_log.code, 1, "{file}");
+        assert_eq!(without_log.salvaged, Some(Vec::new()), "{file}");
     }
 }
 
@@ -370,5 +398,6 @@ fn linked_directory_is_salvaged_in_place() {
         Reader::open(&log[..]).unwrap().check().unwrap().problems,
         []
     );
-    assert!(fs::symlink_metadata(&server).unwrap().is_symlink() && !disk.join("a").exists());
+    assert!(fs::symlink_metadata(&server).unwrap().is_symlink());
+    assert!(!disk.join("a").exists());
 }

@@ -1,6 +1,6 @@
 //! Which entries and which vote salvage chooses if a file holds several versions of them.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 
 use op_conductor_init::bolt::{BulkWriter, Db, Reader};
@@ -10,11 +10,17 @@ use op_conductor_init::raft::{
 use op_conductor_init::salvage::Salvaged;
 use op_conductor_init::state;
 
+use super::finding_ids::{
+    ENTRIES_MISSING, ENTRIES_NOT_USED, LAST_TRANSACTION_UNKNOWN, PAGES_OF_ANOTHER_LOG,
+    TRANSACTIONS_INCONSISTENT, VOTE_MAY_BE_LOST,
+};
 use crate::common::salvage::history::EntryGenerator;
 use crate::common::salvage::run_salvage;
 use crate::common::state::add_snapshot;
 use crate::common::{SplitMix, temp_dir};
 use crate::fixtures::stores::encoded_entry;
+
+const PAGE_SIZE: usize = 4096;
 
 /// A key and its value in a bolt bucket.
 type KeyValue = (Vec<u8>, Vec<u8>);
@@ -86,8 +92,8 @@ fn stable_store(term: u64, candidate: &str) -> Vec<u8> {
 
 /// Appends the data pages of `source` to `file`, where no meta page leads to them.
 fn with_unreachable_pages(mut file: Vec<u8>, source: &[u8]) -> Vec<u8> {
-    for page in source.chunks_exact(4096).skip(2) {
-        let id = (file.len() / 4096) as u64;
+    for page in source.chunks_exact(PAGE_SIZE).skip(2) {
+        let id = (file.len() / PAGE_SIZE) as u64;
         file.extend([&id.to_le_bytes()[..], &page[8..]].concat());
     }
     file
@@ -133,11 +139,8 @@ fn entries_without_blocks_are_not_reported_as_corrupt() {
         &build_store(LOGS_BUCKET, &written),
         &stable_store(1, "a:1"),
     );
-    assert!(
-        salvaged.nothing_lost && entries.len() == 3,
-        "{:?}",
-        salvaged.doubts
-    );
+    assert!(salvaged.nothing_lost, "{:?}", salvaged.doubts);
+    assert_eq!(entries.len(), 3, "{:?}", salvaged.doubts);
 }
 
 /// Two different entries with the same index and term cannot both belong to this log.
@@ -160,26 +163,35 @@ fn different_entry_in_the_previous_transaction_is_reported() {
     );
     assert_eq!(
         doubt_ids(&salvaged),
-        ["SALVAGE-012"],
+        [PAGES_OF_ANOTHER_LOG],
         "{:?}",
         salvaged.doubts
     );
     assert_eq!(salvaged.doubts[0].place.first_index, Some(1));
 }
 
+/// The id of a doubt, and the range of entries that the doubt concerns.
+#[derive(Debug, PartialEq)]
+struct RangeDoubt {
+    id: &'static str,
+    indexes: RangeInclusive<u64>,
+}
+
 /// Salvages a log without meta pages that holds the entries 1 to 3 of term 3, and entries of term 1
-/// at `older`. Returns the id and the index range of each doubt except the one about the meta
-/// pages.
-fn doubts_about_older_entries(older: Range<u64>) -> Vec<(&'static str, Option<u64>, Option<u64>)> {
+/// at `older`. Returns each doubt except the one about the meta pages.
+fn doubts_about_older_entries(older: Range<u64>) -> Vec<RangeDoubt> {
     let mut log = with_unreachable_pages(log_of_term(3, 1..4), &log_of_term(1, older));
-    log[..2 * 4096].fill(0);
+    log[..2 * PAGE_SIZE].fill(0);
     let (salvaged, entries) = run_salvage(temp_dir().path(), &log, &stable_store(3, "a:1"));
     assert_eq!(entries.keys().copied().collect::<Vec<_>>(), [1, 2, 3]);
     salvaged
         .doubts
         .iter()
-        .filter(|doubt| doubt.id != "SALVAGE-001")
-        .map(|doubt| (doubt.id, doubt.place.first_index, doubt.place.last_index))
+        .filter(|doubt| doubt.id != LAST_TRANSACTION_UNKNOWN)
+        .map(|doubt| RangeDoubt {
+            id: doubt.id,
+            indexes: doubt.place.first_index.unwrap()..=doubt.place.last_index.unwrap(),
+        })
         .collect()
 }
 
@@ -188,13 +200,22 @@ fn doubts_about_older_entries(older: Range<u64>) -> Vec<(&'static str, Option<u6
 fn entries_of_an_older_term_are_reported_and_left_out() {
     assert_eq!(
         doubts_about_older_entries(4..6),
-        [("SALVAGE-005", Some(4), Some(5))]
+        [RangeDoubt {
+            id: ENTRIES_NOT_USED,
+            indexes: 4..=5
+        }]
     );
     assert_eq!(
         doubts_about_older_entries(6..8),
         [
-            ("SALVAGE-004", Some(4), Some(5)),
-            ("SALVAGE-005", Some(6), Some(7))
+            RangeDoubt {
+                id: ENTRIES_MISSING,
+                indexes: 4..=5
+            },
+            RangeDoubt {
+                id: ENTRIES_NOT_USED,
+                indexes: 6..=7
+            }
         ]
     );
 }
@@ -220,7 +241,7 @@ fn corrupt_block_is_replaced_by_an_intact_copy() {
             .unwrap()
             .header()
             .root;
-        let root_offset = usize::try_from(root.0).unwrap() * 4096;
+        let root_offset = usize::try_from(root.0).unwrap() * PAGE_SIZE;
         let (_, value) = &all[0];
         let entry_offset = root_offset
             + file[root_offset..]
@@ -230,7 +251,8 @@ fn corrupt_block_is_replaced_by_an_intact_copy() {
         // Flip a bit in the block's transaction.
         file[entry_offset + 700] ^= 1;
         let (salvaged, entries) = run_salvage(temp_dir().path(), &file, &stable_store(1, "a:1"));
-        assert!(entries[&1].1 == *value, "{count}: {:?}", salvaged.doubts);
+        let (_, salvaged_value) = &entries[&1];
+        assert!(salvaged_value == value, "{count}: {:?}", salvaged.doubts);
         assert_eq!(entries.len() as u64, count);
     }
 }
@@ -241,7 +263,7 @@ fn overwrite_page(file: &mut [u8], page: usize, entries: &[KeyValue]) {
         .iter()
         .flat_map(|(key, value)| [&key[..], value].concat())
         .collect();
-    let page = &mut file[page * 4096..][..4096];
+    let page = &mut file[page * PAGE_SIZE..][..PAGE_SIZE];
     page.fill(0);
     page[100..100 + bytes.len()].copy_from_slice(&bytes);
 }
@@ -251,8 +273,8 @@ fn overwrite_page(file: &mut [u8], page: usize, entries: &[KeyValue]) {
 fn overwritten_log(long: KeyValue, entries: &[KeyValue]) -> Vec<u8> {
     let mut log = build_store(LOGS_BUCKET, &[long]);
 
-    let first_page = (2..log.len() / 4096)
-        .find(|page| log[page * 4096..][..4096].ends_with(&[7; 100]))
+    let first_page = (2..log.len() / PAGE_SIZE)
+        .find(|page| log[page * PAGE_SIZE..][..PAGE_SIZE].ends_with(&[7; 100]))
         .unwrap();
     overwrite_page(&mut log, first_page + 2, entries);
     log
@@ -265,14 +287,12 @@ fn salvaged_indexes(unreachable: &[u8]) -> Vec<u64> {
         LOGS_BUCKET,
         &[1, 2, 3, 4].map(|index| plain_entry(index, b"x")),
     );
-    run_salvage(
+    let (_, entries) = run_salvage(
         temp_dir().path(),
         &with_unreachable_pages(log, unreachable),
         &stable_store(1, "a:1"),
-    )
-    .1
-    .into_keys()
-    .collect()
+    );
+    entries.into_keys().collect()
 }
 
 #[test]
@@ -286,12 +306,9 @@ fn entries_are_found_inside_the_overflow_pages_that_they_overwrote() {
 
 #[test]
 fn entry_inside_the_data_of_another_entry_is_ignored() {
-    let mut unreachable = vec![0; 4 * 4096];
-    overwrite_page(
-        &mut unreachable,
-        2,
-        &[plain_entry(5, &plain_entry(6, b"x").1)],
-    );
+    let (_, inner_entry) = plain_entry(6, b"x");
+    let mut unreachable = vec![0; 4 * PAGE_SIZE];
+    overwrite_page(&mut unreachable, 2, &[plain_entry(5, &inner_entry)]);
     assert_eq!(salvaged_indexes(&unreachable), [1, 2, 3, 4, 5]);
 }
 
@@ -320,7 +337,11 @@ fn second_copy_of_an_entry_of_the_last_transaction_is_reported() {
     tx.commit().unwrap();
     let log = db.into_storage();
     let vote = stable_store(1, "a:1");
-    assert!(run_salvage(temp_dir().path(), &log, &vote).0.nothing_lost);
+
+    // The log is intact as long as it has one copy of the entry.
+    let (salvaged, _) = run_salvage(temp_dir().path(), &log, &vote);
+    assert!(salvaged.nothing_lost);
+
     let (salvaged, _) = run_salvage(
         temp_dir().path(),
         &with_unreachable_pages(log, &build_store(LOGS_BUCKET, &[(key, value)])),
@@ -328,7 +349,7 @@ fn second_copy_of_an_entry_of_the_last_transaction_is_reported() {
     );
     assert_eq!(
         doubt_ids(&salvaged),
-        ["SALVAGE-007"],
+        [TRANSACTIONS_INCONSISTENT],
         "{:?}",
         salvaged.doubts
     );
@@ -342,40 +363,40 @@ fn newer_vote_on_an_unreachable_page_is_used_and_reported() {
         &log,
         &with_unreachable_pages(stable_store(5, "a:1"), &stable_store(9, "b:1")),
     );
-    assert_eq!(
-        (
-            salvaged.current_term,
-            salvaged.vote.as_ref().unwrap().candidate.as_str()
-        ),
-        (Term(9), "b:1")
-    );
+    assert_eq!(salvaged.current_term, Term(9));
+    assert_eq!(salvaged.vote.as_ref().unwrap().candidate.as_str(), "b:1");
     assert_eq!(
         doubt_ids(&salvaged),
-        ["SALVAGE-008"],
+        [VOTE_MAY_BE_LOST],
         "{:?}",
         salvaged.doubts
     );
 }
 
-/// Salvages a server whose only entry has `log_term`. Returns the resulting current term and the
-/// ids of the doubts.
-fn salvaged_term(log_term: u64, stable: &[u8]) -> (u64, Vec<&'static str>) {
+/// Salvages a server whose only entry has `log_term`, and checks that the reported current term is
+/// the one that was written.
+fn salvage_with_log_term(log_term: u64, stable: &[u8]) -> Salvaged {
     let dir = temp_dir();
     let (salvaged, _) = run_salvage(dir.path(), &log_of_term(log_term, 1..2), stable);
     let written = state::read_stable_state(&dir.path().join("out/a")).unwrap();
     assert_eq!(written.current_term, Some(salvaged.current_term));
-    (salvaged.current_term.0, doubt_ids(&salvaged))
+    salvaged
 }
 
 #[test]
 fn current_term_is_at_least_that_of_the_log_and_never_implausibly_high() {
-    assert_eq!(salvaged_term(5, &stable_store(5, "a:1")), (5, vec![]));
-    assert_eq!(
-        salvaged_term(7, &stable_store(5, "a:1")),
-        (7, vec!["SALVAGE-008"])
-    );
+    let salvaged = salvage_with_log_term(5, &stable_store(5, "a:1"));
+    assert_eq!(salvaged.current_term, Term(5));
+    assert!(salvaged.doubts.is_empty(), "{:?}", salvaged.doubts);
+
+    let salvaged = salvage_with_log_term(7, &stable_store(5, "a:1"));
+    assert_eq!(salvaged.current_term, Term(7));
+    assert_eq!(doubt_ids(&salvaged), [VOTE_MAY_BE_LOST]);
+
     let garbage = with_unreachable_pages(stable_store(5, "a:1"), &stable_store(u64::MAX, "b:1"));
-    assert_eq!(salvaged_term(5, &garbage), (5, vec![]));
+    let salvaged = salvage_with_log_term(5, &garbage);
+    assert_eq!(salvaged.current_term, Term(5));
+    assert!(salvaged.doubts.is_empty(), "{:?}", salvaged.doubts);
 }
 
 #[test]

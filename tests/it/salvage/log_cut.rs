@@ -7,6 +7,7 @@ use op_conductor_init::bolt::Reader;
 use op_conductor_init::raft::{CONF_BUCKET, Index, LOGS_BUCKET, LogType};
 use op_conductor_init::state::entries::Entries;
 
+use super::finding_ids::CUT_MAY_LOSE_COMMITS;
 use crate::common::state::{append_log_entry, create_test_cluster, read_file_tree, run};
 use crate::common::temp_dir;
 
@@ -43,11 +44,12 @@ fn cut_needs_an_override_and_keeps_earlier_entries_unchanged() {
 
     // The cut is refused, because the later entries may be committed.
     let (code, stdout, stderr) = run(&cut);
-    assert!(code == 1 && (stdout + &stderr).contains("CUT-001"));
+    assert_eq!(code, 1);
+    assert!((stdout + &stderr).contains(CUT_MAY_LOSE_COMMITS));
     assert!(read_file_tree(&server) == before);
 
     // If it is allowed, the result is a valid log, and the stable store is unchanged.
-    let (code, stdout, stderr) = run(&[&cut[..], &["--allow", "CUT-001"]].concat());
+    let (code, stdout, stderr) = run(&[&cut[..], &["--allow", CUT_MAY_LOSE_COMMITS]].concat());
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert_eq!(read_entries(&server), all[..5]);
     let reader = Reader::open(File::open(&log).unwrap()).unwrap();

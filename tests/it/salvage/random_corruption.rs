@@ -8,6 +8,9 @@ use op_conductor_init::bolt::Reader;
 use op_conductor_init::report::explain;
 use op_conductor_init::salvage::Salvaged;
 
+use super::finding_ids::{
+    ALREADY_SALVAGED, PREVIOUS_TRANSACTION_SELECTED, SNAPSHOT_NOT_REBUILT, SNAPSHOT_REBUILT,
+};
 use crate::common::salvage::history::StableValues;
 use crate::common::salvage::{
     CORRUPTION_KINDS, LogHistory, SalvageCase, StableHistory, check_salvage_result, corrupt_file,
@@ -173,8 +176,11 @@ fn check_random_corruptions(store: Store) {
         failures.join("\n")
     );
     assert_eq!(
-        (lossless_counts["free pages"], lossless_counts["freelist"]),
-        (rounds, rounds),
+        lossless_counts["free pages"], rounds,
+        "corruption outside the content must be reported as lossless"
+    );
+    assert_eq!(
+        lossless_counts["freelist"], rounds,
         "corruption outside the content must be reported as lossless"
     );
 }
@@ -203,7 +209,15 @@ fn every_salvage_finding_is_produced() {
         .map(|finding| finding.id)
         .filter(|id| id.starts_with("SALVAGE-"));
     let expected: BTreeSet<&str> = ids
-        .filter(|id| !["SALVAGE-011", "SALVAGE-013", "SALVAGE-014", "SALVAGE-015"].contains(id))
+        .filter(|id| {
+            ![
+                ALREADY_SALVAGED,
+                PREVIOUS_TRANSACTION_SELECTED,
+                SNAPSHOT_NOT_REBUILT,
+                SNAPSHOT_REBUILT,
+            ]
+            .contains(id)
+        })
         .collect();
     for _ in 0..40 {
         let histories = Histories::new(&mut random);
