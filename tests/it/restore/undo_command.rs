@@ -9,7 +9,10 @@ use op_conductor_init::raft::LAST_VOTE_CAND;
 use op_conductor_init::state::dir::LOG_FILE;
 
 use super::finding_ids::{BACKUP_INVALID, LOG_ROLLBACK, TERM_ROLLBACK};
-use super::{ABC, Fixture, read_state, restore, run_line, run_suggested_command, undo_command};
+use super::{
+    ABC, Fixture, GENERATED_TERM, read_state, restore, run_line, run_suggested_command,
+    undo_command,
+};
 use crate::backup::back_up;
 use crate::common::state::{FileTree, create_test_cluster, read_file_tree, run_in};
 use crate::salvage::finding_ids::CUT_MAY_LOSE_COMMITS;
@@ -81,7 +84,7 @@ fn printed_command_undoes_the_replacement_of_databases_and_keeps_snapshots() {
         let fixture = Fixture::new();
 
         for id in ABC {
-            fixture.append_noop(id, 4, 1_004);
+            fixture.append_noop(id, 4, GENERATED_TERM);
         }
         assert_undone(&fixture, line, &read_visible_state(&fixture.state));
     }
@@ -92,7 +95,7 @@ fn undo_after_later_replacements_is_refused_only_if_it_loses_something() {
     let fixture = Fixture::new();
     let dir = fixture.dir.path();
     for id in ABC {
-        fixture.append_noop(id, 4, 1_004);
+        fixture.append_noop(id, 4, GENERATED_TERM);
     }
 
     // A second replacement alone does not prevent the undo of the first.
@@ -111,7 +114,7 @@ fn undo_after_later_replacements_is_refused_only_if_it_loses_something() {
 #[test]
 fn undo_removes_the_snapshots_of_the_restored_state() {
     let fixture = Fixture::new();
-    fixture.append_noop("a", 4, 1_004);
+    fixture.append_noop("a", 4, GENERATED_TERM);
 
     for id in ["b", "c"] {
         fs::copy(
