@@ -371,7 +371,6 @@ fn corrupt_archive_never_counts_as_the_last_valid_backup() {
     fs::write(fixture.backups.join(&unreadable), UNREADABLE_ARCHIVE).unwrap();
 
     // The last valid archive is kept in addition to the newest one.
-
     let pruned = fixture.prune(&["--keep", "1"]);
     assert_eq!(pruned["left"], json!([unreadable]));
     assert_eq!(pruned["last_sound"], json!([valid]));

@@ -110,7 +110,7 @@ fn backup_is_refused_if_free_space_is_insufficient() {
     let snapshot_file = state.join("a/snapshots/1-2-1/state.bin");
     set_file_len(&snapshot_file, EIGHT_TIB);
     let (code, _, stderr) = run_backup(&state, &backups, &[]);
-    assert_eq!(code, 2, "{code}: {stderr}");
+    assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains("backups prune"), "{code}: {stderr}");
     assert!(!backups.exists());
 
@@ -118,7 +118,7 @@ fn backup_is_refused_if_free_space_is_insufficient() {
     let disk = rustix::fs::statvfs(&state).unwrap();
     set_file_len(&snapshot_file, disk.f_bavail * disk.f_frsize / 4 * 3);
     let (code, _, stderr) = run_backup(&state, &backups, &["--archive"]);
-    assert_eq!(code, 2, "{code}: {stderr}");
+    assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains("backups prune"), "{code}: {stderr}");
 }
 

@@ -128,7 +128,7 @@ fn fifo_in_a_backup_is_refused_without_blocking() {
     let expected = Error::Unusual {
         path: directory.join("a/pipe"),
     };
-    assert_eq!(code, 2, "{code}: {stderr}");
+    assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains(&expected.to_string()), "{code}: {stderr}");
 }
 

@@ -122,7 +122,7 @@ fn gzip_archive_is_refused_with_the_command_that_unpacks_it() {
     let packed = fixture.dir.path().join("raft-backup.tar.gz");
     fs::write(&packed, b"\x1f\x8b\x08\x00").unwrap();
     let (code, _, stderr) = restore(&packed, &fixture.state, &["--force"]);
-    assert_eq!(code, 1, "{code}: {stderr}");
+    assert_eq!(code, 1, "{stderr}");
     assert!(stderr.contains("tar -xf"), "{code}: {stderr}");
 }
 

@@ -209,7 +209,7 @@ fn directory_that_cannot_be_inspected_is_not_treated_as_the_servers_own() {
     fs::create_dir(&state).unwrap();
     symlink("loop", state.join("loop")).unwrap();
     let (code, stdout, stderr) = restore(&single, &state, &["--force"]);
-    assert_eq!(code, 2, "{code}: {stdout}{stderr}");
+    assert_eq!(code, 2, "{stdout}{stderr}");
     assert!(stderr.contains("other/loop"), "{code}: {stdout}{stderr}");
     assert!(stderr.contains("os error"), "{code}: {stdout}{stderr}");
     assert!(state.join("loop").is_symlink());
@@ -221,7 +221,7 @@ fn locked_target_is_refused_after_the_lock_timeout() {
     let directory_lock = File::open(&fixture.state).unwrap();
     directory_lock.lock().unwrap();
     let (code, _, stderr) = fixture.restore(&["--force", "--lock-timeout", "10ms"]);
-    assert_eq!(code, 1, "{code}: {stderr}");
+    assert_eq!(code, 1, "{stderr}");
     assert!(stderr.contains("10ms"), "{code}: {stderr}");
     assert!(stderr.contains("--lock-timeout"), "{code}: {stderr}");
 }

@@ -36,9 +36,8 @@ fn assert_undone(fixture: &Fixture, line: &str, before: &FileTree) {
 
     let (code, stdout, stderr) = run_suggested_command(dir, undo_command(&stdout), &["--force"]);
     assert_eq!(code, 0, "{line}: {stdout}{stderr}");
-    assert_eq!(
-        *before,
-        read_visible_state(&fixture.state),
+    assert!(
+        *before == read_visible_state(&fixture.state),
         "{line}: {stdout}{stderr}"
     );
 }

@@ -105,7 +105,7 @@ fn state_with_possible_loss_fails_verify_and_is_not_backed_up() {
         "--backup-dir",
         &backups,
     ]);
-    assert_eq!(code, 1, "{code}: {stderr}");
+    assert_eq!(code, 1, "{stderr}");
     assert!(stderr.contains(SALVAGE_MARK), "{code}: {stderr}");
 }
 
