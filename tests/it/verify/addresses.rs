@@ -7,9 +7,14 @@ use serde_json::{Value, json};
 use crate::common::state::{put_store_value, run_in};
 use crate::fixtures::cluster::{ABC, Cluster, block, encode_members, identical_servers, noop};
 use crate::fixtures::verify_report::{
-    actions, finding_labels, first_step_is_a_check_of, steps_text, unconditional_actions,
+    actions, finding_labels, first_step_is_a_check_of, run_ok, steps_text, unconditional_actions,
     verify_json,
 };
+use crate::verify::finding_ids::{
+    ADDRESS_SHARED_BY_CLUSTERS, CANDIDACY_LOST, MEMBER_UNREACHABLE, PORTS_OF_OTHER_SERVERS,
+    RECOVERY_INPUT_ROLLED_BACK,
+};
+use crate::verify::fixture::{json_report, verify_status};
 
 /// Returns servers a, b and c with an unsafe head. Their latest configuration has these addresses.
 fn cluster_with_addresses(addresses: [&str; 3]) -> Cluster {
@@ -31,9 +36,10 @@ fn loopback_member_among_remote_members_prevents_a_stable_leader() {
     ] {
         let cluster = cluster_with_addresses([address, "10.9.0.2:50050", "10.9.0.3:50050"]);
         let (code, report) = verify_json(cluster.path(), ".", &[]);
+        assert_eq!(code, 1, "{address}");
         assert_eq!(
-            (code, finding_labels(&report, "error")),
-            (1, vec!["CLUSTER-020 a".to_owned()]),
+            finding_labels(&report, "error"),
+            [format!("{MEMBER_UNREACHABLE} a")],
             "{address}"
         );
         assert_eq!(report["outlook"]["lead"]["who"], "in_turns", "{address}");
@@ -44,8 +50,9 @@ fn loopback_member_among_remote_members_prevents_a_stable_leader() {
         );
     }
 
+    // Loopback addresses are valid if all members have one.
     let on_one_host = cluster_with_addresses(["127.0.0.1:1", "localhost:2", "[::1]:3"]);
-    assert_eq!(verify_json(on_one_host.path(), ".", &[]).0, 0);
+    assert_eq!(verify_status(on_one_host.path(), ".", &[]), 0);
 }
 
 #[test]
@@ -61,28 +68,24 @@ fn undialable_addresses_are_reported_with_corrections() {
     assert!(
         ["a", "b", "c"]
             .iter()
-            .all(|id| errors.contains(&format!("CLUSTER-020 {id}"))),
+            .all(|id| errors.contains(&format!("{MEMBER_UNREACHABLE} {id}"))),
         "{errors:?}"
     );
-    assert_eq!(
-        (&report["outlook"]["lead"]["who"], &report["next_leaders"]),
-        (&"nobody".into(), &json!([]))
-    );
+    assert_eq!(report["outlook"]["lead"]["who"], "nobody");
+    assert_eq!(report["next_leaders"], json!([]));
     let set = "--set 'a=[2001:db8::1]:50050' --set b=10.9.0.2:50050 --set c=HOST:PORT";
     assert!(steps_text(&report).contains(set), "{}", steps_text(&report));
 
     // The directory of a single server is enough to find the error.
-    assert_eq!(verify_json(cluster.path(), "c", &[]).0, 1);
+    assert_eq!(verify_status(cluster.path(), "c", &[]), 1);
 }
 
 #[test]
 fn rpc_ports_used_as_raft_ports_are_one_warning() {
     let cluster = cluster_with_addresses(["10.9.0.1:8547", "10.9.0.2:8545", "10.9.0.3:9545"]);
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (code, finding_labels(&report, "warning")),
-        (0, vec!["CLUSTER-021".to_owned()])
-    );
+    assert_eq!(code, 0, "{report:#}");
+    assert_eq!(finding_labels(&report, "warning"), [PORTS_OF_OTHER_SERVERS]);
 }
 
 #[test]
@@ -93,14 +96,14 @@ fn shared_address_gets_a_conditional_fix_for_each_member() {
         "10.9.0.3:50050",
     ]);
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (1, vec!["CLUSTER-020".to_owned()])
-    );
+    assert_eq!(code, 1, "{report:#}");
+    assert_eq!(finding_labels(&report, "error"), [MEMBER_UNREACHABLE]);
     assert!(
         first_step_is_a_check_of(&report, "10.9.0.3:50050"),
         "{report:#}"
     );
+
+    // Either member may own the address, so each gets a call that moves the other.
     let calls: Vec<&Value> = actions(&report)
         .filter(|action| action.get("rpc").is_some())
         .collect();
@@ -128,60 +131,68 @@ fn record_vote(cluster: &Cluster, id: &str, address: &str) {
 fn votes_cast_under_swapped_addresses_do_not_prove_a_rollback() {
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
 
+    // The votes name different candidates, so the addresses are reported, and no rollback.
     record_vote(&cluster, "b", "a.example:50050");
     record_vote(&cluster, "c", "b.example:50050");
     let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(code, 1, "{report:#}");
     assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (
-            1,
-            vec!["CLUSTER-020 a".to_owned(), "CLUSTER-020 b".to_owned()]
-        )
+        finding_labels(&report, "error"),
+        [
+            format!("{MEMBER_UNREACHABLE} a"),
+            format!("{MEMBER_UNREACHABLE} b")
+        ]
     );
     assert!(unconditional_actions(&report).is_empty(), "{report:#}");
     insta::assert_snapshot!(steps_text(&report));
-    assert_eq!(run_in(cluster.path(), &["recover", "plan", "."]).0, 0);
+    run_ok(cluster.path(), &["recover", "plan", "."]);
 
-    // If both voted for a's address, then a may really have requested their votes.
+    // If both voted for a's address, then a may really have requested their votes. Server a has no
+    // record of that election, so it counts as rolled back and a recovery is refused.
     record_vote(&cluster, "c", "a.example:50050");
     assert_eq!(
-        finding_labels(&verify_json(cluster.path(), ".", &[]).1, "error"),
-        ["CLUSTER-010 a"]
+        finding_labels(&json_report(cluster.path(), ".", &[]), "error"),
+        [format!("{CANDIDACY_LOST} a")]
     );
     let (code, stdout, _) = run_in(cluster.path(), &["recover", "plan", "."]);
-    assert!(code == 1 && stdout.contains("RECOVER-004"), "{stdout}");
+    assert_eq!(code, 1, "{stdout}");
+    assert!(stdout.contains(RECOVERY_INPUT_ROLLED_BACK), "{stdout}");
 }
 
 /// Member a3 is gone but was never removed, and a server of another cluster got its address.
 #[test]
 fn address_shared_with_another_cluster_is_checked_first() {
     let cluster = Cluster::new();
-    for (ids, hosts, present_count) in [
-        (["a1", "a2", "a3"], [1, 2, 3], 2),
-        (["b3", "b4", "b5"], [3, 4, 5], 3),
-    ] {
-        let addresses = hosts.map(|host| format!("10.9.0.{host}:50050"));
-        let configuration = encode_members(
-            &[0, 1, 2].map(|position| (ids[position], addresses[position].as_str())),
-        );
-        let entries = [
-            (2, (LogType::Configuration, configuration)),
-            (
-                2,
-                if present_count == 3 {
-                    block(100)
-                } else {
-                    noop()
-                },
-            ),
-        ];
-        for id in &ids[..present_count] {
-            cluster.server(id, 2, &ids, &entries);
-        }
+    let first = [
+        ("a1", "10.9.0.1:50050"),
+        ("a2", "10.9.0.2:50050"),
+        ("a3", "10.9.0.3:50050"),
+    ];
+    let first_log = [
+        (2, (LogType::Configuration, encode_members(&first))),
+        (2, noop()),
+    ];
+    for id in ["a1", "a2"] {
+        cluster.server(id, 2, &["a1", "a2", "a3"], &first_log);
     }
+
+    let second = [
+        ("b3", "10.9.0.3:50050"),
+        ("b4", "10.9.0.4:50050"),
+        ("b5", "10.9.0.5:50050"),
+    ];
+    let second_log = [
+        (2, (LogType::Configuration, encode_members(&second))),
+        (2, block(100)),
+    ];
+    for id in ["b3", "b4", "b5"] {
+        cluster.server(id, 2, &["b3", "b4", "b5"], &second_log);
+    }
+
     let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(code, 1, "{report:#}");
     assert!(
-        code == 1 && finding_labels(&report, "error").contains(&"CLUSTER-026".to_owned()),
+        finding_labels(&report, "error").contains(&ADDRESS_SHARED_BY_CLUSTERS.to_owned()),
         "{report:#}"
     );
     assert!(

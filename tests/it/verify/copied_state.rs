@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 
-use op_conductor_init::raft::LogType;
+use op_conductor_init::raft::{Index, LogType, Term};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::verify::{Advice, Cause};
 use serde_json::json;
@@ -18,6 +18,10 @@ use crate::fixtures::verify_report::{
     all_steps, commands, finding_labels, first_step_is_a_check_of, run_ok, start_groups,
     step_command, steps_text, typed_report, verify_json,
 };
+use crate::verify::finding_ids::{
+    DATABASE_COPIED_AS_TEXT, DIRECTORY_OF_OTHER_SERVER, NESTED_DIRECTORY, SERVERS_ROLLED_BACK,
+};
+use crate::verify::fixture::{verify_status, write_snapshot};
 
 /// Runs `verify`, and returns its exit status and its advice: the situation, followed by each step
 /// with its command.
@@ -45,89 +49,98 @@ fn used_cluster(term: u64, later_entries: &[Entry]) -> Cluster {
     cluster
 }
 
-#[test]
-fn bad_copy_is_suspected_before_the_servers() {
-    type Change = fn(&Path);
-    let cases: [(bool, Change); 5] = [
-        // The stable stores were not copied.
-        (true, |dir| {
-            for id in ABC {
-                fs::remove_file(dir.join(id).join(STABLE_FILE)).unwrap();
-            }
-        }),
-        // The files are still compressed.
-        (true, |dir| {
-            for path in ABC
-                .iter()
-                .flat_map(|id| [LOG_FILE, STABLE_FILE].map(|name| dir.join(id).join(name)))
-            {
-                let bytes = fs::read(&path).unwrap();
-                let mut compressed = flate2::write::GzEncoder::new(
-                    File::create(path).unwrap(),
-                    flate2::Compression::fast(),
-                );
-                compressed.write_all(&bytes).unwrap();
-                compressed.finish().unwrap();
-            }
-        }),
-        // The copy of one log was interrupted.
-        (true, |dir| {
-            let path = dir.join("a").join(LOG_FILE);
-            let len = path.metadata().unwrap().len();
-            File::options()
-                .write(true)
-                .open(path)
-                .unwrap()
-                .set_len(len / 2)
-                .unwrap();
-        }),
-        // One server was copied later than the others.
-        (false, |dir| {
-            let later = used_cluster(3, &[(3, noop())]);
-            fs::remove_dir_all(dir.join("c")).unwrap();
-            copy_dir(&later.path().join("c"), &dir.join("c"));
-        }),
-        // The log of the leader of term 3 is older than its vote.
-        (false, |dir| {
-            let later = used_cluster(3, &[(3, noop())]);
-            for id in ABC {
-                fs::copy(
-                    later.path().join(id).join(STABLE_FILE),
-                    dir.join(id).join(STABLE_FILE),
-                )
-                .unwrap();
-            }
-            for id in ["b", "c"] {
-                fs::copy(
-                    later.path().join(id).join(LOG_FILE),
-                    dir.join(id).join(LOG_FILE),
-                )
-                .unwrap();
-            }
-        }),
-    ];
-    for (number, (is_partial_copy, change)) in cases.into_iter().enumerate() {
-        let cluster = used_cluster(2, &[]);
-        change(cluster.path());
-        let (code, steps) = advice_lines(cluster.path(), &[]);
-        let (_, report) = verify_json(cluster.path(), ".", &[]);
-        let cause = typed_report(cluster.path()).causes().remove(0);
-        assert!(
-            code == 1 && ABC.iter().any(|id| first_step_is_a_check_of(&report, id)),
-            "{number}: {steps:#?}"
-        );
-        if is_partial_copy {
-            assert!(
-                matches!(cause, Cause::CopiedInPart { .. }),
-                "{number}: {cause:?}"
-            );
-        } else {
-            assert!(
-                matches!(cause, Cause::CopiedWhileRunning { .. }),
-                "{number}: {cause:?}"
-            );
+fn remove_stable_stores(dir: &Path) {
+    for id in ABC {
+        fs::remove_file(dir.join(id).join(STABLE_FILE)).unwrap();
+    }
+}
+
+/// Compresses all databases, as if the copies had never been unpacked.
+fn compress_databases(dir: &Path) {
+    for id in ABC {
+        for name in [LOG_FILE, STABLE_FILE] {
+            let path = dir.join(id).join(name);
+            let bytes = fs::read(&path).unwrap();
+            let file = File::create(path).unwrap();
+            let mut compressed = flate2::write::GzEncoder::new(file, flate2::Compression::fast());
+            compressed.write_all(&bytes).unwrap();
+            compressed.finish().unwrap();
         }
     }
+}
+
+/// Removes the second half of the log of server a, as an interrupted copy does.
+fn truncate_one_log(dir: &Path) {
+    let path = dir.join("a").join(LOG_FILE);
+    let len = path.metadata().unwrap().len();
+    let log = File::options().write(true).open(path).unwrap();
+    log.set_len(len / 2).unwrap();
+}
+
+/// Replaces server c with a copy from after the next election.
+fn copy_one_server_later(dir: &Path) {
+    let later = used_cluster(3, &[(3, noop())]);
+    fs::remove_dir_all(dir.join("c")).unwrap();
+    copy_dir(&later.path().join("c"), &dir.join("c"));
+}
+
+/// Replaces every database except the log of server a with a copy from after the next election.
+/// The log of the leader of term 3 is then older than its vote.
+fn copy_all_but_one_log_later(dir: &Path) {
+    let later = used_cluster(3, &[(3, noop())]);
+    for id in ABC {
+        fs::copy(
+            later.path().join(id).join(STABLE_FILE),
+            dir.join(id).join(STABLE_FILE),
+        )
+        .unwrap();
+    }
+    for id in ["b", "c"] {
+        fs::copy(
+            later.path().join(id).join(LOG_FILE),
+            dir.join(id).join(LOG_FILE),
+        )
+        .unwrap();
+    }
+}
+
+/// Applies `change` to a used cluster, asserts that `verify` fails and first asks for a check of a
+/// server, and returns the cause that `verify` suspects first.
+#[track_caller]
+fn first_cause_after(change: fn(&Path)) -> Cause {
+    let cluster = used_cluster(2, &[]);
+    change(cluster.path());
+
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(code, 1, "{report:#}");
+    assert!(
+        ABC.iter().any(|id| first_step_is_a_check_of(&report, id)),
+        "{report:#}"
+    );
+    typed_report(cluster.path()).causes().remove(0)
+}
+
+#[test]
+fn bad_copy_is_suspected_before_the_servers() {
+    // The copy is incomplete.
+    let cause = first_cause_after(remove_stable_stores);
+    assert!(matches!(cause, Cause::CopiedInPart { .. }), "{cause:?}");
+    let cause = first_cause_after(compress_databases);
+    assert!(matches!(cause, Cause::CopiedInPart { .. }), "{cause:?}");
+    let cause = first_cause_after(truncate_one_log);
+    assert!(matches!(cause, Cause::CopiedInPart { .. }), "{cause:?}");
+
+    // The files were copied at different times.
+    let cause = first_cause_after(copy_one_server_later);
+    assert!(
+        matches!(cause, Cause::CopiedWhileRunning { .. }),
+        "{cause:?}"
+    );
+    let cause = first_cause_after(copy_all_but_one_log_later);
+    assert!(
+        matches!(cause, Cause::CopiedWhileRunning { .. }),
+        "{cause:?}"
+    );
 }
 
 #[test]
@@ -139,21 +152,23 @@ fn unused_generated_directories_suggest_that_their_servers_run_elsewhere() {
     }
 
     let (code, report) = verify_json(&state, ".", &[]);
+    assert_eq!(code, 1, "{report:#}");
     assert!(
-        code == 1
-            && ["b", "c"]
-                .iter()
-                .all(|id| first_step_is_a_check_of(&report, id)),
+        ["b", "c"]
+            .iter()
+            .all(|id| first_step_is_a_check_of(&report, id)),
         "{report:#}"
     );
     assert!(matches!(
         typed_report(&state).causes()[0],
         Cause::RunElsewhere { .. }
     ));
+
+    // Without the unused directories, the remaining server is valid.
     for id in ["b", "c"] {
         fs::remove_dir_all(state.join(id)).unwrap();
     }
-    assert_eq!(advice_lines(&state, &[]).0, 0);
+    assert_eq!(verify_status(&state, ".", &[]), 0);
 }
 
 #[test]
@@ -162,10 +177,9 @@ fn absent_initial_leader_may_already_be_on_its_host() {
     let state = create_test_cluster(dir.path());
     fs::remove_dir_all(state.join("a")).unwrap();
     let (code, steps) = advice_lines(&state, &[]);
-    assert!(
-        code == 0 && steps.len() == 2 && steps[1].contains("--initial-leader"),
-        "{steps:#?}"
-    );
+    assert_eq!(code, 0, "{steps:#?}");
+    assert_eq!(steps.len(), 2, "{steps:#?}");
+    assert!(steps[1].contains("--initial-leader"), "{steps:#?}");
 }
 
 #[test]
@@ -179,10 +193,8 @@ fn copies_with_other_names_are_renamed_to_their_server_ids() {
         .unwrap();
     }
     let (code, steps) = advice_lines(cluster.path(), &[]);
-    assert!(
-        code == 1 && steps[1].ends_with("mv ./host-a ./a"),
-        "{steps:#?}"
-    );
+    assert_eq!(code, 1, "{steps:#?}");
+    assert!(steps[1].ends_with("mv ./host-a ./a"), "{steps:#?}");
     assert!(
         steps.iter().all(|step| !step.contains("recover plan")),
         "{steps:#?}"
@@ -225,10 +237,8 @@ fn restore_with_new_addresses_on_one_server_is_repeated_on_all() {
     fs::remove_dir_all(state.join("a")).unwrap();
     copy_dir(&dir.path().join("stage/a"), &state.join("a"));
     let (code, steps) = advice_lines(&state, &[]);
-    assert!(
-        code == 1 && steps[1].contains("--rename-address"),
-        "{steps:#?}"
-    );
+    assert_eq!(code, 1, "{steps:#?}");
+    assert!(steps[1].contains("--rename-address"), "{steps:#?}");
     assert_eq!(steps.len(), 3, "{steps:#?}");
 
     // If the others have appended entries since, the renamed disk belongs to another site, and the
@@ -237,10 +247,9 @@ fn restore_with_new_addresses_on_one_server_is_repeated_on_all() {
         append_log_entry(&state.join(id).join(LOG_FILE), 4, 4, LogType::Noop, None);
     }
     let (code, report) = verify_json(&state, ".", &[]);
-    assert_eq!(
-        (code, commands(&report), start_groups(&report)),
-        (1, vec!["mv ./a ./.a-old"], json!([["b", "c"], ["a"]]))
-    );
+    assert_eq!(code, 1, "{report:#}");
+    assert_eq!(commands(&report), ["mv ./a ./.a-old"]);
+    assert_eq!(start_groups(&report), json!([["b", "c"], ["a"]]));
 }
 
 #[test]
@@ -254,7 +263,9 @@ fn corrupt_backup_causes_no_advice_to_change_servers() {
         "--backup-dir",
         "backups",
     ];
-    assert_eq!(run_in(dir.path(), &args).0, 0);
+    run_ok(dir.path(), &args);
+
+    // Truncate one log in the backup.
     let backup = first_path_in(dir.path().join("backups"));
     let log = backup.join("b").join(LOG_FILE);
     fs::set_permissions(&log, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
@@ -264,11 +275,11 @@ fn corrupt_backup_causes_no_advice_to_change_servers() {
         .unwrap()
         .set_len(8192)
         .unwrap();
+
+    // The advice is about backups only.
     let (code, steps) = advice_lines(&backup, &[]);
-    assert_eq!(
-        (code, typed_report(&backup).advice()),
-        (1, Advice::BackUpAgain)
-    );
+    assert_eq!(code, 1);
+    assert_eq!(typed_report(&backup).advice(), Advice::BackUpAgain);
     assert!(steps[1].contains("backups verify"), "{steps:#?}");
     assert!(
         steps
@@ -285,7 +296,8 @@ fn directory_named_after_its_server_is_nested_only_beside_other_state() {
 
     assert!(!reports_nesting(&cluster, "data/a"));
     copy_dir(&cluster.path().join("b"), &cluster.path().join("data/b"));
-    assert!(reports_nesting(&cluster, "data/a") && reports_nesting(&cluster, "data"));
+    assert!(reports_nesting(&cluster, "data/a"));
+    assert!(reports_nesting(&cluster, "data"));
 }
 
 /// Returns whether `verify` reports state that is one directory level too deep.
@@ -294,7 +306,7 @@ fn reports_nesting(cluster: &Cluster, state_dir: &str) -> bool {
         cluster.path(),
         &["verify", "--state-dir", state_dir, "--format", "json"],
     );
-    stdout.contains("NODE-023")
+    stdout.contains(NESTED_DIRECTORY)
 }
 
 #[test]
@@ -308,10 +320,8 @@ fn log_newer_than_its_stable_store_suggests_a_copy_of_a_running_server() {
     )
     .unwrap();
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert!(
-        code == 1 && first_step_is_a_check_of(&report, "b"),
-        "{report:#}"
-    );
+    assert_eq!(code, 1, "{report:#}");
+    assert!(first_step_is_a_check_of(&report, "b"), "{report:#}");
     assert!(matches!(
         typed_report(cluster.path()).causes()[0],
         Cause::CopiedWhileRunning { .. }
@@ -335,8 +345,9 @@ fn converted_line_endings_suggest_a_copy_in_text_mode() {
     }
 
     let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(code, 1, "{report:#}");
     assert!(
-        code == 1 && finding_labels(&report, "error").contains(&"NODE-020 a".to_owned()),
+        finding_labels(&report, "error").contains(&format!("{DATABASE_COPIED_AS_TEXT} a")),
         "{report:#}"
     );
     assert!(first_step_is_a_check_of(&report, "a"), "{report:#}");
@@ -364,20 +375,17 @@ fn copies_from_several_hosts_are_verified_as_one_cluster() {
         "from-a",
         &["--state-dir", "from-b/b", "--state-dir", "c"],
     );
-    assert_eq!(
-        (code, report["nodes"].as_array().unwrap().len()),
-        (0, 3),
-        "{report:#}"
-    );
+    assert_eq!(code, 0, "{report:#}");
+    assert_eq!(report["nodes"].as_array().unwrap().len(), 3, "{report:#}");
     assert_eq!(report["outlook"]["good"], true, "{report:#}");
+
+    // Two paths that lead to the same server are refused.
     let (code, _, stderr) = run_in(
         cluster.path(),
         &["verify", "--state-dir", "from-a", "--state-dir", "from-a/a"],
     );
-    assert!(
-        code == 2 && stderr.matches("from-a/a").count() == 2,
-        "{stderr}"
-    );
+    assert_eq!(code, 2, "{stderr}");
+    assert_eq!(stderr.matches("from-a/a").count(), 2, "{stderr}");
 }
 
 #[test]
@@ -403,10 +411,9 @@ fn copies_with_the_same_name_are_refused_with_the_member_ids() {
             "from-b/raft",
         ],
     );
-    assert!(
-        code == 2 && stderr.contains("from-b/raft") && stderr.contains("a, b, c"),
-        "{stderr}"
-    );
+    assert_eq!(code, 2, "{stderr}");
+    assert!(stderr.contains("from-b/raft"), "{stderr}");
+    assert!(stderr.contains("a, b, c"), "{stderr}");
 }
 
 #[test]
@@ -434,10 +441,7 @@ fn restore_with_renames_on_some_servers_is_repeated_on_all() {
         let backup = backup.to_str().unwrap();
 
         // Back up the cluster, and restore it with new names.
-        assert_eq!(
-            run_in(old, &["backup", "--state-dir", ".", "--backup-dir", backup]).0,
-            0
-        );
+        run_ok(old, &["backup", "--state-dir", ".", "--backup-dir", backup]);
         let backup = first_path_in(backup);
         let flags = [
             "restore",
@@ -449,6 +453,7 @@ fn restore_with_renames_on_some_servers_is_repeated_on_all() {
         ];
         let (code, _, stderr) = run_in(old, &[&flags[..], rename_flags].concat());
         assert_eq!(code, 0, "{stderr}");
+
         // The operator forgot to restore the third server.
         let forgotten = fs::read_dir(new)
             .unwrap()
@@ -457,24 +462,20 @@ fn restore_with_renames_on_some_servers_is_repeated_on_all() {
             .max();
         fs::remove_dir_all(forgotten.unwrap()).unwrap();
         fs::rename(old.join("c"), Path::new(new).join("c")).unwrap();
+
+        // The advice repeats the restore with the kind of rename that was used, and no other.
         let (code, report) = verify_json(old, new, &[]);
-        assert!(
-            code == 1 && steps_text(&report).contains(expected_flag),
-            "{report:#}"
-        );
+        assert_eq!(code, 1, "{report:#}");
+        assert!(steps_text(&report).contains(expected_flag), "{report:#}");
         assert_eq!(
             steps_text(&report).matches("--rename-").count(),
             1,
             "{report:#}"
         );
-        assert!(
-            !report["next_leaders"]
-                .as_array()
-                .unwrap()
-                .contains(&"c".into())
-                || rename_flags != id_flags,
-            "{report:#}"
-        );
+        if rename_flags == id_flags {
+            let next_leaders = report["next_leaders"].as_array().unwrap();
+            assert!(!next_leaders.contains(&"c".into()), "{report:#}");
+        }
     }
 }
 
@@ -483,13 +484,11 @@ fn restore_with_renames_on_some_servers_is_repeated_on_all() {
 fn databases_older_than_all_snapshots_are_compared_with_a_client_first() {
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
     for id in ABC {
-        cluster.snapshot(id, 9, 2, 1, ABC);
+        write_snapshot(&cluster, id, Index(9), Term(2), ABC);
     }
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (1, vec!["CLUSTER-014".to_owned()])
-    );
+    assert_eq!(code, 1, "{report:#}");
+    assert_eq!(finding_labels(&report, "error"), [SERVERS_ROLLED_BACK]);
     assert!(
         first_step_is_a_check_of(&report, "--execution-rpc"),
         "{report:#}"
@@ -508,14 +507,12 @@ fn one_staging_directory_does_not_roll_back_a_production_quorum() {
     let cluster = identical_servers(&[(2, noop()), (2, block(100)), (2, noop())]);
     let addresses =
         "a.example:50050=10.9.0.1:1,b.example:50050=10.9.0.2:1,c.example:50050=10.9.0.3:1";
+
+    // Restore the older state as staging, with other addresses.
     let work_dir = temp_dir();
-    assert_eq!(
-        run_in(
-            work_dir.path(),
-            &["backup", old.path().to_str().unwrap(), "backups"]
-        )
-        .0,
-        0
+    run_ok(
+        work_dir.path(),
+        &["backup", old.path().to_str().unwrap(), "backups"],
     );
     let backup = first_path_in(work_dir.path().join("backups"));
     let restore = [
@@ -526,14 +523,14 @@ fn one_staging_directory_does_not_roll_back_a_production_quorum() {
         "--rename-address",
         addresses,
     ];
-    assert_eq!(run_in(work_dir.path(), &restore).0, 0);
+    run_ok(work_dir.path(), &restore);
+
+    // Put server c of staging into production. Only that server is replaced.
     fs::remove_dir_all(cluster.path().join("c")).unwrap();
     fs::rename(work_dir.path().join("staging/c"), cluster.path().join("c")).unwrap();
     let (_, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (commands(&report), start_groups(&report)),
-        (vec!["mv ./c ./.c-old"], json!([["a", "b"], ["c"]]))
-    );
+    assert_eq!(commands(&report), ["mv ./c ./.c-old"]);
+    assert_eq!(start_groups(&report), json!([["a", "b"], ["c"]]));
 }
 
 /// For example, the directory of b was copied to the host of a.
@@ -546,16 +543,15 @@ fn state_copied_from_another_server_is_detected_without_the_others() {
         fs::create_dir(&host_dir).unwrap();
         fs::rename(state.join(from), host_dir.join(to)).unwrap();
         let (code, report) = verify_json(&host_dir, ".", &[]);
+        assert_eq!(code, 1, "{expected}: {report:#}");
         assert_eq!(
-            (code, finding_labels(&report, "error")),
-            (1, vec![format!("CLUSTER-019 {to}")]),
+            finding_labels(&report, "error"),
+            [format!("{DIRECTORY_OF_OTHER_SERVER} {to}")],
             "{expected}: {report:#}"
         );
         // The others may have run since, so their state must not be generated again.
         let steps = steps_text(&report);
-        assert!(
-            steps.contains(&format!("mv ./{to} ./.{to}-old")) && !steps.contains("generate"),
-            "{steps}"
-        );
+        assert!(steps.contains(&format!("mv ./{to} ./.{to}-old")), "{steps}");
+        assert!(!steps.contains("generate"), "{steps}");
     }
 }

@@ -16,12 +16,16 @@ use crate::fixtures::files::first_path_in;
 use crate::fixtures::verify_report::{
     all_steps, finding_labels, step_command, steps_text, typed_report, verify_json,
 };
+use crate::verify::finding_ids::{
+    DANGLING_SYMLINK, FILE_TOO_LONG, FILES_OUTSIDE_SERVER_DIRECTORY, MEMBER_DIRECTORY_EMPTY,
+    NESTED_DIRECTORY, NOT_A_REGULAR_FILE,
+};
+use crate::verify::fixture::{json_report, verify_status};
 
-/// Runs `verify` on `state`, and returns its exit status, its report and the labels of its errors.
-fn verify_with_errors(dir: &Path, flags: &[&str]) -> (i32, Value, Vec<String>) {
-    let (code, report) = verify_json(dir, "state", flags);
-    let errors = finding_labels(&report, "error");
-    (code, report, errors)
+/// Runs `verify` on the path `state` in `dir`, and returns the labels of its errors.
+fn error_labels(dir: &Path) -> Vec<String> {
+    let (_, report) = verify_json(dir, "state", &[]);
+    finding_labels(&report, "error")
 }
 
 /// Returns the JSON output of `info` for the path `state` in `dir`.
@@ -60,13 +64,14 @@ fn stray_databases_beside_server_directories_are_reported_and_left_alone() {
         let stray = fs::read(state.join("raft-log.db")).unwrap();
 
         // `verify` reports the stray files, but does not treat them as a server.
-        let (code, report, errors) = verify_with_errors(dir.path(), &[]);
-        assert_eq!(
-            (code, server_ids(&report), errors),
-            (0, vec!["a", "b", "c"], vec![]),
+        let (code, report) = verify_json(dir.path(), "state", &[]);
+        assert_eq!(code, 0, "{report:#}");
+        assert_eq!(server_ids(&report), ["a", "b", "c"], "{report:#}");
+        assert_eq!(finding_labels(&report, "error"), [""; 0], "{report:#}");
+        assert!(
+            report.to_string().contains(FILES_OUTSIDE_SERVER_DIRECTORY),
             "{report:#}"
         );
-        assert!(report.to_string().contains("NODE-026"), "{report:#}");
 
         // `backup` and `info` mention the files, and read the three servers.
         let backups = if is_empty { "two" } else { "one" };
@@ -74,10 +79,8 @@ fn stray_databases_beside_server_directories_are_reported_and_left_alone() {
             dir.path(),
             &["backup", "--state-dir", "state", "--backup-dir", backups],
         );
-        assert!(
-            code == 0 && stderr.contains("state/raft-log.db"),
-            "{stderr}"
-        );
+        assert_eq!(code, 0, "{stderr}");
+        assert!(stderr.contains("state/raft-log.db"), "{stderr}");
         let backup = first_path_in(dir.path().join(backups));
         assert!(
             ["a", "b", "c"]
@@ -85,10 +88,8 @@ fn stray_databases_beside_server_directories_are_reported_and_left_alone() {
                 .all(|id| backup.join(id).join("raft-log.db").exists())
         );
         let (code, stdout, stderr) = run_in(dir.path(), &["info", "--state-dir", "state"]);
-        assert!(
-            code == 0 && stderr.contains("raft-log.db"),
-            "{stdout}{stderr}"
-        );
+        assert_eq!(code, 0, "{stdout}{stderr}");
+        assert!(stderr.contains("raft-log.db"), "{stdout}{stderr}");
         assert_eq!(server_ids(&info_json(dir.path(), "state")), ["a", "b", "c"]);
 
         // Commands that replace state do not touch the files.
@@ -113,7 +114,7 @@ fn stray_databases_beside_server_directories_are_reported_and_left_alone() {
                 "{args:?}"
             );
         }
-        assert_eq!(verify_with_errors(dir.path(), &[]).0, 0);
+        assert_eq!(verify_status(dir.path(), "state", &[]), 0);
     }
 }
 
@@ -137,15 +138,18 @@ fn empty_directory_of_a_member_is_an_error() {
 
     // Server d is not a member yet.
     fs::create_dir(state.join("d")).unwrap();
-    assert_eq!(verify_with_errors(dir.path(), &[]).2, [""; 0]);
+    assert_eq!(error_labels(dir.path()), [""; 0]);
+
+    // Server c is a member, so its directory must have state.
     for name in ["raft-log.db", "raft-stable.db"] {
         fs::remove_file(state.join("c").join(name)).unwrap();
     }
 
-    let (code, report, errors) = verify_with_errors(dir.path(), &[]);
+    let (code, report) = verify_json(dir.path(), "state", &[]);
+    assert_eq!(code, 1, "{report:#}");
     assert_eq!(
-        (code, errors),
-        (1, vec!["NODE-027 c".to_owned()]),
+        finding_labels(&report, "error"),
+        [format!("{MEMBER_DIRECTORY_EMPTY} c")],
         "{report:#}"
     );
     let what_to_do = report["what_to_do"].to_string();
@@ -154,9 +158,10 @@ fn empty_directory_of_a_member_is_an_error() {
         typed_report(&state).advice(),
         Advice::Mount { .. }
     ));
+
     fs::remove_dir(state.join("c")).unwrap();
     assert_eq!(
-        verify_with_errors(dir.path(), &[]).2,
+        error_labels(dir.path()),
         [""; 0],
         "a missing directory may be on another host"
     );
@@ -170,21 +175,28 @@ fn dangling_link_is_reported_with_its_target() {
     symlink("/not/mounted/raft-log.db", state.join("b/raft-log.db")).unwrap();
     fs::remove_dir_all(state.join("c")).unwrap();
     symlink("/not/mounted/c", state.join("c")).unwrap();
-    let (code, report, errors) = verify_with_errors(dir.path(), &[]);
+
+    // Both links are errors, and the report names their targets.
+    let (code, report) = verify_json(dir.path(), "state", &[]);
+    assert_eq!(code, 1, "{report:#}");
     assert_eq!(
-        (code, errors),
-        (1, vec!["NODE-028 b".to_owned(), "NODE-028 c".to_owned()]),
+        finding_labels(&report, "error"),
+        [
+            format!("{DANGLING_SYMLINK} b"),
+            format!("{DANGLING_SYMLINK} c")
+        ],
         "{report:#}"
     );
     let text = report.to_string();
-    assert!(
-        text.contains("/not/mounted/raft-log.db") && text.contains("/not/mounted/c"),
-        "{report:#}"
-    );
+    assert!(text.contains("/not/mounted/raft-log.db"), "{report:#}");
+    assert!(text.contains("/not/mounted/c"), "{report:#}");
+
+    // The forecast gives the link as the reason why b does not start.
     let start = &report["outlook"]["start"][1];
-    assert!(start["id"] == "b" && start["starts"] == false, "{start}");
+    assert_eq!(start["id"], "b", "{start}");
+    assert_eq!(start["starts"], false, "{start}");
     assert!(
-        start["reason"].as_str().unwrap().contains("NODE-028"),
+        start["reason"].as_str().unwrap().contains(DANGLING_SYMLINK),
         "{start}"
     );
 }
@@ -194,10 +206,11 @@ fn file_in_place_of_the_snapshot_directory_is_an_error() {
     let dir = temp_dir();
     let state = create_test_cluster(dir.path());
     fs::write(state.join("b/snapshots"), "").unwrap();
-    let (code, report, errors) = verify_with_errors(dir.path(), &[]);
+    let (code, report) = verify_json(dir.path(), "state", &[]);
+    assert_eq!(code, 1, "{report:#}");
     assert_eq!(
-        (code, errors),
-        (1, vec!["NODE-024 b".to_owned()]),
+        finding_labels(&report, "error"),
+        [format!("{NOT_A_REGULAR_FILE} b")],
         "{report:#}"
     );
 }
@@ -208,9 +221,10 @@ fn git_lfs_pointer_is_not_mistaken_for_a_copy_in_text_mode() {
     let state = create_test_cluster(dir.path());
     let pointer = "version https://git-lfs.github.com/spec/v1\noid sha256:4d7a\nsize 65536\n";
     fs::write(state.join("b/raft-log.db"), pointer).unwrap();
-    let (code, report, _) = verify_with_errors(dir.path(), &[]);
+    let (code, report) = verify_json(dir.path(), "state", &[]);
     let text = report.to_string();
-    assert!(code == 1 && text.contains("git lfs pull"), "{report:#}");
+    assert_eq!(code, 1, "{report:#}");
+    assert!(text.contains("git lfs pull"), "{report:#}");
     assert!(matches!(
         typed_report(&state).causes()[..],
         [Cause::TextInstead { .. }]
@@ -229,9 +243,10 @@ fn huge_sparse_log_is_a_warning() {
     // Use 8 TiB, because not every file system supports files above 16 TiB.
     log.set_len(8 << 40).unwrap();
     let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(code, 0, "{report:#}");
     assert_eq!(
-        (code, finding_labels(&report, "warning")),
-        (0, vec!["NODE-021 a".to_owned()])
+        finding_labels(&report, "warning"),
+        [format!("{FILE_TOO_LONG} a")]
     );
 }
 
@@ -242,21 +257,19 @@ fn directory_with_an_unknown_name_may_belong_to_the_absent_member() {
         fs::rename(cluster.path().join("c"), cluster.path().join(name)).unwrap();
         let (code, report) = verify_json(cluster.path(), ".", &[]);
         let steps = steps_text(&report);
-        assert!(
-            code == 0 && steps.contains(&format!("mv ./{name} ./c\n")),
-            "{steps}"
-        );
+        assert_eq!(code, 0, "{steps}");
+        assert!(steps.contains(&format!("mv ./{name} ./c\n")), "{steps}");
         assert!(!steps.contains("conductor_removeServer"), "{steps}");
         fs::rename(cluster.path().join(name), cluster.path().join("c")).unwrap();
     }
 
+    // If no member is absent, an empty directory is a server that is yet to be added.
     cluster.empty_server("d", 0);
     let (code, report) = verify_json(cluster.path(), ".", &[]);
     let steps = report["what_to_do"]["steps"].to_string();
-    assert!(
-        code == 0 && steps.contains("conductor_addServerAsVoter") && !steps.contains("mv ./d"),
-        "{steps}"
-    );
+    assert_eq!(code, 0, "{steps}");
+    assert!(steps.contains("conductor_addServerAsVoter"), "{steps}");
+    assert!(!steps.contains("mv ./d"), "{steps}");
 }
 
 #[test]
@@ -265,16 +278,11 @@ fn empty_directory_with_nearly_a_members_name_suggests_a_mistyped_id() {
     for other in ["A", "\"a\"", "a\n"] {
         cluster.empty_server(other, 0);
         let (code, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(
-            (code, finding_labels(&report, "error").len()),
-            (1, 1),
-            "{report:#}"
-        );
+        assert_eq!(code, 1, "{report:#}");
+        assert_eq!(finding_labels(&report, "error").len(), 1, "{report:#}");
         let steps = steps_text(&report);
-        assert!(
-            steps.contains("--raft.server.id=a,") && !steps.contains("conductor_addServer"),
-            "{steps}"
-        );
+        assert!(steps.contains("--raft.server.id=a,"), "{steps}");
+        assert!(!steps.contains("conductor_addServer"), "{steps}");
         fs::remove_dir_all(cluster.path().join(other)).unwrap();
     }
 }
@@ -292,7 +300,8 @@ fn empty_directory_gets_the_calls_that_re_add_its_server() {
         "--raft.bootstrap=false",
     ]
     .map(|text| stderr.find(text).unwrap_or_else(|| panic!("{stderr}")));
-    assert!(code == 2 && condition < removal, "{stderr}");
+    assert_eq!(code, 2, "{stderr}");
+    assert!(condition < removal, "{stderr}");
     assert!(parameters < start, "{stderr}");
 }
 
@@ -311,7 +320,8 @@ fn state_below_mounted_volumes_is_suggested_as_the_path() {
     let (code, _, stderr) = run_in(cluster.path(), &["verify", "volumes"]);
     let command =
         "verify --state-dir volumes/a/raft --state-dir volumes/b/raft --state-dir volumes/c/raft";
-    assert!(code == 2 && stderr.contains(command), "{stderr}");
+    assert_eq!(code, 2, "{stderr}");
+    assert!(stderr.contains(command), "{stderr}");
 }
 
 /// Runs the command of each step in a shell, and asserts that it succeeds.
@@ -345,19 +355,18 @@ fn state_that_is_one_level_too_deep_is_moved_up() {
             fs::create_dir(root.join("a")).unwrap();
         }
         fs::rename(root.join("copy"), root.join("a/a")).unwrap();
+
+        // The advised steps fix every finding.
         let (_, report) = verify_json(cluster.path(), ".", &[]);
         assert!(matches!(
             typed_report(cluster.path()).advice(),
             Advice::Mend {
-                finding: "NODE-023",
+                finding: NESTED_DIRECTORY,
                 ..
             }
         ));
         run_steps_in_shell(cluster.path(), &report);
-        assert_eq!(
-            verify_json(cluster.path(), ".", &[]).1["findings"],
-            json!([])
-        );
+        assert_eq!(json_report(cluster.path(), ".", &[])["findings"], json!([]));
     }
 }
 
@@ -369,6 +378,8 @@ fn deleted_logs_are_generated_again_from_the_head_of_a_client() {
     for id in ABC {
         fs::remove_file(state.join(id).join(LOG_FILE)).unwrap();
     }
+
+    // Fill in the URL that the advised command leaves to the operator.
     let (_, mut report) = verify_json(dir.path(), "state", &[]);
     let url = start_client_at(BLOCK_100);
     report = serde_json::from_str(&report.to_string().replace("rpc URL", &format!("rpc {url}")))
@@ -378,11 +389,10 @@ fn deleted_logs_are_generated_again_from_the_head_of_a_client() {
         "{}",
         steps_text(&report)
     );
+
+    // The advised steps leave a working cluster.
     run_steps_in_shell(dir.path(), &report);
     let (code, report) = verify_json(dir.path(), "state", &[]);
-    assert_eq!(
-        (code, &report["outlook"]["good"]),
-        (0, &Value::Bool(true)),
-        "{report:#}"
-    );
+    assert_eq!(code, 0, "{report:#}");
+    assert_eq!(report["outlook"]["good"], true, "{report:#}");
 }

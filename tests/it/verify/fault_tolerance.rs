@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use op_conductor_init::raft::{Index, Term};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::verify::{HostEnvironment, Lead};
 use serde_json::{Value, json};
@@ -9,6 +10,8 @@ use serde_json::{Value, json};
 use crate::fixtures::cluster::{ABC, Cluster, block, identical_servers, noop, noops, three_blocks};
 use crate::fixtures::execution_client::{BLOCK_100, BLOCK_101, start_client_at};
 use crate::fixtures::verify_report::{finding_labels, steps_text, verify_json};
+use crate::verify::finding_ids::SNAPSHOT_TERM_DIFFERS_FROM_LOG;
+use crate::verify::fixture::write_snapshot;
 
 /// Runs `verify` with one `--execution-rpc` flag for each of `clients`.
 fn verify_with_clients(cluster: &Cluster, clients: &[String]) -> (i32, Value) {
@@ -29,7 +32,7 @@ fn cluster_with_follower_in_snapshot_loop() -> Cluster {
     let log = [vec![(2, block(100))], noops(3, 4)].concat();
     cluster.server("a", 3, ABC, &log).server("b", 3, ABC, &log);
     cluster.server("c", 3, ABC, &[(2, block(100)), (2, noop())]);
-    cluster.snapshot("c", 3, 3, 1, ABC);
+    write_snapshot(&cluster, "c", Index(3), Term(3), ABC);
     cluster
 }
 
@@ -46,7 +49,8 @@ fn two_lagging_clients_leave_no_fault_tolerance_and_need_no_recovery() {
     let unnamed = [lagging.clone(), current, start_client_at(BLOCK_100)];
     for clients in [named, unnamed] {
         let (code, report) = verify_with_clients(&cluster, &clients);
-        assert_eq!((code, fault_tolerance(&report)), (0, 0), "{report:#}");
+        assert_eq!(code, 0, "{report:#}");
+        assert_eq!(fault_tolerance(&report), 0, "{report:#}");
         assert_eq!(report["outlook"]["good"], false);
         assert_eq!(report["outlook"]["lead"]["who"], "one");
         assert!(!steps_text(&report).contains("recover plan"), "{report:#}");
@@ -63,16 +67,18 @@ fn one_lagging_client_of_three_keeps_the_fault_tolerance() {
         format!("c={current}"),
     ];
     let (code, report) = verify_with_clients(&cluster, &clients);
-    assert_eq!((code, fault_tolerance(&report)), (0, 1), "{report:#}");
+    assert_eq!(code, 0, "{report:#}");
+    assert_eq!(fault_tolerance(&report), 1, "{report:#}");
 }
 
 #[test]
 fn follower_that_cannot_append_gives_no_fault_tolerance() {
     let cluster = cluster_with_follower_in_snapshot_loop();
     let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(code, 1, "{report:#}");
     assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (1, vec!["SNAP-011 c".to_owned()])
+        finding_labels(&report, "error"),
+        [format!("{SNAPSHOT_TERM_DIFFERS_FROM_LOG} c")]
     );
     assert_eq!(fault_tolerance(&report), 0);
     assert_eq!(report["next_leaders"], json!(["a", "b"]));
@@ -112,16 +118,13 @@ fn server_on_a_read_only_volume_gives_no_fault_tolerance() {
 fn servers_with_only_snapshots_are_forecast_to_elect_a_leader() {
     let cluster = identical_servers(&[(2, block(100))]);
     for id in ABC {
-        cluster.snapshot(id, 2, 2, 1, ABC);
+        write_snapshot(&cluster, id, Index(2), Term(2), ABC);
         for file in [LOG_FILE, STABLE_FILE] {
             fs::remove_file(cluster.path().join(id).join(file)).unwrap();
         }
     }
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (code, &report["next_leaders"]),
-        (1, &json!(["a", "b", "c"])),
-        "{report:#}"
-    );
+    assert_eq!(code, 1, "{report:#}");
+    assert_eq!(report["next_leaders"], json!(["a", "b", "c"]), "{report:#}");
     assert_eq!(fault_tolerance(&report), 0);
 }

@@ -9,6 +9,9 @@ use crate::common::log_corruption::{noop_entry, write_log};
 use crate::common::state::{add_snapshot, create_test_cluster, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::verify_report::{finding_labels, verify_json};
+use crate::verify::finding_ids::{
+    ELEMENT_FLAGS_UNKNOWN, ENTRY_INDEX_MISMATCH, ENTRY_UNDECODABLE, LOG_GAP, PAGE_INVALID,
+};
 
 const UNDECODABLE: [u8; 1] = [0xc1];
 
@@ -22,7 +25,7 @@ fn server_with(entry: impl Fn(u64) -> Vec<u8>) -> TempDir {
     dir
 }
 
-/// Returns an entry that Raft reads, but whose map header is longer than necessary (RAFT-010).
+/// Returns an entry that Raft reads, but whose map header is longer than necessary (a note).
 fn unusual_entry(index: u64) -> Vec<u8> {
     [&[0xde, 0, 6], &noop_entry(index)[1..]].concat()
 }
@@ -41,10 +44,8 @@ fn notes_do_not_hide_a_later_error() {
         _ => noop_entry(index),
     });
     let (code, report) = verify_json(dir.path(), "state/a", &[]);
-    assert_eq!(
-        (code, distinct_errors(&report)),
-        (1, vec!["RAFT-002 a".to_owned()])
-    );
+    assert_eq!(code, 1, "{report:#}");
+    assert_eq!(distinct_errors(&report), [format!("{ENTRY_UNDECODABLE} a")]);
     assert_eq!(run_in(dir.path(), &["backup", "state/a", "backups"]).0, 1);
 }
 
@@ -61,7 +62,7 @@ fn errors_of_one_kind_do_not_hide_another_kind_in_any_format() {
             .lines()
             .filter(|line| format != "github" || line.starts_with("::error"));
         assert!(
-            lines.any(|line| line.contains("RAFT-003")),
+            lines.any(|line| line.contains(ENTRY_INDEX_MISMATCH)),
             "{format}: {stdout}"
         );
     }
@@ -79,7 +80,7 @@ fn gaps_that_a_snapshot_covers_do_not_hide_a_later_gap() {
     add_snapshot(&server, 500, 2);
     let (_, report) = verify_json(dir.path(), "state/a", &[]);
     assert!(
-        distinct_errors(&report).contains(&"RAFT-005 a".to_owned()),
+        distinct_errors(&report).contains(&format!("{LOG_GAP} a")),
         "{:?}",
         distinct_errors(&report)
     );
@@ -91,15 +92,19 @@ fn page_problems_of_one_kind_do_not_hide_another_kind() {
     let log = dir.path().join("state/a/raft-log.db");
     let mut bytes = fs::read(&log).unwrap();
 
-    // Give every entry unknown flags (BOLT-022), and the last leaf an invalid type (BOLT-016).
+    // Find the leaf pages. A page header has the page id at offset 0, and the type at offset 8.
     let mut leaves: Vec<&mut [u8]> = Vec::new();
     for (id, page) in (0_u64..).zip(bytes.chunks_mut(4096)) {
         if page[..8] == id.to_le_bytes() && page[8] == 2 {
             leaves.push(page);
         }
     }
+
+    // Give one late leaf an invalid type, and every element of the earlier leaves unknown flags.
     leaves.pop();
     leaves.pop().unwrap()[8] = 0x40;
+
+    // The element count is at offset 10. The header and each element are 16 bytes long.
     for leaf in leaves {
         for element in 0..usize::from(leaf[10]) {
             leaf[16 + 16 * element] = 4;
@@ -113,8 +118,9 @@ fn page_problems_of_one_kind_do_not_hide_another_kind() {
     ] {
         let (_, stdout, stderr) = run_in(dir.path(), &[command, &["--format", "json"]].concat());
         assert!(
-            stdout.contains("BOLT-022") && stdout.contains("BOLT-016"),
+            stdout.contains(ELEMENT_FLAGS_UNKNOWN),
             "{command:?}: {stderr}"
         );
+        assert!(stdout.contains(PAGE_INVALID), "{command:?}: {stderr}");
     }
 }

@@ -60,10 +60,9 @@ fn page_shows_the_state_of_each_server_and_escapes_markup() {
         .collect();
     insta::assert_snapshot!(rows.join("\n"));
     assert!(text.contains("<td>&lt;i&gt;n4&lt;/i&gt;"), "{text}");
-    assert!(
-        !text.contains("<script") && !text.contains("http-equiv") && !text.contains("<i>"),
-        "{text}"
-    );
+    assert!(!text.contains("<script"), "{text}");
+    assert!(!text.contains("http-equiv"), "{text}");
+    assert!(!text.contains("<i>"), "{text}");
 }
 
 #[test]

@@ -16,19 +16,22 @@ use crate::fixtures::cluster::{
 use crate::fixtures::verify_report::{
     actions, commands, finding_labels, steps_text, typed_report, unconditional_actions, verify_json,
 };
+use crate::verify::finding_ids::{ADDRESS_CHANGED, CONFIGURATIONS_DIFFER, MEMBERSHIP_OUTDATED};
+use crate::verify::fixture::json_report;
 
 /// Returns the message of the finding about a removed server.
 fn removal_message(report: &Report) -> &str {
     &report
         .findings
         .iter()
-        .find(|finding| finding.id == "CLUSTER-016")
+        .find(|finding| finding.id == MEMBERSHIP_OUTDATED)
         .unwrap()
         .message
 }
 
 #[test]
 fn server_removed_while_down_is_reported() {
+    // Both remaining voters have the removal of c, so it is committed.
     let cluster = Cluster::new();
     let removed = [noops(2, 3), vec![(2, members(&["a", "b"]))], noops(2, 2)].concat();
     cluster
@@ -37,7 +40,7 @@ fn server_removed_while_down_is_reported() {
         .server("c", 2, ABC, &noops(2, 3));
     let found = cluster.findings();
     assert!(
-        found.contains(&("CLUSTER-016", Severity::Warning, node("c"))),
+        found.contains(&(MEMBERSHIP_OUTDATED, Severity::Warning, node("c"))),
         "{found:?}"
     );
     let report = cluster.verify();
@@ -84,7 +87,7 @@ fn server_demoted_while_down_is_reported() {
     let finding = report
         .findings
         .iter()
-        .find(|finding| finding.id == "CLUSTER-016")
+        .find(|finding| finding.id == MEMBERSHIP_OUTDATED)
         .unwrap();
     assert_eq!(finding.place.node, node("c"));
     insta::assert_snapshot!(finding.message);
@@ -106,7 +109,7 @@ fn removal_that_another_leader_overwrote_is_ignored() {
         cluster
             .findings()
             .iter()
-            .all(|(id, ..)| *id != "CLUSTER-016"),
+            .all(|(id, ..)| *id != MEMBERSHIP_OUTDATED),
         "{:?}",
         cluster.findings()
     );
@@ -129,11 +132,11 @@ fn server_that_missed_all_address_changes_is_in_the_same_cluster() {
         .server("c", 2, ABC, &noops(2, 3));
     let found = cluster.findings();
     assert!(
-        found.contains(&("CLUSTER-017", Severity::Warning, node("c"))),
+        found.contains(&(ADDRESS_CHANGED, Severity::Warning, node("c"))),
         "{found:?}"
     );
     assert!(
-        found.iter().all(|(id, ..)| *id != "CLUSTER-002"),
+        found.iter().all(|(id, ..)| *id != CONFIGURATIONS_DIFFER),
         "{found:?}"
     );
 
@@ -143,7 +146,7 @@ fn server_that_missed_all_address_changes_is_in_the_same_cluster() {
         cluster
             .findings()
             .iter()
-            .all(|(id, ..)| *id != "CLUSTER-002"),
+            .all(|(id, ..)| *id != CONFIGURATIONS_DIFFER),
         "{:?}",
         cluster.findings()
     );
@@ -164,9 +167,16 @@ fn address_change(domains: [&str; 3]) -> Entry {
     (2, (LogType::Configuration, encode_members(&members)))
 }
 
-/// Returns the possible leaders and the fault tolerance when only the first `stored_count` of the
-/// `old` members have the change to the `new` members.
-fn forecast_during_change(old: &[&str], new: &[&str], stored_count: usize) -> (Vec<String>, usize) {
+/// The part of the startup forecast that depends on the configuration.
+#[derive(Debug)]
+struct Forecast {
+    possible_leaders: Vec<String>,
+    fault_tolerance: usize,
+}
+
+/// Returns the forecast when only the first `stored_count` of the `old` members have the change to
+/// the `new` members.
+fn forecast_during_change(old: &[&str], new: &[&str], stored_count: usize) -> Forecast {
     let cluster = Cluster::new();
     let entries = [(2, noop()), (2, members(new))];
     for (position, id) in old.iter().enumerate() {
@@ -175,7 +185,10 @@ fn forecast_during_change(old: &[&str], new: &[&str], stored_count: usize) -> (V
     }
     cluster.empty_server(new[old.len()], 0);
     let outlook = cluster.verify().outlook;
-    (outlook.lead.candidates(), outlook.one_lost.spare)
+    Forecast {
+        possible_leaders: outlook.lead.candidates(),
+        fault_tolerance: outlook.one_lost.spare,
+    }
 }
 
 /// Server a added a voter, and stopped before a quorum had the entry. Each server uses the latest
@@ -183,20 +196,19 @@ fn forecast_during_change(old: &[&str], new: &[&str], stored_count: usize) -> (V
 #[test]
 fn uncommitted_voter_is_forecast_under_both_configurations() {
     // Without a, server b has the old configuration, in which it is not a quorum.
-    assert_eq!(
-        forecast_during_change(&["a", "b"], &["a", "b", "c"], 1),
-        (vec!["a".to_owned()], 0)
-    );
-    assert_eq!(
-        forecast_during_change(&["a", "b"], &["a", "b", "c"], 2),
-        (vec!["a".to_owned(), "b".to_owned()], 1)
-    );
+    let forecast = forecast_during_change(&["a", "b"], &["a", "b", "c"], 1);
+    assert_eq!(forecast.possible_leaders, ["a"]);
+    assert_eq!(forecast.fault_tolerance, 0);
+
+    // Once both have the change, either can win with the vote of c.
+    let forecast = forecast_during_change(&["a", "b"], &["a", "b", "c"], 2);
+    assert_eq!(forecast.possible_leaders, ["a", "b"]);
+    assert_eq!(forecast.fault_tolerance, 1);
 
     // Server a can win under the new configuration, and b and c under the old one.
-    assert_eq!(
-        forecast_during_change(&["a", "b", "c"], &["a", "b", "c", "d"], 1),
-        (["a", "b", "c"].map(str::to_owned).to_vec(), 1)
-    );
+    let forecast = forecast_during_change(&["a", "b", "c"], &["a", "b", "c", "d"], 1);
+    assert_eq!(forecast.possible_leaders, ["a", "b", "c"]);
+    assert_eq!(forecast.fault_tolerance, 1);
 }
 
 #[test]
@@ -212,6 +224,8 @@ fn uncommitted_removal_by_an_absent_leader_leaves_no_local_winner() {
     let (code, text, _) = run_in(cluster.path(), &["verify", "--state-dir", "."]);
     assert_eq!(code, 1, "{text}");
     assert!(text.starts_with("FAILED: "), "{text}");
+
+    // Server b needs the vote of a, so the advice is to check a before any recovery.
     let (_, report) = verify_json(cluster.path(), ".", &[]);
     assert_eq!(
         report["outlook"]["lead"]["needs"],
@@ -244,11 +258,8 @@ fn newly_added_empty_server_is_no_error() {
         .server("c", 2, ABC, &entries)
         .empty_server("d", 2);
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (0, Vec::new()),
-        "{report:#}"
-    );
+    assert_eq!(code, 0, "{report:#}");
+    assert_eq!(finding_labels(&report, "error"), [""; 0], "{report:#}");
     assert!(matches!(
         typed_report(cluster.path()).advice(),
         Advice::LookAtOthers { .. }
@@ -268,8 +279,9 @@ fn server_keeps_its_directory_if_no_other_has_its_removal() {
         &[(2, noop()), (2, block(100)), (2, members(&["b", "c"]))],
     );
     let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(code, 0, "{}", steps_text(&report));
     assert!(
-        code == 0 && !steps_text(&report).contains("mv ./a"),
+        !steps_text(&report).contains("mv ./a"),
         "{}",
         steps_text(&report)
     );
@@ -289,7 +301,7 @@ fn removed_server_gets_no_vote_from_members_that_know_of_the_removal() {
     cluster.server("b", 2, ABC, &log).server("d", 2, ABC, &log);
     cluster.server("c", 2, ABC, &[(2, noop())]);
     assert_eq!(
-        verify_json(cluster.path(), ".", &[]).1["next_leaders"],
+        json_report(cluster.path(), ".", &[])["next_leaders"],
         json!(["b", "d"])
     );
 }
@@ -342,11 +354,8 @@ fn server_that_was_removed_and_re_added_is_not_rolled_back() {
     }
 
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (0, Vec::new()),
-        "{report:#}"
-    );
+    assert_eq!(code, 0, "{report:#}");
+    assert_eq!(finding_labels(&report, "error"), [""; 0], "{report:#}");
 }
 
 #[test]

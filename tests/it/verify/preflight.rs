@@ -21,6 +21,10 @@ use crate::fixtures::cluster::{Cluster, block, identical_servers, noop};
 use crate::fixtures::verify_report::{
     finding_labels, findings_with_id, first_step_is_a_check_of, steps_text, verify_json,
 };
+use crate::verify::finding_ids::{
+    COPY_NOT_WRITABLE, DATABASES_IN_USE, FILES_NOT_ACCESSIBLE, UNSAFE_KERNEL,
+    UNSUITABLE_FILE_SYSTEM, VOLUME_FULL_OR_READ_ONLY,
+};
 
 /// Appends `count` entries of about 8 KiB to the log of a server, one second apart.
 fn grow_log(server: &Path, count: u64) {
@@ -45,7 +49,7 @@ fn grow_log(server: &Path, count: u64) {
     tx.commit().unwrap();
 }
 
-/// Returns the findings NODE-015 to NODE-017 for server a on a host with this kernel and volume.
+/// Returns the volume and kernel findings for server a on a host with this kernel and volume.
 fn host_findings(server: &Path, kernel: &str, volume: &Volume) -> Vec<(&'static str, Severity)> {
     let mut report = verify(server, None, &()).unwrap();
     let volumes = [("a".to_owned(), volume.clone())].into();
@@ -54,10 +58,14 @@ fn host_findings(server: &Path, kernel: &str, volume: &Volume) -> Vec<(&'static 
         user: None,
         volumes,
     });
-    let findings = report
-        .findings
-        .iter()
-        .filter(|finding| ("NODE-015".."NODE-018").contains(&finding.id));
+    let findings = report.findings.iter().filter(|finding| {
+        [
+            VOLUME_FULL_OR_READ_ONLY,
+            UNSUITABLE_FILE_SYSTEM,
+            UNSAFE_KERNEL,
+        ]
+        .contains(&finding.id)
+    });
     findings
         .map(|finding| (finding.id, finding.severity))
         .collect()
@@ -103,16 +111,24 @@ fn findings_on_ext4(
     )
 }
 
-/// Runs the preflight checks for `user`, and returns the exit status and the number of paths that
-/// the user cannot write.
-fn preflight_as(server: &Path, user: &str) -> (i32, usize) {
+/// The result of the preflight checks for one user.
+struct UserAccess {
+    code: i32,
+    unwritable_path_count: usize,
+}
+
+/// Runs the preflight checks for `user`.
+fn preflight_as(server: &Path, user: &str) -> UserAccess {
     let (code, report) = verify_json(
         Path::new("/"),
         server.to_str().unwrap(),
         &["--preflight", "--user", user],
     );
     assert!(report["volumes"][0]["free_bytes"].as_u64().unwrap() > 0);
-    (code, findings_with_id(&report, "NODE-007").count())
+    UserAccess {
+        code,
+        unwritable_path_count: findings_with_id(&report, FILES_NOT_ACCESSIBLE).count(),
+    }
 }
 
 #[test]
@@ -127,7 +143,7 @@ fn volume_that_fills_up_before_log_compaction_is_a_warning() {
     );
     assert_eq!(
         findings_with_free_space(&server, (16 << 20) - 1),
-        [("NODE-015", Severity::Warning)]
+        [(VOLUME_FULL_OR_READ_ONLY, Severity::Warning)]
     );
     assert_eq!(
         findings_with_free_space(&server, 16 << 20),
@@ -139,7 +155,7 @@ fn volume_that_fills_up_before_log_compaction_is_a_warning() {
     // 18,432 entries of 3 pages are 216 MiB.
     assert_eq!(
         findings_with_free_space(&server, 100 << 20),
-        [("NODE-015", Severity::Warning)]
+        [(VOLUME_FULL_OR_READ_ONLY, Severity::Warning)]
     );
     assert_eq!(findings_with_free_space(&server, 300 << 20), []);
     let read_only = Volume {
@@ -148,7 +164,7 @@ fn volume_that_fills_up_before_log_compaction_is_a_warning() {
     };
     assert_eq!(
         host_findings(&server, "6.12.1", &read_only),
-        [("NODE-015", Severity::Error)]
+        [(VOLUME_FULL_OR_READ_ONLY, Severity::Error)]
     );
 }
 
@@ -169,7 +185,7 @@ fn file_systems_without_durability_or_locks_are_reported() {
         ("fuse.glusterfs", Some(Severity::Note)),
     ] {
         let expected: Vec<_> = expected
-            .map(|severity| ("NODE-016", severity))
+            .map(|severity| (UNSUITABLE_FILE_SYSTEM, severity))
             .into_iter()
             .collect();
         assert_eq!(
@@ -185,7 +201,7 @@ fn kernel_with_the_fast_commit_bug_is_reported_if_the_volume_may_use_them() {
     let dir = temp_dir();
     let server = create_test_cluster(dir.path()).join("a");
 
-    let warning = [("NODE-017", Severity::Warning)];
+    let warning = [(UNSAFE_KERNEL, Severity::Warning)];
     for kernel in [
         "5.10.0-9-amd64",
         "5.10.93",
@@ -200,7 +216,7 @@ fn kernel_with_the_fast_commit_bug_is_reported_if_the_volume_may_use_them() {
         );
         assert_eq!(
             findings_on_ext4(&server, kernel, None),
-            [("NODE-017", Severity::Note)],
+            [(UNSAFE_KERNEL, Severity::Note)],
             "{kernel}"
         );
         assert_eq!(
@@ -210,6 +226,7 @@ fn kernel_with_the_fast_commit_bug_is_reported_if_the_volume_may_use_them() {
         );
     }
 
+    // These kernels are older than the bug, have its fix, or have no known version.
     for kernel in [
         "5.4.0", "5.9.16", "5.10.94", "5.15.27", "5.17.0", "6.1.0", "", "unknown",
     ] {
@@ -240,9 +257,10 @@ fn files_that_the_directory_owner_cannot_write_prevent_a_start() {
     ]);
     assert_eq!(code, 1, "{stdout}{stderr}");
     assert!(
-        stdout.contains("error[NODE-007]: a") && stdout.contains("chown -R "),
+        stdout.contains(&format!("error[{FILES_NOT_ACCESSIBLE}]: a")),
         "{stdout}"
     );
+    assert!(stdout.contains("chown -R "), "{stdout}");
     let (_, report) = verify_json(dir.path(), "state/a", &["--preflight"]);
     assert_eq!(report["outlook"]["start"][0]["starts"], false, "{report:#}");
 }
@@ -252,15 +270,21 @@ fn permissions_are_checked_for_the_given_user() {
     let dir = temp_dir();
     let server = create_test_cluster(dir.path()).join("a");
 
-    assert_eq!(preflight_as(&server, "root"), (0, 0));
+    let root = preflight_as(&server, "root");
+    assert_eq!(root.code, 0);
+    assert_eq!(root.unwritable_path_count, 0);
 
     // Both databases have mode 0600.
     let files = fs::read_dir(&server).unwrap().count();
+    let other_user = preflight_as(&server, "12345:12345");
+    assert_eq!(other_user.code, 1);
     assert_eq!(
-        preflight_as(&server, "12345:12345"),
-        (1, files + 1),
+        other_user.unwritable_path_count,
+        files + 1,
         "also the directory itself"
     );
+
+    // The library also measures the free space when it checks for another user.
     let user = User {
         uid: 12345,
         gids: vec![12345],
@@ -273,6 +297,7 @@ fn permissions_are_checked_for_the_given_user() {
             .free
             > 0
     );
+
     let (code, ..) = run(&[
         "verify",
         "--state-dir",
@@ -296,7 +321,7 @@ fn process_that_locks_the_databases_is_reported() {
         .stdin(file)
         .spawn()
         .unwrap();
-    let text = run_in(cluster.path(), &["verify", "a"]).1;
+    let (_, text, _) = run_in(cluster.path(), &["verify", "a"]);
     let (_, report) = verify_json(cluster.path(), "a", &["--preflight"]);
     holder.kill().and_then(|()| holder.wait()).unwrap();
     assert!(
@@ -306,7 +331,7 @@ fn process_that_locks_the_databases_is_reported() {
         "{text}"
     );
     assert!(
-        finding_labels(&report, "warning").contains(&"NODE-032".to_owned()),
+        finding_labels(&report, "warning").contains(&DATABASES_IN_USE.to_owned()),
         "{report:#}"
     );
 }
@@ -345,14 +370,17 @@ fn full_volume_is_an_error_for_a_service_and_a_note_for_a_copy() {
     let [copy, in_use] =
         verify_on_full_volume(&identical_servers(&[(2, noop()), (2, block(100))]), "");
     assert!(
-        finding_labels(&copy, "note").contains(&"NODE-033 a".to_owned()),
+        finding_labels(&copy, "note").contains(&format!("{COPY_NOT_WRITABLE} a")),
         "{copy:#}"
     );
     assert!(
         copy["what_to_do"]["steps"][0]["only_if"]["condition"].is_string(),
         "{copy:#}"
     );
-    assert_eq!(finding_labels(&in_use, "error"), ["NODE-015 a"]);
+    assert_eq!(
+        finding_labels(&in_use, "error"),
+        [format!("{VOLUME_FULL_OR_READ_ONLY} a")]
+    );
     assert!(first_step_is_a_check_of(&in_use, "volume"), "{in_use:#}");
 }
 

@@ -18,6 +18,8 @@ use crate::fixtures::execution_client::{BLOCK_100, BLOCK_101, start_client_at};
 use crate::fixtures::verify_report::{
     actions, all_steps, finding_labels, step_command, verify_json,
 };
+use crate::verify::finding_ids::{EVEN_VOTER_COUNT, LEFTOVER_COPY, MEMBERSHIP_CHANGE_PENDING};
+use crate::verify::fixture::write_snapshot;
 
 const FIVE: &[&str] = &["a", "b", "c", "d", "e"];
 
@@ -52,9 +54,9 @@ fn find_command<'a>(report: &'a Value, needle: &str) -> Option<(usize, &'a str)>
 
 /// Returns the first command that contains `needle`, and fails if there is none.
 fn expect_command<'a>(report: &'a Value, needle: &str) -> &'a str {
-    find_command(report, needle)
-        .unwrap_or_else(|| panic!("no `{needle}` in {report:#}"))
-        .1
+    let (_, command) =
+        find_command(report, needle).unwrap_or_else(|| panic!("no `{needle}` in {report:#}"));
+    command
 }
 
 /// Runs an advised `op-conductor-init` command, and asserts that it succeeds.
@@ -123,11 +125,8 @@ fn address_change_that_needs_an_unchecked_server_is_conditional() {
         run_command(cluster.path(), &plan);
         run_command(cluster.path(), expect_command(&report, "recover apply"));
         let (code, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(
-            (code, &report["outlook"]["good"]),
-            (0, &json!(true)),
-            "{report:#}"
-        );
+        assert_eq!(code, 0, "{report:#}");
+        assert_eq!(report["outlook"]["good"], true, "{report:#}");
     }
 }
 
@@ -169,7 +168,7 @@ fn cluster_that_is_kept_does_not_start_its_corrupt_server() {
     cluster.server("x", 2, &["x"], &[(2, noop())]);
 
     // The snapshot lets verify tell which cluster the corrupt server belongs to.
-    cluster.snapshot("a", 3, 2, 1, four);
+    write_snapshot(&cluster, "a", Index(3), Term(2), four);
     truncate_log(&cluster, "a");
 
     let (_, report) = verify_json(cluster.path(), ".", &[]);
@@ -215,10 +214,8 @@ fn lagging_clients_get_their_blocks_before_a_corrupt_server_is_re_added() {
     let (replay_step, replay) =
         find_command(&report, "admin_postUnsafePayload").expect("the blocks are replayed");
     let (move_step, _) = find_command(&report, "mv ./c ").expect("c is re-added");
-    assert!(
-        replay_step < move_step && !replay.contains("./c"),
-        "{report:#}"
-    );
+    assert!(replay_step < move_step, "{report:#}");
+    assert!(!replay.contains("./c"), "{report:#}");
     assert_eq!(find_command(&report, "recover plan"), None);
 }
 
@@ -237,11 +234,8 @@ fn repair_of_corrupt_servers_takes_the_head_of_a_client_that_is_ahead() {
         );
         run_command(cluster.path(), expect_command(&report, "recover apply"));
         let (code, report) = verify_json(cluster.path(), ".", &["--execution-rpc", &client]);
-        assert_eq!(
-            (code, &report["outlook"]["good"]),
-            (0, &json!(true)),
-            "{corrupt:?}: {report:#}"
-        );
+        assert_eq!(code, 0, "{corrupt:?}: {report:#}");
+        assert_eq!(report["outlook"]["good"], true, "{corrupt:?}: {report:#}");
     }
 }
 
@@ -250,7 +244,7 @@ fn recovery_from_snapshots_alone_takes_the_head_of_a_client() {
     for deleted in [&[LOG_FILE, STABLE_FILE][..], &[LOG_FILE]] {
         let cluster = identical_servers(&three_blocks());
         for id in ABC {
-            cluster.snapshot(id, 2, 2, 1, ABC);
+            write_snapshot(&cluster, id, Index(2), Term(2), ABC);
             for file in deleted {
                 fs::remove_file(cluster.path().join(id).join(file)).unwrap();
             }
@@ -277,8 +271,9 @@ fn voter_that_was_added_but_never_reached_is_taken_back_without_losing_a_block()
         let cluster = Cluster::new();
         cluster.server("a", 2, &["a"], &log);
         let (code, report) = verify_json(cluster.path(), ".", &[]);
+        assert_eq!(code, 0, "{report:#}");
         assert!(
-            code == 0 && finding_labels(&report, "warning").contains(&"CLUSTER-027".to_owned()),
+            finding_labels(&report, "warning").contains(&MEMBERSHIP_CHANGE_PENDING.to_owned()),
             "{report:#}"
         );
 
@@ -301,7 +296,7 @@ fn added_voter_is_not_pending_once_two_blocks_follow() {
         &[vec![(2, members(&["a", "b"]))], three_blocks()].concat(),
     );
     let (_, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(finding_labels(&report, "warning"), ["CLUSTER-006"]);
+    assert_eq!(finding_labels(&report, "warning"), [EVEN_VOTER_COUNT]);
 }
 
 #[test]
@@ -321,8 +316,9 @@ fn leftover_of_a_cloned_disk_is_no_reason_for_a_recovery() {
         .concat(),
     );
     let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(code, 0, "{report:#}");
     assert!(
-        code == 0 && finding_labels(&report, "warning").contains(&"CLUSTER-028 a".to_owned()),
+        finding_labels(&report, "warning").contains(&format!("{LEFTOVER_COPY} a")),
         "{report:#}"
     );
     let commands: Vec<_> = all_steps(&report).iter().map(step_command).collect();
@@ -368,12 +364,14 @@ fn state_of_early_go_releases_is_generated_again_with_its_members() {
             put_store_value(&log, CONF_BUCKET, b"FirstIndex", &Index(1).to_key());
         }
         let (code, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!((code, all_steps(&report).len()), (1, 1), "{report:#}");
+        assert_eq!(code, 1, "{report:#}");
+        assert_eq!(all_steps(&report).len(), 1, "{report:#}");
         run_command(cluster.path(), expect_command(&report, " generate "));
         let (code, report) = verify_json(cluster.path(), ".", &[]);
+        assert_eq!(code, 0, "{report:#}");
         assert_eq!(
-            (code, &report["configuration"]["servers"][2]["address"]),
-            (0, &json!("c.example:50050"))
+            report["configuration"]["servers"][2]["address"],
+            json!("c.example:50050")
         );
     }
 }
@@ -383,5 +381,6 @@ fn empty_storage_directory_is_not_taken_for_a_server() {
     let dir = temp_dir();
     fs::create_dir(dir.path().join("data")).unwrap();
     let (code, _, stderr) = run_in(dir.path(), &["verify", "data"]);
-    assert!(code == 2 && !stderr.contains("\"data\""), "{stderr}");
+    assert_eq!(code, 2, "{stderr}");
+    assert!(!stderr.contains("\"data\""), "{stderr}");
 }

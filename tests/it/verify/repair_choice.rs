@@ -17,9 +17,14 @@ use crate::fixtures::cluster::{
     members_with_suffrage, node, noop, noops, write_store, zero_log_metas,
 };
 use crate::fixtures::verify_report::{
-    all_steps, commands, finding_labels, step_command, steps_text, unconditional_actions,
+    all_steps, commands, finding_labels, run_ok, step_command, steps_text, unconditional_actions,
     verify_json,
 };
+use crate::verify::finding_ids::{
+    CLUSTER_ADVANCED_AFTER_PLAN, CRASHED_AT_FIRST_SNAPSHOT, LOG_UNREPAIRABLE, NO_VALID_META,
+    PLAN_NOT_APPLIED, RECOVERY_MAY_LOSE_ENTRIES, RECOVERY_RISKS_SPLIT_BRAIN,
+};
+use crate::verify::fixture::{json_report, write_snapshot};
 
 #[test]
 fn unreadable_stable_store_is_unknown_and_causes_no_other_findings() {
@@ -34,7 +39,7 @@ fn unreadable_stable_store_is_unknown_and_causes_no_other_findings() {
     fs::write(stable, bytes).unwrap();
     assert_eq!(
         cluster.findings(),
-        [("BOLT-002", Severity::Error, node("b"))]
+        [(NO_VALID_META, Severity::Error, node("b"))]
     );
     let report = cluster.verify();
     assert_eq!(
@@ -99,6 +104,8 @@ fn corrupt_server_is_re_added_to_members_that_may_run_elsewhere() {
     // Only the unreadable log has the members, so the others are unknown and may be running.
     let is_expected = matches!(&advice, Advice::AddOrSave { servers, damaged, may_be_new: false } if servers == damaged && servers[..] == ["b"]);
     assert!(is_expected, "{advice:?}");
+
+    // If only the stable store is corrupt, the log names the absent members.
     let cluster = Cluster::new();
     cluster.server("b", 2, ABC, &noops(2, 3));
     fs::write(cluster.path().join("b").join(STABLE_FILE), "").unwrap();
@@ -135,7 +142,7 @@ fn server_that_cannot_catch_up_does_not_count_towards_a_healthy_quorum() {
     cluster.server("b", 3, &ids, &[(2, noop()), (2, noop())]);
 
     // The log of b starts after a snapshot, with an entry that the others do not have.
-    cluster.snapshot("b", 2, 2, 1, &ids);
+    write_snapshot(&cluster, "b", Index(2), Term(2), &ids);
     let log = cluster.path().join("b").join(LOG_FILE);
     let mut value = Vec::new();
     encode_log(
@@ -148,7 +155,7 @@ fn server_that_cannot_catch_up_does_not_count_towards_a_healthy_quorum() {
         cluster
             .findings()
             .iter()
-            .any(|(id, ..)| *id == "CLUSTER-018"),
+            .any(|(id, ..)| *id == LOG_UNREPAIRABLE),
         "{:?}",
         cluster.findings()
     );
@@ -174,10 +181,8 @@ fn surviving_nonvoters_are_recovered_as_voters() {
         .server("d", 2, ABC, &entries)
         .server("e", 2, ABC, &entries);
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (code, &report["outlook"]["lead"]["who"]),
-        (1, &"elsewhere".into())
-    );
+    assert_eq!(code, 1, "{report:#}");
+    assert_eq!(report["outlook"]["lead"]["who"], "elsewhere");
 
     // Run the advised recovery.
     let steps = report["what_to_do"]["steps"].as_array().unwrap();
@@ -186,10 +191,8 @@ fn surviving_nonvoters_are_recovered_as_voters() {
         .filter_map(step_command)
         .find(|command| command.contains("recover plan"))
         .unwrap();
-    assert!(
-        plan.contains("--server-ids d,e") && plan.contains("--initial-leader "),
-        "{plan}"
-    );
+    assert!(plan.contains("--server-ids d,e"), "{plan}");
+    assert!(plan.contains("--initial-leader "), "{plan}");
     let args: Vec<&str> = plan.split(' ').skip(1).collect();
     let output = command::run(cluster.path(), &args);
     assert_eq!(
@@ -218,11 +221,8 @@ fn surviving_nonvoters_are_recovered_as_voters() {
             )
         })
         .collect();
-    assert_eq!(
-        (code, members),
-        (0, vec![("d", "voter"), ("e", "voter")]),
-        "{report:#}"
-    );
+    assert_eq!(code, 0, "{report:#}");
+    assert_eq!(members, [("d", "voter"), ("e", "voter")], "{report:#}");
 }
 
 #[test]
@@ -232,9 +232,10 @@ fn snapshot_crash_without_a_head_is_fixed_with_the_head_of_a_client() {
     fs::create_dir_all(&unfinished).unwrap();
     fs::write(unfinished.join("state.bin"), "").unwrap();
     let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(code, 1, "{report:#}");
     assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (1, vec!["PAY-009 a".to_owned()])
+        finding_labels(&report, "error"),
+        [format!("{CRASHED_AT_FIRST_SNAPSHOT} a")]
     );
     assert!(
         steps_text(&report).contains("recover plan . --output plan.json --execution-rpc URL"),
@@ -255,16 +256,16 @@ fn corrupt_leader_with_one_extra_entry_is_re_added() {
         &[(2, noop()), (2, block(100)), (2, block(101))],
     );
     fs::write(cluster.path().join("a").join(STABLE_FILE), "").unwrap();
-    let steps = steps_text(&verify_json(cluster.path(), ".", &[]).1);
-    assert!(
-        steps.contains("mv ./a ./.a-old") && !steps.contains("recover plan"),
-        "{steps}"
-    );
+    let steps = steps_text(&json_report(cluster.path(), ".", &[]));
+    assert!(steps.contains("mv ./a ./.a-old"), "{steps}");
+    assert!(!steps.contains("recover plan"), "{steps}");
 }
 
 #[test]
 fn servers_that_a_recovery_removed_are_moved_away() {
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
+
+    // Recover a as the only member, and leave the directories of b and c in place.
     let plan = [
         "recover",
         "plan",
@@ -293,12 +294,12 @@ fn servers_that_a_recovery_removed_are_moved_away() {
         ],
     );
     assert_eq!(code, 0, "{stderr}");
+
     let (code, report) = verify_json(cluster.path(), ".", &[]);
     let steps = steps_text(&report);
-    assert!(
-        code == 1 && steps.contains("mv ./b ./.b-old") && steps.contains("mv ./c ./.c-old"),
-        "{steps}"
-    );
+    assert_eq!(code, 1, "{steps}");
+    assert!(steps.contains("mv ./b ./.b-old"), "{steps}");
+    assert!(steps.contains("mv ./c ./.c-old"), "{steps}");
     assert!(!steps.contains("recover "), "{steps}");
 }
 
@@ -330,11 +331,14 @@ fn single_server_cluster_has_a_short_report_and_is_recovered_by_id() {
     let cluster = Cluster::new();
     cluster.server("a", 2, &["a"], &[(2, noop()), (2, block(100))]);
     let (code, text, _) = run_in(cluster.path(), &["verify", "--state-dir", "a"]);
-    assert!(code == 0 && text.lines().count() <= 15, "{text}");
+    assert_eq!(code, 0, "{text}");
+    assert!(text.lines().count() <= 15, "{text}");
+
+    // After the stable store is lost, the advised recovery names the server.
     fs::write(cluster.path().join("a").join(STABLE_FILE), "").unwrap();
     let commands = run_advised_commands(
         cluster.path(),
-        &verify_json(cluster.path(), "a", &[]).1,
+        &json_report(cluster.path(), "a", &[]),
         "recover ",
     );
     assert!(
@@ -366,16 +370,11 @@ fn recovery_removes_absent_members_only_if_no_quorum_survives() {
     let (code, report) = verify_json(cluster.path(), ".", &[]);
     assert_eq!(code, 1, "{report:#}");
     let followed = run_advised_commands(cluster.path(), &report, "recover ");
-    assert!(
-        followed.len() == 2 && followed[0].contains(" --remove c,d"),
-        "{followed:?}"
-    );
+    assert_eq!(followed.len(), 2, "{followed:?}");
+    assert!(followed[0].contains(" --remove c,d"), "{followed:?}");
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (code, &report["outlook"]["lead"]["who"]),
-        (0, &"one".into()),
-        "{report:#}"
-    );
+    assert_eq!(code, 0, "{report:#}");
+    assert_eq!(report["outlook"]["lead"]["who"], "one", "{report:#}");
 
     // If a quorum survives, an absent member stays in the configuration.
     let cluster = identical_servers(&[(2, noop())]);
@@ -383,7 +382,12 @@ fn recovery_removes_absent_members_only_if_no_quorum_survives() {
     fs::write(cluster.path().join("b").join(LOG_FILE), "").unwrap();
     let (_, report) = verify_json(cluster.path(), ".", &[]);
     assert!(
-        steps_text(&report).contains("recover plan") && !steps_text(&report).contains("--remove"),
+        steps_text(&report).contains("recover plan"),
+        "{}",
+        steps_text(&report)
+    );
+    assert!(
+        !steps_text(&report).contains("--remove"),
         "{}",
         steps_text(&report)
     );
@@ -400,6 +404,7 @@ fn recovery_removes_absent_members_only_if_no_quorum_survives() {
 
 #[test]
 fn advice_counts_absent_servers_and_those_with_the_newest_log() {
+    // Of three servers, one is corrupt and one is absent.
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
     fs::write(cluster.path().join("c").join(STABLE_FILE), "").unwrap();
     fs::remove_dir_all(cluster.path().join("a")).unwrap();
@@ -409,6 +414,8 @@ fn advice_counts_absent_servers_and_those_with_the_newest_log() {
         report["what_to_do"]["situation"],
         steps_text(&report)
     ));
+
+    // Of four servers, two are corrupt.
     let cluster = Cluster::new();
     for id in ["a", "b", "c", "d"] {
         cluster.server(
@@ -436,6 +443,8 @@ fn conditional_actions_appear_only_under_only_if() {
         !healthy["what_to_do"].to_string().contains("only_if"),
         "{healthy:#}"
     );
+
+    // If servers are not checked, every action has a condition.
     let (_, alone) = verify_json(cluster.path(), "a", &[]);
     assert!(unconditional_actions(&alone).is_empty(), "{alone:#}");
     fs::remove_dir_all(cluster.path().join("c")).unwrap();
@@ -490,30 +499,33 @@ fn members_with_unusual_ids_can_be_named_in_flags() {
 #[test]
 fn plan_is_dropped_if_servers_advanced_after_it_was_made() {
     let cluster = identical_servers(&block_chain(1));
+    let allowed = format!("{RECOVERY_MAY_LOSE_ENTRIES},{RECOVERY_RISKS_SPLIT_BRAIN}");
     let plan = [
         "recover",
         "plan",
         "a",
         "--allow",
-        "RECOVER-001,RECOVER-002",
+        &allowed,
         "--output",
         "plan.json",
     ];
-    assert_eq!(run_in(cluster.path(), &plan).0, 0);
+    run_ok(cluster.path(), &plan);
+
+    // Servers b and c receive more blocks after the plan was made.
     for id in ["b", "c"] {
         fs::remove_dir_all(cluster.path().join(id)).unwrap();
         cluster.server(id, 2, ABC, &block_chain(4));
     }
 
     let (code, report) = verify_json(cluster.path(), ".", &["--expect", "plan.json"]);
+    assert_eq!(code, 1, "{report:#}");
     assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (
-            1,
-            ["RECOVER-009 a", "RECOVER-014 b", "RECOVER-014 c"]
-                .map(str::to_owned)
-                .to_vec()
-        )
+        finding_labels(&report, "error"),
+        [
+            format!("{PLAN_NOT_APPLIED} a"),
+            format!("{CLUSTER_ADVANCED_AFTER_PLAN} b"),
+            format!("{CLUSTER_ADVANCED_AFTER_PLAN} c")
+        ]
     );
     assert_eq!(
         commands(&report),
@@ -533,7 +545,7 @@ fn servers_that_started_before_their_state_arrived_are_generated_again() {
     }
 
     assert!(
-        steps_text(&verify_json(dir.path(), "state", &[]).1)
+        steps_text(&json_report(dir.path(), "state", &[]))
             .contains("op-conductor-init generate --force --server-ids a,b,c")
     );
 }
@@ -551,22 +563,21 @@ fn plan_is_applied_again_to_a_broken_initial_leader() {
         "--output",
         "plan.json",
     ];
-    assert_eq!(run_in(cluster.path(), &plan).0, 0);
-    assert_eq!(
-        run_in(
-            cluster.path(),
-            &["recover", "apply", "plan.json", "--state-dir", "."]
-        )
-        .0,
-        0
+    run_ok(cluster.path(), &plan);
+    run_ok(
+        cluster.path(),
+        &["recover", "apply", "plan.json", "--state-dir", "."],
     );
+
+    // The initial leader loses its stable store before its first start.
     fs::remove_file(cluster.path().join("a").join(STABLE_FILE)).unwrap();
     for flags in [&[][..], &["--expect", "plan.json"]] {
         let (code, report) = verify_json(cluster.path(), ".", flags);
         let reapply =
             "mv ./a ./.a-old && op-conductor-init recover apply plan.json --state-dir . --only a";
+        assert_eq!(code, 1, "{}", steps_text(&report));
         assert!(
-            code == 1 && steps_text(&report).contains(reapply),
+            steps_text(&report).contains(reapply),
             "{}",
             steps_text(&report)
         );

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use op_conductor_init::raft::{LogType, Suffrage};
+use op_conductor_init::raft::{Index, LogType, Suffrage, Term};
 use op_conductor_init::report::Severity;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::verify::Advice;
@@ -16,6 +16,11 @@ use crate::fixtures::cluster::{
     ABC, Cluster, block_chain, identical_servers, members, members_with_suffrage, node, noop, noops,
 };
 use crate::fixtures::verify_report::{finding_labels, start_groups, steps_text, verify_json};
+use crate::verify::finding_ids::{
+    FRESH_SERVER_IN_USED_CLUSTER, LOG_END_UNDER_REPLICATED, NEWER_STATE_REPLACED,
+    NO_ENTRIES_OR_SNAPSHOTS, QUORUM_NOT_PRESENT, SERVERS_ROLLED_BACK,
+};
+use crate::verify::fixture::{json_report, write_snapshot};
 
 #[test]
 fn cleanly_stopped_cluster_has_no_findings() {
@@ -48,7 +53,10 @@ fn term_that_a_majority_lacks_is_an_error() {
     cluster
         .server("b", 2, ABC, &noops(2, 3))
         .server("c", 2, ABC, &noops(2, 3));
-    assert_eq!(cluster.findings(), [("CLUSTER-014", Severity::Error, None)]);
+    assert_eq!(
+        cluster.findings(),
+        [(SERVERS_ROLLED_BACK, Severity::Error, None)]
+    );
     insta::assert_snapshot!(cluster.verify().findings[0].message);
 }
 
@@ -59,8 +67,11 @@ fn snapshot_that_a_majority_lacks_is_an_error() {
         .server("a", 2, ABC, &noops(2, 9))
         .server("b", 2, ABC, &noops(2, 3))
         .server("c", 2, ABC, &noops(2, 3));
-    cluster.snapshot("a", 9, 2, 1, ABC);
-    assert_eq!(cluster.findings(), [("CLUSTER-014", Severity::Error, None)]);
+    write_snapshot(&cluster, "a", Index(9), Term(2), ABC);
+    assert_eq!(
+        cluster.findings(),
+        [(SERVERS_ROLLED_BACK, Severity::Error, None)]
+    );
     insta::assert_snapshot!(cluster.verify().findings[0].message);
 }
 
@@ -74,12 +85,12 @@ fn snapshot_may_have_been_committed_by_the_next_configuration() {
         .server("a", 2, ABC, &log)
         .server("b", 2, ABC, &noops(2, 1))
         .server("c", 2, ABC, &noops(2, 1));
-    cluster.snapshot("a", 4, 2, 1, ABC);
+    write_snapshot(&cluster, "a", Index(4), Term(2), ABC);
     assert!(
         cluster
             .findings()
             .iter()
-            .all(|(id, ..)| *id != "CLUSTER-014"),
+            .all(|(id, ..)| *id != SERVERS_ROLLED_BACK),
         "{:?}",
         cluster.findings()
     );
@@ -93,7 +104,7 @@ fn leader_was_elected_by_the_previous_configuration() {
     cluster.server("b", 1, ABC, &[]).server("c", 1, ABC, &[]);
     let found = cluster.findings();
     assert!(
-        found.contains(&("CLUSTER-014", Severity::Error, None)),
+        found.contains(&(SERVERS_ROLLED_BACK, Severity::Error, None)),
         "{found:?}"
     );
 }
@@ -113,7 +124,7 @@ fn configuration_is_committed_before_the_next_one_is_appended() {
     assert!(
         cluster
             .findings()
-            .contains(&("CLUSTER-014", Severity::Error, None)),
+            .contains(&(SERVERS_ROLLED_BACK, Severity::Error, None)),
         "{:?}",
         cluster.findings()
     );
@@ -138,9 +149,10 @@ fn entries_on_only_one_server_are_a_warning_whatever_time_they_span() {
         .server("b", 2, ABC, &noops(2, 3))
         .server("c", 2, ABC, &noops(2, 3));
     assert_eq!(
-        (cluster.findings(), reports_duration(&cluster)),
-        (vec![("CLUSTER-015", Severity::Warning, node("a"))], false)
+        cluster.findings(),
+        [(LOG_END_UNDER_REPLICATED, Severity::Warning, node("a"))]
     );
+    assert!(!reports_duration(&cluster));
     let place = cluster.verify().findings[0].place.clone();
     assert_eq!((place.first_index, place.last_index), (Some(5), Some(15)));
 
@@ -151,9 +163,10 @@ fn entries_on_only_one_server_are_a_warning_whatever_time_they_span() {
         .server("b", 2, ABC, &noops(2, 3))
         .server("c", 2, ABC, &noops(2, 3));
     assert_eq!(
-        (cluster.findings(), reports_duration(&cluster)),
-        (vec![("CLUSTER-015", Severity::Warning, node("a"))], true)
+        cluster.findings(),
+        [(LOG_END_UNDER_REPLICATED, Severity::Warning, node("a"))]
     );
+    assert!(reports_duration(&cluster));
 
     // Server b was down and lacks the entries, but the absent server c may have them.
     let cluster = Cluster::new();
@@ -162,7 +175,7 @@ fn entries_on_only_one_server_are_a_warning_whatever_time_they_span() {
         .server("b", 2, ABC, &noops(2, 3));
     assert_eq!(
         cluster.findings()[0],
-        ("CLUSTER-015", Severity::Warning, node("a"))
+        (LOG_END_UNDER_REPLICATED, Severity::Warning, node("a"))
     );
     assert!(!reports_duration(&cluster));
 
@@ -177,7 +190,7 @@ fn entries_on_only_one_server_are_a_warning_whatever_time_they_span() {
         .server("d", 2, five, &noops(2, 3));
     assert_eq!(
         cluster.findings()[0],
-        ("CLUSTER-015", Severity::Warning, node("b"))
+        (LOG_END_UNDER_REPLICATED, Severity::Warning, node("b"))
     );
 }
 
@@ -193,7 +206,7 @@ fn two_of_five_servers_prove_nothing_about_the_end_of_a_log() {
         cluster
             .findings()
             .iter()
-            .all(|(id, ..)| *id != "CLUSTER-015"),
+            .all(|(id, ..)| *id != LOG_END_UNDER_REPLICATED),
         "{:?}",
         cluster.findings()
     );
@@ -203,7 +216,10 @@ fn two_of_five_servers_prove_nothing_about_the_end_of_a_log() {
 fn one_of_three_servers_is_only_a_note() {
     let cluster = Cluster::new();
     cluster.server("a", 2, ABC, &noops(2, 3));
-    assert_eq!(cluster.findings(), [("CLUSTER-013", Severity::Note, None)]);
+    assert_eq!(
+        cluster.findings(),
+        [(QUORUM_NOT_PRESENT, Severity::Note, None)]
+    );
 }
 
 /// The volumes were lost, and op-conductor was started again on empty ones.
@@ -216,14 +232,16 @@ fn empty_servers_form_no_quorum_with_the_only_survivor() {
     cluster.empty_server("c", 2);
     assert_eq!(
         cluster.findings(),
-        [("NODE-014", Severity::Warning, node("c"))],
+        [(NO_ENTRIES_OR_SNAPSHOTS, Severity::Warning, node("c"))],
         "the other servers have all entries"
     );
+
+    // With a second empty server, the survivor must be recovered.
     fs::remove_dir_all(cluster.path().join("b")).unwrap();
     cluster.empty_server("b", 2);
     assert_eq!(
         cluster.findings()[0],
-        ("CLUSTER-013", Severity::Error, None)
+        (QUORUM_NOT_PRESENT, Severity::Error, None)
     );
     let advice = cluster.verify().advice();
     let is_expected = matches!(&advice, Advice::Recover { newest: Some(newest), rolled_back, .. } if newest == "a" && rolled_back[..] == ["b", "c"]);
@@ -237,7 +255,7 @@ fn empty_servers_form_no_quorum_with_the_only_survivor() {
         cluster
             .findings()
             .iter()
-            .all(|(id, ..)| *id != "CLUSTER-013"),
+            .all(|(id, ..)| *id != QUORUM_NOT_PRESENT),
         "{:?}",
         cluster.findings()
     );
@@ -249,21 +267,26 @@ fn empty_servers_form_no_quorum_with_the_only_survivor() {
 fn logs_that_end_before_their_own_snapshots_were_rolled_back() {
     let cluster = Cluster::new();
     cluster.server("a", 2, &["a"], &noops(2, 5));
-    cluster.snapshot("a", 9, 2, 1, &["a"]);
-    assert_eq!(cluster.findings(), [("CLUSTER-014", Severity::Error, None)]);
+    write_snapshot(&cluster, "a", Index(9), Term(2), &["a"]);
+    assert_eq!(
+        cluster.findings(),
+        [(SERVERS_ROLLED_BACK, Severity::Error, None)]
+    );
+
+    // One server of three may have received its snapshot from the leader.
     let cluster = Cluster::new();
     cluster
         .server("a", 2, ABC, &noops(2, 12))
         .server("b", 2, ABC, &noops(2, 12))
         .server("c", 2, ABC, &noops(2, 5));
     for id in ABC {
-        cluster.snapshot(id, 9, 2, 1, ABC);
+        write_snapshot(&cluster, id, Index(9), Term(2), ABC);
     }
     assert!(
         !cluster
             .findings()
             .iter()
-            .any(|(id, ..)| *id == "CLUSTER-014"),
+            .any(|(id, ..)| *id == SERVERS_ROLLED_BACK),
         "one was far behind: {:?}",
         cluster.findings()
     );
@@ -323,14 +346,14 @@ fn peers_json_recovery_at_different_indexes_is_an_error() {
     let cluster = Cluster::new();
     for (id, last) in ABC.iter().zip([20, 23, 20]) {
         cluster.empty_server(id, 3);
-        cluster.snapshot(id, last, 3, 1, ABC);
+        write_snapshot(&cluster, id, Index(last), Term(3), ABC);
     }
 
     assert!(
         cluster
             .findings()
             .iter()
-            .any(|(id, ..)| *id == "CLUSTER-014"),
+            .any(|(id, ..)| *id == SERVERS_ROLLED_BACK),
         "{:?}",
         cluster.findings()
     );
@@ -345,18 +368,17 @@ fn forecast_head(report: &Value) -> u64 {
 
 #[test]
 fn block_with_a_successor_must_be_on_a_majority() {
-    for (extra_blocks, errors) in [(1, vec![]), (20, vec!["CLUSTER-014".to_owned()])] {
+    for (extra_blocks, expected_code, errors) in
+        [(1, 0, vec![]), (20, 1, vec![SERVERS_ROLLED_BACK])]
+    {
         let cluster = Cluster::new();
         cluster
             .server("a", 2, ABC, &block_chain(extra_blocks))
             .server("b", 2, ABC, &block_chain(0))
             .server("c", 2, ABC, &block_chain(0));
         let (code, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(
-            (code, finding_labels(&report, "error")),
-            (i32::from(extra_blocks > 1), errors),
-            "{report:#}"
-        );
+        assert_eq!(code, expected_code, "{report:#}");
+        assert_eq!(finding_labels(&report, "error"), errors, "{report:#}");
     }
 }
 
@@ -378,14 +400,9 @@ fn blocks_on_only_a_nonvoter_are_forecast_to_be_lost() {
         cluster.server(id, 2, ABC, &log);
     }
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (
-            code,
-            finding_labels(&report, "error"),
-            forecast_head(&report)
-        ),
-        (1, vec!["CLUSTER-014".to_owned()], 100)
-    );
+    assert_eq!(code, 1, "{report:#}");
+    assert_eq!(finding_labels(&report, "error"), [SERVERS_ROLLED_BACK]);
+    assert_eq!(forecast_head(&report), 100);
 }
 
 /// The others began with an open election, and are in a lower term than state that is generated
@@ -406,16 +423,19 @@ fn regenerated_server_that_would_win_the_election_is_an_error() {
     }
 
     assert!(
-        finding_labels(&verify_json(dir.path(), "state", &[]).1, "error").is_empty(),
+        finding_labels(&json_report(dir.path(), "state", &[]), "error").is_empty(),
         "as it was generated first, it joins"
     );
+
+    // Generate c again, this time with an initial leader.
     fs::remove_dir_all(state.join("c")).unwrap();
     write_file_tree(&dir.path().join("again"), &generate_file_tree(&[]));
     fs::rename(dir.path().join("again/c"), state.join("c")).unwrap();
     let (code, report) = verify_json(dir.path(), "state", &[]);
+    assert_eq!(code, 1, "{report:#}");
     assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (1, vec!["CLUSTER-003 c".to_owned()]),
+        finding_labels(&report, "error"),
+        [format!("{FRESH_SERVER_IN_USED_CLUSTER} c")],
         "{report:#}"
     );
 }
@@ -423,6 +443,8 @@ fn regenerated_server_that_would_win_the_election_is_an_error() {
 #[test]
 fn newer_replaced_state_is_a_warning_until_the_server_catches_up() {
     let cluster = identical_servers(&block_chain(0));
+
+    // Server a had three more blocks before its state was replaced.
     let replaced_dir = cluster.path().join(".replaced-20260131-235959");
     fs::create_dir(&replaced_dir).unwrap();
     let later = Cluster::new();
@@ -430,8 +452,9 @@ fn newer_replaced_state_is_a_warning_until_the_server_catches_up() {
     fs::rename(later.path().join("a"), replaced_dir.join("a")).unwrap();
     for state in [".", "a"] {
         let (code, report) = verify_json(cluster.path(), state, &[]);
+        assert_eq!(code, 0, "{report:#}");
         assert!(
-            code == 0 && finding_labels(&report, "warning").contains(&"NODE-030 a".to_owned()),
+            finding_labels(&report, "warning").contains(&format!("{NEWER_STATE_REPLACED} a")),
             "{report:#}"
         );
         assert!(
@@ -441,11 +464,12 @@ fn newer_replaced_state_is_a_warning_until_the_server_catches_up() {
         );
     }
 
+    // The warning ends when the server has those blocks again.
     fs::remove_dir_all(cluster.path().join("a")).unwrap();
     cluster.server("a", 2, ABC, &block_chain(3));
     assert!(
-        !finding_labels(&verify_json(cluster.path(), "a", &[]).1, "warning")
-            .contains(&"NODE-030 a".to_owned())
+        !finding_labels(&json_report(cluster.path(), "a", &[]), "warning")
+            .contains(&format!("{NEWER_STATE_REPLACED} a"))
     );
 }
 
@@ -459,14 +483,9 @@ fn lag_of_a_few_blocks_is_no_error_but_decides_the_start_order() {
         .server("b", 2, ABC, &block_chain(2))
         .server("c", 2, ABC, &block_chain(4));
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (
-            code,
-            finding_labels(&report, "error"),
-            forecast_head(&report)
-        ),
-        (0, Vec::new(), 104)
-    );
+    assert_eq!(code, 0, "{report:#}");
+    assert_eq!(finding_labels(&report, "error"), [""; 0]);
+    assert_eq!(forecast_head(&report), 104);
     assert_eq!(report["outlook"]["sequence"]["lowest_block"]["number"], 102);
     assert_eq!(
         start_groups(&report),

@@ -15,6 +15,7 @@ use op_conductor_init::verify::verify;
 use crate::common::state::{append_log_entry, put_store_value};
 use crate::common::{ProgressCallback, temp_dir};
 use crate::fixtures::cluster::{ABC, Cluster, noops};
+use crate::verify::finding_ids::NO_UNSAFE_HEAD;
 
 /// Returns three servers with six entries each, and a lock that makes them appear to be running.
 fn running_cluster() -> (Cluster, StateLock) {
@@ -44,11 +45,20 @@ fn append_to_all(cluster: &Cluster, term: u64) {
     }
 }
 
-/// Backs up servers that append an entry of `term` while the last server is copied. Returns the
-/// last index of each copy, and the findings of the backup and of its verification.
-fn back_up_during_append(term: u64) -> (Vec<Option<u64>>, Vec<Finding>) {
+/// The result of a backup of running servers.
+struct BackupOutcome {
+    /// The last index in the copy of each server.
+    last_indexes: Vec<Option<u64>>,
+    /// The findings of the backup and of its verification, except that there is no unsafe head.
+    findings: Vec<Finding>,
+}
+
+/// Backs up servers that append an entry of `term` while the last server is copied.
+fn back_up_during_append(term: u64) -> BackupOutcome {
     let (cluster, _lock) = running_cluster();
     let backup_dir = temp_dir();
+
+    // Append as soon as the first bytes of the third server are copied.
     let [log_len, stable_len] = [LOG_FILE, STABLE_FILE].map(|file| {
         fs::metadata(cluster.path().join("a").join(file))
             .unwrap()
@@ -76,16 +86,17 @@ fn back_up_during_append(term: u64) -> (Vec<Option<u64>>, Vec<Finding>) {
         .report
         .findings;
     findings.extend(created.findings);
-    findings.retain(|finding| finding.id != "PAY-002");
-    (
-        created
-            .manifest
-            .nodes
-            .iter()
-            .map(|node| node.info.last_index)
-            .collect(),
+    findings.retain(|finding| finding.id != NO_UNSAFE_HEAD);
+    let last_indexes = created
+        .manifest
+        .nodes
+        .iter()
+        .map(|node| node.info.last_index)
+        .collect();
+    BackupOutcome {
+        last_indexes,
         findings,
-    )
+    }
 }
 
 #[test]
@@ -103,7 +114,7 @@ fn entries_appended_during_verify_are_no_contradiction() {
         report
             .findings
             .iter()
-            .all(|finding| finding.id == "PAY-002"),
+            .all(|finding| finding.id == NO_UNSAFE_HEAD),
         "{:?}",
         report.findings
     );
@@ -116,13 +127,14 @@ fn entries_appended_during_verify_are_no_contradiction() {
 
 #[test]
 fn backup_copies_servers_again_after_an_election() {
-    assert_eq!(back_up_during_append(3), (vec![Some(7); 3], vec![]));
+    let outcome = back_up_during_append(3);
+    assert_eq!(outcome.last_indexes, [Some(7); 3]);
+    assert_eq!(outcome.findings, []);
 }
 
 #[test]
 fn entry_appended_during_a_backup_is_no_finding() {
-    assert_eq!(
-        back_up_during_append(2),
-        (vec![Some(6), Some(6), Some(7)], vec![])
-    );
+    let outcome = back_up_during_append(2);
+    assert_eq!(outcome.last_indexes, [Some(6), Some(6), Some(7)]);
+    assert_eq!(outcome.findings, []);
 }

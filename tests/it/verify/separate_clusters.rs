@@ -3,24 +3,26 @@
 use std::fs;
 
 use op_conductor_init::payload::Envelope;
-use op_conductor_init::raft::{Index, LOGS_BUCKET, LogType};
+use op_conductor_init::raft::{Index, LOGS_BUCKET, LogType, Term};
 use op_conductor_init::report::Severity;
 use op_conductor_init::state::dir::LOG_FILE;
 use op_conductor_init::verify::{Advice, Cause};
 use serde_json::json;
 
-use crate::common::state::{V3_PAYLOAD, put_store_value, run, run_in};
+use crate::common::state::{V3_PAYLOAD, put_store_value, run};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{
     ABC, Cluster, block, configuration, encode_members, members, node, noop, noops, write_store,
 };
 use crate::fixtures::verify_report::{
-    actions, commands, finding_labels, first_step_is_a_check_of, start_groups, steps_text,
+    actions, commands, finding_labels, first_step_is_a_check_of, run_ok, start_groups, steps_text,
     typed_report, unconditional_actions, verify_json,
 };
-
-/// The finding for a server that belongs to another cluster than the majority.
-const OTHER_CLUSTER: &str = "CLUSTER-002";
+use crate::verify::finding_ids::{
+    CANDIDACY_LOST, CONFIGURATIONS_DIFFER, DIRECTORY_NOT_A_MEMBER, LOGS_DIVERGE,
+    SERVERS_ROLLED_BACK, SNAPSHOT_TERM_DIFFERS_FROM_LOG,
+};
+use crate::verify::fixture::{json_report, write_snapshot};
 
 #[test]
 fn different_recovery_member_lists_are_separate_clusters() {
@@ -33,18 +35,18 @@ fn different_recovery_member_lists_are_separate_clusters() {
     for id in ABC {
         fs::remove_file(cluster.path().join(id).join(LOG_FILE)).unwrap();
         write_store(&cluster.path().join(id).join(LOG_FILE), LOGS_BUCKET, &[]);
-        cluster.snapshot(
+        write_snapshot(
+            &cluster,
             id,
-            20,
-            3,
-            1,
+            Index(20),
+            Term(3),
             if *id == "b" { &["a", "b", "d"] } else { ABC },
         );
     }
 
     assert_eq!(
         cluster.findings(),
-        [("CLUSTER-002", Severity::Error, node("b"))]
+        [(CONFIGURATIONS_DIFFER, Severity::Error, node("b"))]
     );
     insta::assert_snapshot!(cluster.verify().findings[0].message);
 }
@@ -61,30 +63,28 @@ fn server_recovered_alone_beside_a_quorum_is_re_added() {
     ]
     .concat();
     cluster.empty_server("a", 2);
-    cluster.snapshot("a", 7, 2, 1, &["a"]);
+    write_snapshot(&cluster, "a", Index(7), Term(2), &["a"]);
     cluster
         .server("b", 2, &["a"], &grown)
         .server("c", 2, &["a"], &grown);
     assert_eq!(
         cluster.findings(),
-        [(OTHER_CLUSTER, Severity::Error, node("a"))]
+        [(CONFIGURATIONS_DIFFER, Severity::Error, node("a"))]
     );
     let report = cluster.verify();
     insta::assert_snapshot!(report.findings[0].message);
     let Advice::AddAgain { servers, sound, .. } = report.advice() else {
         panic!("{:?}", report.advice())
     };
-    assert_eq!(
-        (servers[0].id.as_str(), sound),
-        ("a", vec!["b".to_owned(), "c".to_owned()])
-    );
+    assert_eq!(servers[0].id.as_str(), "a");
+    assert_eq!(sound, ["b", "c"]);
 }
 
 #[test]
 fn server_recovered_alone_is_separate_from_its_only_peer() {
     let cluster = Cluster::new();
     cluster.empty_server("a", 2);
-    cluster.snapshot("a", 7, 2, 1, &["a"]);
+    write_snapshot(&cluster, "a", Index(7), Term(2), &["a"]);
     cluster.server(
         "b",
         2,
@@ -98,7 +98,7 @@ fn server_recovered_alone_is_separate_from_its_only_peer() {
     );
     let found = cluster.findings();
     assert!(
-        found.contains(&(OTHER_CLUSTER, Severity::Error, node("a"))),
+        found.contains(&(CONFIGURATIONS_DIFFER, Severity::Error, node("a"))),
         "{found:?}"
     );
 }
@@ -108,12 +108,12 @@ fn order_of_members_does_not_separate_clusters() {
     let cluster = Cluster::new();
     for (id, ids) in [("a", ABC), ("b", &["b", "a", "c"]), ("c", &["c", "b", "a"])] {
         cluster.empty_server(id, 2);
-        cluster.snapshot(id, 7, 2, 1, ids);
+        write_snapshot(&cluster, id, Index(7), Term(2), ids);
     }
 
     let found = cluster.findings();
     assert!(
-        found.iter().all(|(id, ..)| *id != OTHER_CLUSTER),
+        found.iter().all(|(id, ..)| *id != CONFIGURATIONS_DIFFER),
         "{found:?}"
     );
 }
@@ -124,7 +124,7 @@ fn servers_behind_one_that_was_recovered_alone_are_another_cluster() {
     let cluster = Cluster::new();
     let grown = [noops(2, 3), vec![(2, members(ABC))], noops(2, 2)].concat();
     cluster.empty_server("a", 3);
-    cluster.snapshot("a", 8, 3, 1, &["a"]);
+    write_snapshot(&cluster, "a", Index(8), Term(3), &["a"]);
     cluster
         .server("b", 2, &["a"], &grown)
         .server("c", 2, &["a"], &grown);
@@ -138,7 +138,10 @@ fn servers_behind_one_that_was_recovered_alone_are_another_cluster() {
         .collect();
     assert_eq!(
         errors,
-        [(OTHER_CLUSTER, node("b")), (OTHER_CLUSTER, node("c"))]
+        [
+            (CONFIGURATIONS_DIFFER, node("b")),
+            (CONFIGURATIONS_DIFFER, node("c"))
+        ]
     );
     assert!(
         matches!(report.advice(), Advice::Separate { .. }),
@@ -153,19 +156,16 @@ fn server_that_advanced_alone_after_a_recovery_keeps_its_blocks() {
     let cluster = Cluster::new();
     let log = [noops(2, 3), vec![(2, block(99))]].concat();
     cluster.empty_server("a", 3);
-    cluster.snapshot("a", 6, 2, 1, &["a"]);
+    write_snapshot(&cluster, "a", Index(6), Term(2), &["a"]);
     cluster.server("b", 2, ABC, &log).server("c", 2, ABC, &log);
     let Advice::Separate { strangers, .. } = cluster.verify().advice() else {
         panic!("{:?}", cluster.verify().advice())
     };
     assert_eq!(strangers, ["a"]);
     let advice = advice_text(&cluster);
-    assert!(
-        advice.contains("mv DIR/b ")
-            && advice.contains("mv DIR/c ")
-            && !advice.contains("mv DIR/a "),
-        "{advice}"
-    );
+    assert!(advice.contains("mv DIR/b "), "{advice}");
+    assert!(advice.contains("mv DIR/c "), "{advice}");
+    assert!(!advice.contains("mv DIR/a "), "{advice}");
 }
 
 /// The volume comes from another cluster with the same ids. Its higher index says nothing about the
@@ -179,7 +179,7 @@ fn server_of_another_cluster_is_re_added_and_casts_no_doubt_on_the_others() {
         .server("a", 9, &["a", "x"], &noops(9, 50));
     assert_eq!(
         cluster.findings(),
-        [("CLUSTER-002", Severity::Error, node("a"))]
+        [(CONFIGURATIONS_DIFFER, Severity::Error, node("a"))]
     );
     let report = cluster.verify();
     assert_eq!(
@@ -189,17 +189,18 @@ fn server_of_another_cluster_is_re_added_and_casts_no_doubt_on_the_others() {
     let Advice::AddAgain { servers, sound, .. } = report.advice() else {
         panic!("{:?}", report.advice())
     };
-    assert_eq!(
-        (servers[0].address.as_str(), sound),
-        ("a.example:50050", vec!["b".to_owned(), "c".to_owned()])
-    );
-    cluster.snapshot("a", 5, 3, 1, &["a", "x"]);
+    assert_eq!(servers[0].address.as_str(), "a.example:50050");
+    assert_eq!(sound, ["b", "c"]);
+
+    write_snapshot(&cluster, "a", Index(5), Term(3), &["a", "x"]);
     assert!(
         cluster
             .findings()
-            .contains(&("SNAP-011", Severity::Error, node("a"))),
+            .contains(&(SNAPSHOT_TERM_DIFFERS_FROM_LOG, Severity::Error, node("a"))),
         "its snapshot is compared with its own log"
     );
+
+    // With one server on each side, neither cluster has a majority.
     fs::remove_dir_all(cluster.path().join("c")).unwrap();
     let advice = cluster.verify().advice();
     assert!(
@@ -218,12 +219,12 @@ fn server_of_another_cluster_is_counted_and_reported_once() {
         .server("a", 2, ABC, &log)
         .server("b", 2, ABC, &log)
         .server("c", 2, &["x", "y"], &noops(2, 6));
-    cluster.snapshot("c", 6, 2, 1, &["x", "y"]);
+    write_snapshot(&cluster, "c", Index(6), Term(2), &["x", "y"]);
     assert_eq!(
         cluster.findings(),
         [
-            ("CLUSTER-002", Severity::Error, node("c")),
-            ("NODE-002", Severity::Warning, node("c"))
+            (CONFIGURATIONS_DIFFER, Severity::Error, node("c")),
+            (DIRECTORY_NOT_A_MEMBER, Severity::Warning, node("c"))
         ]
     );
 }
@@ -245,7 +246,7 @@ fn servers_without_a_common_member_are_separate_clusters() {
     );
     assert_eq!(
         cluster.findings()[0],
-        ("CLUSTER-002", Severity::Error, node("c"))
+        (CONFIGURATIONS_DIFFER, Severity::Error, node("c"))
     );
 }
 
@@ -267,12 +268,14 @@ fn advice_text(cluster: &Cluster) -> String {
 
 #[test]
 fn advice_covers_separate_clusters_corruption_and_partial_recovery() {
+    // Servers a and b have different members.
     let two_clusters = Cluster::new();
     let five = &["a", "b", "c", "d", "e"];
     two_clusters
         .server("a", 2, five, &noops(2, 3))
         .server("b", 2, &["b", "x"], &noops(2, 1));
 
+    // The only server that is checked has an undecodable entry.
     let corrupt = Cluster::new();
     corrupt.server("a", 2, ABC, &noops(2, 9));
     put_store_value(
@@ -282,6 +285,7 @@ fn advice_covers_separate_clusters_corruption_and_partial_recovery() {
         b"x",
     );
 
+    // The server with the newest log has an undecodable entry, and c is absent.
     let lost_quorum = Cluster::new();
     lost_quorum
         .server("a", 2, ABC, &noops(2, 9))
@@ -293,6 +297,7 @@ fn advice_covers_separate_clusters_corruption_and_partial_recovery() {
         b"x",
     );
 
+    // A recovery plan was applied to only one server.
     let half_recovered = Cluster::new();
     let log = [
         noops(2, 3),
@@ -352,16 +357,15 @@ fn volume_of_another_run_does_not_discard_what_a_quorum_committed() {
             .server("b", 2, ABC, &current_log)
             .server("c", other_log[2].0, ABC, other_log);
         let (code, report) = verify_json(cluster.path(), ".", &[]);
+        assert_eq!(code, 1, "{report:#}");
         assert_eq!(
-            (code, finding_labels(&report, "error")),
-            (1, vec!["CLUSTER-002 c".to_owned()]),
+            finding_labels(&report, "error"),
+            [format!("{CONFIGURATIONS_DIFFER} c")],
             "{report:#}"
         );
         let steps = steps_text(&report);
-        assert!(
-            steps.contains("mv ./c ./.c-old") && !steps.contains("recover plan"),
-            "{steps}"
-        );
+        assert!(steps.contains("mv ./c ./.c-old"), "{steps}");
+        assert!(!steps.contains("recover plan"), "{steps}");
     }
 
     // Servers a and b continued from before blocks that c had committed with one of them. Each of
@@ -377,9 +381,10 @@ fn volume_of_another_run_does_not_discard_what_a_quorum_committed() {
         .server("b", 3, ABC, &continued_log)
         .server("c", 2, ABC, &[&common_log[..], &later_blocks].concat());
     let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(code, 1, "{report:#}");
     assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (1, vec!["CLUSTER-002 c".to_owned()]),
+        finding_labels(&report, "error"),
+        [format!("{CONFIGURATIONS_DIFFER} c")],
         "{report:#}"
     );
     assert!(
@@ -395,8 +400,11 @@ fn volume_of_another_run_does_not_discard_what_a_quorum_committed() {
         .server("b", 2, ABC, &current_log[..3]);
     cluster.server("c", 9, ABC, &[&current_log[..], &[(9, noop())]].concat());
     assert_eq!(
-        finding_labels(&verify_json(cluster.path(), ".", &[]).1, "error"),
-        ["CLUSTER-010 a", "CLUSTER-014"]
+        finding_labels(&json_report(cluster.path(), ".", &[]), "error"),
+        [
+            format!("{CANDIDACY_LOST} a"),
+            SERVERS_ROLLED_BACK.to_owned()
+        ]
     );
 }
 
@@ -414,14 +422,10 @@ fn servers_that_each_bootstrapped_themselves_are_separate_clusters() {
     ));
     assert_eq!(start_groups(&report), json!([["a"], ["b"], ["c"]]));
     let steps = steps_text(&report);
-    assert!(
-        steps.contains("mv ./b ./.b-old\n") && steps.contains("mv ./c ./.c-old\n"),
-        "{steps}"
-    );
-    assert!(
-        !steps.contains("mv ./a") && unconditional_actions(&report).is_empty(),
-        "{steps}"
-    );
+    assert!(steps.contains("mv ./b ./.b-old\n"), "{steps}");
+    assert!(steps.contains("mv ./c ./.c-old\n"), "{steps}");
+    assert!(!steps.contains("mv ./a"), "{steps}");
+    assert!(unconditional_actions(&report).is_empty(), "{steps}");
 }
 
 /// Each server began its own cluster with `--raft.bootstrap=true`, and then a added the others.
@@ -438,8 +442,9 @@ fn servers_that_all_bootstrapped_and_then_joined_are_one_cluster() {
         cluster.server(id, 2, &[id], &joined);
     }
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!((code, &report["findings"]), (0, &json!([])), "{report:#}");
-    assert_eq!(run_in(cluster.path(), &["recover", "plan", "."]).0, 0);
+    assert_eq!(code, 0, "{report:#}");
+    assert_eq!(report["findings"], json!([]), "{report:#}");
+    run_ok(cluster.path(), &["recover", "plan", "."]);
 
     // If their later entries differ, they are separate clusters after all.
     let diverged = Cluster::new();
@@ -447,9 +452,10 @@ fn servers_that_all_bootstrapped_and_then_joined_are_one_cluster() {
         diverged.server(id, 2, &[id], &[&joined[..], &[(2, last)]].concat());
     }
     let (code, report) = verify_json(diverged.path(), ".", &[]);
+    assert_eq!(code, 1, "{report:#}");
     assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (1, vec!["CLUSTER-001 c".to_owned()]),
+        finding_labels(&report, "error"),
+        [format!("{LOGS_DIVERGE} c")],
         "{report:#}"
     );
 }
@@ -471,7 +477,7 @@ fn server_that_restarted_under_new_ids_keeps_the_id_with_the_latest_block() {
         );
     }
 
-    let steps = steps_text(&verify_json(cluster.path(), ".", &[]).1);
+    let steps = steps_text(&json_report(cluster.path(), ".", &[]));
     assert!(
         steps
             .lines()
@@ -514,10 +520,8 @@ fn single_server_clusters_are_joined_to_the_first() {
         cluster.server(id, 2, &[id], &[(2, noop()), (2, block(100))]);
     }
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (code, commands(&report)),
-        (1, vec!["mv ./b ./.b-old", "mv ./c ./.c-old"])
-    );
+    assert_eq!(code, 1, "{report:#}");
+    assert_eq!(commands(&report), ["mv ./b ./.b-old", "mv ./c ./.c-old"]);
     assert_eq!(start_groups(&report), json!([["a"], ["b"], ["c"]]));
     assert_eq!(
         actions(&report)

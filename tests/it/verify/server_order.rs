@@ -3,14 +3,19 @@
 
 use std::fs;
 
-use op_conductor_init::raft::LogType;
+use op_conductor_init::raft::{Index, LogType, Term};
 use serde_json::Value;
 
 use crate::common::state::V3_PAYLOAD;
 use crate::fixtures::cluster::{
     ABC, BLOCK_HASH_OFFSET, Cluster, block, identical_servers, noop, patched,
 };
+use crate::fixtures::files::first_path_in;
 use crate::fixtures::verify_report::verify_json;
+use crate::verify::finding_ids::{
+    HEADS_CONFLICT, LOGS_DIVERGE, SNAPSHOT_HEAD_DIFFERS_FROM_LOG, SNAPSHOTS_CONFLICT,
+};
+use crate::verify::fixture::write_snapshot;
 
 /// Returns the servers that have a finding with this id.
 fn servers_with<'a>(report: &'a Value, id: &str) -> Vec<&'a str> {
@@ -37,11 +42,19 @@ fn conflicting_heads_are_found_whichever_server_is_behind() {
         cluster.server(leader, 3, ABC, &[(2, block(99)), (3, block(100))]);
         let (_, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(
-            servers_with(&report, "CLUSTER-011"),
+            servers_with(&report, HEADS_CONFLICT),
             [deposed],
             "{report:#}"
         );
     }
+}
+
+/// Changes the CRC that the metadata of the only snapshot of server `id` records.
+fn alter_snapshot_checksum(cluster: &Cluster, id: &str) {
+    let snapshot_dir = first_path_in(cluster.path().join(id).join("snapshots"));
+    let path = snapshot_dir.join("meta.json");
+    let meta = fs::read_to_string(&path).unwrap();
+    fs::write(&path, meta.replace("\"CRC\":\"", "\"CRC\":\"AAAA")).unwrap();
 }
 
 #[test]
@@ -49,18 +62,16 @@ fn only_the_server_with_the_odd_snapshot_is_reported() {
     for odd in ABC {
         let cluster = identical_servers(&[(2, block(100))]);
         for id in ABC {
-            cluster.snapshot(id, 2, 2, 1, ABC);
+            write_snapshot(&cluster, id, Index(2), Term(2), ABC);
         }
-        let meta = cluster.path().join(odd).join("snapshots/2-2-9/meta.json");
-        fs::write(
-            &meta,
-            fs::read_to_string(&meta)
-                .unwrap()
-                .replace("\"CRC\":\"", "\"CRC\":\"AAAA"),
-        )
-        .unwrap();
+        alter_snapshot_checksum(&cluster, odd);
+
         let (_, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(servers_with(&report, "CLUSTER-012"), [*odd], "{report:#}");
+        assert_eq!(
+            servers_with(&report, SNAPSHOTS_CONFLICT),
+            [*odd],
+            "{report:#}"
+        );
     }
 }
 
@@ -73,7 +84,7 @@ fn only_the_server_with_the_odd_previous_term_is_reported() {
             cluster.server(id, 4, ABC, &[(term, noop()), (4, noop())]);
         }
         let (_, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(servers_with(&report, "CLUSTER-001"), [*odd], "{report:#}");
+        assert_eq!(servers_with(&report, LOGS_DIVERGE), [*odd], "{report:#}");
     }
 }
 
@@ -85,12 +96,16 @@ fn one_altered_log_does_not_discredit_the_snapshots_of_the_others() {
             let number = if id == odd { 99 } else { 100 };
             cluster.server(id, 2, ABC, &[(2, block(number))]);
             if id != odd {
-                cluster.snapshot(id, 2, 2, 1, ABC);
+                write_snapshot(&cluster, id, Index(2), Term(2), ABC);
             }
         }
         let (_, report) = verify_json(cluster.path(), ".", &[]);
-        assert_eq!(servers_with(&report, "CLUSTER-001"), [*odd], "{report:#}");
-        assert_eq!(servers_with(&report, "SNAP-013"), [""; 0], "{report:#}");
+        assert_eq!(servers_with(&report, LOGS_DIVERGE), [*odd], "{report:#}");
+        assert_eq!(
+            servers_with(&report, SNAPSHOT_HEAD_DIFFERS_FROM_LOG),
+            [""; 0],
+            "{report:#}"
+        );
     }
 }
 
@@ -103,7 +118,7 @@ fn order_of_the_arguments_changes_no_finding() {
     let (_, forwards) = verify_json(cluster.path(), "a", &["--state-dir", "b"]);
     let (_, backwards) = verify_json(cluster.path(), "b", &["--state-dir", "a"]);
     assert_eq!(
-        servers_with(&forwards, "CLUSTER-001").len(),
+        servers_with(&forwards, LOGS_DIVERGE).len(),
         1,
         "{forwards:#}"
     );

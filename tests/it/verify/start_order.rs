@@ -1,6 +1,6 @@
 //! `verify` advises which servers to start first, and which may join later as they are.
 
-use op_conductor_init::raft::{LogType, Suffrage};
+use op_conductor_init::raft::{Index, LogType, Suffrage};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::state::{CheckLevel, Node, StateDir};
 use op_conductor_init::verify::Advice;
@@ -12,8 +12,9 @@ use crate::fixtures::cluster::{
     ABC, Cluster, block, identical_servers, members_with_suffrage, noop, noops,
 };
 use crate::fixtures::verify_report::{
-    actions, finding_labels, first_step_is_a_check_of, steps_text, verify_json,
+    actions, finding_labels, first_step_is_a_check_of, run_ok, steps_text, verify_json,
 };
+use crate::verify::finding_ids::{FRESH_SERVER_IN_USED_CLUSTER, LOG_END_UNDER_REPLICATED};
 
 /// The leader's last entry has reached only a nonvoter, which cannot become the leader.
 #[test]
@@ -57,9 +58,10 @@ fn generated_follower_waits_for_the_initial_leader() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
     let (code, report) = verify_json(dir.path(), "state/b", &[]);
+    assert_eq!(code, 0, "{report:#}");
     assert_eq!(
-        (code, report["outlook"]["one_lost"]["first_leader"].as_str()),
-        (0, Some("a")),
+        report["outlook"]["one_lost"]["first_leader"].as_str(),
+        Some("a"),
         "{report:#}"
     );
     assert!(first_step_is_a_check_of(&report, "a"), "{report:#}");
@@ -70,6 +72,8 @@ fn generated_follower_waits_for_the_initial_leader() {
 fn generated_server_may_join_peers_that_advanced_from_the_same_state() {
     let dir = temp_dir();
     let state = create_test_cluster(dir.path());
+
+    // Servers a and b advance to term 5, while c keeps its generated state.
     for id in ["a", "b"] {
         for (index, kind, data) in [(3, LogType::Noop, None), (4, LogType::Noop, None)] {
             append_log_entry(&state.join(id).join(LOG_FILE), index, 5, kind, data);
@@ -84,14 +88,12 @@ fn generated_server_may_join_peers_that_advanced_from_the_same_state() {
             );
         }
     }
+
     let (code, report) = verify_json(dir.path(), "state", &[]);
-    assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (0, Vec::<String>::new()),
-        "{report:#}"
-    );
+    assert_eq!(code, 0, "{report:#}");
+    assert_eq!(finding_labels(&report, "error"), [""; 0], "{report:#}");
     assert!(
-        finding_labels(&report, "note").contains(&"CLUSTER-003 c".to_owned()),
+        finding_labels(&report, "note").contains(&format!("{FRESH_SERVER_IN_USED_CLUSTER} c")),
         "{report:#}"
     );
     assert!(
@@ -104,32 +106,21 @@ fn generated_server_may_join_peers_that_advanced_from_the_same_state() {
 #[test]
 fn recovered_server_may_start_after_its_peers() {
     let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
-    assert_eq!(
-        run_in(
-            cluster.path(),
-            &["recover", "plan", ".", "--output", "plan.json"]
-        )
-        .0,
-        0
+    run_ok(
+        cluster.path(),
+        &["recover", "plan", ".", "--output", "plan.json"],
     );
-    assert_eq!(
-        run_in(
-            cluster.path(),
-            &["recover", "apply", "plan.json", "--state-dir", "."]
-        )
-        .0,
-        0
+    run_ok(
+        cluster.path(),
+        &["recover", "apply", "plan.json", "--state-dir", "."],
     );
+
+    // Servers a and b start without c, and elect a leader.
     for id in ["a", "b"] {
         let log = cluster.path().join(id).join(LOG_FILE);
         let dir = StateDir::new(cluster.path().join(id));
-        let first = Node::load(&dir, CheckLevel::Content)
-            .unwrap()
-            .log
-            .first
-            .unwrap()
-            .0
-            .0;
+        let node = Node::load(&dir, CheckLevel::Content).unwrap();
+        let (Index(first), _) = node.log.first.unwrap();
         // A leader overwrites what follows the first entry.
         for index in first + 1..first + 3 {
             append_log_entry(&log, index, 2_000, LogType::Noop, None);
@@ -139,14 +130,12 @@ fn recovered_server_may_start_after_its_peers() {
             put_store_value(&stable, b"conf", key.as_bytes(), &2_000_u64.to_be_bytes());
         }
     }
+
     let (code, report) = verify_json(cluster.path(), ".", &[]);
-    assert_eq!(
-        (code, finding_labels(&report, "error")),
-        (0, Vec::new()),
-        "{report:#}"
-    );
+    assert_eq!(code, 0, "{report:#}");
+    assert_eq!(finding_labels(&report, "error"), [""; 0], "{report:#}");
     assert!(
-        finding_labels(&report, "note").contains(&"CLUSTER-003 c".to_owned()),
+        finding_labels(&report, "note").contains(&format!("{FRESH_SERVER_IN_USED_CLUSTER} c")),
         "{report:#}"
     );
 }
@@ -166,8 +155,9 @@ fn advice_names_both_servers_that_have_all_entries() {
     // Either of the two may be lost.
     assert_eq!(report["outlook"]["one_lost"]["only_on"], Value::Null);
     let (_, text, _) = run_in(cluster.path(), &["verify", "--state-dir", "."]);
+    assert!(text.starts_with("INCOMPLETE: "), "{text}");
     assert!(
-        text.starts_with("INCOMPLETE: ") && text.contains("warning[CLUSTER-015]"),
+        text.contains(&format!("warning[{LOG_END_UNDER_REPLICATED}]")),
         "{text}"
     );
 }

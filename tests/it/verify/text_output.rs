@@ -11,6 +11,7 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::common::state::{create_test_cluster, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{Cluster, block, encode_members, identical_servers, noop};
+use crate::verify::finding_ids::NO_UNSAFE_HEAD;
 
 fn used_cluster() -> Cluster {
     identical_servers(&[(2, noop()), (2, block(100))])
@@ -32,7 +33,8 @@ fn result_word(text: &str) -> &str {
 fn healthy_cluster_is_ok_without_steps() {
     let cluster = used_cluster();
     let (code, text) = verify_text(cluster.path(), &["."]);
-    assert_eq!((code, result_word(&text)), (0, "OK"));
+    assert_eq!(code, 0, "{text}");
+    assert_eq!(result_word(&text), "OK");
     insta::assert_snapshot!(text);
 }
 
@@ -40,7 +42,8 @@ fn healthy_cluster_is_ok_without_steps() {
 fn verbose_adds_details_and_the_forecast() {
     let cluster = used_cluster();
     let (code, text) = verify_text(cluster.path(), &["a", "--verbose"]);
-    assert_eq!((code, result_word(&text)), (0, "OK"));
+    assert_eq!(code, 0, "{text}");
+    assert_eq!(result_word(&text), "OK");
     insta::assert_snapshot!(text);
 }
 
@@ -49,7 +52,8 @@ fn one_generated_server_is_ok_and_lists_all_members() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
     let (code, text) = verify_text(dir.path(), &["state/b"]);
-    assert_eq!((code, result_word(&text)), (0, "OK"));
+    assert_eq!(code, 0, "{text}");
+    assert_eq!(result_word(&text), "OK");
     assert!(
         ["\na ", "\nb ", "\nc "]
             .iter()
@@ -64,7 +68,8 @@ fn absent_member_makes_the_result_incomplete() {
     let cluster = used_cluster();
     fs::remove_dir_all(cluster.path().join("c")).unwrap();
     let (code, text) = verify_text(cluster.path(), &["."]);
-    assert_eq!((code, result_word(&text)), (0, "INCOMPLETE"));
+    assert_eq!(code, 0, "{text}");
+    assert_eq!(result_word(&text), "INCOMPLETE");
     insta::assert_snapshot!(text);
 }
 
@@ -78,7 +83,8 @@ fn truncated_log_fails() {
         .set_len(10_000)
         .unwrap();
     let (code, text) = verify_text(cluster.path(), &["."]);
-    assert_eq!((code, result_word(&text)), (1, "FAILED"));
+    assert_eq!(code, 1, "{text}");
+    assert_eq!(result_word(&text), "FAILED");
     insta::assert_snapshot!(text);
 }
 
@@ -87,15 +93,17 @@ fn deleted_stable_store_is_missing_and_unsafe_to_start() {
     let cluster = used_cluster();
     fs::remove_file(cluster.path().join("b").join(STABLE_FILE)).unwrap();
     let (code, text) = verify_text(cluster.path(), &[".", "--verbose"]);
-    assert_eq!((code, result_word(&text)), (1, "FAILED"));
+    assert_eq!(code, 1, "{text}");
+    assert_eq!(result_word(&text), "FAILED");
     insta::assert_snapshot!(text);
 }
 
 #[test]
 fn cluster_that_cannot_produce_blocks_is_not_ok_even_if_the_warning_is_ignored() {
     let cluster = identical_servers(&[(2, noop())]);
-    let (code, text) = verify_text(cluster.path(), &[".", "--ignore", "PAY-002"]);
-    assert_eq!((code, result_word(&text)), (0, "WARNING"));
+    let (code, text) = verify_text(cluster.path(), &[".", "--ignore", NO_UNSAFE_HEAD]);
+    assert_eq!(code, 0, "{text}");
+    assert_eq!(result_word(&text), "WARNING");
 }
 
 #[test]
@@ -113,14 +121,8 @@ fn html_report_marks_no_generated_server_as_failed() {
         .collect();
     assert_eq!(rows.len(), 3, "{page}");
     for row in rows {
-        assert_eq!(
-            (
-                row.matches("<span").count(),
-                row.matches("badge passed").count()
-            ),
-            (2, 2),
-            "{row}"
-        );
+        assert_eq!(row.matches("<span").count(), 2, "{row}");
+        assert_eq!(row.matches("badge passed").count(), 2, "{row}");
     }
 }
 
@@ -134,10 +136,8 @@ fn report_for_one_healthy_server_fits_in_fifteen_lines() {
         let (code, text, _) = run_in(cluster.path(), &["verify", "--state-dir", path]);
         assert_eq!(code, 0, "{text}");
         assert!(text.lines().count() <= 15, "{text}");
-        assert!(
-            text.starts_with("OK: ") && !text.contains("recover plan"),
-            "{text}"
-        );
+        assert!(text.starts_with("OK: "), "{text}");
+        assert!(!text.contains("recover plan"), "{text}");
     }
 }
 
@@ -159,9 +159,9 @@ fn kubernetes_names_fit_in_80_columns() {
     }
     fs::write(cluster.path().join(ids[1]).join(STABLE_FILE), "").unwrap();
     let (_, text, _) = run_in(cluster.path(), &["verify", ".", "--verbose"]);
+    assert!(text.lines().all(|line| line.len() <= 80), "{text}");
     assert!(
-        text.lines().all(|line| line.len() <= 80)
-            && addresses.iter().all(|address| text.contains(address)),
+        addresses.iter().all(|address| text.contains(address)),
         "{text}"
     );
 }

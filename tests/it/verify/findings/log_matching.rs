@@ -10,6 +10,7 @@ use op_conductor_init::state::dir::LOG_FILE;
 use crate::common::state::V3_PAYLOAD;
 use crate::common::{ProgressCallback, temp_dir};
 use crate::fixtures::verify_report::findings_with_id;
+use crate::verify::finding_ids::{LOG_END_UNDER_REPLICATED, LOGS_DIVERGE, SERVERS_ROLLED_BACK};
 use crate::verify::findings::fixture::{
     GeneratedCluster, V4, command_entry, encode, encode_voters, entry, finding_ids, generate,
     severities, verify_generated, with_timestamp,
@@ -37,7 +38,7 @@ fn difference_at_the_end_of_long_logs_is_located() {
     }
 
     let report = verify_generated(&cluster, &[]);
-    let findings = findings_with_id(&report, "CLUSTER-001");
+    let findings = findings_with_id(&report, LOGS_DIVERGE);
     let places: Vec<_> = findings
         .map(|finding| {
             (
@@ -68,7 +69,7 @@ fn distant_differences_are_all_found() {
     }
 
     let report = verify_generated(&cluster, &[]);
-    let findings = findings_with_id(&report, "CLUSTER-001");
+    let findings = findings_with_id(&report, LOGS_DIVERGE);
     assert_eq!(
         findings
             .map(|finding| finding["place"]["first_index"].as_u64().unwrap())
@@ -100,7 +101,7 @@ fn repeated_configuration_matches_a_generated_noop() {
             cluster.put_log(id, 3, &with_timestamp(entry(3, 5, LogType::Noop, b"")));
         }
         assert_eq!(
-            severities(&verify_generated(&cluster, &[]), "CLUSTER-001").len(),
+            severities(&verify_generated(&cluster, &[]), LOGS_DIVERGE).len(),
             expected_count,
             "{repeated_members:?}"
         );
@@ -136,7 +137,7 @@ fn servers_that_differ_from_the_majority_are_reported() {
             );
         }
         let report = verify_generated(&cluster, &[]);
-        let nodes: Vec<&str> = findings_with_id(&report, "CLUSTER-001")
+        let nodes: Vec<&str> = findings_with_id(&report, LOGS_DIVERGE)
             .map(|finding| finding["place"]["node"].as_str().unwrap())
             .collect();
         assert_eq!(nodes, expected, "{contents:?}");
@@ -160,7 +161,7 @@ fn real_conflict_is_still_reported_if_a_server_changes_during_verify() {
     let report = op_conductor_init::verify::verify(cluster.path(), None, &progress).unwrap();
     assert!(has_changed.load(Ordering::Relaxed));
     let ids: BTreeSet<&str> = report.findings.iter().map(|finding| finding.id).collect();
-    assert!(ids.contains("CLUSTER-001"), "{ids:?}");
+    assert!(ids.contains(LOGS_DIVERGE), "{ids:?}");
 
     // An entry that only the leader has is different: it may be on its way to the others.
     let cluster = GeneratedCluster::new();
@@ -180,7 +181,7 @@ fn real_conflict_is_still_reported_if_a_server_changes_during_verify() {
         let is_reported = report
             .findings
             .iter()
-            .any(|finding| finding.id == "CLUSTER-015");
+            .any(|finding| finding.id == LOG_END_UNDER_REPLICATED);
         assert_eq!(is_reported, !servers_change);
     }
 }
@@ -213,14 +214,16 @@ fn day_of_entries_that_a_majority_lacks_is_a_warning() {
         let report = verify_generated(&cluster, &[]);
         let quorum_findings: BTreeSet<&str> = finding_ids(&report)
             .into_iter()
-            .filter(|id| ["CLUSTER-014", "CLUSTER-015"].contains(id))
+            .filter(|id| [SERVERS_ROLLED_BACK, LOG_END_UNDER_REPLICATED].contains(id))
             .collect();
         assert_eq!(
             quorum_findings,
-            BTreeSet::from(["CLUSTER-015"]),
+            BTreeSet::from([LOG_END_UNDER_REPLICATED]),
             "{report:#}"
         );
-        let message = findings_with_id(&report, "CLUSTER-015").next().unwrap()["message"]
+        let message = findings_with_id(&report, LOG_END_UNDER_REPLICATED)
+            .next()
+            .unwrap()["message"]
             .as_str()
             .unwrap();
         let names_duration_and_servers =
@@ -238,7 +241,7 @@ fn equal_entries_after_different_ones_are_an_error() {
     }
 
     assert_eq!(
-        severities(&verify_generated(&cluster, &[]), "CLUSTER-001"),
+        severities(&verify_generated(&cluster, &[]), LOGS_DIVERGE),
         ["error"]
     );
 }

@@ -7,6 +7,10 @@ use op_conductor_init::state::dir::LOG_FILE;
 
 use crate::common::state::{V3_PAYLOAD, run_in};
 use crate::fixtures::cluster::{BLOCK_HASH_OFFSET, BLOCK_NUMBER_OFFSET, patched};
+use crate::verify::finding_ids::{
+    CONFIGURATIONS_DIFFER, CURRENT_TERM_BELOW_LOG, LOG_GAP, LOG_START_UNCOVERED,
+    PAYLOAD_UNREADABLE_BY_RELEASE, SNAPSHOT_HEAD_DIFFERS_FROM_LOG, SNAPSHOT_TERM_DIFFERS_FROM_LOG,
+};
 use crate::verify::findings::fixture::{
     GeneratedCluster, V3_ISTHMUS, V4, at_index_3, command_entry, encode, entry, severities,
     verify_generated, with_cluster_members, with_timestamp,
@@ -20,7 +24,7 @@ fn current_term_below_the_snapshot_term_is_an_error() {
         V3_PAYLOAD,
     );
     assert_eq!(
-        severities(&verify_generated(&cluster, &[]), "RAFT-011"),
+        severities(&verify_generated(&cluster, &[]), CURRENT_TERM_BELOW_LOG),
         ["error"]
     );
 }
@@ -49,7 +53,8 @@ fn snapshot_term_below_the_term_in_another_log_is_reported() {
         let report = verify_generated(&cluster, &[]);
         // If a quorum has committed the other entry, the snapshot is reported as state of another
         // run.
-        let counts = ["SNAP-011", "CLUSTER-002"].map(|id| severities(&report, id).len());
+        let counts = [SNAPSHOT_TERM_DIFFERS_FROM_LOG, CONFIGURATIONS_DIFFER]
+            .map(|id| severities(&report, id).len());
         assert_eq!(
             counts.iter().sum::<usize>(),
             expected,
@@ -73,7 +78,7 @@ fn only_the_newest_snapshot_decides_where_the_log_may_start() {
     );
     cluster.rewrite_store_of_a(LOG_FILE, LOGS_BUCKET, &[pair]);
     assert_eq!(
-        severities(&verify_generated(&cluster, &[]), "RAFT-015"),
+        severities(&verify_generated(&cluster, &[]), LOG_START_UNCOVERED),
         ["error"]
     );
 }
@@ -115,7 +120,11 @@ fn other_block_in_the_snapshot_is_an_error_unless_it_may_precede_the_log() {
             ),
         }
         cluster.snapshot(at_index_3, V3_PAYLOAD);
-        let count = severities(&verify_generated(&cluster, &[]), "SNAP-013").len();
+        let count = severities(
+            &verify_generated(&cluster, &[]),
+            SNAPSHOT_HEAD_DIFFERS_FROM_LOG,
+        )
+        .len();
         assert_eq!(
             count, expected,
             "a log from {first_index} on with block {logged_number}, and {number} in the snapshot"
@@ -135,7 +144,11 @@ fn highest_and_last_block_of_the_log_are_both_valid_in_a_snapshot() {
             state,
         );
         assert_eq!(
-            severities(&verify_generated(&cluster, &[]), "SNAP-013").len(),
+            severities(
+                &verify_generated(&cluster, &[]),
+                SNAPSHOT_HEAD_DIFFERS_FROM_LOG
+            )
+            .len(),
             expected
         );
     }
@@ -148,12 +161,15 @@ fn snapshot_that_the_target_release_cannot_read_is_an_error() {
     assert_eq!(
         severities(
             &verify_generated(&cluster, &["--for", "v0.1.0-rc.1"]),
-            "PAY-005"
+            PAYLOAD_UNREADABLE_BY_RELEASE
         ),
         ["error"]
     );
     assert_eq!(
-        severities(&verify_generated(&cluster, &["--for", "v0.9.4"]), "PAY-005"),
+        severities(
+            &verify_generated(&cluster, &["--for", "v0.9.4"]),
+            PAYLOAD_UNREADABLE_BY_RELEASE
+        ),
         [""; 0]
     );
 }
@@ -168,18 +184,18 @@ fn gap_is_an_error_only_after_the_snapshot() {
         );
         cluster.put_log("a", 9, &command_entry(9, V3_PAYLOAD));
         assert_eq!(
-            severities(&verify_generated(&cluster, &[]), "RAFT-005"),
+            severities(&verify_generated(&cluster, &[]), LOG_GAP),
             [expected],
             "a snapshot up to {snapshot}"
         );
+
+        // `log export` applies the same rule, and names the first index after the gap.
         let (code, _, stderr) = run_in(cluster.path(), &["log", "export", "--state-dir", "a"]);
         assert_eq!(code, if expected == "error" { 2 } else { 0 }, "{stderr}");
         let names_first_index = stderr
             .split(|character: char| !character.is_ascii_digit())
             .any(|digits| digits == "9");
-        assert!(
-            stderr.contains("log import") && names_first_index,
-            "{stderr}"
-        );
+        assert!(stderr.contains("log import"), "{stderr}");
+        assert!(names_first_index, "{stderr}");
     }
 }

@@ -8,6 +8,9 @@ use serde_json::Value;
 
 use crate::common::state::{V3_PAYLOAD, run_in};
 use crate::common::temp_dir;
+use crate::verify::finding_ids::{
+    COMMAND_UNFINISHED, EVEN_VOTER_COUNT, NO_UNSAFE_HEAD, PAGE_INVALID,
+};
 use crate::verify::findings::fixture::{
     GeneratedCluster, command_entry, encode_voters, entry, run_json, severities, verify_generated,
     with_timestamp,
@@ -27,21 +30,17 @@ fn forecast_and_advice_fit_on_one_screen() {
     fs::write(&path, log).unwrap();
     let (code, text, _) = run_in(
         cluster.path(),
-        &["verify", "--state-dir", ".", "--ignore", "PAY-002"],
+        &["verify", "--state-dir", ".", "--ignore", NO_UNSAFE_HEAD],
     );
     assert_eq!(code, 1, "{text}");
-    assert!(
-        text.contains("BOLT-016") && text.contains("conductor_removeServer"),
-        "{text}"
-    );
+    assert!(text.contains(PAGE_INVALID), "{text}");
+    assert!(text.contains("conductor_removeServer"), "{text}");
     let on_screen = text
         .lines()
         .skip_while(|line| !line.starts_with("Quorum:"))
         .count();
-    assert!(
-        (1..=24).contains(&on_screen) && text.lines().all(|line| line.len() <= 80),
-        "{text}"
-    );
+    assert!((1..=24).contains(&on_screen), "{text}");
+    assert!(text.lines().all(|line| line.len() <= 80), "{text}");
 }
 
 /// The very first command may have been interrupted before any server had a directory.
@@ -53,7 +52,7 @@ fn leftover_staging_directory_is_reported_without_any_server() {
     assert_eq!(code, 2, "{stderr}");
     fs::create_dir(dir.path().join(".op-conductor-init-x")).unwrap();
     let report = run_json(&["verify", "--state-dir", path, "--format", "json"]);
-    assert_eq!(severities(&report, "NODE-005"), ["warning"]);
+    assert_eq!(severities(&report, COMMAND_UNFINISHED), ["warning"]);
     assert_eq!(report["verdict"], "fine", "{report:#}");
     let steps = report["what_to_do"]["steps"].as_array().unwrap();
     assert!(
@@ -117,7 +116,7 @@ fn even_voter_warning_uses_the_latest_configuration() {
         )),
     );
     assert_eq!(
-        severities(&verify_generated(&cluster, &[]), "CLUSTER-006"),
+        severities(&verify_generated(&cluster, &[]), EVEN_VOTER_COUNT),
         ["warning"]
     );
     cluster.put_log(
@@ -131,7 +130,7 @@ fn even_voter_warning_uses_the_latest_configuration() {
         )),
     );
     assert_eq!(
-        severities(&verify_generated(&cluster, &[]), "CLUSTER-006"),
+        severities(&verify_generated(&cluster, &[]), EVEN_VOTER_COUNT),
         [""; 0]
     );
 }
@@ -151,8 +150,6 @@ fn junit_report_has_a_failure_for_each_error() {
         .count();
     let written =
         quick_junit::Report::deserialize_from_str(&fs::read_to_string(&file).unwrap()).unwrap();
-    assert!(
-        errors > 0 && written.failures == errors,
-        "{errors} errors: {written:?}"
-    );
+    assert!(errors > 0, "{errors} errors: {written:?}");
+    assert_eq!(written.failures, errors, "{errors} errors: {written:?}");
 }
