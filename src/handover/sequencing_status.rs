@@ -6,6 +6,9 @@ use std::time::{Duration, Instant};
 use super::nodes::{Conductor, OpNode};
 use super::{Nodes, POLL_INTERVAL};
 
+/// The block time of most OP Stack chains. It is assumed if neither op-node reports its own.
+const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(2);
+
 /// The current status of the servers and of the chain.
 #[derive(Debug, Clone)]
 pub struct SequencingStatus {
@@ -29,7 +32,7 @@ impl SequencingStatus {
             servers.push((conductor.to_string(), describe_conductor(conductor)));
         }
 
-        let timeout = query_block_time(nodes).unwrap_or(Duration::ZERO) * 2;
+        let timeout = query_block_time(nodes).unwrap_or(DEFAULT_BLOCK_TIME) * 2;
         let chain =
             unsafe_head.map(|number| (number, wait_for_block_after(nodes, number, timeout)));
         SequencingStatus { servers, chain }

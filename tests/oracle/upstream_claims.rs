@@ -1,5 +1,4 @@
 //! Checks statements about op-conductor in docs/reference/error-codes.md against its source code.
-//! that do it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

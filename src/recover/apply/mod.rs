@@ -90,8 +90,9 @@ pub(crate) struct ApplyDetails {
 /// each volume are replaced in turn. If that is interrupted, repeating the call completes it.
 ///
 /// # Errors
-/// Fails, among other reasons, if a server has state that was not an input of the plan. No error
-/// changes any state, except [`crate::durable::Error::Unfinished`].
+/// Fails, among other reasons, if a server has state that was not an input of the plan. State may
+/// have changed only after [`crate::durable::Error::Unfinished`], or if the error occurs on a later
+/// volume after an earlier one was replaced. In both cases, repeat the call.
 pub fn apply(
     file: &PlanFile,
     destination: Destination<'_>,

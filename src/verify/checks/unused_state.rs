@@ -44,7 +44,10 @@ fn unused_state_finding(node: &Node, used: &Node, nodes: &[Node]) -> Option<Find
 
     if is_safe_to_start(node, nodes) {
         // A server that was removed has a finding of its own.
-        members_of(nodes).server(&node.id)?;
+        let is_member = members_of(nodes).server(&node.id).is_some();
+        if !is_member {
+            return None;
+        }
         let message = format!(
             "{subject}, and the log of server {other} starts with the same entries. It is safe to start this server, \
              because the leader will send it the missing entries"
