@@ -3,12 +3,12 @@
 
 mod closed_pipe;
 mod completions;
+mod control_characters;
 mod dash_ids;
 mod environment_variables;
 mod file_permissions;
 mod help;
 mod input_variants;
-mod output_escaping;
 mod path_urls;
 mod quiet;
 mod read_only;

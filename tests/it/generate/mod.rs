@@ -1,6 +1,8 @@
 //! Tests of `generate`.
 
 mod existing_state;
+mod flag_values;
 mod locking;
+mod members_file;
 mod output;
 mod unsafe_head;
