@@ -121,7 +121,7 @@ impl Database {
             10 => match recipe.below(3) {
                 2 => self.drop_freelist(),
                 meta_id => {
-                    self.mutate_fields(&[META_CHECKSUM.at(meta_id * self.page_size)], recipe)
+                    self.mutate_fields(&[META_CHECKSUM.at(meta_id * self.page_size)], recipe);
                 }
             },
             11 => self.copy_page_elsewhere(page_start, recipe),

@@ -96,7 +96,7 @@ fn mutate_value(value: &mut Value, recipe: &mut Recipe<'_>) {
             elements.pop();
         }
         (0 | 1, Value::Object(object)) if !object.is_empty() => {
-            remove_or_rename_key(object, recipe)
+            remove_or_rename_key(object, recipe);
         }
         _ => *value = generate_value(recipe),
     }

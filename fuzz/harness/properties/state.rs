@@ -43,7 +43,7 @@ pub fn verify_directory(input: &[u8]) {
         };
         assert_documented(&report.findings);
         let server =
-            Node::read(&StateDir::new(server_dir), CheckLevel::Content, &mut |_| {}).unwrap();
+            Node::read(StateDir::new(server_dir), CheckLevel::Content, &mut |_| {}).unwrap();
         let _ = server.candidacy();
     });
 }

@@ -68,32 +68,32 @@ fn assert_detected(id: &str, status: i32, corrupt: fn(&Path)) {
 #[test]
 fn each_kind_of_corruption_has_its_finding() {
     assert_detected(FILE_MISSING, FAILS, |backup| {
-        fs::remove_file(backup.join("b/raft-stable.db")).unwrap()
+        fs::remove_file(backup.join("b/raft-stable.db")).unwrap();
     });
     assert_detected(CHECKSUM_MISMATCH, FAILS, |backup| {
-        fs::write(backup.join("cluster.json"), "{}").unwrap()
+        fs::write(backup.join("cluster.json"), "{}").unwrap();
     });
     assert_detected(FILE_NOT_IN_MANIFEST, PASSES, |backup| {
-        fs::write(backup.join("a/more"), "").unwrap()
+        fs::write(backup.join("a/more"), "").unwrap();
     });
     assert_detected(CHECKSUM_LIST_DIFFERS, FAILS, |backup| {
-        edit_manifest(backup, "0600", "0644")
+        edit_manifest(backup, "0600", "0644");
     });
     assert_detected(CHECKSUM_LIST_DIFFERS, PASSES, |backup| {
-        fs::remove_file(backup.join("SHA256SUMS")).unwrap()
+        fs::remove_file(backup.join("SHA256SUMS")).unwrap();
     });
     assert_detected(SERVER_DESCRIPTION_WRONG, FAILS, |backup| {
-        edit_manifest(backup, "\"current_term\": ", "\"current_term\": 1")
+        edit_manifest(backup, "\"current_term\": ", "\"current_term\": 1");
     });
     assert_detected(CHECKSUM_MISMATCH, FAILS, |backup| {
-        flip_bit(&backup.join("c/raft-log.db"), 5000)
+        flip_bit(&backup.join("c/raft-log.db"), 5000);
     });
     assert_detected(CHECKSUM_MISMATCH, FAILS, |backup| {
-        flip_bit(&backup.join("a/snapshots/1-2-1/state.bin"), 600)
+        flip_bit(&backup.join("a/snapshots/1-2-1/state.bin"), 600);
     });
     // The Go tool's metadata file is unexpected in a backup that has a manifest.
     assert_detected(FILE_NOT_IN_MANIFEST, PASSES, |backup| {
-        fs::write(backup.join("backup-metadata.txt"), "").unwrap()
+        fs::write(backup.join("backup-metadata.txt"), "").unwrap();
     });
 }
 

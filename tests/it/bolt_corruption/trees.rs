@@ -146,7 +146,7 @@ fn overlapping_page_runs_are_read_once() {
             PageId(if page == last { first.0 } else { page + 1 }),
         );
         file.set_header(PageId(page), |header| {
-            header.overflow = u32::try_from(last - page).unwrap()
+            header.overflow = u32::try_from(last - page).unwrap();
         });
     }
 

@@ -224,7 +224,7 @@ const CASES: &[Case] = &[
     Case {
         name: "was removed from the cluster",
         prepare: |volume| {
-            volume.add_used_server("a", ABC, &[(2, noop()), (2, members(&["b", "c"]))])
+            volume.add_used_server("a", ABC, &[(2, noop()), (2, members(&["b", "c"]))]);
         },
         flags: &[],
         expected: Outcome::Kept,

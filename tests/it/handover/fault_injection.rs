@@ -154,7 +154,7 @@ fn assert_termination_is_safe(to: Role, step: usize, termination: Termination) {
 
     match outcome {
         Ok(Ok(_) | Err(Error::Paused { .. })) => {
-            assert_eq!(network.active_sequencers(), [to], "{case}")
+            assert_eq!(network.active_sequencers(), [to], "{case}");
         }
         Ok(Err(error)) => assert_eq!(
             network.active_sequencers(),

@@ -36,17 +36,17 @@ fn failed_precondition_is_refused_before_anything_changes() {
     assert!(matches!(error, Error::OtherChain { .. }), "{error:?}");
 
     let error = assert_refused("--execution.rpc", |state| {
-        state.client_error = Some("401 Unauthorized")
+        state.client_error = Some("401 Unauthorized");
     });
     assert!(matches!(error, Error::NoClient { .. }), "{error:?}");
 
     let error = assert_refused("--conductor.rpc", |state| {
-        state.is_conductor_unreachable = true
+        state.is_conductor_unreachable = true;
     });
     assert!(matches!(error, Error::NoStart { .. }), "{error:?}");
 
     let error = assert_refused("conductor_transferLeaderToServer", |state| {
-        state.is_follower_leader = true
+        state.is_follower_leader = true;
     });
     assert!(
         matches!(&error, Error::NotLeader { leader, .. } if leader == "c"),
@@ -57,7 +57,7 @@ fn failed_precondition_is_refused_before_anything_changes() {
     assert!(matches!(error, Error::BothActive { .. }), "{error:?}");
 
     let error = assert_refused("conductor_sequencerHealthy", |state| {
-        state.healthy[1] = false
+        state.healthy[1] = false;
     });
     assert!(matches!(error, Error::Unhealthy { .. }), "{error:?}");
 

@@ -15,7 +15,7 @@ use crate::fixtures::command_line::stdout_text;
 /// Returns the first column of the table of entries that a successful command printed.
 fn listed_indexes(output: &Output) -> Vec<u64> {
     assert_eq!(output.status.code(), Some(0), "{}", format_output(output));
-    let rows = stdout_text(&output);
+    let rows = stdout_text(output);
     rows.lines()
         .skip(1)
         .map(|row| row.split_whitespace().next().unwrap().parse().unwrap())

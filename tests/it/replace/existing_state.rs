@@ -28,17 +28,17 @@ type Corruption = fn(&Path);
 
 const CORRUPTIONS: [(&str, Corruption); 4] = [
     ("all logs cut", |server| {
-        set_file_len(&server.join(LOG_FILE), 5000)
+        set_file_len(&server.join(LOG_FILE), 5000);
     }),
     ("all stable stores cut", |server| {
-        set_file_len(&server.join(STABLE_FILE), 5000)
+        set_file_len(&server.join(STABLE_FILE), 5000);
     }),
     ("both cut", |server| {
         set_file_len(&server.join(LOG_FILE), 100);
         set_file_len(&server.join(STABLE_FILE), 100);
     }),
     ("stable stores missing", |server| {
-        fs::remove_file(server.join(STABLE_FILE)).unwrap()
+        fs::remove_file(server.join(STABLE_FILE)).unwrap();
     }),
 ];
 

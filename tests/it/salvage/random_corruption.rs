@@ -157,7 +157,7 @@ fn check_random_corruptions(store: Store) {
             };
             match result {
                 Ok(nothing_lost) => {
-                    *lossless_counts.entry(kind).or_insert(0) += u64::from(nothing_lost)
+                    *lossless_counts.entry(kind).or_insert(0) += u64::from(nothing_lost);
                 }
                 Err(problem) => failures.push(format!(
                     "seed {seed}, {kind}, pages of {}: {problem}",

@@ -299,7 +299,7 @@ fn slow_blocks_and_a_slow_leader_give_no_alarm() {
     let slow = World::new(&["n1", "n2", "n3"], |state| state.block_seconds = 6).answer();
     // It misses the first look.
     let late = World::new(&["n1", "n2", "n3"], |state| {
-        state.delay = Duration::from_millis(600)
+        state.delay = Duration::from_millis(600);
     });
     let late = late.answer_within(Limits {
         each: Duration::from_millis(500),
@@ -375,7 +375,7 @@ fn a_chain_that_stands_still_names_what_wakes_it_behind_its_condition() {
 #[test]
 fn a_sequencer_elsewhere_is_left_alone() {
     let world = World::new(&["n1", "n2", "n3"], |state| {
-        (state.is_paused, state.sequences) = (true, false)
+        (state.is_paused, state.sequences) = (true, false);
     });
     let answer = world.answer();
     assert!(

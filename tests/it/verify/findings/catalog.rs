@@ -34,19 +34,19 @@ const EXPECT_FLAGS: &[&str] = &["--expect", "expected.json"];
 
 const CASES: &[Case] = &[
     ("RAFT-001", &[], |cluster| {
-        cluster.put("a", LOG_FILE, b"abc", b"")
+        cluster.put("a", LOG_FILE, b"abc", b"");
     }),
     ("RAFT-002", &[], |cluster| {
-        cluster.put("a", LOG_FILE, &Index(3).to_key(), b"x")
+        cluster.put("a", LOG_FILE, &Index(3).to_key(), b"x");
     }),
     ("RAFT-003", &[], |cluster| {
-        cluster.put_log("a", 3, &command_entry(7, V3_PAYLOAD))
+        cluster.put_log("a", 3, &command_entry(7, V3_PAYLOAD));
     }),
     ("RAFT-004", &[], |cluster| {
-        cluster.put_log("a", 0, &entry(0, 1, LogType::Noop, b""))
+        cluster.put_log("a", 0, &entry(0, 1, LogType::Noop, b""));
     }),
     ("RAFT-005", &[], |cluster| {
-        cluster.put_log("a", 9, &command_entry(9, V3_PAYLOAD))
+        cluster.put_log("a", 9, &command_entry(9, V3_PAYLOAD));
     }),
     ("RAFT-005", &[], |cluster| {
         cluster.snapshot(
@@ -56,20 +56,20 @@ const CASES: &[Case] = &[
         cluster.put_log("a", 9, &command_entry(9, V3_PAYLOAD));
     }),
     ("RAFT-006", &[], |cluster| {
-        cluster.put_log("a", 3, &entry(3, 1, LogType::Noop, b""))
+        cluster.put_log("a", 3, &entry(3, 1, LogType::Noop, b""));
     }),
     ("RAFT-007", &[], |cluster| {
-        cluster.put_log("a", 3, &entry(3, 4, LogType::Unknown(9), b""))
+        cluster.put_log("a", 3, &entry(3, 4, LogType::Unknown(9), b""));
     }),
     ("RAFT-008", &[], |cluster| {
-        cluster.put_log("a", 3, &entry(3, 4, LogType::Configuration, b"x"))
+        cluster.put_log("a", 3, &entry(3, 4, LogType::Configuration, b"x"));
     }),
     ("RAFT-009", &[], |cluster| {
         cluster.put_log(
             "a",
             3,
             &entry(3, 4, LogType::Configuration, &encode_voters(&["a", "a"])),
-        )
+        );
     }),
     ("RAFT-010", &[], |cluster| {
         // Encode the entry type as a msgpack uint8 instead of a fixint.
@@ -79,10 +79,10 @@ const CASES: &[Case] = &[
         cluster.put("a", LOG_FILE, &Index(3).to_key(), &value);
     }),
     ("RAFT-011", &[], |cluster| {
-        cluster.put_stable("a", CURRENT_TERM, &1_u64.to_be_bytes())
+        cluster.put_stable("a", CURRENT_TERM, &1_u64.to_be_bytes());
     }),
     ("RAFT-012", &[], |cluster| {
-        cluster.put_stable("a", LAST_VOTE_TERM, &1099_u64.to_be_bytes())
+        cluster.put_stable("a", LAST_VOTE_TERM, &1099_u64.to_be_bytes());
     }),
     ("RAFT-013", &[], |cluster| {
         let term = 4_u64.to_be_bytes().to_vec();
@@ -91,7 +91,7 @@ const CASES: &[Case] = &[
         cluster.rewrite_store_of_a(STABLE_FILE, CONF_BUCKET, &pairs);
     }),
     ("RAFT-014", &[], |cluster| {
-        cluster.put_stable("a", "Other", b"x")
+        cluster.put_stable("a", "Other", b"x");
     }),
     ("RAFT-015", &[], |cluster| {
         let pair = (
@@ -101,10 +101,10 @@ const CASES: &[Case] = &[
         cluster.rewrite_store_of_a(LOG_FILE, LOGS_BUCKET, &[pair]);
     }),
     ("RAFT-016", &[], |cluster| {
-        cluster.put_stable("a", CURRENT_TERM, b"7")
+        cluster.put_stable("a", CURRENT_TERM, b"7");
     }),
     ("RAFT-018", &[], |cluster| {
-        cluster.put_stable("a", CURRENT_TERM, &u64::MAX.to_be_bytes())
+        cluster.put_stable("a", CURRENT_TERM, &u64::MAX.to_be_bytes());
     }),
     ("RAFT-017", &[], |cluster| {
         // Clear the flags of the last element of the root page, which is the bucket `logs`.
@@ -122,7 +122,7 @@ const CASES: &[Case] = &[
         fs::write(path, bytes).unwrap();
     }),
     ("SNAP-001", &[], |cluster| {
-        fs::create_dir_all(cluster.join("a").join("snapshots/1-1-1")).unwrap()
+        fs::create_dir_all(cluster.join("a").join("snapshots/1-1-1")).unwrap();
     }),
     ("SNAP-002", &[], |cluster| {
         fs::remove_file(
@@ -130,46 +130,46 @@ const CASES: &[Case] = &[
                 .snapshot(str::to_owned, V3_PAYLOAD)
                 .join("state.bin"),
         )
-        .unwrap()
+        .unwrap();
     }),
     ("SNAP-003", &[], |cluster| {
-        drop(cluster.snapshot(str::to_owned, &patched(V3_PAYLOAD, 600, b"\xff\xff")))
+        drop(cluster.snapshot(str::to_owned, &patched(V3_PAYLOAD, 600, b"\xff\xff")));
     }),
     ("SNAP-004", &[], |cluster| {
-        drop(cluster.snapshot(|meta| meta.replace("\"Size\":", "\"Size\":1"), V3_PAYLOAD))
+        drop(cluster.snapshot(|meta| meta.replace("\"Size\":", "\"Size\":1"), V3_PAYLOAD));
     }),
     ("SNAP-005", &[], |cluster| {
-        drop(cluster.snapshot(|meta| meta.replace("1-1-9", "1-1-8"), V3_PAYLOAD))
+        drop(cluster.snapshot(|meta| meta.replace("1-1-9", "1-1-8"), V3_PAYLOAD));
     }),
     ("SNAP-006", &[], |cluster| {
-        drop(cluster.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3_PAYLOAD))
+        drop(cluster.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3_PAYLOAD));
     }),
     ("SNAP-007", &[], |cluster| {
         drop(cluster.snapshot(
             |meta| meta.replace("\"Suffrage\":0", "\"Suffrage\":1"),
             V3_PAYLOAD,
-        ))
+        ));
     }),
     ("SNAP-008", &[], |cluster| {
         drop(cluster.snapshot(
             |meta| meta.replace("ionIndex\":1", "ionIndex\":2"),
             V3_PAYLOAD,
-        ))
+        ));
     }),
     ("SNAP-009", &[], |cluster| {
         drop(cluster.snapshot(
             |meta| meta.replace("\"Address\":\"address", "\"Address\":\"other"),
             V3_PAYLOAD,
-        ))
+        ));
     }),
     ("SNAP-010", &[], |cluster| {
-        drop(cluster.snapshot(str::to_owned, b""))
+        drop(cluster.snapshot(str::to_owned, b""));
     }),
     ("SNAP-011", &[], |cluster| {
-        drop(cluster.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3_PAYLOAD))
+        drop(cluster.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3_PAYLOAD));
     }),
     ("SNAP-012", &[], |cluster| {
-        drop(cluster.snapshot(str::to_owned, V3_PAYLOAD))
+        drop(cluster.snapshot(str::to_owned, V3_PAYLOAD));
     }),
     ("SNAP-013", &[], |cluster| {
         cluster.put_log("a", 3, &command_entry(3, V3_PAYLOAD));
@@ -203,11 +203,11 @@ const CASES: &[Case] = &[
             "a",
             3,
             &command_entry(3, &patched(V3_PAYLOAD, 40, b"changed")),
-        )
+        );
     }),
     ("PAY-002", &[], |_| ()),
     ("PAY-003", &[], |cluster| {
-        cluster.put_log("a", 3, &command_entry(3, b"x"))
+        cluster.put_log("a", 3, &command_entry(3, b"x"));
     }),
     ("PAY-004", &[], |cluster| {
         cluster.put_log("a", 3, &command_entry(3, V4));
@@ -218,10 +218,10 @@ const CASES: &[Case] = &[
         cluster.put_log("a", 4, &command_entry(4, V3_PAYLOAD));
     }),
     ("PAY-005", &["--for", "v0.1.0-rc.1"], |cluster| {
-        cluster.put_log("a", 3, &command_entry(3, V4))
+        cluster.put_log("a", 3, &command_entry(3, V4));
     }),
     ("PAY-006", &[], |cluster| {
-        cluster.put_log("a", 3, &command_entry(3, V3_ISTHMUS))
+        cluster.put_log("a", 3, &command_entry(3, V3_ISTHMUS));
     }),
     ("PAY-007", &[], |cluster| {
         let number = u64::from_le_bytes(
@@ -254,13 +254,13 @@ const CASES: &[Case] = &[
         fs::write(unfinished.join("state.bin"), "").unwrap();
     }),
     ("NODE-001", &[], |cluster| {
-        fs::remove_file(cluster.join("a").join(STABLE_FILE)).unwrap()
+        fs::remove_file(cluster.join("a").join(STABLE_FILE)).unwrap();
     }),
     ("NODE-002", &[], |cluster| {
-        fs::rename(cluster.join("a"), cluster.join("d")).unwrap()
+        fs::rename(cluster.join("a"), cluster.join("d")).unwrap();
     }),
     ("NODE-003", &[], |cluster| {
-        cluster.rewrite_store_of_a(LOG_FILE, b"other", &[])
+        cluster.rewrite_store_of_a(LOG_FILE, b"other", &[]);
     }),
     ("NODE-004", &[], |cluster| {
         let stage = cluster.join(".op-conductor-init-x");
@@ -269,7 +269,7 @@ const CASES: &[Case] = &[
         fs::write(stage.join("journal.json"), journal).unwrap();
     }),
     ("NODE-005", &[], |cluster| {
-        fs::create_dir(cluster.join(".op-conductor-init-x")).unwrap()
+        fs::create_dir(cluster.join(".op-conductor-init-x")).unwrap();
     }),
     ("NODE-007", &[], |cluster| {
         let directory = cluster.join("a");
@@ -281,19 +281,19 @@ const CASES: &[Case] = &[
         fs::set_permissions(log, Permissions::from_mode(0o400)).unwrap();
     }),
     ("NODE-008", EXPECT_FLAGS, |cluster| {
-        write_expected_members(cluster, r#"{"id": "d", "address": "d.example:50050"}"#)
+        write_expected_members(cluster, r#"{"id": "d", "address": "d.example:50050"}"#);
     }),
     ("NODE-009", EXPECT_FLAGS, |cluster| {
-        write_expected_members(cluster, r#"{"id": "b", "address": "b.example:50050"}"#)
+        write_expected_members(cluster, r#"{"id": "b", "address": "b.example:50050"}"#);
     }),
     ("NODE-010", EXPECT_FLAGS, |cluster| {
-        write_expected_members(cluster, r#"{"id": "b", "address": "b.internal:50050"}"#)
+        write_expected_members(cluster, r#"{"id": "b", "address": "b.internal:50050"}"#);
     }),
     ("NODE-011", EXPECT_FLAGS, |cluster| {
         write_expected_members(
             cluster,
             r#"{"id": "b", "address": "b.example:50050", "non_voter": true}"#,
-        )
+        );
     }),
     ("NODE-012", &[], |cluster| {
         let [log, stable, other] =
@@ -327,7 +327,7 @@ const CASES: &[Case] = &[
         cluster.rewrite_store_of_a(STABLE_FILE, CONF_BUCKET, &[]);
     }),
     ("NODE-014", &[], |cluster| {
-        cluster.rewrite_store_of_a(LOG_FILE, LOGS_BUCKET, &[])
+        cluster.rewrite_store_of_a(LOG_FILE, LOGS_BUCKET, &[]);
     }),
     ("NODE-018", &[], |cluster| {
         let salvage_record =
@@ -344,7 +344,7 @@ const CASES: &[Case] = &[
             cluster.join("a").join(LOG_FILE),
             "a page that says where the file is\n",
         )
-        .unwrap()
+        .unwrap();
     }),
     ("NODE-021", &[], |cluster| {
         File::options()
@@ -371,7 +371,7 @@ const CASES: &[Case] = &[
         fs::create_dir(cluster.join("a").join(LOG_FILE)).unwrap();
     }),
     ("NODE-025", &[], |cluster| {
-        fs::write(cluster.join("a").join("peers.json"), "[]").unwrap()
+        fs::write(cluster.join("a").join("peers.json"), "[]").unwrap();
     }),
     ("NODE-026", &[], |cluster| {
         fs::copy(
@@ -460,7 +460,7 @@ const CASES: &[Case] = &[
         );
     }),
     ("CLUSTER-004", &[], |cluster| {
-        fs::remove_dir_all(cluster.join("c")).unwrap()
+        fs::remove_dir_all(cluster.join("c")).unwrap();
     }),
     ("CLUSTER-005", &[], |cluster| {
         for (id, others) in [("a", ["b", "c"]), ("b", ["a", "c"]), ("c", ["a", "b"])] {
@@ -476,13 +476,13 @@ const CASES: &[Case] = &[
         generate(cluster.path(), "a,b,c,d", "a");
     }),
     ("CLUSTER-007", &[], |cluster| {
-        cluster.edit_cluster_file(|text| text.replace("b.example", "d.example"))
+        cluster.edit_cluster_file(|text| text.replace("b.example", "d.example"));
     }),
     ("CLUSTER-008", &[], |cluster| {
-        cluster.edit_cluster_file(|text| text.replace("\"leader\": \"a\"", "\"leader\": \"b\""))
+        cluster.edit_cluster_file(|text| text.replace("\"leader\": \"a\"", "\"leader\": \"b\""));
     }),
     ("CLUSTER-009", &[], |cluster| {
-        cluster.edit_cluster_file(|_| "{".to_owned())
+        cluster.edit_cluster_file(|_| "{".to_owned());
     }),
     ("CLUSTER-010", &[], |cluster| {
         cluster.append_first_entry();
