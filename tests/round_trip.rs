@@ -1,8 +1,9 @@
-//! The round trip that this project exists for: generate the state of a cluster, start real hashicorp/raft on it,
-//! and check that the initial leader wins the first election.
+//! The round trip that this project exists for: generate the state of a cluster, start real
+//! hashicorp/raft on it, and check that the initial leader wins the first election.
 //!
-//! The test uses only the command line and testcontainers. It shares no code with the `gate` command or with the
-//! other tests, so it checks the product independently of them. It needs Go and a Docker daemon:
+//! The test uses only the command line and testcontainers. It shares no code with the `gate`
+//! command or with the other tests, so it checks the product independently of them. It needs Go and
+//! a Docker daemon:
 //!
 //! ```sh
 //! cargo test --features gate --test round_trip
@@ -22,7 +23,8 @@ const INITIAL_LEADER: &str = "sequencer-2";
 /// The version of hashicorp/raft that op-conductor v0.9.4 uses.
 const RAFT_VERSION: &str = "1.7.3";
 
-/// Raft logs this when a follower's timeout expires and its configuration does not let it start an election.
+/// Raft logs this when a follower's timeout expires and its configuration does not let it start an
+/// election.
 const DECLINED_TO_CAMPAIGN: &str = "not triggering a leader election";
 
 /// One line of the standard output of `oracle node` (oracle/node_events.go).
@@ -38,8 +40,8 @@ async fn initial_leader_wins_the_first_election() {
     let state_dir = tempfile::tempdir().unwrap();
     generate_state(state_dir.path());
 
-    // The followers start first, and their timeouts expire. They are a quorum, so with ordinary state they would
-    // elect one of themselves.
+    // The followers start first, and their timeouts expire. They are a quorum, so with ordinary
+    // state they would elect one of themselves.
     let mut followers = Vec::new();
     for id in ["sequencer-1", "sequencer-3"] {
         followers.push(
@@ -73,7 +75,8 @@ async fn initial_leader_wins_the_first_election() {
     }
 }
 
-/// Builds the image of the oracle, a small Go program around unmodified hashicorp/raft and raft-boltdb.
+/// Builds the image of the oracle, a small Go program around unmodified hashicorp/raft and
+/// raft-boltdb.
 fn build_oracle_image() {
     run(Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/image.sh")).arg(RAFT_VERSION));
 }
@@ -89,7 +92,8 @@ fn generate_state(state_dir: &Path) {
         .arg(state_dir));
 }
 
-/// Starts one server on a copy of its generated directory, and waits until its output satisfies `ready`.
+/// Starts one server on a copy of its generated directory, and waits until its output satisfies
+/// `ready`.
 async fn start_server(id: &str, state_dir: &Path, ready: WaitFor) -> ContainerAsync<GenericImage> {
     GenericImage::new("op-conductor-init/oracle", &format!("raft-{RAFT_VERSION}"))
         .with_wait_for(ready)
@@ -117,7 +121,8 @@ async fn raft_states(server: &ContainerAsync<GenericImage>) -> Vec<String> {
     events.filter_map(|event| event.unwrap().state).collect()
 }
 
-/// Returns a name that is unique to this run. `tests/run.sh` recognizes leftover Docker objects by its prefix.
+/// Returns a name that is unique to this run. `tests/run.sh` recognizes leftover Docker objects by
+/// its prefix.
 fn network_name() -> String {
     format!("oci{}-round-trip", std::process::id())
 }

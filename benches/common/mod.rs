@@ -31,7 +31,8 @@ impl RunOptions {
         if self.results.is_some() {
             assert!(
                 host::wait_until_idle(),
-                "the host is busy, so the results would be unreliable. Stop other programs, or omit --results"
+                "the host is busy, so the results would be unreliable. Stop other programs, or \
+                 omit --results"
             );
         }
     }

@@ -178,7 +178,8 @@ fn time_baseline(baseline: Baseline, path: &Path) -> f64 {
 /// Formats the results as a Markdown table with one row per case.
 fn format_table(options: &Options, times_by_case: &[Vec<RoundTimes>]) -> String {
     let mut table = String::from(
-        "| | Rust ms | Go ms | Rust : Go | lowest to highest | of `dd` or `cp` |\n|---|---|---|---|---|---|\n",
+        "| | Rust ms | Go ms | Rust : Go | lowest to highest | of `dd` or `cp` \
+         |\n|---|---|---|---|---|---|\n",
     );
     for (case, rounds) in CASES.iter().zip(times_by_case) {
         table += &format_row(case, rounds);
@@ -204,7 +205,8 @@ fn format_row(case: &Case, rounds: &[RoundTimes]) -> String {
         baseline_cell = format!("{:.2} `{}`", Summary::new(ratios).median, baseline.label());
     }
     format!(
-        "| {} | {rust_ms:.2} | {go_ms:.2} | {median:.3} | {min:.3} to {max:.3} | {baseline_cell} |\n",
+        "| {} | {rust_ms:.2} | {go_ms:.2} | {median:.3} | {min:.3} to {max:.3} | {baseline_cell} \
+         |\n",
         case.name
     )
 }
@@ -212,11 +214,10 @@ fn format_row(case: &Case, rounds: &[RoundTimes]) -> String {
 /// Returns the text that precedes the table in RESULTS.md.
 fn introduction(options: &Options) -> String {
     format!(
-        "# Rust compared with Go and with the disk\n\n\
-        `just bench-compare` wrote this file. Host: {}.\n\
-        The Go side uses raft 1.7.3, raft-boltdb 2.3.1 and bbolt 1.3.6.\n\
-        \"Rust : Go\" is Rust's time divided by Go's in the same round, so Rust is faster below 1.\n\
-        The last column divides Rust's time by that of `cp` or `dd conv=fsync` for the same file.",
+        "# Rust compared with Go and with the disk\n\n`just bench-compare` wrote this file. Host: \
+         {}.\nThe Go side uses raft 1.7.3, raft-boltdb 2.3.1 and bbolt 1.3.6.\n\"Rust : Go\" is \
+         Rust's time divided by Go's in the same round, so Rust is faster below 1.\nThe last \
+         column divides Rust's time by that of `cp` or `dd conv=fsync` for the same file.",
         describe_host(&options.run.dir)
     )
 }

@@ -165,10 +165,10 @@ fn format_table(options: &Options, cases: &[&Case], times_by_case: &[Vec<RoundTi
 /// Returns the text that precedes the table in PROCESSES.md.
 fn introduction(options: &Options) -> String {
     format!(
-        "# Complete commands compared with the limits of the host\n\n\
-        `just bench-compare` wrote this file. Host: {}.\n\
-        The limit is a command that does the minimum work that the same input requires.\n\
-        \"of the limit\" is the command's time divided by the limit's time in the same round.",
+        "# Complete commands compared with the limits of the host\n\n`just bench-compare` wrote \
+         this file. Host: {}.\nThe limit is a command that does the minimum work that the same \
+         input requires.\n\"of the limit\" is the command's time divided by the limit's time in \
+         the same round.",
         describe_host(&options.run.dir)
     )
 }

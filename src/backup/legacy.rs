@@ -46,10 +46,14 @@ fn modification_time(path: &Path) -> Option<Timestamp> {
 
 /// Returns the warning that applies to every backup of the Go tool.
 pub(super) fn go_backup_warning() -> Finding {
-    let message = "the Go version of op-conductor-init created this backup, so it has no checksums and no snapshots, and may be inconsistent if the server was running";
+    let message = "the Go version of op-conductor-init created this backup, so it has no \
+                   checksums and no snapshots, and may be inconsistent if the server was running";
     Finding::warning(FindingId::BackupFromGoTool, message)
         .in_file(GO_TOOL_FILE)
-        .hint("create a new backup with this version, because backups of the Go version can only be partly verified")
+        .hint(
+            "create a new backup with this version, because backups of the Go version can only be \
+             partly verified",
+        )
 }
 
 /// Returns a manifest without checksums for the state in `path`, which originally was in `source`.

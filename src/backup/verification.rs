@@ -254,7 +254,8 @@ pub(crate) fn compare_nodes(manifest: &Manifest, report: &Report) -> Vec<Finding
         }
         let message =
             "the server's state in the backup does not match its description in the manifest";
-        let hint = "check whether the manifest was edited, or verify the backup with the version of op-conductor-init that created it";
+        let hint = "check whether the manifest was edited, or verify the backup with the version \
+                    of op-conductor-init that created it";
         findings.push(
             Finding::error(FindingId::BackupServerMismatch, message)
                 .in_node(&entry.id)

@@ -43,7 +43,8 @@ pub enum PageError {
     #[error("the page has the wrong type (flags {found:#06x})")]
     Kind { found: u16 },
     #[error(
-        "the page's {overflow} overflow pages extend past the last allocated page (high-water mark {high_water})"
+        "the page's {overflow} overflow pages extend past the last allocated page (high-water \
+         mark {high_water})"
     )]
     Overflow { overflow: u32, high_water: PageId },
     #[error("the page header counts {count} elements, which do not fit in {run_len} bytes")]
@@ -61,7 +62,8 @@ pub enum PageError {
         run_len: u64,
     },
     #[error(
-        "element {index} starts at byte {start} and overlaps the preceding data, which ends at byte {floor}"
+        "element {index} starts at byte {start} and overlaps the preceding data, which ends at \
+         byte {floor}"
     )]
     ElementOverlap {
         index: usize,
@@ -69,7 +71,8 @@ pub enum PageError {
         floor: u64,
     },
     #[error(
-        "the bucket value has {len} bytes (expected a 16-byte header, optionally followed by an inline page)"
+        "the bucket value has {len} bytes (expected a 16-byte header, optionally followed by an \
+         inline page)"
     )]
     BucketValue { len: u64 },
 }
@@ -100,7 +103,8 @@ pub enum Error {
     #[error("page {page}: the B+ tree is more than {MAX_DEPTH} levels deep")]
     TooDeep { page: PageId },
     #[error(
-        "page {page}: the B+ tree refers to more pages than the file has, so some pages are referenced more than once"
+        "page {page}: the B+ tree refers to more pages than the file has, so some pages are \
+         referenced more than once"
     )]
     TooManyPages { page: PageId },
     #[error("the page size {found} is not a power of two from {MIN_PAGE_SIZE} to {MAX_PAGE_SIZE}")]

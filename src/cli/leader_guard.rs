@@ -35,10 +35,13 @@ pub(crate) fn other_leader_finding(other_leader: OtherLeader) -> Finding {
     } = other_leader;
 
     let message = format!(
-        "the cluster is running with {leader} as its leader. If the state of {id} were replaced, {id} would lose votes and log entries but still take part in elections"
+        "the cluster is running with {leader} as its leader. If the state of {id} were replaced, \
+         {id} would lose votes and log entries but still take part in elections"
     );
     let hint = format!(
-        "start {id} with its existing state. If that state is lost or corrupt, call conductor_removeServer at {rpc}, start {id} with an empty directory, and call conductor_addServerAsVoter"
+        "start {id} with its existing state. If that state is lost or corrupt, call \
+         conductor_removeServer at {rpc}, start {id} with an empty directory, and call \
+         conductor_addServerAsVoter"
     );
     Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint)
 }

@@ -13,7 +13,8 @@ use super::args::help::synopsis;
 
 const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/cli.md");
 /// The generated text follows this line, and extends to the end of the document.
-const MARKER: &str = "<!-- The rest of this file is generated. Edit the help in src/cli, then run `just cli-reference`. -->\n";
+const MARKER: &str = "<!-- The rest of this file is generated. Edit the help in src/cli, then run \
+                      `just cli-reference`. -->\n";
 /// Flags that every command has. The introduction of the document describes them.
 const COMMON_FLAGS: [&str; 3] = ["help", "version", "quiet"];
 
@@ -199,13 +200,15 @@ fn the_reference_matches_the_command_line() {
         .find(|(stored, current)| stored != current);
     assert!(
         stored == current,
-        "docs/reference/cli.md is out of date; run `just cli-reference`\nfirst difference: {first_difference:#?}"
+        "docs/reference/cli.md is out of date; run `just cli-reference`\nfirst difference: \
+         {first_difference:#?}"
     );
 }
 
 #[test]
 fn a_build_without_gate_still_compares_all_other_commands() {
-    let complete = "\n| [`info`](#info) |\n| [`gate`](#gate) |\n\n### info\n\nA\n\n### gate\n\nB\n\n### man\n\nC\n";
+    let complete = "\n| [`info`](#info) |\n| [`gate`](#gate) |\n\n### info\n\nA\n\n### \
+                    gate\n\nB\n\n### man\n\nC\n";
     assert_eq!(
         remove_gate(complete),
         "\n| [`info`](#info) |\n\n### info\n\nA\n\n### man\n\nC\n"

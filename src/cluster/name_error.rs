@@ -46,7 +46,8 @@ pub enum NameError {
     #[error("has the invalid character {found:?} in its host name")]
     HostCharacter { found: char },
     #[error(
-        "has the invalid IPv4 address {found:?} (expected four numbers from 0 to 255, without leading zeros)"
+        "has the invalid IPv4 address {found:?} (expected four numbers from 0 to 255, without \
+         leading zeros)"
     )]
     Ipv4 { found: String },
     #[error("has a host name with a leading dot or two consecutive dots")]

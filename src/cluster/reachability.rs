@@ -155,12 +155,18 @@ pub(crate) enum Unreachable<'a> {
 impl fmt::Display for Unreachable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Unreachable::InvalidAddress(reason) => write!(f, "no server can connect to this address (it {reason})"),
+            Unreachable::InvalidAddress(reason) => {
+                write!(f, "no server can connect to this address (it {reason})")
+            }
             Unreachable::LocalOnly => f.write_str(
-                "this address leads every other server back to itself, so any leader receives its own heartbeats and steps down",
+                "this address leads every other server back to itself, so any leader receives its \
+                 own heartbeats and steps down",
             ),
             Unreachable::Shared(other) => {
-                write!(f, "{other} has the same address, so only one of the two servers is reachable")
+                write!(
+                    f,
+                    "{other} has the same address, so only one of the two servers is reachable"
+                )
             }
         }
     }

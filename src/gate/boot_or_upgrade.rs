@@ -10,9 +10,9 @@ use crate::payload::RELEASES;
 /// The limitation of a cluster in which only some servers support pre-votes.
 /// (hashicorp/raft 1.7.0 raft.go preElectSelf; 1.6.1 net_transport.go handleCommand closes the
 /// connection on an unknown RPC)
-const MIXED_PRE_VOTE_LIMIT: &str = "raft 1.7 asks for a pre-vote before an election, and raft 1.6 closes the connection when it gets one: while both \
-    run, a server with 1.7 is not elected if it needs the vote of one with 1.6, except by a transfer of \
-    leadership, which asks for no pre-vote";
+const MIXED_PRE_VOTE_LIMIT: &str = "raft 1.7 asks for a pre-vote before an election, and raft 1.6 closes the connection when it \
+     gets one: while both run, a server with 1.7 is not elected if it needs the vote of one with \
+     1.6, except by a transfer of leadership, which asks for no pre-vote";
 
 /// A test that the gate runs on the state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -218,7 +218,8 @@ mod tests {
         assert_eq!(parse_error("v0.9.4"), "expected FROM..TO, found \"v0.9.4\"");
         assert_eq!(
             parse_error("raft:1.7.3..v0.9.4"),
-            "cannot upgrade between op-conductor and Raft alone: raft:1.7.3 and op-conductor:v0.9.4"
+            "cannot upgrade between op-conductor and Raft alone: raft:1.7.3 and \
+             op-conductor:v0.9.4"
         );
         assert!(parse_error("v0.7.3..v2").starts_with("expected a release of op-conductor"));
     }

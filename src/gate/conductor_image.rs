@@ -223,7 +223,8 @@ mod tests {
 
     #[test]
     fn flag_names_are_parsed_from_help() {
-        let line = "   --consensus.addr value, --old.name=x    Address (--rpc.port) to listen ($OP_CONDUCTOR_CONSENSUS_ADDR)";
+        let line = "   --consensus.addr value, --old.name=x    Address (--rpc.port) to listen \
+                    ($OP_CONDUCTOR_CONSENSUS_ADDR)";
         assert_eq!(
             parse_flag_names(line).collect::<Vec<_>>(),
             ["consensus.addr", "old.name", "rpc.port"]

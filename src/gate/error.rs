@@ -116,7 +116,8 @@ impl Error {
         match self {
             Error::InUse { .. } => Some("stop the servers first, or pass a backup of the state"),
             Error::TooFew { .. } => Some(
-                "pass the directories of all servers, or recover the cluster first with `recover plan`",
+                "pass the directories of all servers, or recover the cluster first with `recover \
+                 plan`",
             ),
             Error::NoMembers { .. } | Error::NoWinner => {
                 Some("run `verify` on the state for details")
@@ -158,13 +159,15 @@ impl Error {
 pub enum Cause {
     /// The registry does not have the image, or is unreachable.
     #[error(
-        "the pull failed: {0}; if the registry requires a login, run `docker pull` first; upstream publishes some releases only under images/nexus/"
+        "the pull failed: {0}; if the registry requires a login, run `docker pull` first; \
+         upstream publishes some releases only under images/nexus/"
     )]
     Pull(testcontainers::bollard::errors::Error),
     /// The `release` cannot be built from source. `image` is upstream's image of it, and `nearest`
     /// is the closest release that can be built.
     #[error(
-        "{release} cannot be built from source; use its image {image}, or the closest buildable release, {nearest}"
+        "{release} cannot be built from source; use its image {image}, or the closest buildable \
+         release, {nearest}"
     )]
     NotServed {
         release: &'static str,

@@ -256,8 +256,10 @@ impl TargetReport {
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         if let Some(Head { number, hash, .. }) = &self.chain {
-            notes
-                .push(format!("from the chain check on, the state was moved to block {number} {hash} of a test chain"));
+            notes.push(format!(
+                "from the chain check on, the state was moved to block {number} {hash} of a test \
+                 chain"
+            ));
         }
         notes.extend(self.built_with.clone());
         notes.extend(self.known_limit.map(str::to_owned));

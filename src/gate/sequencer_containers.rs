@@ -195,7 +195,8 @@ mod tests {
     fn starts_and_stops_are_parsed_from_op_node_log_lines() {
         let hash = format!("0x{}", "ab".repeat(32));
         let start_line = format!(
-            "t=2026-11-23T05:28:41+0000 lvl=info msg=\"Starting sequencing on top of known pre-state\" head={hash}:17"
+            "t=2026-11-23T05:28:41+0000 lvl=info msg=\"Starting sequencing on top of known \
+             pre-state\" head={hash}:17"
         );
         let start = parse_call(&start_line).unwrap();
         assert_eq!(start.event, "admin_startSequencer");

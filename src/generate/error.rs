@@ -34,7 +34,8 @@ pub enum Error {
     /// A single server would get new state although the servers in `run` have already run. Its vote
     /// could then elect a leader that lacks committed entries.
     #[error(
-        "cannot generate state only for server {id:?}, because other servers of the cluster have already run:{}",
+        "cannot generate state only for server {id:?}, because other servers of the cluster have \
+         already run:{}",
         indented_lines(run)
     )]
     BesideRun { id: String, run: Vec<UsedState> },
@@ -88,10 +89,13 @@ impl Error {
                 "to replace these files, add --force. The old files are kept in .replaced-<time>"
             }
             Error::Existing { .. } => {
-                "new state would not contain the blocks in the existing state. Choose another --output-dir, or back up the existing state before you replace it"
+                "new state would not contain the blocks in the existing state. Choose another \
+                 --output-dir, or back up the existing state before you replace it"
             }
             Error::BesideRun { .. } => {
-                "start this server with an empty directory and --raft.bootstrap=false, then call conductor_addServerAsVoter on the leader. If the cluster has lost its quorum, use `recover plan`"
+                "start this server with an empty directory and --raft.bootstrap=false, then call \
+                 conductor_addServerAsVoter on the leader. If the cluster has lost its quorum, use \
+                 `recover plan`"
             }
             Error::Unfit { hint, .. } => hint,
             Error::Read(state::Error::Io(error))

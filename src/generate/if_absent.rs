@@ -17,8 +17,11 @@ use crate::state::{
     is_server, read_cluster_file,
 };
 
-const MOVE_AWAY_HINT: &str = "if the contents of this path are no longer needed, move them elsewhere and run this command again";
-const OWN_VOLUME_HINT: &str = "mount this server's own volume. If the server's state is lost and the cluster has a leader, create an empty directory for the server, and the leader will replicate the log to it";
+const MOVE_AWAY_HINT: &str = "if the contents of this path are no longer needed, move them \
+                              elsewhere and run this command again";
+const OWN_VOLUME_HINT: &str = "mount this server's own volume. If the server's state is lost and \
+                               the cluster has a leader, create an empty directory for the \
+                               server, and the leader will replicate the log to it";
 
 /// The acceptable contents of a server's directory.
 #[derive(Debug)]
@@ -62,7 +65,9 @@ pub(crate) fn inspect_existing_state(
                 root.display(),
                 path.display()
             ),
-            "--output-dir and --raft.storage.dir must be the parent of the server's directory. Correct the mount path of the volume, or move the databases into a subdirectory named after the server id",
+            "--output-dir and --raft.storage.dir must be the parent of the server's directory. \
+             Correct the mount path of the volume, or move the databases into a subdirectory \
+             named after the server id",
         ));
     }
 
@@ -88,7 +93,8 @@ fn inspect_directory(
     if let Some(store) = dir.foreign_store() {
         return Err(Error::refusal(
             &format!("the Raft log is stored in {store}, a format that this tool cannot read"),
-            "a fork of op-conductor uses this log format, and can start with this state. If the log is no longer needed, move it elsewhere and run this command again",
+            "a fork of op-conductor uses this log format, and can start with this state. If the \
+             log is no longer needed, move it elsewhere and run this command again",
         ));
     }
     if has_state(dir.path())? {
@@ -147,7 +153,8 @@ fn check_volume_is_shared(id: &str, root: &Path, sibling: &Node) -> Result<(), E
         }
         return Err(Error::refusal(
             &format!("{observation}, and server {id} is not a member of that server's cluster"),
-            "mount this server's own volume. If the server was renamed, use its old id, because the cluster knows it by that id. If the server is new, give it a separate volume",
+            "mount this server's own volume. If the server was renamed, use its old id, because \
+             the cluster knows it by that id. If the server is new, give it a separate volume",
         ));
     }
 
@@ -189,7 +196,8 @@ fn has_interrupted_first_generate(id: &str, root: &Path) -> Result<bool, Error> 
                     "a command was interrupted while it was replacing this state, and left {}",
                     replacement.stage.display()
                 ),
-                "run the interrupted command again with the same flags, so that it completes the replacement",
+                "run the interrupted command again with the same flags, so that it completes the \
+                 replacement",
             ));
         }
         if !replacement.is_trusted {
@@ -258,7 +266,10 @@ fn check_intact(node: &Node) -> Result<(), Error> {
             node.path.display()
         ),
         &errors,
-        "if the cluster has a leader, remove and re-add this server: call conductor_removeServer on the leader, move this directory elsewhere, start op-conductor with an empty directory, and call conductor_addServerAsVoter. If the cluster has no leader, change nothing and see `recover --help`. Run `verify` for details",
+        "if the cluster has a leader, remove and re-add this server: call conductor_removeServer \
+         on the leader, move this directory elsewhere, start op-conductor with an empty \
+         directory, and call conductor_addServerAsVoter. If the cluster has no leader, change \
+         nothing and see `recover --help`. Run `verify` for details",
     ))
 }
 
@@ -286,11 +297,14 @@ impl Configurations<'_> {
             .collect();
         Err(Error::refusal(
             &format!(
-                "{} contains the state of a cluster that does not include server {id} (members: {})",
+                "{} contains the state of a cluster that does not include server {id} (members: \
+                 {})",
                 node.path.display(),
                 member_ids.join(", ")
             ),
-            "mount this server's own volume. If this server is meant to join that cluster, move the state elsewhere, start op-conductor with an empty directory, and call conductor_addServerAsVoter on the leader",
+            "mount this server's own volume. If this server is meant to join that cluster, move \
+             the state elsewhere, start op-conductor with an empty directory, and call \
+             conductor_addServerAsVoter on the leader",
         ))
     }
 
@@ -318,7 +332,8 @@ impl Configurations<'_> {
                 stored.address,
                 specified.address
             ),
-            "mount this server's own volume, or correct the flags. If the addresses have changed permanently, update the state of all servers with `recover plan --set ID=HOST:PORT`",
+            "mount this server's own volume, or correct the flags. If the addresses have changed \
+             permanently, update the state of all servers with `recover plan --set ID=HOST:PORT`",
         ))
     }
 }
@@ -333,7 +348,8 @@ fn check_network(spec: &ClusterSpec, root: &Path) -> Result<(), Error> {
     {
         return Err(Error::refusal(
             &format!(
-                "according to {}, this state belongs to the network {stored:?}, not to {expected:?}",
+                "according to {}, this state belongs to the network {stored:?}, not to \
+                 {expected:?}",
                 path.display()
             ),
             "mount this server's own volume, or correct --network",

@@ -219,7 +219,8 @@ impl PeerEvidence {
                 foreign.url,
                 members.join(", ")
             ),
-            "correct --peer-rpc. If the cluster is the right one and all its addresses have changed, correct --nodes instead",
+            "correct --peer-rpc. If the cluster is the right one and all its addresses have \
+             changed, correct --nodes instead",
         ))
     }
 
@@ -238,10 +239,12 @@ impl PeerEvidence {
         }
         Err(Error::refusal_with_details(
             &format!(
-                "server {id} has no state, and the cluster may be running, because these servers are unreachable:"
+                "server {id} has no state, and the cluster may be running, because these servers \
+                 are unreachable:"
             ),
             &self.unreachable,
-            "check --peer-rpc, the firewall, http_proxy and no_proxy, then run this command again. If a server no longer exists, remove it from --peer-rpc",
+            "check --peer-rpc, the firewall, http_proxy and no_proxy, then run this command \
+             again. If a server no longer exists, remove it from --peer-rpc",
         ))
     }
 
@@ -252,7 +255,10 @@ impl PeerEvidence {
             return must_wait(
                 id,
                 &format!("and {} reports that the cluster has no leader", report.url),
-                "run this command again when the cluster has a leader, because an empty server could help to elect a leader that lacks blocks. If no leader is ever elected, the quorum is lost (see `recover --help`). If the cluster has never run, add --first-start",
+                "run this command again when the cluster has a leader, because an empty server \
+                 could help to elect a leader that lacks blocks. If no leader is ever elected, \
+                 the quorum is lost (see `recover --help`). If the cluster has never run, add \
+                 --first-start",
             );
         }
         if let Some(node) = used_state {
@@ -262,16 +268,21 @@ impl PeerEvidence {
                     "and no leader is known, although {} shows that the cluster has already run",
                     node.path.display()
                 ),
-                "start the servers that still have state. This server can start once --peer-rpc reports a leader. If no leader is ever elected, the quorum is lost (see `recover --help`)",
+                "start the servers that still have state. This server can start once --peer-rpc \
+                 reports a leader. If no leader is ever elected, the quorum is lost (see `recover \
+                 --help`)",
             );
         }
         let reasons = [&self.down[..], &self.unreachable, &self.without_state].concat();
         Error::refusal_with_details(
             &format!(
-                "server {id} has no state, and no other server can confirm whether the cluster has already run"
+                "server {id} has no state, and no other server can confirm whether the cluster \
+                 has already run"
             ),
             &reasons,
-            "if the cluster has never run, add --first-start. Otherwise, first start the servers that still have state. If no server has state, restore a backup (see `recover --help`)",
+            "if the cluster has never run, add --first-start. Otherwise, first start the servers \
+             that still have state. If no server has state, restore a backup (see `recover \
+             --help`)",
         )
     }
 }

@@ -15,8 +15,8 @@ use crate::raft::{Log, MAX_INDEX_OR_TERM, Suffrage, Term, codec};
 use crate::state::dir;
 
 const THREE_SERVERS: SpecText<'_> = SpecText {
-    nodes: "sequencer-1.namespace.svc.cluster.local:50050,sequencer-2.namespace.svc.cluster.local:50050,\
-            sequencer-3.namespace.svc.cluster.local:50050",
+    nodes: "sequencer-1.namespace.svc.cluster.local:50050,sequencer-2.namespace.svc.cluster.local:\
+            50050,sequencer-3.namespace.svc.cluster.local:50050",
     server_ids: "sequencer-1,sequencer-2,sequencer-3",
     nonvoters: "",
     initial_leader: "sequencer-1",
@@ -149,7 +149,8 @@ fn initial_leader_has_the_best_log_and_followers_demote_themselves() {
     assert_eq!(
         decode_members(&nodes[1].entries[1]),
         members,
-        "the leader's last entry repeats the members, so that they reach a server that was bootstrapped again"
+        "the leader's last entry repeats the members, so that they reach a server that was \
+         bootstrapped again"
     );
     let demoted = four_members([Nonvoter, Voter, Nonvoter, Voter]);
     assert_eq!(decode_members(&nodes[0].entries[1]), demoted);

@@ -48,17 +48,23 @@ impl Cause {
     fn hint(&self) -> &'static str {
         match self {
             Cause::Behind { .. } => {
-                "check the p2p peers of the new op-node, because it must be in sync with the chain. Then run `handover` again"
+                "check the p2p peers of the new op-node, because it must be in sync with the \
+                 chain. Then run `handover` again"
             }
             Cause::Unpublished { .. } => {
-                "restart the new op-node with the same --p2p.sequencer.key as the old op-node, and run `handover` again. If the key is wrong, the other op-nodes log \"invalid block signature\""
+                "restart the new op-node with the same --p2p.sequencer.key as the old op-node, and \
+                 run `handover` again. If the key is wrong, the other op-nodes log \"invalid block \
+                 signature\""
             }
             Cause::NotEnabled { .. } => start_hint(Some(StartRejection::NotEnabled)),
             Cause::Fenced { .. } => {
-                "restart the new op-node to stop its sequencer, which would otherwise resume as soon as its op-conductor becomes the leader. Then transfer leadership back to that op-conductor, and run `handover` again"
+                "restart the new op-node to stop its sequencer, which would otherwise resume as \
+                 soon as its op-conductor becomes the leader. Then transfer leadership back to \
+                 that op-conductor, and run `handover` again"
             }
             Cause::Rpc(error) if !error.had_no_effect() => {
-                "watch the chain for a minute, because the failed RPC call may still take effect. Run `handover` again after you have fixed the cause, or if the chain halts"
+                "watch the chain for a minute, because the failed RPC call may still take effect. \
+                 Run `handover` again after you have fixed the cause, or if the chain halts"
             }
             _ => "fix the cause, and run `handover` again",
         }
@@ -243,29 +249,47 @@ impl Error {
         match self {
             Error::Node { cause } => format!("cannot query op-node: {cause}"),
             Error::Conductor { cause } => format!("cannot query op-conductor: {cause}"),
-            Error::NoMethod { cause, .. } => format!("op-node rejected a required RPC method: {cause}"),
-            Error::OtherProgram { url, expected, found } => format!("expected {expected} at {url}, but found {found}"),
+            Error::NoMethod { cause, .. } => {
+                format!("op-node rejected a required RPC method: {cause}")
+            }
+            Error::OtherProgram {
+                url,
+                expected,
+                found,
+            } => format!("expected {expected} at {url}, but found {found}"),
             Error::OneNode { url } => format!("--from and --to both refer to the op-node at {url}"),
             Error::OnePeer { from, to } => {
                 format!(
-                    "{from} and {to} are both sequencing with the same peer id, so they appear to be the same op-node"
+                    "{from} and {to} are both sequencing with the same peer id, so they appear to \
+                     be the same op-node"
                 )
             }
             Error::OneConductor { url } => {
-                format!("the op-conductor at {url} appears more than once in --conductor and --follower")
+                format!(
+                    "the op-conductor at {url} appears more than once in --conductor and \
+                     --follower"
+                )
             }
             Error::OtherChain { from, to } => format!("{from} and {to} are on different chains"),
             Error::BothActive { from, to } => format!("{from} and {to} are both active sequencers"),
-            Error::OtherSequencer => {
-                "another server is producing blocks, and neither --from nor --to is the active sequencer".to_owned()
+            Error::OtherSequencer => "another server is producing blocks, and neither --from nor \
+                                      --to is the active sequencer"
+                .to_owned(),
+            Error::BothHaveConductor => "both op-nodes are managed by op-conductor, which selects \
+                                         the active sequencer"
+                .to_owned(),
+            Error::BothWait { .. } => {
+                "both op-nodes are managed by op-conductor, and neither is sequencing".to_owned()
             }
-            Error::BothHaveConductor => {
-                "both op-nodes are managed by op-conductor, which selects the active sequencer".to_owned()
+            Error::NoneHasConductor => {
+                "--conductor was given, but neither op-node uses an op-conductor".to_owned()
             }
-            Error::BothWait { .. } => "both op-nodes are managed by op-conductor, and neither is sequencing".to_owned(),
-            Error::NoneHasConductor => "--conductor was given, but neither op-node uses an op-conductor".to_owned(),
-            Error::ConductorNeeded { node } => format!("{node} uses an op-conductor, but --conductor was not given"),
-            Error::NoLeader { url } => format!("op-conductor at {url} reports that the cluster has no leader"),
+            Error::ConductorNeeded { node } => {
+                format!("{node} uses an op-conductor, but --conductor was not given")
+            }
+            Error::NoLeader { url } => {
+                format!("op-conductor at {url} reports that the cluster has no leader")
+            }
             Error::NotLeader { url, leader } => {
                 format!("op-conductor at {url} is not the leader; the leader is {leader}")
             }
@@ -274,44 +298,61 @@ impl Error {
             }
             Error::NoQuorum { quorum, given } => {
                 format!(
-                    "the cluster needs {quorum} op-conductors to commit a block, but the command lists only {given}"
+                    "the cluster needs {quorum} op-conductors to commit a block, but the command \
+                     lists only {given}"
                 )
             }
             Error::NotAll { all, given } => {
-                format!("the old cluster has {all} op-conductors, but the command lists only {given}")
+                format!(
+                    "the old cluster has {all} op-conductors, but the command lists only {given}"
+                )
             }
-            Error::Unhealthy { url } => format!("op-conductor at {url} reports its sequencer as unhealthy"),
-            Error::NoClient { cause } => format!("op-conductor cannot query its execution client: {cause}"),
+            Error::Unhealthy { url } => {
+                format!("op-conductor at {url} reports its sequencer as unhealthy")
+            }
+            Error::NoClient { cause } => {
+                format!("op-conductor cannot query its execution client: {cause}")
+            }
             Error::NoStart { url, cause } => format!("{url} cannot start sequencing: {cause}"),
             Error::Kept { url, cause } => {
                 format!("the handover failed, and {url} is still the active sequencer: {cause}")
             }
             Error::StoppedElsewhere { url } => {
                 format!(
-                    "another process stopped the sequencer at {url}, so this command did not start a sequencer"
+                    "another process stopped the sequencer at {url}, so this command did not \
+                     start a sequencer"
                 )
             }
             Error::Returned { url, cause } => {
-                format!("the handover was rolled back, and {url} is the active sequencer again: {cause}")
+                format!(
+                    "the handover was rolled back, and {url} is the active sequencer again: \
+                     {cause}"
+                )
             }
             Error::Unclear { url, cause, .. } => {
                 format!(
-                    "cannot determine whether {url} is sequencing, so the other sequencer was not started: {cause}"
+                    "cannot determine whether {url} is sequencing, so the other sequencer was not \
+                     started: {cause}"
                 )
             }
             Error::Stuck { url, cause } => {
                 format!(
-                    "the sequencer at {url} was started, but it produces no blocks and cannot be stopped: {cause}"
+                    "the sequencer at {url} was started, but it produces no blocks and cannot be \
+                     stopped: {cause}"
                 )
             }
-            Error::Halted { url, last, cause, .. } => {
+            Error::Halted {
+                url, last, cause, ..
+            } => {
                 format!(
-                    "there is no active sequencer. The handover failed ({cause}), and the old sequencer at {url} could not be restarted ({last})"
+                    "there is no active sequencer. The handover failed ({cause}), and the old \
+                     sequencer at {url} could not be restarted ({last})"
                 )
             }
             Error::Silent { url, cause } => {
                 format!(
-                    "{url} remains the active sequencer because op-conductor manages it, but the handover could not be confirmed: {cause}"
+                    "{url} remains the active sequencer because op-conductor manages it, but the \
+                     handover could not be confirmed: {cause}"
                 )
             }
             Error::Paused { url, cause } => {
@@ -331,10 +372,14 @@ impl Error {
                 "set --to to the op-node that should become the active sequencer"
             }
             Error::OnePeer { .. } => {
-                "set --to to the op-node that should become the active sequencer. If these are two op-nodes that share a p2p key, stop one of them, because they are forking the chain"
+                "set --to to the op-node that should become the active sequencer. If these are two \
+                 op-nodes that share a p2p key, stop one of them, because they are forking the \
+                 chain"
             }
             Error::OneConductor { .. } => {
-                "pass the leader with --conductor, and each other op-conductor once with --follower. If the URLs belong to different op-conductors, conductor_overrideLeader is set on one of them, and you must reset it"
+                "pass the leader with --conductor, and each other op-conductor once with \
+                 --follower. If the URLs belong to different op-conductors, \
+                 conductor_overrideLeader is set on one of them, and you must reset it"
             }
             Error::OtherChain { .. } => {
                 "check that both URLs belong to the chain that you want to hand over"
@@ -342,45 +387,58 @@ impl Error {
             Error::BothActive { from, to } => return stop_hint(&[from, to]),
             Error::OtherSequencer => "set --from to the op-node that is the active sequencer",
             Error::BothHaveConductor => {
-                "to transfer leadership within a cluster, call conductor_transferLeaderToServer on the leader. To move sequencing to another cluster, pass the op-conductor of --to with --conductor, and every other op-conductor of both clusters with --follower"
+                "to transfer leadership within a cluster, call conductor_transferLeaderToServer on \
+                 the leader. To move sequencing to another cluster, pass the op-conductor of --to \
+                 with --conductor, and every other op-conductor of both clusters with --follower"
             }
             Error::BothWait { from } => {
                 let from = one_line(from);
                 return format!(
-                    "if the chain is halted, restart the op-node at {from} without --conductor.enabled and without --sequencer.stopped, so that it resumes sequencing. Then run `handover` again"
+                    "if the chain is halted, restart the op-node at {from} without \
+                     --conductor.enabled and without --sequencer.stopped, so that it resumes \
+                     sequencing. Then run `handover` again"
                 );
             }
             Error::NoneHasConductor => {
-                "start the new op-node with --sequencer.enabled, --conductor.enabled and --conductor.rpc, or omit --conductor"
+                "start the new op-node with --sequencer.enabled, --conductor.enabled and \
+                 --conductor.rpc, or omit --conductor"
             }
             Error::ConductorNeeded { .. } => {
-                "pass that op-node's op-conductor with --conductor URL, and every other running op-conductor with --follower URL"
+                "pass that op-node's op-conductor with --conductor URL, and every other running \
+                 op-conductor with --follower URL"
             }
             Error::NoLeader { .. } => {
-                "start the initial leader that you chose with `generate`, and enough other servers to form a quorum"
+                "start the initial leader that you chose with `generate`, and enough other servers \
+                 to form a quorum"
             }
             Error::NotLeader { .. } => {
-                "pass the leader's op-node and op-conductor, or transfer leadership with conductor_transferLeaderToServer"
+                "pass the leader's op-node and op-conductor, or transfer leadership with \
+                 conductor_transferLeaderToServer"
             }
             Error::OtherLeader { .. } => {
-                "wait until this op-conductor has joined the cluster. If it does not join, check its log"
+                "wait until this op-conductor has joined the cluster. If it does not join, check \
+                 its log"
             }
             Error::NoQuorum { .. } => {
                 "pass each of the other running op-conductors with --follower URL"
             }
             Error::NotAll { .. } => {
-                "pass every op-conductor of the old cluster with --follower URL, because one that is not paused could start a second sequencer"
+                "pass every op-conductor of the old cluster with --follower URL, because one that \
+                 is not paused could start a second sequencer"
             }
             Error::Unhealthy { .. } => {
-                "wait until conductor_sequencerHealthy returns true. The op-conductor log shows the cause, such as too few peers"
+                "wait until conductor_sequencerHealthy returns true. The op-conductor log shows \
+                 the cause, such as too few peers"
             }
             Error::NoClient { .. } => {
-                "restart op-conductor with --execution.rpc set to the URL of its execution client. Otherwise it can become the leader but cannot start its sequencer"
+                "restart op-conductor with --execution.rpc set to the URL of its execution client. \
+                 Otherwise it can become the leader but cannot start its sequencer"
             }
             // This variant does not record the kind of obstacle. `InitialState::start_hint` has the
             // specific fix.
             Error::NoStart { .. } => {
-                "check that the new op-node runs with --sequencer.enabled, that it is in sync with the chain, and that its --conductor.rpc points to the leader's op-conductor"
+                "check that the new op-node runs with --sequencer.enabled, that it is in sync with \
+                 the chain, and that its --conductor.rpc points to the leader's op-conductor"
             }
             Error::Kept { cause, .. } | Error::Returned { cause, .. } => cause.hint(),
             Error::StoppedElsewhere { .. } => {
@@ -392,20 +450,25 @@ impl Error {
                 let url = one_line(url);
                 let start = curl_command(other, "admin_startSequencer", Some(block));
                 return format!(
-                    "if {url} responds again, run `handover` again to complete the handover. Otherwise, shut down that op-node first, because two active sequencers fork the chain. Then start the other sequencer:\n{start}"
+                    "if {url} responds again, run `handover` again to complete the handover. \
+                     Otherwise, shut down that op-node first, because two active sequencers fork \
+                     the chain. Then start the other sequencer:\n{start}"
                 );
             }
             Error::Stuck { .. } => {
-                "restart that op-node with --sequencer.stopped, and run `handover` again to resume the handover"
+                "restart that op-node with --sequencer.stopped, and run `handover` again to resume \
+                 the handover"
             }
             Error::Halted { url, block, .. } => {
                 let start = curl_command(url, "admin_startSequencer", Some(block));
                 return format!(
-                    "run `handover` again to resume the handover, or start the old sequencer manually:\n{start}"
+                    "run `handover` again to resume the handover, or start the old sequencer \
+                     manually:\n{start}"
                 );
             }
             Error::Silent { .. } => {
-                "check the logs of this op-node and of the op-conductors, which now select the active sequencer"
+                "check the logs of this op-node and of the op-conductors, which now select the \
+                 active sequencer"
             }
             Error::Paused { .. } => "run the command again to complete the handover",
         };
@@ -417,7 +480,8 @@ impl Error {
 pub(super) fn start_hint(rejection: Option<StartRejection>) -> &'static str {
     match rejection {
         Some(StartRejection::NotEnabled) => {
-            "restart the new op-node with --sequencer.enabled and --sequencer.stopped, and run `handover` again"
+            "restart the new op-node with --sequencer.enabled and --sequencer.stopped, and run \
+             `handover` again"
         }
         Some(StartRejection::NotLeader) => {
             "set --conductor to the op-conductor that the new op-node uses in its --conductor.rpc"
@@ -440,10 +504,12 @@ pub(crate) fn stop_hint(candidates: &[&String]) -> String {
     let instruction = if candidates.len() == 1 {
         "Stop this sequencer"
     } else {
-        "Use one of these commands to stop the sequencer whose blocks the other nodes do not receive"
+        "Use one of these commands to stop the sequencer whose blocks the other nodes do not \
+         receive"
     };
     format!(
-        "two active sequencers fork the chain. {instruction}:\n{}\nIf you stopped the wrong sequencer, run `handover` again, which starts the op-node in --to",
+        "two active sequencers fork the chain. {instruction}:\n{}\nIf you stopped the wrong \
+         sequencer, run `handover` again, which starts the op-node in --to",
         commands.join("\n")
     )
 }

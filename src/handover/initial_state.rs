@@ -8,7 +8,9 @@ use crate::payload::Hash;
 use crate::raft::Configuration;
 use crate::rpc::{Endpoint, PeerInfo, Program, RpcError, StartRejection};
 
-const ENABLE_ADMIN_HINT: &str = "restart op-node with --rpc.enable-admin. If it is the active sequencer, do not add --conductor.* flags, because op-node would then start with sequencing stopped";
+const ENABLE_ADMIN_HINT: &str = "restart op-node with --rpc.enable-admin. If it is the active \
+                                 sequencer, do not add --conductor.* flags, because op-node would \
+                                 then start with sequencing stopped";
 const UPGRADE_HINT: &str = "upgrade op-node to v1.9.4 or later";
 
 /// The state of all servers before a handover.

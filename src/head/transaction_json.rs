@@ -98,7 +98,8 @@ enum TransactionError {
     #[error("isSystemTx: expected true or false")]
     InvalidSystemFlag,
     #[error(
-        "type {0:#x} is not supported. To work around this, pass the block as an SSZ envelope or as a response of engine_getPayload, because both contain encoded transactions"
+        "type {0:#x} is not supported. To work around this, pass the block as an SSZ envelope or \
+         as a response of engine_getPayload, because both contain encoded transactions"
     )]
     UnsupportedType(u64),
 }

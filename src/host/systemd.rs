@@ -116,7 +116,8 @@ Id=op-conductor.service
 LoadState=loaded
 User=op
 Environment=OP_CONDUCTOR_RAFT_SERVER_ID=n1
-ExecStart={ path=/bin/op-conductor ; argv[]=/bin/op-conductor --raft.storage.dir /data ; ignore_errors=no }";
+ExecStart={ path=/bin/op-conductor ; argv[]=/bin/op-conductor --raft.storage.dir /data ; \
+                        ignore_errors=no }";
 
     #[test]
     fn service_is_parsed_from_its_properties() {

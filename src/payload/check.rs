@@ -111,14 +111,14 @@ impl PayloadChecker {
         let number = head.number;
         if number < previous_number {
             let message = format!(
-                "the block number decreases from {previous_number} to {number}, and op-conductor keeps the higher block \
-                     as its unsafe head"
+                "the block number decreases from {previous_number} to {number}, and op-conductor \
+                 keeps the higher block as its unsafe head"
             );
             self.warn(FindingId::BlockNumberDecreases, index, message);
         } else if number == previous_number && head.hash != previous.hash {
             let message = format!(
-                "block {number} appears twice, first with hash {} and then with hash {}. Either the chain had a \
-                 reorg, or the entry was modified",
+                "block {number} appears twice, first with hash {} and then with hash {}. Either \
+                 the chain had a reorg, or the entry was modified",
                 previous.hash, head.hash
             );
             self.warn(FindingId::DuplicateBlockNumber, index, message);
@@ -126,8 +126,8 @@ impl PayloadChecker {
             && head.parent_hash != previous.hash
         {
             let message = format!(
-                "block {number} has the parent hash {}, but block {previous_number} in the log has hash {}. Either the chain \
-                 had a reorg, or an entry was modified",
+                "block {number} has the parent hash {}, but block {previous_number} in the log \
+                 has hash {}. Either the chain had a reorg, or an entry was modified",
                 head.parent_hash, previous.hash
             );
             self.warn(FindingId::ParentHashMismatch, index, message);

@@ -51,7 +51,8 @@ pub enum EnvelopeError {
     #[error("cannot decode the execution payload: {0}")]
     Undecodable(PayloadError),
     #[error(
-        "op-conductor cannot store a pre-Ecotone block ({0}), because it has no parent beacon block root"
+        "op-conductor cannot store a pre-Ecotone block ({0}), because it has no parent beacon \
+         block root"
     )]
     BeforeEcotone(Version),
     #[error("block {number} has the hash {claimed}, but its content hashes to {computed}")]

@@ -164,8 +164,8 @@ fn finding_for(result: Result<HashMatch, EnvelopeError>) -> Option<Finding> {
         Ok(HashMatch::ForAll) => None,
         Ok(HashMatch::OnlyAsIsthmus) => {
             let message = "this Isthmus block is stored as payload V3 because the chain has never \
-                 had a withdrawal. The leader can build on it, but op-node rejects it if \
-                 op-conductor posts it to an execution client that is behind";
+                           had a withdrawal. The leader can build on it, but op-node rejects it \
+                           if op-conductor posts it to an execution client that is behind";
             Some(Finding::warning(FindingId::IsthmusBlockInV3, message))
         }
         Err(error @ EnvelopeError::Hash { .. }) => {

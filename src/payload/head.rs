@@ -77,8 +77,8 @@ pub enum NotAPayload {
     #[error("the data is too short for an execution payload ({len} bytes, minimum {MIN_LEN})")]
     Short { len: usize },
     #[error(
-        "the data is not an execution payload, because its fixed-size part has {found} bytes instead of 508, 512, \
-         528 or 560 (read at offset 468)"
+        "the data is not an execution payload, because its fixed-size part has {found} bytes \
+         instead of 508, 512, 528 or 560 (read at offset 468)"
     )]
     FixedLen { found: u32 },
     #[error("the execution payload is truncated ({len} bytes, but {version} needs at least {end})")]
@@ -88,8 +88,8 @@ pub enum NotAPayload {
         end: usize,
     },
     #[error(
-        "the execution payload starts with a version byte, a format that op-conductor used before 2024-01-20 and \
-         that no current release can read"
+        "the execution payload starts with a version byte, a format that op-conductor used before \
+         2024-01-20 and that no current release can read"
     )]
     VersionByte,
 }

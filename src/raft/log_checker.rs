@@ -48,7 +48,8 @@ impl LogChecker {
             Ok(index) => index,
             Err(error) => {
                 let message = format!(
-                    "a log key is not a valid index ({error}), so raft-boltdb panics or reads a wrong index"
+                    "a log key is not a valid index ({error}), so raft-boltdb panics or reads a \
+                     wrong index"
                 );
                 self.findings
                     .add(Finding::error(FindingId::KeyNotAnIndex, message));
@@ -76,7 +77,8 @@ impl LogChecker {
         let form = match &decode_log(value) {
             Ok(log) => {
                 self.check_entry(index, log);
-                let message = "the entry's encoding differs from raft-boltdb's, but Raft 1.6 and later can read it";
+                let message = "the entry's encoding differs from raft-boltdb's, but Raft 1.6 and \
+                               later can read it";
                 self.add_finding(index, FindingId::EntryNotCanonical, Severity::Note, message);
                 on_entry(log);
                 EntryForm::from_noncanonical(value)
@@ -154,8 +156,8 @@ impl LogChecker {
     fn check_position(&mut self, index: Index, stored_index: Index, term: Term) {
         if stored_index != index {
             let message = format!(
-                "the entry contains index {stored_index}, which differs from its key, so Raft will look for entries that do \
-                 not exist"
+                "the entry contains index {stored_index}, which differs from its key, so Raft \
+                 will look for entries that do not exist"
             );
             self.add_finding(
                 index,
@@ -170,7 +172,8 @@ impl LogChecker {
         }
         if index.0 > MAX_INDEX_OR_TERM || term.0 > MAX_INDEX_OR_TERM {
             let message = format!(
-                "index {index} or term {term} is close to 2^64, so it will overflow and wrap around to 0"
+                "index {index} or term {term} is close to 2^64, so it will overflow and wrap \
+                 around to 0"
             );
             self.add_finding(
                 index,
@@ -190,7 +193,8 @@ impl LogChecker {
         }
         if term < previous_term {
             let message = format!(
-                "the term decreases from {previous_term} to {term}, which is impossible in a valid Raft log"
+                "the term decreases from {previous_term} to {term}, which is impossible in a \
+                 valid Raft log"
             );
             self.add_finding(index, FindingId::TermDecreases, Severity::Error, message);
         }
@@ -204,7 +208,8 @@ impl LogChecker {
         match kind {
             LogType::Unknown(byte) => {
                 let message = format!(
-                    "the entry has the unknown type {byte}, so Raft panics when it applies the entry"
+                    "the entry has the unknown type {byte}, so Raft panics when it applies the \
+                     entry"
                 );
                 self.add_finding(index, FindingId::EntryTypeUnknown, Severity::Error, message);
             }

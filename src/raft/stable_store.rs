@@ -104,7 +104,8 @@ fn check_term_overflow(current: Term) -> Option<Finding> {
         return None;
     }
     let message = format!(
-        "CurrentTerm is {current}, which is so close to 2^64 that a later election will overflow it"
+        "CurrentTerm is {current}, which is so close to 2^64 that a later election will overflow \
+         it"
     );
     Some(Finding::with_severity(
         FindingId::CounterNearOverflow,

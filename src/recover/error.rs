@@ -56,7 +56,8 @@ pub enum Error {
     NoConfiguration,
     /// A stored index or term is too close to 2^64.
     #[error(
-        "server {id} has index {index} and term {term}, which is too close to 2^64 for the cluster to continue"
+        "server {id} has index {index} and term {term}, which is too close to 2^64 for the \
+         cluster to continue"
     )]
     NoRoom {
         id: String,
@@ -86,7 +87,8 @@ pub enum Error {
     NoHead,
     /// The block that was stored last is not the highest.
     #[error(
-        "the unsafe head is ambiguous: block {last} was stored last, but block {highest} is the highest"
+        "the unsafe head is ambiguous: block {last} was stored last, but block {highest} is the \
+         highest"
     )]
     UnclearHead { highest: u64, last: u64 },
     /// The unsafe head is not a valid execution payload envelope. `from` describes its origin.
@@ -107,7 +109,8 @@ pub enum Error {
     /// The server `id` has no state, although the server `other` has been used since the plan was
     /// applied.
     #[error(
-        "server {id} has no state, but server {other} has run since the plan was applied, so {id} may have lost entries that it acknowledged"
+        "server {id} has no state, but server {other} has run since the plan was applied, so {id} \
+         may have lost entries that it acknowledged"
     )]
     Forgotten { id: String, other: String },
     /// The server has state that was not an input of the plan.
@@ -225,13 +228,16 @@ impl Error {
         Some(match self {
             Error::NoHead => "pass the unsafe head with --execution-rpc URL or --unsafe-head FILE",
             Error::NoEntries => {
-                "move the directories away, and run `generate` with --execution-rpc to continue from an execution client's latest block"
+                "move the directories away, and run `generate` with --execution-rpc to continue \
+                 from an execution client's latest block"
             }
             Error::UnclearHead { .. } => {
-                "pass --head highest (op-conductor's default), --head last (if reorg recovery is enabled), or --execution-rpc URL"
+                "pass --head highest (op-conductor's default), --head last (if reorg recovery is \
+                 enabled), or --execution-rpc URL"
             }
             Error::NoLeader { .. } => {
-                "pass --initial-leader ID with a voter that can start. If there is none, make this server the only member with --server-ids ID --nodes HOST:PORT"
+                "pass --initial-leader ID with a voter that can start. If there is none, make this \
+                 server the only member with --server-ids ID --nodes HOST:PORT"
             }
             Error::NoConfiguration => {
                 "list all members with --members, or with --server-ids and --nodes"
@@ -240,16 +246,20 @@ impl Error {
                 "pass only the directories of one cluster, as in `recover plan DIR/a DIR/b`"
             }
             Error::Forgotten { .. } => {
-                "remove the server and re-add it with an empty directory. If it has not run since the plan was created, apply the plan to it with --only ID"
+                "remove the server and re-add it with an empty directory. If it has not run since \
+                 the plan was created, apply the plan to it with --only ID"
             }
             Error::RanAgain { .. } => {
-                "create a new plan that includes this directory, and apply it to all servers. To discard this state instead, move it away"
+                "create a new plan that includes this directory, and apply it to all servers. To \
+                 discard this state instead, move it away"
             }
             Error::Unseen { .. } => {
-                "this state may have newer blocks, so create a new plan that includes it. To discard it instead, move it away"
+                "this state may have newer blocks, so create a new plan that includes it. To \
+                 discard it instead, move it away"
             }
             Error::Existing { .. } => {
-                "pass a new directory, or use --state-dir to replace the state that the plan was created from"
+                "pass a new directory, or use --state-dir to replace the state that the plan was \
+                 created from"
             }
             Error::OneDirectory { .. } => "select the server with --only ID",
             Error::Read(state::Error::Bolt { .. }) => "run `verify` to diagnose the file",

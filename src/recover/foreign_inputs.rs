@@ -36,7 +36,8 @@ pub(super) fn find_foreign_inputs<'a>(
                 .has_same_members(&expected.configuration)
         {
             let reason = format!(
-                "{} belongs to a different cluster than {} in {}, because the members in their first log entries differ",
+                "{} belongs to a different cluster than {} in {}, because the members in their \
+                 first log entries differ",
                 input.path.display(),
                 source.id(),
                 source.input.path.display()

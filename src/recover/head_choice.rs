@@ -68,7 +68,8 @@ pub(super) fn choose_head(
         } => match read_head_if_child(source_server, bytes)? {
             Some(child) => {
                 let description = format!(
-                    "the highest block of {source_id}, which is the child of the latest block of {client}"
+                    "the highest block of {source_id}, which is the child of the latest block of \
+                     {client}"
                 );
                 ChosenHead::decode_and_verify(child, description)
             }

@@ -118,7 +118,8 @@ impl Coverage {
                 return format!("No committed entry can be lost. {tally}");
             }
             return format!(
-                "Committed entries are kept unless the `recover collect` output for {unconfirmed} comes from a backup. {tally}"
+                "Committed entries are kept unless the `recover collect` output for {unconfirmed} \
+                 comes from a backup. {tally}"
             );
         }
         let loss = format!("Entries after index {} may be lost.", source.index);
@@ -158,7 +159,8 @@ pub(super) enum Exclusion {
     #[error("the state was rolled back: {evidence}")]
     RolledBack { evidence: String },
     #[error(
-        "the state was rolled back: server {voter} voted for this server in term {term}, but its term is {own_term}"
+        "the state was rolled back: server {voter} voted for this server in term {term}, but its \
+         term is {own_term}"
     )]
     LostCandidacy {
         voter: String,

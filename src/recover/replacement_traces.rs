@@ -51,9 +51,9 @@ impl ReplacementTraces {
         }
         Ok(Some(Damage {
             id: FindingId::ReplacementInterrupted.code().to_owned(),
-            message:
-                "a command that was replacing this directory was interrupted, and must be run again"
-                    .to_owned(),
+            message: "a command that was replacing this directory was interrupted, and must be \
+                      run again"
+                .to_owned(),
         }))
     }
 

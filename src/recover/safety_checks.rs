@@ -25,7 +25,8 @@ pub const GUARDS: [&str; 9] = [
     FindingId::RecoveryForeignInput.code(),
 ];
 
-const ROLLBACK_HINT: &str = "first roll back every execution client to the planned block or its parent. To keep the source server's head, do not pass another head";
+const ROLLBACK_HINT: &str = "first roll back every execution client to the planned block or its \
+                             parent. To keep the source server's head, do not pass another head";
 
 /// Returns the ids that output may suggest overriding. The check for a running server is never
 /// among them.
@@ -68,7 +69,9 @@ pub(super) fn check_quorum(coverage: &Coverage, source: &SourceServer<'_>) -> Op
     let hint = if source.facts().history == History::Generated {
         "none of this state has been used. To create a new cluster, run `generate` instead"
     } else {
-        "add the current state of these servers to this command, as directories or with `recover collect`. If that state is lost, pass --execution-rpc URL to continue from an execution client's latest block"
+        "add the current state of these servers to this command, as directories or with `recover \
+         collect`. If that state is lost, pass --execution-rpc URL to continue from an execution \
+         client's latest block"
     };
     Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
 }
@@ -109,11 +112,13 @@ pub(super) fn check_split_brain(
         return None;
     }
     let message = format!(
-        "the old state of the lost servers ({}) can form a second cluster, or overwrite the recovered log at {}",
+        "the old state of the lost servers ({}) can form a second cluster, or overwrite the \
+         recovered log at {}",
         lost.join(", "),
         kept_addresses.join(", ")
     );
-    let hint = "wipe or isolate the lost servers, or give every member a new address that the lost servers cannot reach";
+    let hint = "wipe or isolate the lost servers, or give every member a new address that the \
+                lost servers cannot reach";
     Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
 }
 
@@ -130,7 +135,8 @@ pub(super) fn check_leader_has_state(inputs: &[Input], spec: &ClusterSpec) -> Op
         .voters()
         .find(|voter| has_input(inputs, &voter.id))?;
     let message = format!(
-        "no state was found for the initial leader {leader}. If that server cannot start, no leader can be elected"
+        "no state was found for the initial leader {leader}. If that server cannot start, no \
+         leader can be elected"
     );
     let hint = format!(
         "unless server {leader} is certain to start, pass {}",
@@ -183,7 +189,8 @@ pub(super) fn check_origins_known(
     source: &SourceServer<'_>,
     inputs: &[Input],
 ) -> Vec<Finding> {
-    let message = "this server's `recover collect` file was written by a release that did not record whether the state came from a backup";
+    let message = "this server's `recover collect` file was written by a release that did not \
+                   record whether the state came from a backup";
     let hint = "run `recover collect` again with this release, on the server's own directory";
     let finding = Finding::warning(FindingId::RecoveryFactsOriginUnknown, message).hint(hint);
     coverage
@@ -233,7 +240,8 @@ fn lower_head_finding(
         let message =
             format!("{rollback}, although the log has the missing blocks from index {index}");
         let hint = format!(
-            "replay the blocks: read each with `log {index} --payload` and so on, and send it to every op-node with admin_postUnsafePayload. op-conductor sends the last block itself"
+            "replay the blocks: read each with `log {index} --payload` and so on, and send it to \
+             every op-node with admin_postUnsafePayload. op-conductor sends the last block itself"
         );
         return Finding::error(FindingId::RecoveryChangesHead, message).hint(hint);
     }
@@ -245,7 +253,9 @@ fn lower_head_finding(
             "{rollback} on another fork: block {number} at index {index} is {}, not {}",
             other.hash, head.hash
         );
-        let hint = "execution clients on that fork cannot reach the stored head. If that fork is canonical, such as after a reorg, allow this check to discard the stored blocks";
+        let hint = "execution clients on that fork cannot reach the stored head. If that fork is \
+                    canonical, such as after a reorg, allow this check to discard the stored \
+                    blocks";
         return Finding::error(FindingId::RecoveryChangesHead, message).hint(hint);
     }
     Finding::error(FindingId::RecoveryChangesHead, rollback).hint(ROLLBACK_HINT)
@@ -268,7 +278,8 @@ pub(super) fn check_no_higher_block(
         return None;
     }
     let message = format!(
-        "the planned head is block {}, but server {id} has block {highest}, which may have been committed",
+        "the planned head is block {}, but server {id} has block {highest}, which may have been \
+         committed",
         head.number
     );
     let hint = "pass --execution-rpc URL to continue from an execution client's latest block";
@@ -279,10 +290,12 @@ pub(super) fn check_no_higher_block(
 /// another cluster (RECOVER-012).
 pub(super) fn foreign_input_finding(source: &SourceServer<'_>, input: &Input) -> Finding {
     let message = format!(
-        "this server may belong to another cluster, because it has no member (id and address) in common with {}",
+        "this server may belong to another cluster, because it has no member (id and address) in \
+         common with {}",
         source.id()
     );
-    let hint = "remove inputs of other clusters. Allow this check only if all addresses have changed and the source server has the new ones";
+    let hint = "remove inputs of other clusters. Allow this check only if all addresses have \
+                changed and the source server has the new ones";
     Finding::error(FindingId::RecoveryForeignInput, message)
         .hint(hint)
         .in_node(&input.facts.id)
@@ -307,7 +320,8 @@ pub(super) fn check_not_rolled_back(source: &SourceServer<'_>, inputs: &[Input])
             let message = format!(
                 "this server may have lost entries that it acknowledged, because {exclusion}"
             );
-            let hint = "plan without this server. If it has not run since its state was replaced, you can instead undo that with `restore .replaced-<time>`";
+            let hint = "plan without this server. If it has not run since its state was replaced, \
+                        you can instead undo that with `restore .replaced-<time>`";
             let finding = Finding::error(FindingId::RecoveryInputRolledBack, message).hint(hint);
             findings.push(finding.in_node(&input.facts.id));
         }
@@ -329,7 +343,8 @@ pub(super) fn check_inputs_intact(source: &SourceServer<'_>, inputs: &[Input]) -
         let finding = if source.is_same_input(input) {
             let message =
                 format!("the source server is corrupt, and may have had newer blocks: {cause}");
-            let hint = "if the other inputs are a quorum, or another backup exists, plan without this input. Otherwise pass --execution-rpc URL";
+            let hint = "if the other inputs are a quorum, or another backup exists, plan without \
+                        this input. Otherwise pass --execution-rpc URL";
             Finding::error(ID, message).hint(hint)
         } else {
             Finding::warning(
@@ -398,7 +413,8 @@ pub(crate) fn explain_head_mismatch(head: &Head, latest: &Head, head_name: &str)
         ..
     } = head;
     Some(format!(
-        "the execution client is at block {} ({}), which is neither {head_name}, block {number} ({hash}), nor its parent ({parent_hash}), so op-conductor could not start sequencing",
+        "the execution client is at block {} ({}), which is neither {head_name}, block {number} \
+         ({hash}), nor its parent ({parent_hash}), so op-conductor could not start sequencing",
         latest.number, latest.hash
     ))
 }

@@ -70,7 +70,8 @@ fn matches_any_planned_server(plan: &PlanFile, node: &Node) -> Result<bool, Erro
 fn advanced_finding(plan: &PlanFile, node: &Node) -> Finding {
     let (index, term) = node.last();
     let message = format!(
-        "the log has advanced to index {index} in term {term}, but the plan was created from a log that ends at index {} in term {}",
+        "the log has advanced to index {index} in term {term}, but the plan was created from a \
+         log that ends at index {} in term {}",
         plan.base.index, plan.base.term
     );
     Finding::error(FindingId::ClusterAdvancedAfterPlan, message)
@@ -80,11 +81,15 @@ fn advanced_finding(plan: &PlanFile, node: &Node) -> Finding {
 fn difference_finding(difference: &Difference) -> Finding {
     let message = difference.to_string();
     match difference {
-        Difference::Unproven => Finding::error(FindingId::ClusterAdvancedAfterPlan, message)
-            .hint("do not apply the plan, because that would discard newer blocks; run `verify` without --expect"),
+        Difference::Unproven => Finding::error(FindingId::ClusterAdvancedAfterPlan, message).hint(
+            "do not apply the plan, because that would discard newer blocks; run `verify` without \
+             --expect",
+        ),
         Difference::Server { .. } => Finding::error(FindingId::ServerNotInPlan, message)
             .hint("do not start this server, because it is not a member of the recovered cluster"),
-        _ => Finding::error(FindingId::PlanNotApplied, message)
-            .hint("stop the server and apply the plan to it. If its state has changed since the plan was created, create a new plan"),
+        _ => Finding::error(FindingId::PlanNotApplied, message).hint(
+            "stop the server and apply the plan to it. If its state has changed since the plan \
+             was created, create a new plan",
+        ),
     }
 }

@@ -317,7 +317,8 @@ mod tests {
 
     #[test]
     fn log_lines_and_phrase_fragments_find_their_symptoms() {
-        let line = "lvl=error msg=\"failed to execute step, queueing another one to retry\" err=\"Unsafe  head mismatch\"";
+        let line = "lvl=error msg=\"failed to execute step, queueing another one to retry\" \
+                    err=\"Unsafe  head mismatch\"";
         assert_eq!(titles(line), ["unsafe head mismatch"]);
         assert_eq!(
             titles("latest unsafe block in consensus"),

@@ -90,27 +90,34 @@ impl Error {
         match self {
             Error::Backup(error) => error.hint(),
             Error::Durable(durable::Error::MountPoint { .. }) => Some(
-                "stop all servers, then restore each one separately: pass its mount point as the state directory, with --node ID --allow GUARD-005. To rename servers, restore to a new directory instead, and copy each server's files to its volume",
+                "stop all servers, then restore each one separately: pass its mount point as the \
+                 state directory, with --node ID --allow GUARD-005. To rename servers, restore to \
+                 a new directory instead, and copy each server's files to its volume",
             ),
             Error::Durable(durable::Error::Io(error))
                 if error.source.kind() == ErrorKind::ReadOnlyFilesystem =>
             {
                 Some(
-                    "mount the volume read-write, or pass a writable copy of the state directory. Even with --dry-run, `restore` verifies a temporary copy of the backup in the state directory",
+                    "mount the volume read-write, or pass a writable copy of the state directory. \
+                     Even with --dry-run, `restore` verifies a temporary copy of the backup in \
+                     the state directory",
                 )
             }
             Error::OneDirectory { .. } => Some(
-                "select one server with --node ID, or pass the parent directory to restore all servers",
+                "select one server with --node ID, or pass the parent directory to restore all \
+                 servers",
             ),
             Error::Durable(error) => error.hint(),
             Error::State(error) => error.hint(),
             Error::Inside { .. } => Some("move the backup out of the state directory first"),
             Error::MountedInside { .. } => Some(
-                "unmount the volume and run the restore. Then replace the volume's contents with the files that were restored at its mount point, and mount the volume again",
+                "unmount the volume and run the restore. Then replace the volume's contents with \
+                 the files that were restored at its mount point, and mount the volume again",
             ),
             Error::RenameAlone { .. } => Some("restore all servers of the cluster together"),
             Error::Unreached { .. } => Some(
-                "use --rename-address OLD=NEW to give each member an address that all other members can reach",
+                "use --rename-address OLD=NEW to give each member an address that all other \
+                 members can reach",
             ),
             _ => None,
         }

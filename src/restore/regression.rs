@@ -9,7 +9,8 @@ use crate::report::{Finding, FindingId};
 
 const DOUBLE_VOTE_RISK: &str =
     "A server could then vote twice in one term, which can elect two leaders";
-const LOST_ENTRIES_RISK: &str = "Entries committed since the backup would be lost as soon as servers that lack them elect a leader";
+const LOST_ENTRIES_RISK: &str = "Entries committed since the backup would be lost as soon as \
+                                 servers that lack them elect a leader";
 const HALTED_CHAIN_RISK: &str =
     "The chain is ahead of the backup, so no server would start sequencing";
 

@@ -36,7 +36,8 @@ fn refusal(id: FindingId, message: impl Into<String>, hint: impl Into<String>) -
 /// (GUARD-001).
 pub(super) fn server_running_finding(path: &Path) -> Finding {
     let message = format!(
-        "{} is locked by a running op-conductor, which would continue to write to the old files after the restore",
+        "{} is locked by a running op-conductor, which would continue to write to the old files \
+         after the restore",
         path.display()
     );
     refusal(
@@ -65,14 +66,16 @@ pub(super) fn no_space_finding(path: &Path, needed: u64, free: u64) -> Finding {
     refusal(
         FindingId::RestoreNoFreeSpace,
         message,
-        "free disk space, for example by deleting .replaced-<time> directories that you no longer need",
+        "free disk space, for example by deleting .replaced-<time> directories that you no longer \
+         need",
     )
 }
 
 /// Refuses an undo because these servers have changed since the replacement.
 pub(super) fn changed_since_replacement_finding(servers: &[&str]) -> Finding {
     let message = format!(
-        "the state of {} has been used or modified since it was replaced, so the undo may lose votes and committed entries",
+        "the state of {} has been used or modified since it was replaced, so the undo may lose \
+         votes and committed entries",
         servers.join(", ")
     );
     Finding::error(FindingId::RestoreLosesEntries, message)
@@ -81,7 +84,8 @@ pub(super) fn changed_since_replacement_finding(servers: &[&str]) -> Finding {
 /// Refuses an undo that would remove the state of a server, if that state may have been used.
 pub(super) fn state_removed_finding(id: &str) -> Finding {
     let message = format!(
-        "server {id} had no state before the replacement, so the undo would remove its current state"
+        "server {id} had no state before the replacement, so the undo would remove its current \
+         state"
     );
     Finding::error(FindingId::RestoreLosesEntries, message).in_node(id)
 }
@@ -103,7 +107,8 @@ pub(super) fn incomplete_old_state_finding(id: &str, paths: &[String]) -> Findin
 /// Refuses an undo because the record of the replacement cannot be used.
 pub(super) fn invalid_record_finding(reason: &str) -> Finding {
     let message = format!(
-        "the record of the replacement is invalid, so the old state may not be restored exactly: {reason}"
+        "the record of the replacement is invalid, so the old state may not be restored exactly: \
+         {reason}"
     );
     refusal(
         FindingId::RestoreBackupInvalid,
@@ -133,14 +138,16 @@ pub(super) fn check_kept_addresses(members: &Configuration, rename: &Rename) -> 
         .map(|server| format!("{} ({})", server.id, server.address))
         .collect();
     let message = format!(
-        "other members get new addresses, but {} would keep the old address. The restored servers would contact any server that runs there, request its vote and overwrite its log",
+        "other members get new addresses, but {} would keep the old address. The restored servers \
+         would contact any server that runs there, request its vote and overwrite its log",
         kept_names.join(", ")
     );
     let address = &kept[0].address;
     let change_address = flag_with_value("--rename-address", &format!("{address}=NEW"));
     let keep_address = flag_with_value("--rename-address", &format!("{address}={address}"));
     let hint = format!(
-        "set a new address with {change_address}. If the server at the old address belongs to the restored cluster, confirm the address with {keep_address}, or pass --allow GUARD-012"
+        "set a new address with {change_address}. If the server at the old address belongs to the \
+         restored cluster, confirm the address with {keep_address}, or pass --allow GUARD-012"
     );
     Some(refusal(FindingId::RestoreKeepsOldAddress, message, hint))
 }
@@ -149,9 +156,11 @@ pub(super) fn check_kept_addresses(members: &Configuration, rename: &Rename) -> 
 /// and entries (GUARD-010).
 pub(super) fn unreadable_state_finding(name: &str, reason: &str) -> Finding {
     let message = format!(
-        "the current state cannot be read ({reason}), so its term, vote or latest entries may be newer than those in the backup"
+        "the current state cannot be read ({reason}), so its term, vote or latest entries may be \
+         newer than those in the backup"
     );
-    let hint = "keep a copy of the directory. If the other servers are healthy, remove this server from the cluster and re-add it with an empty directory";
+    let hint = "keep a copy of the directory. If the other servers are healthy, remove this \
+                server from the cluster and re-add it with an empty directory";
     refusal(FindingId::RestoreCurrentStateUnreadable, message, hint).in_node(name)
 }
 
@@ -175,9 +184,11 @@ pub(super) fn other_cluster_finding(
         None => String::new(),
     };
     let message = format!(
-        "the cluster members known to {existing_id} differ from those in the backup{example}. The backup belongs to another cluster, or was created before a membership change"
+        "the cluster members known to {existing_id} differ from those in the backup{example}. The \
+         backup belongs to another cluster, or was created before a membership change"
     );
-    let hint = "use a backup of this cluster, or map the backup's servers to this cluster's ids and addresses with --rename-server and --rename-address";
+    let hint = "use a backup of this cluster, or map the backup's servers to this cluster's ids \
+                and addresses with --rename-server and --rename-address";
     refusal(FindingId::RestoreOtherCluster, message, hint).in_node(restored_id)
 }
 
@@ -190,11 +201,15 @@ pub(super) fn partial_restore_finding(
     missing_voters: &[String],
 ) -> Finding {
     let message = format!(
-        "the restore includes {} but not {}, and the cluster has already been used. A restored server still votes although it has lost entries and votes, so together with another lagging server it can lose blocks or elect a second leader",
+        "the restore includes {} but not {}, and the cluster has already been used. A restored \
+         server still votes although it has lost entries and votes, so together with another \
+         lagging server it can lose blocks or elect a second leader",
         restored_ids.join(", "),
         missing_voters.join(", ")
     );
-    let hint = "if the other servers are running, remove this server from the cluster and re-add it with an empty directory. If all disks are lost, pass the backups of all servers to `recover plan`";
+    let hint = "if the other servers are running, remove this server from the cluster and re-add \
+                it with an empty directory. If all disks are lost, pass the backups of all \
+                servers to `recover plan`";
     refusal(FindingId::RestoreSingleServer, message, hint)
 }
 
@@ -215,7 +230,8 @@ pub(super) fn check_directory_name(
         return None;
     };
     let message = problem
-        + ". op-conductor reads the directory that is named after --raft.server.id, and that id must be a member of the cluster";
+        + ". op-conductor reads the directory that is named after --raft.server.id, and that id \
+           must be a member of the cluster";
     let hint =
         "pass a directory that is named after the server's id, or the parent of that directory";
     Some(refusal(FindingId::RestoreDirectoryNameMismatch, message, hint).in_node(name))
@@ -241,7 +257,8 @@ pub(super) fn check_backup_valid(findings: &[Finding]) -> Option<Finding> {
 /// Refuses each log whose start no snapshot covers, because the earlier entries are lost
 /// (GUARD-008).
 pub(super) fn check_log_start_covered(findings: &[Finding]) -> Vec<Finding> {
-    let hint = "use a backup that includes the snapshot. The Go version of op-conductor-init did not back up snapshots";
+    let hint = "use a backup that includes the snapshot. The Go version of op-conductor-init did \
+                not back up snapshots";
     let mut refusals = Vec::new();
     for finding in findings
         .iter()

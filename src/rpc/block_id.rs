@@ -22,11 +22,14 @@ pub enum BlockId {
 #[expect(missing_docs, reason = "the messages say what the variants are")]
 pub enum BlockIdError {
     #[error(
-        "expected latest, a block number (decimal, or hexadecimal with 0x) or a block hash (0x and 64 digits)"
+        "expected latest, a block number (decimal, or hexadecimal with 0x) or a block hash (0x \
+         and 64 digits)"
     )]
     Unknown,
     #[error(
-        "the {tag} block is older than the unsafe head, and op-conductor does not start sequencing if the execution client is ahead of the stored block. Pass latest, or the number or hash of the block at which sequencing stopped"
+        "the {tag} block is older than the unsafe head, and op-conductor does not start \
+         sequencing if the execution client is ahead of the stored block. Pass latest, or the \
+         number or hash of the block at which sequencing stopped"
     )]
     Behind { tag: String },
     #[error("the pending block has no hash yet. Pass latest, a block number or a block hash")]

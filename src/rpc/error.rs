@@ -30,7 +30,8 @@ pub enum RpcError {
     /// The user information is percent-encoded. ureq does not decode it, so the server would
     /// receive the wrong password.
     #[error(
-        "the user name or password in the URL contains a percent sign, and percent-encoding is not supported"
+        "the user name or password in the URL contains a percent sign, and percent-encoding is \
+         not supported"
     )]
     EncodedPassword,
     /// A header is malformed. It is identified by its position, counted from 1, because it may be
@@ -57,7 +58,8 @@ pub enum RpcError {
     /// The server redirects the request. Following the redirect would send the headers to another
     /// server.
     #[error(
-        "request to {url} failed: the server redirects to {to}. Redirects are not followed, so pass the final URL"
+        "request to {url} failed: the server redirects to {to}. Redirects are not followed, so \
+         pass the final URL"
     )]
     Redirect { url: String, to: String },
     /// The HTTP status is not 200, and the body is not a JSON-RPC error.
@@ -118,7 +120,8 @@ pub enum JsonError {
     Hex(FromHexError),
     /// The JSON has none of the supported shapes.
     #[error(
-        "unrecognized JSON. Expected a response of engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber"
+        "unrecognized JSON. Expected a response of engine_getPayloadV3, engine_getPayloadV4 or \
+         eth_getBlockByNumber"
     )]
     Unknown,
     /// The response is a JSON-RPC error. If the error object is malformed, `code` is 0 and
@@ -130,7 +133,8 @@ pub enum JsonError {
     NoBlock,
     /// The block lists transaction hashes instead of transactions.
     #[error(
-        "the block contains only transaction hashes. To get full transactions, call eth_getBlockByNumber with true as the second parameter"
+        "the block contains only transaction hashes. To get full transactions, call \
+         eth_getBlockByNumber with true as the second parameter"
     )]
     HashesOnly,
     /// The named part of the document cannot be decoded.
@@ -144,7 +148,8 @@ pub enum JsonError {
     Missing { field: &'static str },
     /// The execution payload comes without its parent beacon block root.
     #[error(
-        "the field parentBeaconBlockRoot is missing. Copy it from the response of eth_getBlockByHash, or pass that response instead"
+        "the field parentBeaconBlockRoot is missing. Copy it from the response of \
+         eth_getBlockByHash, or pass that response instead"
     )]
     NoBeaconRoot,
 }

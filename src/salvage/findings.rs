@@ -67,7 +67,8 @@ pub(super) fn losses_from_corruption(check: &Check) -> Vec<Finding> {
         }
         losses.push(Finding::error(FindingId::SalvageLastStateCorrupt, message));
     } else if check.omitted > 0 {
-        let message = "the current database version may be corrupt, because the file has too many problems to list";
+        let message = "the current database version may be corrupt, because the file has too many \
+                       problems to list";
         losses.push(Finding::error(FindingId::SalvageLastStateCorrupt, message));
     }
     losses
@@ -81,11 +82,13 @@ fn loss_from_meta_problem(problem: &Problem) -> Option<Finding> {
             "the file is empty, so no data can be salvaged from it",
         ),
         FindingId::NoValidMeta | FindingId::PageSizeInvalid => {
-            let message = "the last transaction cannot be identified because both meta pages are unusable. The latest data found on any page was used";
+            let message = "the last transaction cannot be identified because both meta pages are \
+                           unusable. The latest data found on any page was used";
             Finding::error(FindingId::SalvageLastStateUnknown, message)
         }
         FindingId::NewerMetaInvalid => {
-            let message = "the data of the last transaction may be missing, because one meta page is corrupt and may have been the newer one";
+            let message = "the data of the last transaction may be missing, because one meta page \
+                           is corrupt and may have been the newer one";
             Finding::error(FindingId::SalvageNewerMetaLost, message)
         }
         _ => return None,
@@ -130,7 +133,8 @@ pub(super) fn newer_entry(entry: EntryId, current: LogBounds) -> Finding {
         None => "has no entries".to_owned(),
     };
     let message = format!(
-        "entry {index} (term {term}) was found outside the current database version, which {current_end}. Either Raft deleted the entry, or the disk lost a write"
+        "entry {index} (term {term}) was found outside the current database version, which \
+         {current_end}. Either Raft deleted the entry, or the disk lost a write"
     );
     Finding::error(FindingId::SalvageNewerEntryFound, message).at_index(index.0)
 }
@@ -138,7 +142,8 @@ pub(super) fn newer_entry(entry: EntryId, current: LogBounds) -> Finding {
 /// Reports a current version that no Raft transaction produces from the previous one.
 pub(super) fn implausible_transaction(reason: &str) -> Finding {
     let message = format!(
-        "{reason}. Raft does not normally leave a database in this state, so the disk may have lost a write"
+        "{reason}. Raft does not normally leave a database in this state, so the disk may have \
+         lost a write"
     );
     Finding::error(FindingId::SalvageStatesInconsistent, message)
 }
@@ -153,7 +158,8 @@ pub(super) fn block_defects(report: &BlockReport) -> Vec<Finding> {
     let mut findings = Vec::new();
     let corrupt = &report.corrupt_entries;
     if let (Some(first), Some(last)) = (corrupt.keys().next(), corrupt.keys().next_back()) {
-        let message = "the content of an entry is corrupt (a wrong block hash or undecodable data), and the file has no intact copy of it";
+        let message = "the content of an entry is corrupt (a wrong block hash or undecodable \
+                       data), and the file has no intact copy of it";
         let mut finding =
             Finding::error(FindingId::SalvageEntryAltered, message).at_indexes(first.0, last.0);
         finding.count = corrupt.len() as u64;
@@ -175,14 +181,16 @@ pub(super) fn block_defects(report: &BlockReport) -> Vec<Finding> {
 
 /// Reports two different entries that have the same index and term.
 pub(super) fn conflicting_entry(index: Index) -> Finding {
-    let message = "the previous database version has a different entry with the same index and term, so the file contains pages of another log";
+    let message = "the previous database version has a different entry with the same index and \
+                   term, so the file contains pages of another log";
     Finding::error(FindingId::SalvageForeignPages, message).at_index(index.0)
 }
 
 /// Reports that the user chose the `previous` version of the log instead of the `current` one.
 pub(super) fn previous_version_used(previous: LogBounds, current: LogBounds) -> Finding {
     let message = format!(
-        "the log was read from the previous database version, as requested. That version has {}, and the current version has {}",
+        "the log was read from the previous database version, as requested. That version has {}, \
+         and the current version has {}",
         describe_entries(previous),
         describe_entries(current)
     );
@@ -241,7 +249,8 @@ pub(super) fn salvaged_before() -> Finding {
 /// Reports a log that starts at `first`, although no snapshot covers the earlier entries.
 pub(super) fn missing_log_start(first: Index) -> Finding {
     let message = format!(
-        "the log starts at index {first}, but no snapshot covers the entries up to index {}, so Raft cannot start",
+        "the log starts at index {first}, but no snapshot covers the entries up to index {}, so \
+         Raft cannot start",
         first.0 - 1
     );
     Finding::error(FindingId::SalvageLogStartMissing, message).at_index(first.0)

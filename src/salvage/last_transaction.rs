@@ -153,7 +153,8 @@ impl LastTransaction {
                     Some("the last transaction removed the latest entries")
                 } else {
                     Some(
-                        "the last transaction changed the log in a way that is neither an append nor a truncation",
+                        "the last transaction changed the log in a way that is neither an append \
+                         nor a truncation",
                     )
                 }
             }

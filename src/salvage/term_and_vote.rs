@@ -50,7 +50,8 @@ pub(super) fn salvage_term_and_vote(
         && term > stored_term
     {
         let message = format!(
-            "entry {index} has term {term}, but the highest stored term is {stored_term}. The current term was set to {term}, and the vote in that term is unknown"
+            "entry {index} has term {term}, but the highest stored term is {stored_term}. The \
+             current term was set to {term}, and the vote in that term is unknown"
         );
         salvaged
             .possible_losses

@@ -94,12 +94,14 @@ pub fn cut_log(
 
 /// Returns the finding that refuses to remove the entries from `first` to `last`.
 fn may_be_committed(first: Index, last: Index) -> Finding {
-    let message = "these entries may be committed. If this server has acknowledged them and loses them, it could help to elect a leader that lacks them";
+    let message = "these entries may be committed. If this server has acknowledged them and loses \
+                   them, it could help to elect a leader that lacks them";
     let finding = Finding::error(FindingId::CutMayLoseEntries, message)
         .in_file(LOG_FILE)
         .at_indexes(first.0, last.0);
     finding.hint(
-        "run `verify` on all servers first. If this server has the only copy of the log, keep a copy of its directory",
+        "run `verify` on all servers first. If this server has the only copy of the log, keep a \
+         copy of its directory",
     )
 }
 

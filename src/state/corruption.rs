@@ -4,7 +4,10 @@ use crate::bolt::{Problem, ProblemKind};
 use crate::report::{Finding, FindingId, Severity};
 
 /// The advice for a corrupt server directory when nothing is known about the other servers.
-pub(crate) const REJOIN_HINT: &str = "keep a copy of the directory. If a quorum of the other servers is healthy, remove this server from the cluster and re-add it with an empty directory. Otherwise, follow docs/runbooks/disaster-recovery.md";
+pub(crate) const REJOIN_HINT: &str = "keep a copy of the directory. If a quorum of the other \
+                                      servers is healthy, remove this server from the cluster and \
+                                      re-add it with an empty directory. Otherwise, follow \
+                                      docs/runbooks/disaster-recovery.md";
 
 /// Describes a problem of a bolt file: what is wrong, what the consequence is, and where it is.
 pub fn describe_corruption(problem: &Problem) -> String {
@@ -61,10 +64,12 @@ fn consequence(kind: &ProblemKind) -> Option<&'static str> {
             "op-conductor hangs or crashes when it searches the B+ tree"
         }
         ProblemKind::Page(_) => {
-            "the data on this page and its child pages is lost, and Raft panics when it needs that data"
+            "the data on this page and its child pages is lost, and Raft panics when it needs that \
+             data"
         }
         ProblemKind::EmptyLeaf => {
-            "either the entries of the page are lost, or the next write to the page frees it while it is still in use"
+            "either the entries of the page are lost, or the next write to the page frees it while \
+             it is still in use"
         }
         ProblemKind::UncountedElements { .. } => {
             "the last keys of the bucket are hidden, and the next write destroys them"

@@ -145,15 +145,18 @@ pub(super) fn check(directory: &Path) -> Vec<Finding> {
 
 fn abandoned_store_finding(store: &ForeignStore) -> Finding {
     let message = format!(
-        "this Raft log in another store ({}) is no longer in use, because raft-log.db was written much later",
+        "this Raft log in another store ({}) is no longer in use, because raft-log.db was written \
+         much later",
         store.writer
     );
-    let hint = "move the unused store out of the server's directory, so that it is not mistaken for the current log";
+    let hint = "move the unused store out of the server's directory, so that it is not mistaken \
+                for the current log";
     Finding::note(FindingId::AbandonedStore, message).hint(hint)
 }
 
 fn unknown_file_finding() -> Finding {
-    let message = "this unknown file was written at least a day after raft-log.db, so a fork of op-conductor may be storing the server's log in it";
+    let message = "this unknown file was written at least a day after raft-log.db, so a fork of \
+                   op-conductor may be storing the server's log in it";
     Finding::warning(FindingId::UnknownFileNewerThanLog, message)
         .hint("before you rely on this state, find out which program writes the file")
 }

@@ -147,7 +147,8 @@ fn analyze_chunks(
 }
 
 fn pages_not_checked() -> Finding {
-    let message = "the entries were checked but the pages were not, because the running server changes the file faster than it can be read";
+    let message = "the entries were checked but the pages were not, because the running server \
+                   changes the file faster than it can be read";
     let hint = "to check the pages, run `verify` again when the server is less busy or stopped";
     Finding::note(FindingId::BusyLogNotChecked, message).hint(hint)
 }

@@ -95,7 +95,8 @@ pub(super) fn check(directory: &Path) -> Option<Finding> {
                 None => String::new(),
             };
             format!(
-                "this state was salvaged from corrupt databases and may have lost a log entry or a vote, so the server could help to elect a second leader{first_reason}"
+                "this state was salvaged from corrupt databases and may have lost a log entry or \
+                 a vote, so the server could help to elect a second leader{first_reason}"
             )
         }
         Err(error) => format!(

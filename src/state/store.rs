@@ -291,7 +291,8 @@ fn visit_readable_pairs(
         Err(error @ bolt::Error::Io { .. }) => Err(error),
         Err(error) => {
             let message = format!(
-                "the bucket cannot be read completely ({error}), so Raft panics when it needs the unreadable part"
+                "the bucket cannot be read completely ({error}), so Raft panics when it needs the \
+                 unreadable part"
             );
             Ok(Some(Finding::error(FindingId::BucketUnreadable, message)))
         }
@@ -319,7 +320,8 @@ fn check_bucket_names(reader: &Database) -> Vec<Finding> {
         if matches!(reader.bucket(name), Err(bolt::Error::Incompatible { .. })) {
             let name = String::from_utf8_lossy(name);
             let message = format!(
-                "the key {name:?} is a plain value instead of a bucket, so raft-boltdb refuses to open the file"
+                "the key {name:?} is a plain value instead of a bucket, so raft-boltdb refuses to \
+                 open the file"
             );
             findings.push(Finding::error(FindingId::KeyShadowsBucket, message));
         }
@@ -330,7 +332,8 @@ fn check_bucket_names(reader: &Database) -> Vec<Finding> {
 fn missing_bucket(name: &[u8]) -> Finding {
     let name = String::from_utf8_lossy(name);
     let message = format!(
-        "this bolt file has no bucket {name:?}, so op-conductor would treat it as empty and the server would lose its stored state"
+        "this bolt file has no bucket {name:?}, so op-conductor would treat it as empty and the \
+         server would lose its stored state"
     );
     Finding::error(FindingId::NotARaftStore, message)
         .hint("check whether the file belongs to another program")

@@ -25,7 +25,9 @@ pub(super) fn check(directory: &Path, log: &LogSummary, stable: &StableState) ->
 
     if keys_in_log > 0 && entries_in_stable > 0 && !has_entries && !has_stable_keys {
         let message = format!(
-            "the two database files are swapped, so Raft would start with empty state. {LOG_FILE} has the term and the vote but no entries, and {STABLE_FILE} has {entries_in_stable} entries but no term"
+            "the two database files are swapped, so Raft would start with empty state. {LOG_FILE} \
+             has the term and the vote but no entries, and {STABLE_FILE} has {entries_in_stable} \
+             entries but no term"
         );
         let hint = "stop the server and swap the names of the two files";
         return vec![Finding::error(FindingId::DatabasesSwapped, message).hint(hint)];
@@ -61,7 +63,8 @@ fn misplaced_content_finding(content: &str, has_own_data: bool) -> Finding {
         Finding::warning(FindingId::UnusedContent, message)
     } else {
         let message = format!(
-            "the file contains {content} and none of its own data, so it is probably a copy of the other database"
+            "the file contains {content} and none of its own data, so it is probably a copy of \
+             the other database"
         );
         Finding::error(FindingId::UnusedContent, message)
     }

@@ -39,7 +39,8 @@ impl<'a> Validity<'a> {
             .is_none()
     }
 
-    /// Returns whether every database was read to its end, so that a missing value is really absent.
+    /// Returns whether every database was read to its end, so that a missing value is really
+    /// absent.
     pub(crate) fn is_fully_read(self) -> bool {
         self.errors_that(FindingId::is_about_pages)
             .chain(self.errors_that(FindingId::hides_content))

@@ -25,7 +25,8 @@ pub(crate) enum ProbeError {
     WrongServer,
     /// The server cannot be matched to a member of its cluster.
     #[error(
-        "which server this is can't be told: name it as the cluster does (conductor_clusterMembership), or ask the leader"
+        "which server this is can't be told: name it as the cluster does \
+         (conductor_clusterMembership), or ask the leader"
     )]
     UnidentifiedServer,
 }

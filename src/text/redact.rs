@@ -119,7 +119,8 @@ mod tests {
 
     #[test]
     fn text_without_a_secret_is_unchanged() {
-        let text = "http://host:port, unix:///run/docker.sock image:v1@sha256:ab /data/a:b@c me@example.org\n  ://";
+        let text = "http://host:port, unix:///run/docker.sock image:v1@sha256:ab /data/a:b@c \
+                    me@example.org\n  ://";
         assert_eq!(redact_urls(text), text);
     }
 }

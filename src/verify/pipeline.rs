@@ -205,8 +205,9 @@ fn check_electable(nodes: &[Node], outcome: &Lead) -> Option<Finding> {
     if nodes.len() < 2 || *outcome != Lead::Nobody || has_unknown_log {
         return None;
     }
-    let message = "the cluster cannot elect a leader and commit entries. It needs a voter with an up-to-date log, and a \
-         quorum of reachable voters that can start and append entries";
+    let message = "the cluster cannot elect a leader and commit entries. It needs a voter with an \
+                   up-to-date log, and a quorum of reachable voters that can start and append \
+                   entries";
     Some(Finding::error(FindingId::NoElectableServer, message))
 }
 

@@ -134,7 +134,8 @@ fn action_downloads_its_own_release_or_builds_from_source() {
 #[test]
 fn newest_release_is_booted_from_the_registry_that_has_it() {
     let job = job_dir();
-    let tags = "echo 0 refs/tags/op-conductor/v0.9.10; echo 0 refs/tags/op-conductor/v0.9.9; echo 0 refs/tags/op-conductor/v0.9.11-rc.1";
+    let tags = "echo 0 refs/tags/op-conductor/v0.9.10; echo 0 refs/tags/op-conductor/v0.9.9; echo \
+                0 refs/tags/op-conductor/v0.9.11-rc.1";
     let stubs = [
         ("git", tags),
         ("docker", "echo \"$3\" | grep -q nexus"),
@@ -153,7 +154,8 @@ fn newest_release_is_booted_from_the_registry_that_has_it() {
 #[test]
 fn image_cache_keeps_only_the_last_build_of_each_release() {
     let dir = temp_dir();
-    let list = "3 x/op-conductor:v0.9.4-aa\n3 x/op-conductor:v0.9.4-ab\n2 x/stub:v0.9.4-cc\n1 x/op-conductor:v0.9.4-dd\n1 <none>:<none>";
+    let list = "3 x/op-conductor:v0.9.4-aa\n3 x/op-conductor:v0.9.4-ab\n2 x/stub:v0.9.4-cc\n1 \
+                x/op-conductor:v0.9.4-dd\n1 <none>:<none>";
     let docker = format!("[ \"$1\" = images ] && echo '{list}' || echo \"$@\"");
     let mut bash = shell_with_stubs(dir.path(), &[("docker", &docker)]);
     let saved = bash

@@ -194,7 +194,8 @@ impl Document {
         };
         assert!(
             std::env::var_os(UPDATE_VARIABLE).is_some(),
-            "{}:{}: the documented output is outdated. Set {UPDATE_VARIABLE}=1 to replace it with:\n{first_output}",
+            "{}:{}: the documented output is outdated. Set {UPDATE_VARIABLE}=1 to replace it \
+             with:\n{first_output}",
             self.path,
             first_range.start + 1
         );

@@ -75,7 +75,8 @@ fn commands_of_each_release_still_work() {
 #[test]
 fn gate_accepts_the_flags_added_in_0_4_0() {
     let dir = crate::common::temp_dir();
-    let released = "gate --sample --rollup-config rollup.json --conductor-settings settings.env --target latest --help";
+    let released = "gate --sample --rollup-config rollup.json --conductor-settings settings.env \
+                    --target latest --help";
     let output = replay::parse_command(CURRENT_PROGRAM, dir.path(), released)
         .output()
         .unwrap();

@@ -397,8 +397,10 @@ fn change_is_detected_although_file_times_and_lengths_are_preserved() {
 fn later_file_times_do_not_prevent_an_undo() {
     let fixture = Fixture::new();
     let before = fixture.state();
-    let kept = fixture
-        .replace("generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b --force");
+    let kept = fixture.replace(
+        "generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b \
+         --force",
+    );
     let later = SystemTime::now() + Duration::from_secs(3_600);
     File::open(fixture.path("state/b/raft-log.db"))
         .unwrap()

@@ -9,7 +9,8 @@ use crate::common::state::{add_snapshot, create_test_cluster, read_file_tree, ru
 use crate::common::temp_dir;
 use crate::fixtures::files::first_path_in;
 
-const GENERATE: &str = "generate --force --nodes a.example:50050,b.example:50050,c.example:50050 --server-ids a,b,c --initial-leader a --output-dir STATE";
+const GENERATE: &str = "generate --force --nodes a.example:50050,b.example:50050,c.example:50050 \
+                        --server-ids a,b,c --initial-leader a --output-dir STATE";
 
 /// Returns `server/file` for each finding with this id in a JSON report of `verify`.
 fn finding_locations(report: &str, id: &str) -> Vec<String> {

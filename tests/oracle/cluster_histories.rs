@@ -330,7 +330,8 @@ impl HistoryRun {
         };
         let unexpected_leader = self.has_unexpected_leader().then_some(&boot.first_leader);
         format!(
-            "{seed} (raft {raft_version}, {damage}): findings {finding_ids:?}, failures {:?}, unexpected leader {unexpected_leader:?}, too optimistic {:?}, {steps}",
+            "{seed} (raft {raft_version}, {damage}): findings {finding_ids:?}, failures {:?}, \
+             unexpected leader {unexpected_leader:?}, too optimistic {:?}, {steps}",
             boot.failures,
             self.optimistic_forecasts()
         )
@@ -373,7 +374,9 @@ fn render_table(runs: &[HistoryRun]) -> String {
         total[column] += 1;
     }
 
-    let mut table = "| what happened | harm, found | harm, nothing found | no harm, found | no harm, nothing found |\n|---|---|---|---|---|\n".to_owned();
+    let mut table = "| what happened | harm, found | harm, nothing found | no harm, found | no \
+                     harm, nothing found |\n|---|---|---|---|---|\n"
+        .to_owned();
     for (damage, [detected, missed, warned, healthy]) in rows.into_iter().chain([("all", total)]) {
         writeln!(
             table,

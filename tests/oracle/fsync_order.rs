@@ -14,8 +14,10 @@ use crate::common::command::THREE_SERVER_FLAGS;
 use crate::common::state::{add_snapshot, create_test_cluster, run};
 
 /// The system calls that modify or sync a file or a directory.
-const TRACED_SYSCALLS: &str = "write,writev,pwrite64,pwritev,copy_file_range,sendfile,ftruncate,fallocate,openat,mkdir,mkdirat,\
-    unlink,unlinkat,rmdir,rename,renameat,renameat2,link,linkat,symlinkat,fsync,fdatasync,syncfs,sync";
+const TRACED_SYSCALLS: &str = "write,writev,pwrite64,pwritev,copy_file_range,sendfile,ftruncate,\
+                               fallocate,openat,mkdir,mkdirat,unlink,unlinkat,rmdir,rename,\
+                               renameat,renameat2,link,linkat,symlinkat,fsync,fdatasync,syncfs,\
+                               sync";
 
 /// A file or directory that was moved into a staging directory in order to be deleted.
 struct RetiredPath {

@@ -193,7 +193,11 @@ fn salvage_each_corruption(
         if let Err(problem) = result {
             let first = log.last.keys().next();
             let last = log.last.keys().next_back();
-            results.failures.push(format!("seed {seed}, {kind}, page size {page_size}: {problem}; entries {first:?} to {last:?}, snapshot {snapshot_index}:\n{}", describe_salvage(&salvaged)));
+            results.failures.push(format!(
+                "seed {seed}, {kind}, page size {page_size}: {problem}; entries {first:?} to \
+                 {last:?}, snapshot {snapshot_index}:\n{}",
+                describe_salvage(&salvaged)
+            ));
         }
     }
 }

@@ -51,7 +51,8 @@ const CLAIMS: [Claim; 19] = [
         code: "t.unsafeHead.ExecutionPayload.BlockNumber < data.ExecutionPayload.BlockNumber",
     },
     Claim {
-        sentence: "op-conductor keeps the first block as its unsafe head until a higher block is committed",
+        sentence: "op-conductor keeps the first block as its unsafe head until a higher block is \
+                   committed",
         file: "op-conductor/consensus/raft_fsm.go",
         code: "t.unsafeHead.ExecutionPayload.BlockNumber < data.ExecutionPayload.BlockNumber",
     },
@@ -61,7 +62,8 @@ const CLAIMS: [Claim; 19] = [
         code: "uint64(unsafeInCons.ExecutionPayload.BlockNumber)-unsafeInNode.NumberU64() == 1",
     },
     Claim {
-        sentence: "op-node rejects the block if op-conductor posts it to an execution client that is behind",
+        sentence: "op-node rejects the block if op-conductor posts it to an execution client that \
+                   is behind",
         file: "op-conductor/conductor/service.go",
         code: "oc.ctrl.PostUnsafePayload(ctx, unsafeInCons)",
     },
@@ -91,7 +93,8 @@ const CLAIMS: [Claim; 19] = [
         code: "func (api *APIBackend) DemoteVoter(",
     },
     Claim {
-        sentence: "op-conductor starts sequencing only if its execution client is at the unsafe head or at its parent",
+        sentence: "op-conductor starts sequencing only if its execution client is at the unsafe \
+                   head or at its parent",
         file: "op-conductor/conductor/service.go",
         code: "unsafeInCons.ExecutionPayload.BlockHash != unsafeInNode.Hash()",
     },

@@ -1,4 +1,5 @@
-//! A mock op-conductor that is the only member of its cluster, for the commands that run `status URL`.
+//! A mock op-conductor that is the only member of its cluster, for the commands that run `status
+//! URL`.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -8,7 +9,8 @@ use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimePrinter;
 use serde_json::{Value, json};
 
-/// The time on the mock's clock, in seconds since the Unix epoch. `status` computes a block's age from the `Date` header.
+/// The time on the mock's clock, in seconds since the Unix epoch. `status` computes a block's age
+/// from the `Date` header.
 const CLOCK_SECONDS: i64 = 1_800_000_000;
 
 /// The state of the chain that the mock reports.
@@ -26,7 +28,8 @@ pub(super) fn start(chain: Chain) -> String {
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            // Errors are expected: the address is also the Raft address, which `status` probes without sending a request.
+            // Errors are expected: the address is also the Raft address, which `status` probes
+            // without sending a request.
             thread::spawn(move || serve_batch(&stream, chain, address).ok());
         }
     });
@@ -48,7 +51,8 @@ fn serve_batch(mut stream: &TcpStream, chain: Chain, address: SocketAddr) -> io:
     let body_len = body.len();
     write!(
         stream,
-        "HTTP/1.1 200 OK\r\nDate: {date}\r\nContent-Length: {body_len}\r\nConnection: close\r\n\r\n{body}"
+        "HTTP/1.1 200 OK\r\nDate: {date}\r\nContent-Length: {body_len}\r\nConnection: \
+         close\r\n\r\n{body}"
     )
 }
 

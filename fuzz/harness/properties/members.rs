@@ -12,12 +12,10 @@ use crate::harness::generators::state::valid_cluster_file;
 use crate::harness::recipe::{Recipe, generated_or_raw};
 
 /// A valid configuration file of op-conductor-ops.
-const CONFIG_TOML: &str = "cert_path = './cacert.pem'\n\
-    [networks.one]\nsequencers = ['a', 'b']\n\
-    [networks.two]\nsequencers = ['c']\n\
-    [sequencers.a]\nraft_addr = 'x:1'\nvoting = true\n\
-    [sequencers.b]\nraft_addr = 'y:2'\nvoting = false\n\
-    [sequencers.c]\nraft_addr = 'z:3'\n";
+const CONFIG_TOML: &str = "cert_path = './cacert.pem'\n[networks.one]\nsequencers = ['a', \
+                           'b']\n[networks.two]\nsequencers = ['c']\n[sequencers.a]\nraft_addr = \
+                           'x:1'\nvoting = true\n[sequencers.b]\nraft_addr = 'y:2'\nvoting = \
+                           false\n[sequencers.c]\nraft_addr = 'z:3'\n";
 
 /// Checks that any file parses without a panic, and that every accepted list is usable.
 pub fn members(input: &[u8]) {

@@ -35,8 +35,8 @@ pub enum ProblemKind {
         format: Option<&'static str>,
     },
     #[error(
-        "meta page {slot} is corrupt ({error}), so bbolt silently rolls back to transaction {live} and may lose the \
-         last commit"
+        "meta page {slot} is corrupt ({error}), so bbolt silently rolls back to transaction \
+         {live} and may lose the last commit"
     )]
     NewerMeta {
         slot: usize,
@@ -44,20 +44,20 @@ pub enum ProblemKind {
         live: TxId,
     },
     #[error(
-        "the older meta page, {slot}, is corrupt ({error}). No data is lost, but bbolt has no meta page to fall back \
-         to"
+        "the older meta page, {slot}, is corrupt ({error}). No data is lost, but bbolt has no \
+         meta page to fall back to"
     )]
     OlderMeta { slot: usize, error: MetaError },
     #[error(
-        "meta page 0 has a valid checksum but the invalid page size {found} (expected a power of two from \
-         {MIN_PAGE_SIZE} to {MAX_PAGE_SIZE}), so bbolt reads all pages at wrong offsets"
+        "meta page 0 has a valid checksum but the invalid page size {found} (expected a power of \
+         two from {MIN_PAGE_SIZE} to {MAX_PAGE_SIZE}), so bbolt reads all pages at wrong offsets"
     )]
     MetaPageSize { found: u32 },
     #[error("the transaction id {txid} is about to overflow, so later transactions would be lost")]
     LastTxId { txid: TxId },
     #[error(
-        "meta page {slot} has a wrong header (page id {id}, flags {flags:#06x}). `bbolt check` panics on it, but one \
-         of the next two commits will rewrite it"
+        "meta page {slot} has a wrong header (page id {id}, flags {flags:#06x}). `bbolt check` \
+         panics on it, but one of the next two commits will rewrite it"
     )]
     MetaHeader { slot: usize, id: PageId, flags: u16 },
     #[error("the file is truncated ({file_len} of {needed} bytes)")]
@@ -65,7 +65,8 @@ pub enum ProblemKind {
     #[error("the freelist is corrupt: {0}")]
     Freelist(PageError),
     #[error(
-        "the freelist contains the invalid page id {id} (expected at least 2 and less than {high_water})"
+        "the freelist contains the invalid page id {id} (expected at least 2 and less than \
+         {high_water})"
     )]
     FreelistBounds { id: PageId, high_water: PageId },
     #[error("the page is listed in the freelist more than once (\"already freed\")")]
@@ -75,11 +76,13 @@ pub enum ProblemKind {
     #[error("the page is in use but is also listed in the freelist (\"reachable freed\")")]
     ReachableFreed,
     #[error(
-        "{count} page(s) starting at page {first} are neither in use nor free (\"unreachable unfreed\")"
+        "{count} page(s) starting at page {first} are neither in use nor free (\"unreachable \
+         unfreed\")"
     )]
     UnreachableUnfreed { first: PageId, count: u64 },
     #[error(
-        "the page is referenced more than once by the B+ trees or the freelist (\"multiple references\")"
+        "the page is referenced more than once by the B+ trees or the freelist (\"multiple \
+         references\")"
     )]
     MultipleReferences,
     #[error("the B+ tree has a cycle that leads back to this page")]
@@ -103,7 +106,8 @@ pub enum ProblemKind {
     #[error("key {index} is too long ({len} bytes, maximum {MAX_KEY_LEN})")]
     KeyTooLong { index: usize, len: u64 },
     #[error(
-        "element {index} has the unknown flags {flags:#x} (expected 0 for a value or 1 for a bucket)"
+        "element {index} has the unknown flags {flags:#x} (expected 0 for a value or 1 for a \
+         bucket)"
     )]
     ElementFlags { index: usize, flags: u32 },
     #[error("the bucket in element {index} is corrupt: {error}")]

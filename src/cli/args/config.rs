@@ -177,7 +177,8 @@ mod tests {
 
     #[test]
     fn tables_become_key_prefixes() {
-        let text = "state-dir = 'raft-state'\n[gate]\ntarget = ['v0.9.3', 'v0.9.4']\nparallel = 2\n[log.export]\nforce = true";
+        let text = "state-dir = 'raft-state'\n[gate]\ntarget = ['v0.9.3', 'v0.9.4']\nparallel = \
+                    2\n[log.export]\nforce = true";
         assert_eq!(
             flatten(text).unwrap(),
             [

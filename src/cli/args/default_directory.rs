@@ -118,7 +118,8 @@ impl DefaultDirectory {
             return Ok(verdict);
         }
         let error = anyhow!(
-            "./raft-state may be an outdated copy, because its state has been used but no op-conductor was found on this host"
+            "./raft-state may be an outdated copy, because its state has been used but no \
+             op-conductor was found on this host"
         );
         Err(Failure::new(error)
             .hint("to check these files anyway, pass the directory explicitly")

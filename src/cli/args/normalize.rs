@@ -199,7 +199,8 @@ fn normalize_path(text: &str) -> Result<String, String> {
     refuse_placeholder(path)?;
     if path == "~" || path.starts_with("~/") {
         return Err(format!(
-            "{path:?} starts with a ~ that the shell did not expand. Use $HOME for the home directory, or ./~ for a directory named ~"
+            "{path:?} starts with a ~ that the shell did not expand. Use $HOME for the home \
+             directory, or ./~ for a directory named ~"
         ));
     }
     for character in path.chars() {
@@ -219,7 +220,8 @@ fn normalize_path(text: &str) -> Result<String, String> {
 fn refuse_unexpanded_glob(path: &str) -> Result<(), String> {
     if path.contains('*') && !path_exists(path) {
         return Err(format!(
-            "{path:?} does not exist. The shell does not expand * inside quotes or in the value of an environment variable"
+            "{path:?} does not exist. The shell does not expand * inside quotes or in the value \
+             of an environment variable"
         ));
     }
     Ok(())

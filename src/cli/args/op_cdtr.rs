@@ -21,12 +21,15 @@ const FOREIGN_SUBCOMMANDS: [ForeignSubcommand; 4] = [
     ForeignSubcommand {
         path: &["raft", "recover"],
         explanation: "a recovery is planned once for all servers, and then applied on each host",
-        hint: "run op-conductor-init recover plan DIR... --output plan.json, then op-conductor-init recover apply plan.json --state-dir DIR --only ID",
+        hint: "run op-conductor-init recover plan DIR... --output plan.json, then \
+               op-conductor-init recover apply plan.json --state-dir DIR --only ID",
     },
     ForeignSubcommand {
         path: &["raft", "edit"],
-        explanation: "the unsafe head is set on all servers at once, because editing one server can make the logs diverge",
-        hint: "run op-conductor-init recover plan DIR... --execution-rpc URL --output plan.json. For a new cluster, run op-conductor-init generate --execution-rpc URL",
+        explanation: "the unsafe head is set on all servers at once, because editing one server \
+                      can make the logs diverge",
+        hint: "run op-conductor-init recover plan DIR... --execution-rpc URL --output plan.json. \
+               For a new cluster, run op-conductor-init generate --execution-rpc URL",
     },
     ForeignSubcommand {
         path: &["raft", "search"],
@@ -36,7 +39,8 @@ const FOREIGN_SUBCOMMANDS: [ForeignSubcommand; 4] = [
     ForeignSubcommand {
         path: &["bootstrap"],
         explanation: "`generate` bootstraps a cluster for an unmodified op-conductor",
-        hint: "run op-conductor-init generate --execution-rpc URL ..., then start op-conductor with --raft.bootstrap=false",
+        hint: "run op-conductor-init generate --execution-rpc URL ..., then start op-conductor \
+               with --raft.bootstrap=false",
     },
 ];
 
@@ -95,8 +99,8 @@ pub(crate) fn env_var_warnings(
 
 fn env_var_warning(flag: &str) -> String {
     format!(
-        "warning: the environment variable {ENV_PREFIX}{flag} belongs to op-cdtr and has no effect. \
-         Use OP_CONDUCTOR_INIT_<COMMAND>_{flag}, such as OP_CONDUCTOR_INIT_GENERATE_{flag}"
+        "warning: the environment variable {ENV_PREFIX}{flag} belongs to op-cdtr and has no \
+         effect. Use OP_CONDUCTOR_INIT_<COMMAND>_{flag}, such as OP_CONDUCTOR_INIT_GENERATE_{flag}"
     )
 }
 

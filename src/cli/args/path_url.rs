@@ -24,7 +24,9 @@ pub(super) fn url_to_local_path(text: &str) -> Result<Option<String>, String> {
     }
     if rest.starts_with('/') {
         return Err(
-            "expected a local path, found a URL. If you mean a local file with this name, prefix it with ./".to_owned()
+            "expected a local path, found a URL. If you mean a local file with this name, prefix \
+             it with ./"
+                .to_owned(),
         );
     }
     Ok(None)

@@ -123,11 +123,14 @@ impl HeadOptions {
         }
 
         let error = anyhow!(
-            "{EXECUTION_RPC_FLAG}: the chain is still producing blocks (block {} followed block {}), and op-conductor cannot start sequencing from an outdated unsafe head",
+            "{EXECUTION_RPC_FLAG}: the chain is still producing blocks (block {} followed block \
+             {}), and op-conductor cannot start sequencing from an outdated unsafe head",
             latest.number,
             head.number
         );
-        let hint = "to keep the chain running, omit --execution-rpc and use `handover` (docs/guides/migrate-to-ha.md). Otherwise stop the sequencer first with admin_stopSequencer, which halts the chain";
+        let hint = "to keep the chain running, omit --execution-rpc and use `handover` \
+                    (docs/guides/migrate-to-ha.md). Otherwise stop the sequencer first with \
+                    admin_stopSequencer, which halts the chain";
         Err(Failure::refused(error).hint(hint))
     }
 
@@ -158,9 +161,10 @@ impl HeadOptions {
         })?;
         if head.hash == Some(HashMatch::OnlyAsIsthmus) {
             notice(
-                "warning: op-conductor cannot store this Isthmus block completely, because the chain has never had a \
-                 withdrawal. Make sure that every execution client is at this block. If a client is at the parent \
-                 block, op-node rejects the block that op-conductor posts",
+                "warning: op-conductor cannot store this Isthmus block completely, because the \
+                 chain has never had a withdrawal. Make sure that every execution client is at \
+                 this block. If a client is at the parent block, op-node rejects the block that \
+                 op-conductor posts",
             );
         }
         Ok(head)
@@ -299,14 +303,16 @@ fn estimate_block_seconds(endpoint: &Endpoint, head: &Head) -> u64 {
 fn hint_for_load_error(error: &Error) -> Option<&'static str> {
     match error {
         Error::Envelope(EnvelopeError::Hash { .. }) => Some(
-            "the block was modified, or belongs to a hard fork that this release does not support. To accept the block anyway, add --no-hash-check",
+            "the block was modified, or belongs to a hard fork that this release does not \
+             support. To accept the block anyway, add --no-hash-check",
         ),
         Error::Envelope(EnvelopeError::BeforeEcotone(_)) => {
             Some("run generate without an unsafe head, and follow the steps that it prints")
         }
         Error::Envelope(_)
         | Error::Json(JsonError::Unknown | JsonError::Syntax(_) | JsonError::Hex(_)) => Some(
-            "pass an SSZ envelope, or the JSON response of engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber",
+            "pass an SSZ envelope, or the JSON response of engine_getPayloadV3, \
+             engine_getPayloadV4 or eth_getBlockByNumber",
         ),
         _ => None,
     }

@@ -37,7 +37,8 @@ Exit status:
 /// Shrink the databases of stopped servers by removing free pages
 #[derive(Debug, Args)]
 #[command(
-    override_usage = "op-conductor-init compact --state-dir <DIR> --output-dir <DIR>\n       op-conductor-init compact --state-dir <DIR> --in-place"
+    override_usage = "op-conductor-init compact --state-dir <DIR> --output-dir <DIR>\n       \
+                      op-conductor-init compact --state-dir <DIR> --in-place"
 )]
 #[command(after_help = HELP, group = ArgGroup::new("target").required(true).args(["output_dir", "in_place"]))]
 pub(crate) struct Options {

@@ -69,7 +69,8 @@ fn generate_script(shell: Shell, command: Command) -> String {
         Shell::Fish => {
             let ids = finding_ids().join(" ");
             format!(
-                "{script}complete -c {PROGRAM} -n '__fish_seen_subcommand_from explain' -fa '{ids}'\n"
+                "{script}complete -c {PROGRAM} -n '__fish_seen_subcommand_from explain' -fa \
+                 '{ids}'\n"
             )
         }
         _ => script,

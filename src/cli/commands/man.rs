@@ -116,8 +116,10 @@ mod tests {
 
     #[test]
     fn examples_notes_and_the_exit_status_have_sections() {
-        let page = ".TH x\n.SH EXTRA\nExamples:\n  x y\n\nReads only.\n\nExit status:\n  0  fine\n.SH VERSION\nv1\n";
-        let expected = ".TH x\n.SH \"EXAMPLES\"\n  x y\n\n.SH \"NOTES\"\nReads only.\n\n.SH \"EXIT STATUS\"\n  0  fine\n.SH VERSION\nv1\n";
+        let page = ".TH x\n.SH EXTRA\nExamples:\n  x y\n\nReads only.\n\nExit status:\n  0  \
+                    fine\n.SH VERSION\nv1\n";
+        let expected = ".TH x\n.SH \"EXAMPLES\"\n  x y\n\n.SH \"NOTES\"\nReads only.\n\n.SH \
+                        \"EXIT STATUS\"\n  0  fine\n.SH VERSION\nv1\n";
         assert_eq!(split_extra_section(page), expected);
         assert_eq!(
             split_extra_section("x\n.SH EXTRA\nExit status for files:\n  0  ok\n"),

@@ -20,12 +20,14 @@ pub(crate) fn report_interrupted_replacement(recovery: &Recovery) {
     let paths = recovery.entries.join(", ");
     let Some(rollback_cause) = &recovery.undone else {
         notice(format_args!(
-            "note: an earlier command was interrupted, and its replacement of these paths is now complete: {paths}"
+            "note: an earlier command was interrupted, and its replacement of these paths is now \
+             complete: {paths}"
         ));
         return;
     };
     notice(format_args!(
-        "note: an earlier command was interrupted, and its replacement of these paths was rolled back: {paths} ({rollback_cause})"
+        "note: an earlier command was interrupted, and its replacement of these paths was rolled \
+         back: {paths} ({rollback_cause})"
     ));
     if let Some(replaced_dir) = &recovery.replaced {
         notice(format_args!(

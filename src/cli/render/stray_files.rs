@@ -19,7 +19,8 @@ pub(crate) fn note_strays(servers: &ServerDirs) {
     let strays = servers.stray_files();
     if !strays.is_empty() {
         notice(format_args!(
-            "note: ignoring {} in {}, because op-conductor reads only the files inside a server's directory",
+            "note: ignoring {} in {}, because op-conductor reads only the files inside a server's \
+             directory",
             name_list(&strays),
             servers.root().display()
         ));

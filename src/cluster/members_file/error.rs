@@ -3,7 +3,9 @@
 use crate::cluster::NameError;
 
 /// The formats that [`MembersFile::parse`](super::MembersFile::parse) reads.
-const MEMBERS_FORMATS: &str = "Supported formats are cluster.json, peers.json, a response of conductor_clusterMembership, and the config.toml of op-conductor-ops";
+const MEMBERS_FORMATS: &str = "Supported formats are cluster.json, peers.json, a response of \
+                               conductor_clusterMembership, and the config.toml of \
+                               op-conductor-ops";
 
 /// The reason why a file does not provide a usable list of members.
 #[derive(Debug, thiserror::Error)]
@@ -21,11 +23,13 @@ pub enum MembersError {
     #[error("the response is the RPC error {code}: {message}")]
     Answer { code: i64, message: String },
     #[error(
-        "expected a single response of conductor_clusterMembership, found a batch of {count} responses"
+        "expected a single response of conductor_clusterMembership, found a batch of {count} \
+         responses"
     )]
     Batch { count: usize },
     #[error(
-        "this peers.json has the old format, a list of addresses. Use the current format, with one object per server: {{\"id\", \"address\", \"non_voter\"}}"
+        "this peers.json has the old format, a list of addresses. Use the current format, with \
+         one object per server: {{\"id\", \"address\", \"non_voter\"}}"
     )]
     OldPeers,
     #[error("{place}: expected a valid {expected:?} field, found {found}")]
@@ -35,7 +39,8 @@ pub enum MembersError {
         found: String,
     },
     #[error(
-        "cannot tell whether {id} is a voter, because the key {keys} is unknown. Use suffrage, non_voter or voting"
+        "cannot tell whether {id} is a voter, because the key {keys} is unknown. Use suffrage, \
+         non_voter or voting"
     )]
     Vote { id: String, keys: String },
     #[error("the keys {one} and {other} disagree on whether {id} is a voter")]
@@ -49,7 +54,8 @@ pub enum MembersError {
     )]
     NoList { form: &'static str, found: String },
     #[error(
-        "expected format_version {expected}, found {found}. The file was written by a newer op-conductor-init"
+        "expected format_version {expected}, found {found}. The file was written by a newer \
+         op-conductor-init"
     )]
     Version { expected: u32, found: String },
     #[error("{key}: expected {expected}, found {found}")]

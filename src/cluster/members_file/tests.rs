@@ -42,10 +42,12 @@ fn all_formats_give_the_same_members() {
         r#"[{"id":"a","address":"x:1","non_voter":false},{"id":"b","address":"y:2","non_voter":true}]"#,
         r#"{"servers":[{"id":"a","addr":"x:1","suffrage":0},{"id":"b","addr":"y:2","suffrage":1}],"version":7}"#,
         r#"{"jsonrpc":"2.0","id":1,"result":{"servers":[{"id":"a","addr":"x:1","suffrage":0},{"id":"b","addr":"y:2","suffrage":1}],"version":7}}"#,
-        "[[servers]]\nid = 'a'\naddress = 'x:1'\n[[servers]]\nid = 'b'\naddress = 'y:2'\nnon_voter = true\n",
-        "cert_path = './cacert.pem'\n[networks.other]\nsequencers = ['c']\n[networks.one]\nsequencers = ['a', 'b']\n\
-             [sequencers.a]\nraft_addr = 'x:1'\nvoting = true\n[sequencers.b]\nraft_addr = 'y:2'\nVoting = false\n\
-             [sequencers.c]\nraft_addr = ''\n",
+        "[[servers]]\nid = 'a'\naddress = 'x:1'\n[[servers]]\nid = 'b'\naddress = \
+         'y:2'\nnon_voter = true\n",
+        "cert_path = './cacert.pem'\n[networks.other]\nsequencers = \
+         ['c']\n[networks.one]\nsequencers = ['a', 'b']\n[sequencers.a]\nraft_addr = \
+         'x:1'\nvoting = true\n[sequencers.b]\nraft_addr = 'y:2'\nVoting = \
+         false\n[sequencers.c]\nraft_addr = ''\n",
     ] {
         assert_eq!(servers(text).unwrap(), expected, "{text}");
     }
@@ -101,9 +103,8 @@ fn misspelled_suffrage_key_is_refused() {
 /// Parses a config.toml with two sequencers, each with one extra line, and returns their suffrages.
 fn sequencer_suffrages(line_a: &str, line_b: &str) -> Result<Vec<Suffrage>, String> {
     let text = format!(
-        "[networks.n]\nsequencers = ['a', 'b']\n\
-        [sequencers.a]\nraft_addr = 'x:1'\n{line_a}\n\
-        [sequencers.b]\nraft_addr = 'y:1'\n{line_b}\n"
+        "[networks.n]\nsequencers = ['a', 'b']\n[sequencers.a]\nraft_addr = \
+         'x:1'\n{line_a}\n[sequencers.b]\nraft_addr = 'y:1'\n{line_b}\n"
     );
     Ok(servers(&text)?
         .into_iter()
@@ -178,8 +179,9 @@ fn invalid_member_is_reported_with_its_position() {
 fn file_without_usable_members_is_refused() {
     let staging = r#"[{"id":"a","address":"x:1","suffrage":"staging"}]"#;
     assert_eq!(servers(staging).unwrap()[0].2, Suffrage::Staging);
-    let other_networks = "[networks.m]\nsequencers = ['b']\n[networks.n]\nsequencers = ['c']\n\
-                              [sequencers.b]\nraft_addr = 'x:1'\n[sequencers.c]\nraft_addr = 'y:2'\n";
+    let other_networks = "[networks.m]\nsequencers = ['b']\n[networks.n]\nsequencers = \
+                          ['c']\n[sequencers.b]\nraft_addr = 'x:1'\n[sequencers.c]\nraft_addr = \
+                          'y:2'\n";
     insta::assert_snapshot!(errors(&[
         r#"{"servers": 1}"#,
         "{",
@@ -261,8 +263,8 @@ fn first_id_in_network(text: &str, name: Option<&str>) -> Result<String, String>
 
 #[test]
 fn network_is_selected_by_name() {
-    let two = "[networks.one]\nsequencers = ['a']\n[networks.two]\nsequencers = ['b']\n\
-                   [sequencers.a]\nraft_addr = 'x:1'\n[sequencers.b]\nraft_addr = 'y:2'\n";
+    let two = "[networks.one]\nsequencers = ['a']\n[networks.two]\nsequencers = \
+               ['b']\n[sequencers.a]\nraft_addr = 'x:1'\n[sequencers.b]\nraft_addr = 'y:2'\n";
     assert_eq!(first_id_in_network(two, Some("two")), Ok("b".to_owned()));
     let one = "[networks.one]\nsequencers = ['a']\n[sequencers.a]\nraft_addr = 'x:1'\n";
     let errors = [

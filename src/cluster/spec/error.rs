@@ -82,7 +82,8 @@ pub enum SpecError {
     #[error("the term must be at least 1")]
     ZeroTerm,
     #[error(
-        "the term {term} is too high. The maximum is {max}, because the first election needs higher terms"
+        "the term {term} is too high. The maximum is {max}, because the first election needs \
+         higher terms"
     )]
     TermTooHigh { term: u64, max: u64 },
 }

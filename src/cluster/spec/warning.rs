@@ -12,11 +12,13 @@ pub enum SpecWarning {
     #[error("{voters} voters give a fault tolerance of {}, which is no more than with {}. Use an odd number of voters", .voters.saturating_sub(1) / 2, .voters.saturating_sub(1))]
     EvenVoters { voters: usize },
     #[error(
-        "the address {address:?} of {id:?} is a wildcard address, so other servers cannot connect to it"
+        "the address {address:?} of {id:?} is a wildcard address, so other servers cannot connect \
+         to it"
     )]
     Unspecified { id: String, address: String },
     #[error(
-        "the address {address:?} of {id:?} is a loopback address, so servers on other hosts cannot connect to it"
+        "the address {address:?} of {id:?} is a loopback address, so servers on other hosts \
+         cannot connect to it"
     )]
     Loopback { id: String, address: String },
     #[error("the address {address:?} of {id:?} cannot be used: {reason}")]
@@ -26,7 +28,8 @@ pub enum SpecWarning {
         reason: String,
     },
     #[error(
-        "{usual}. A Raft address must use op-conductor's --consensus.port, which is 50050 by default"
+        "{usual}. A Raft address must use op-conductor's --consensus.port, which is 50050 by \
+         default"
     )]
     Ports { usual: String },
 }

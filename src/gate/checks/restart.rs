@@ -63,7 +63,8 @@ impl CheckContext<'_> {
             active.join(", ")
         };
         fail(format!(
-            "the leader {leader} was not the only active sequencer within {} s (active: {active}); it logged: {}",
+            "the leader {leader} was not the only active sequencer within {} s (active: \
+             {active}); it logged: {}",
             self.timeout_secs(),
             self.cluster.most_relevant_log_line(&leader).await?
         ))

@@ -451,8 +451,10 @@ mod tests {
         for form in [
             "--raft.lease-timeout=5s --paused",
             "-raft.lease-timeout 5s -paused",
-            "#!/bin/sh\nset -eu\nsleep 1\nexec op-conductor \\\n  --raft.lease-timeout \\\n  5s --paused",
-            "ExecStartPre=/bin/true \\\n --other\nExecStart=/bin/op-conductor -raft.lease-timeout=5s -paused\nUser=x",
+            "#!/bin/sh\nset -eu\nsleep 1\nexec op-conductor \\\n  --raft.lease-timeout \\\n  5s \
+             --paused",
+            "ExecStartPre=/bin/true \\\n --other\nExecStart=/bin/op-conductor \
+             -raft.lease-timeout=5s -paused\nUser=x",
             "args:\n  - --raft.lease-timeout\n  - \"5s\"\n  - --paused\nports: []",
             "args: [\"--raft.lease-timeout=5s\",\"--paused\"]",
             "FLAGS=\"--raft.lease-timeout=5s --paused\"",
@@ -471,7 +473,8 @@ mod tests {
             "NAME=${TIMEOUT}",
             "NAME: {{ .Values.timeout }}",
             "- NAME",
-            "- name: NAME\n  valueFrom:\n    configMapKeyRef: { name: settings, key: NAME, optional: true }",
+            "- name: NAME\n  valueFrom:\n    configMapKeyRef: { name: settings, key: NAME, \
+             optional: true }",
         ] {
             assert_eq!(
                 settings(&form.replace("NAME", "OP_CONDUCTOR_X")),
@@ -500,7 +503,8 @@ mod tests {
 
     #[test]
     fn flags_of_a_sidecar_are_not_settings() {
-        let pod = "containers:\n- args:\n  - --l1=x\n  image: op-node\n- image: ha\n  args: [--raft.trailing-logs=1]";
+        let pod = "containers:\n- args:\n  - --l1=x\n  image: op-node\n- image: ha\n  args: \
+                   [--raft.trailing-logs=1]";
         assert_eq!(settings(pod), ["--raft.trailing-logs=1"]);
         assert_eq!(parse(pod).unwrap().other_lines, [1, 2, 3, 4, 5]);
     }

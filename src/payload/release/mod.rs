@@ -80,7 +80,8 @@ impl TestStatus {
             }
             TestStatus::Between { release } => {
                 format!(
-                    "not tested; {release} supports fewer payload versions, and later releases support these"
+                    "not tested; {release} supports fewer payload versions, and later releases \
+                     support these"
                 )
             }
             TestStatus::Like { release } => {

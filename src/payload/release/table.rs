@@ -9,8 +9,8 @@ const V3_V4: &[Version] = &[Version::V3, Version::V4];
 /// payload. (consensus/raft_fsm.go Persist)
 const EMPTY_SNAPSHOT_FAULT: &str =
     "crashes at the first snapshot if no block has been committed (optimism #13363)";
-const V3_ONLY_FAULT: &str = "supports only Ecotone payloads (V3), so it does not sequence on an Isthmus unsafe head (V4) and does not log \
-     the reason";
+const V3_ONLY_FAULT: &str = "supports only Ecotone payloads (V3), so it does not sequence on an \
+                             Isthmus unsafe head (V4) and does not log the reason";
 
 /// The known releases, oldest first. None of them reads a block from before Ecotone, which has no
 /// beacon root. (op-conductor/consensus/raft_fsm.go unmarshalSSZ of each tag; the release notes for

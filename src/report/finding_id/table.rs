@@ -1,4 +1,5 @@
-//! The table of all finding ids. docs/reference/error-codes.md describes each of them, in the same order.
+//! The table of all finding ids. docs/reference/error-codes.md describes each of them, in the same
+//! order.
 
 use super::{Category, Impact};
 

@@ -44,7 +44,8 @@ pub enum Error {
     Changed { path: PathBuf },
     /// The server keeps its log in the store of an op-conductor fork.
     #[error(
-        "found a Raft log in {store}, which this tool cannot read. Nothing was changed, because the bolt databases may be outdated"
+        "found a Raft log in {store}, which this tool cannot read. Nothing was changed, because \
+         the bolt databases may be outdated"
     )]
     OtherStore { store: ForeignStore },
     /// The output `path` is inside the directory of an existing `server`.
@@ -112,20 +113,23 @@ impl Error {
                 "stop the server that uses the directory, and run the command again"
             }
             Error::Inside { .. } => {
-                "pass the directory that contains the server directories, or an empty directory outside them"
+                "pass the directory that contains the server directories, or an empty directory \
+                 outside them"
             }
             Error::Backup { .. } => {
                 "restore the backup to another directory, and run the command on that directory"
             }
             Error::Existing { .. } => "pass an empty or new directory as --output-dir",
             Error::OtherStore { .. } => {
-                "use the tools of the op-conductor fork that wrote that log. If the log is no longer needed, move it out of the server's directory"
+                "use the tools of the op-conductor fork that wrote that log. If the log is no \
+                 longer needed, move it out of the server's directory"
             }
             Error::Io(error) => return error.hint(),
             Error::InUse {
                 is_deleted: true, ..
             } => {
-                "copy the deleted files back from /proc before you stop the process, because it holds the only copy"
+                "copy the deleted files back from /proc before you stop the process, because it \
+                 holds the only copy"
             }
             Error::InUse { .. } => "stop that process first",
             Error::Bolt { .. } => {

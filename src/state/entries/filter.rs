@@ -69,7 +69,8 @@ pub enum FilterError {
     Backwards { start: u64, end: u64 },
     /// The text is neither a block number, a range nor a hash.
     #[error(
-        "expected a block number, a range such as 10..20, or a hash that starts with 0x. To list the latest entries, pass ~10 as RANGE instead"
+        "expected a block number, a range such as 10..20, or a hash that starts with 0x. To list \
+         the latest entries, pass ~10 as RANGE instead"
     )]
     WantedBlock,
     /// The text looks like a hash, but is malformed.

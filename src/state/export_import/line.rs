@@ -133,7 +133,8 @@ pub enum LineError {
     Json { cause: serde_json::Error },
     /// The line comes from `log --format json`, which omits the data.
     #[error(
-        "the entry has no data because it comes from `log --format json`; use the output of `log export` instead"
+        "the entry has no data because it comes from `log --format json`; use the output of `log \
+         export` instead"
     )]
     Listing,
     /// The input is a JSON array instead of one object per line.
@@ -175,7 +176,8 @@ pub enum LineError {
     Gap { index: Index, missing: u64 },
     /// The term decreases at `index`. `before` is the term of the previous entry.
     #[error(
-        "index {index} has term {term}, which is lower than the term of the previous entry ({before})"
+        "index {index} has term {term}, which is lower than the term of the previous entry \
+         ({before})"
     )]
     Term {
         index: Index,

@@ -72,7 +72,8 @@ fn downgrade_gaps_before_snapshot(node: &mut Node) {
         if finding.is(FindingId::LogGap) && is_covered {
             finding.severity = Severity::Note;
             finding.message = format!(
-                "the log has a gap before this entry, but the snapshot at index {snapshot_index} covers it. This is normal after a leader has sent a snapshot"
+                "the log has a gap before this entry, but the snapshot at index {snapshot_index} \
+                 covers it. This is normal after a leader has sent a snapshot"
             );
         }
     }
@@ -89,7 +90,8 @@ fn check_path_usable(directory: &Path, name: &str) -> Option<Finding> {
 
         Ok(metadata) if name == SNAPSHOTS_DIR && !metadata.is_dir() => {
             let message = "the path is a file instead of a directory, so op-conductor cannot start";
-            let hint = "move the file away. If the server had a snapshots directory, put that directory back";
+            let hint = "move the file away. If the server had a snapshots directory, put that \
+                        directory back";
             Finding::error(FindingId::NotARegularFile, message).hint(hint)
         }
         _ => return None,
@@ -128,12 +130,14 @@ fn check_databases_exist(node: &Node) -> Option<Finding> {
         }
         (false, true) => "the server would lose its log but keep its vote",
         (false, false) => {
-            "the server would lose its term, its vote and its log, because only its snapshots are left"
+            "the server would lose its term, its vote and its log, because only its snapshots are \
+             left"
         }
     };
     let missing_file = if has_log { STABLE_FILE } else { LOG_FILE };
     let message = format!(
-        "the file is missing. If op-conductor starts, it creates an empty database, and {consequence}"
+        "the file is missing. If op-conductor starts, it creates an empty database, and \
+         {consequence}"
     );
     Some(
         Finding::error(FindingId::DatabaseMissing, message)
@@ -172,7 +176,8 @@ fn check_log_start(node: &Node) -> Option<Finding> {
         return None;
     }
     let message = format!(
-        "the log starts at index {first}, but no snapshot covers the entries up to index {}, so Raft panics with \"log not found\"",
+        "the log starts at index {first}, but no snapshot covers the entries up to index {}, so \
+         Raft panics with \"log not found\"",
         first - 1
     );
     let hint = "if you still have the snapshots directory that belongs to this log, put it back";
@@ -198,11 +203,14 @@ fn check_empty_log(node: &Node) -> Option<Finding> {
         .any(|finding| finding.is_any(&[FindingId::DatabasesSwapped, FindingId::UnusedContent]));
     let message = match node.known_stable()?.current_term {
         Some(term) => format!(
-            "the server is in term {term}, but has no log entries and no snapshot. Either it has just been added to the cluster, or it has lost its data"
+            "the server is in term {term}, but has no log entries and no snapshot. Either it has \
+             just been added to the cluster, or it has lost its data"
         ),
         // The data is in the other database, which has already been reported.
         None if has_misplaced_content => return None,
-        None => "the server has no term, no log entries and no snapshot, because op-conductor was started on an empty directory".to_owned(),
+        None => "the server has no term, no log entries and no snapshot, because op-conductor was \
+                 started on an empty directory"
+            .to_owned(),
     };
     Some(Finding::warning(FindingId::NoEntriesOrSnapshots, message).in_file(LOG_FILE))
 }
@@ -226,7 +234,8 @@ fn check_ignored_snapshots(node: &Node) -> Vec<Finding> {
             .map(|(name, _)| total_file_len(&snapshots_dir.join(name)))
             .sum();
         let message = format!(
-            "Raft ignores {count} snapshots ({size} bytes in total) in the directories {first} to {last}. Reason for the first one: {reason}"
+            "Raft ignores {count} snapshots ({size} bytes in total) in the directories {first} to \
+             {last}. Reason for the first one: {reason}"
         );
         let mut finding =
             Finding::warning(FindingId::SnapshotIgnored, message).in_file(SNAPSHOTS_DIR);
@@ -277,7 +286,9 @@ fn check_snapshot_count(node: &Node) -> Option<Finding> {
     }
     let size: u64 = node.snapshots.listed.iter().map(|meta| meta.size).sum();
     let message = format!(
-        "the server has {count} snapshots ({size} bytes in total) instead of one, so op-conductor is failing to delete old snapshots. At most the latest {MAX_CHECKED_SNAPSHOTS} were checked"
+        "the server has {count} snapshots ({size} bytes in total) instead of one, so op-conductor \
+         is failing to delete old snapshots. At most the latest {MAX_CHECKED_SNAPSHOTS} were \
+         checked"
     );
     let mut finding = Finding::note(FindingId::ManySnapshots, message).in_file(SNAPSHOTS_DIR);
     finding.count = count as u64;
@@ -291,7 +302,8 @@ fn check_directory_name(node: &Node) -> Option<Finding> {
         return None;
     }
     let message = format!(
-        "the directory is named {:?}, but no member of the latest configuration (index {}) has that id",
+        "the directory is named {:?}, but no member of the latest configuration (index {}) has \
+         that id",
         node.id, latest.index
     );
     let hint =

@@ -159,7 +159,8 @@ impl Node {
             .and_then(|members| self.suffrage_in(&members));
         if suffrage != Some(Suffrage::Voter) && planned_suffrage == Some(Suffrage::Voter) {
             return Candidacy::ineligible(format!(
-                "the server waits for the initial leader, because entry {} makes it a nonvoter until then",
+                "the server waits for the initial leader, because entry {} makes it a nonvoter \
+                 until then",
                 latest.index
             ));
         }

@@ -87,15 +87,18 @@ impl Node {
     /// Creates a placeholder for a server whose files cannot be read because of `error`.
     pub(crate) fn from_io_error(dir: &StateDir, error: &IoError) -> Node {
         let finding = if is_not_regular_file(error) {
-            let message = "the path is a directory or a special file instead of a regular file, so op-conductor cannot start";
-            let hint = "remove the path and put the database file back. Docker creates a directory when the source of a file mount is missing";
+            let message = "the path is a directory or a special file instead of a regular file, \
+                           so op-conductor cannot start";
+            let hint = "remove the path and put the database file back. Docker creates a \
+                        directory when the source of a file mount is missing";
             let name = error.path.file_name().unwrap_or_default().to_string_lossy();
             Finding::error(FindingId::NotARegularFile, message)
                 .hint(hint)
                 .in_file(&name)
         } else {
             let message = format!("cannot read {}: {}", error.path.display(), error.source);
-            let hint = "run the command as a user who can read the file. If the disk is failing, avoid unnecessary reads";
+            let hint = "run the command as a user who can read the file. If the disk is failing, \
+                        avoid unnecessary reads";
             Finding::error(FindingId::FileUnreadable, message).hint(hint)
         };
         Node::placeholder(dir, finding)
@@ -109,13 +112,16 @@ impl Node {
         } else if store.is_at_least_as_new_as_log(dir.path()) {
             ". The older raft-log.db was not checked"
         } else {
-            ". It is unclear which log is in use, because raft-log.db was modified at about the same time. raft-log.db was not checked"
+            ". It is unclear which log is in use, because raft-log.db was modified at about the \
+             same time. raft-log.db was not checked"
         };
         let message = format!(
-            "the server's log is in a store that upstream op-conductor cannot read ({}){log_remark}",
+            "the server's log is in a store that upstream op-conductor cannot read \
+             ({}){log_remark}",
             store.writer
         );
-        let hint = "contact the maintainers of the op-conductor fork that writes this store, and do not start any other op-conductor on this directory";
+        let hint = "contact the maintainers of the op-conductor fork that writes this store, and \
+                    do not start any other op-conductor on this directory";
         let name = store.path.file_name().unwrap_or_default().to_string_lossy();
         let finding = Finding::error(FindingId::UnsupportedStore, message)
             .in_file(&name)

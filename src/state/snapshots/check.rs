@@ -104,13 +104,15 @@ impl SnapshotChecker<'_> {
         } = self.meta;
         if directory != id {
             let message = format!(
-                "meta.json has the snapshot id {id:?}, so Raft looks for the snapshot in a directory of that name"
+                "meta.json has the snapshot id {id:?}, so Raft looks for the snapshot in a \
+                 directory of that name"
             );
             self.report(FindingId::SnapshotIdMismatch, self.load_severity, message);
         }
         if !id.starts_with(&format!("{term}-{index}-")) {
             let message = format!(
-                "the snapshot's name does not start with the term ({term}) and the index ({index}) in meta.json"
+                "the snapshot's name does not start with the term ({term}) and the index \
+                 ({index}) in meta.json"
             );
             self.report(FindingId::SnapshotNameMismatch, Severity::Warning, message);
         }
@@ -188,7 +190,8 @@ impl SnapshotChecker<'_> {
         if meta.crc != state.crc.to_be_bytes() {
             let stored = const_hex::encode(&meta.crc);
             let message = format!(
-                "the checksum of {STATE_FILE} ({:016x}) differs from the one in {META_FILE} ({}), so Raft cannot load the snapshot and op-conductor does not start",
+                "the checksum of {STATE_FILE} ({:016x}) differs from the one in {META_FILE} ({}), \
+                 so Raft cannot load the snapshot and op-conductor does not start",
                 state.crc,
                 if stored.is_empty() { "none" } else { &stored }
             );
@@ -200,14 +203,16 @@ impl SnapshotChecker<'_> {
         }
         if meta.size != state.len {
             let message = format!(
-                "the size of {STATE_FILE} ({} bytes) differs from the size in {META_FILE} ({} bytes)",
+                "the size of {STATE_FILE} ({} bytes) differs from the size in {META_FILE} ({} \
+                 bytes)",
                 state.len, meta.size
             );
             self.report(FindingId::SnapshotSizeMismatch, Severity::Warning, message);
         }
         if let Err(error) = state.head {
             let message = format!(
-                "op-conductor cannot restore the snapshot and does not start, because {STATE_FILE} is invalid: {error}"
+                "op-conductor cannot restore the snapshot and does not start, because \
+                 {STATE_FILE} is invalid: {error}"
             );
             self.report(FindingId::SnapshotNotAPayload, self.load_severity, message);
         }

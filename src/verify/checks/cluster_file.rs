@@ -30,7 +30,8 @@ pub(crate) fn check(
             );
         }
         StoredClusterFile::Valid(file) if predates_recovery(&file, nodes) => {
-            let message = "the file describes the cluster before its recovery, so the state was not compared with it";
+            let message = "the file describes the cluster before its recovery, so the state was \
+                           not compared with it";
             let hint = "delete the file, or replace it with the one that `recover apply` wrote";
             findings.push(
                 Finding::warning(FindingId::ClusterFileUnusable, message)
@@ -74,10 +75,11 @@ fn check_initial_members(file: &ClusterFile, nodes: &[Node]) -> Vec<Finding> {
             && *entry.configuration != expected
         {
             let message = format!(
-                "the members at index {first_index} differ from those in {CLUSTER_FILE}, so the state and that file belong \
-                 to different clusters"
+                "the members at index {first_index} differ from those in {CLUSTER_FILE}, so the \
+                 state and that file belong to different clusters"
             );
-            let hint = "move either cluster.json or the server directories away, whichever belongs to the other cluster";
+            let hint = "move either cluster.json or the server directories away, whichever \
+                        belongs to the other cluster";
             findings.push(
                 Finding::error(FindingId::ForeignState, message)
                     .in_node(&node.id)
@@ -101,7 +103,8 @@ fn check_initial_leader(file: &ClusterFile, nodes: &[Node], winners: &[String]) 
         return None;
     }
     let message = format!(
-        "{CLUSTER_FILE} names {:?} as the initial leader, but the stored logs let these servers win the first election: {}",
+        "{CLUSTER_FILE} names {:?} as the initial leader, but the stored logs let these servers \
+         win the first election: {}",
         file.leader,
         winners.join(", ")
     );

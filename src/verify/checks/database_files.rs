@@ -53,8 +53,9 @@ fn check_file_len(store: &Store) -> Option<Finding> {
 
     if file_len >= UNMAPPABLE_LEN {
         let message = format!(
-            "op-conductor cannot start because the file is too large for bbolt to map into memory (\"cannot allocate \
-             memory\", \"mmap too large\"). Its size is {tebibytes} TiB, but the database uses only {used_len} bytes"
+            "op-conductor cannot start because the file is too large for bbolt to map into memory \
+             (\"cannot allocate memory\", \"mmap too large\"). Its size is {tebibytes} TiB, but \
+             the database uses only {used_len} bytes"
         );
         return Some(Finding::error(FindingId::FileTooLong, message).hint(hint));
     }
@@ -67,8 +68,8 @@ fn check_file_len(store: &Store) -> Option<Finding> {
         format!("{} GiB", file_len / GIB)
     };
     let message = format!(
-        "the file's size is {size}, but the database uses only {used_len} bytes. The file is sparse, or another program \
-         extended it"
+        "the file's size is {size}, but the database uses only {used_len} bytes. The file is \
+         sparse, or another program extended it"
     );
     Some(Finding::warning(FindingId::FileTooLong, message).hint(hint))
 }

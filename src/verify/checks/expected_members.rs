@@ -58,7 +58,8 @@ fn find_differences(actual: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<F
             findings.extend(compare_member(member, server));
         } else {
             let message = format!(
-                "server {id} ({address}) is an expected member, but is missing from the configuration at index {}",
+                "server {id} ({address}) is an expected member, but is missing from the \
+                 configuration at index {}",
                 actual.index
             );
             findings.push(mismatch_error(FindingId::ExpectedMemberMissing, message));
@@ -72,7 +73,8 @@ fn find_differences(actual: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<F
         } = member.as_ref();
         if !expected_ids.contains(id.as_str()) {
             let message = format!(
-                "server {id} ({address}, {suffrage}) is a cluster member, but is not in the list of expected members"
+                "server {id} ({address}, {suffrage}) is a cluster member, but is not in the list \
+                 of expected members"
             );
             findings.push(mismatch_error(FindingId::UnexpectedMember, message));
         }
@@ -108,7 +110,7 @@ fn compare_member(actual: &Server, expected: &Server) -> Vec<Finding> {
 }
 
 fn mismatch_error(id: FindingId, message: String) -> Finding {
-    let hint = "correct the file of expected members, or change the cluster's members by calling conductor_addServerAsVoter \
-         or conductor_removeServer on the leader";
+    let hint = "correct the file of expected members, or change the cluster's members by calling \
+                conductor_addServerAsVoter or conductor_removeServer on the leader";
     Finding::error(id, message).hint(hint)
 }

@@ -126,8 +126,9 @@ fn compare_at_same_index(stored: &[StoredConfiguration<'_>], logs: ServerLogs<'_
         }
         let other_id = &reference.node.id;
         let message = format!(
-            "this server and server {other_id} belong to different clusters, because the configuration at index {} differs \
-             between this server's {} and the {} of server {other_id} ({})",
+            "this server and server {other_id} belong to different clusters, because the \
+             configuration at index {} differs between this server's {} and the {} of server \
+             {other_id} ({})",
             own.index,
             own.location(),
             reference.location(),
@@ -171,8 +172,8 @@ pub(crate) fn check_disjoint_members(logs: ScannedLogs<'_>) -> Result<Vec<Findin
             continue;
         }
         let message = format!(
-            "this server and server {} belong to different clusters, because their configurations (index {} and index \
-             {}) have no member in common ({})",
+            "this server and server {} belong to different clusters, because their configurations \
+             (index {} and index {}) have no member in common ({})",
             reference.node.id,
             representative.index,
             reference.index,

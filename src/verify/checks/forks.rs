@@ -46,9 +46,9 @@ pub(crate) fn check_forked_logs(logs: ServerLogs<'_>) -> Vec<Finding> {
         };
         let holder_ids: Vec<&str> = committed.holders.iter().map(|holder| holder.id()).collect();
         let message = format!(
-            "this server has {own_state}, but lacks entry {index} of term {term}, which is committed on {}. Either it ran \
-             in another cluster or in a copy of this one, or the other servers were restored and continued without \
-             it",
+            "this server has {own_state}, but lacks entry {index} of term {term}, which is \
+             committed on {}. Either it ran in another cluster or in a copy of this one, or the \
+             other servers were restored and continued without it",
             holder_ids.join(", ")
         );
         findings.push(
@@ -271,12 +271,12 @@ fn member_at<'a>(members: &'a Configuration, address: &str) -> Option<&'a Server
 fn shared_address_error(member: &Server, foreign_id: &str) -> Finding {
     let Server { id, address, .. } = member;
     let message = format!(
-        "{id} and {foreign_id} belong to different clusters but have the same address, {address}. Both leaders replicate \
-         to the server at that address, so blocks can be lost"
+        "{id} and {foreign_id} belong to different clusters but have the same address, {address}. \
+         Both leaders replicate to the server at that address, so blocks can be lost"
     );
     let hint = format!(
-        "find out whether {id} or {foreign_id} listens at {address}, and remove the other one by calling \
-         conductor_removeServer on the leader of its cluster"
+        "find out whether {id} or {foreign_id} listens at {address}, and remove the other one by \
+         calling conductor_removeServer on the leader of its cluster"
     );
     Finding::error(FindingId::AddressSharedByClusters, message).hint(hint)
 }

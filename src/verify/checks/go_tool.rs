@@ -17,10 +17,10 @@ const LEGACY_HEADER_LEN: usize = 18;
 /// Reports a server whose state is from one of these releases.
 pub(crate) fn check(node: &Node) -> Option<Finding> {
     read_sole_entry(node)?;
-    let message = "this state was written by release 0.1.3 or earlier of the Go tool. Raft cannot read the members from it, so \
-         no leader was ever elected on this state";
-    let hint = "generate the state of all servers again. If the other servers already have a leader, remove and re-add this \
-         server instead";
+    let message = "this state was written by release 0.1.3 or earlier of the Go tool. Raft cannot \
+                   read the members from it, so no leader was ever elected on this state";
+    let hint = "generate the state of all servers again. If the other servers already have a \
+                leader, remove and re-add this server instead";
     Some(
         Finding::error(FindingId::EarlyGoToolState, message)
             .in_node(&node.id)

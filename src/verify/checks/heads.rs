@@ -42,8 +42,8 @@ fn check_payload_versions(node: &Node, release: Release) -> Vec<Finding> {
     for &version in &node.payload_versions {
         if !release.can_read(version) {
             let message = format!(
-                "op-conductor {tag} cannot decode the {version} payloads in the log, so it will not start \
-                 sequencing on them and will not log the reason"
+                "op-conductor {tag} cannot decode the {version} payloads in the log, so it will \
+                 not start sequencing on them and will not log the reason"
             );
             findings.push(unsupported_version_error(node, version, message));
         }
@@ -52,7 +52,8 @@ fn check_payload_versions(node: &Node, release: Release) -> Vec<Finding> {
         && !release.can_read(version)
     {
         let message = format!(
-            "op-conductor {tag} cannot decode the {version} payload in the snapshot, so it will not start"
+            "op-conductor {tag} cannot decode the {version} payload in the snapshot, so it will \
+             not start"
         );
         findings.push(unsupported_version_error(node, version, message).in_file(SNAPSHOTS_DIR));
     }
@@ -85,18 +86,19 @@ fn no_unsafe_head_warning(headless: &[&Node], nodes: &[Node]) -> Finding {
         "the state contains no block and no snapshot"
     };
     let message = format!(
-        "{evidence}, so op-conductor will report \"no unsafe head\" and will not produce blocks. All known releases of \
-         op-conductor also crash at their first snapshot without a block (optimism #13363)"
+        "{evidence}, so op-conductor will report \"no unsafe head\" and will not produce blocks. \
+         All known releases of op-conductor also crash at their first snapshot without a block \
+         (optimism #13363)"
     );
     let if_halted = if nodes.iter().any(Node::has_been_used) {
-        "run `explain 'no unsafe head'` for the RPC calls that start sequencing. Do not generate this state again, \
-         because it has been used"
+        "run `explain 'no unsafe head'` for the RPC calls that start sequencing. Do not generate \
+         this state again, because it has been used"
     } else {
         "generate the state again with --execution-rpc"
     };
     let hint = format!(
-        "if another sequencer is producing blocks, move sequencing to this cluster with `handover`. If the chain is \
-         halted, {if_halted}"
+        "if another sequencer is producing blocks, move sequencing to this cluster with \
+         `handover`. If the chain is halted, {if_halted}"
     );
     Finding::warning(FindingId::NoUnsafeHead, message).hint(hint)
 }
@@ -121,8 +123,8 @@ pub(crate) fn check_conflicting_heads(nodes: &[Node]) -> Vec<Finding> {
         let (reference, reference_hash) = hashes[position];
         for (node, hash) in hashes.iter().filter(|(_, hash)| *hash != reference_hash) {
             let message = format!(
-                "the latest block, {number}, has hash {} on this server but hash {} on server {}, so one of the two \
-                 blocks was never committed",
+                "the latest block, {number}, has hash {} on this server but hash {} on server {}, \
+                 so one of the two blocks was never committed",
                 Hash(*hash),
                 Hash(reference_hash),
                 reference.id
@@ -160,8 +162,8 @@ pub(crate) fn check_conflicting_snapshots(nodes: &[Node]) -> Vec<Finding> {
             .filter(|(_, snapshot)| snapshot.crc != reference_crc)
         {
             let message = format!(
-                "the snapshot at index {index} (term {term}) differs from the snapshot of server {} at the same index, so \
-                 the state of the two servers has diverged",
+                "the snapshot at index {index} (term {term}) differs from the snapshot of server \
+                 {} at the same index, so the state of the two servers has diverged",
                 reference.id
             );
             let file = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);

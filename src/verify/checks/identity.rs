@@ -129,7 +129,8 @@ impl<'a> Fingerprint<'a> {
             .find(|database| other.databases.contains(database))
         {
             let message = format!(
-                "this server and server {id} share one {} file, but each server needs its own database",
+                "this server and server {id} share one {} file, but each server needs its own \
+                 database",
                 shared.name
             );
             return Some(Finding::error(FindingId::DirectoryOfOtherServer, message));
@@ -143,8 +144,8 @@ impl<'a> Fingerprint<'a> {
             return None;
         }
         let message = format!(
-            "this snapshot was taken in the same millisecond as the snapshot of server {id}, so the directory may be a \
-             copy. If it is, this server has lost its own votes"
+            "this snapshot was taken in the same millisecond as the snapshot of server {id}, so \
+             the directory may be a copy. If it is, this server has lost its own votes"
         );
         let file = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);
         Some(Finding::warning(FindingId::DirectoryOfOtherServer, message).in_file(&file))
@@ -177,12 +178,14 @@ pub(crate) fn check_server_ids(nodes: &[Node], members: &Configuration) -> Vec<F
             continue;
         };
         let message = format!(
-            "this directory has no log entries and is not named after a member, so op-conductor was probably started \
-             with the wrong server id. The existing state belongs to server {}",
+            "this directory has no log entries and is not named after a member, so op-conductor \
+             was probably started with the wrong server id. The existing state belongs to server \
+             {}",
             intended.id
         );
         let hint = format!(
-            "restart op-conductor with --raft.server.id={}, unless this is a new server that you are adding",
+            "restart op-conductor with --raft.server.id={}, unless this is a new server that you \
+             are adding",
             intended.id
         );
         findings.push(

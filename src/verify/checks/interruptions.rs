@@ -56,12 +56,13 @@ fn interruption_finding(pending: &PendingReplacement) -> Finding {
     let finding = match &pending.journal {
         JournalState::Unknown if pending.is_trusted => Finding::error(
             FindingId::ReplacementInterrupted,
-            "a command was interrupted while it was replacing the state, and its journal has been deleted",
+            "a command was interrupted while it was replacing the state, and its journal has been \
+             deleted",
         ),
         JournalState::Unknown => {
             let message = format!(
-                "a command of another user (uid {}) is still running or was interrupted, and its staging directory \
-                 cannot be read",
+                "a command of another user (uid {}) is still running or was interrupted, and its \
+                 staging directory cannot be read",
                 pending.uid
             );
             Finding::warning(FindingId::CommandUnfinished, message)
@@ -73,15 +74,16 @@ fn interruption_finding(pending: &PendingReplacement) -> Finding {
                 .map(|entry| entry.name.as_str())
                 .collect();
             let message = format!(
-                "a command was interrupted while it was replacing {}, so old and new state may be mixed",
+                "a command was interrupted while it was replacing {}, so old and new state may be \
+                 mixed",
                 names.join(", ")
             );
             Finding::error(FindingId::ReplacementInterrupted, message)
         }
         JournalState::Absent => Finding::warning(
             FindingId::CommandUnfinished,
-            "this staging directory belongs to a command that is still running, or that was interrupted before or \
-             after it replaced the state",
+            "this staging directory belongs to a command that is still running, or that was \
+             interrupted before or after it replaced the state",
         ),
     };
     let directory_name = pending
@@ -89,6 +91,7 @@ fn interruption_finding(pending: &PendingReplacement) -> Finding {
         .file_name()
         .unwrap_or_default()
         .to_string_lossy();
-    let hint = "run the interrupted command again. Every command that writes state cleans up this directory first";
+    let hint = "run the interrupted command again. Every command that writes state cleans up this \
+                directory first";
     finding.in_file(&directory_name).hint(hint)
 }

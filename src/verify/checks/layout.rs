@@ -61,8 +61,9 @@ fn stray_files_warning(names: &[String]) -> Option<Finding> {
         return None;
     }
     let message = format!(
-        "op-conductor ignores these Raft files because they are outside any server directory: {names}. They may have \
-         been copied from a server's directory, for example by `rsync -a ID/ .`"
+        "op-conductor ignores these Raft files because they are outside any server directory: \
+         {names}. They may have been copied from a server's directory, for example by `rsync -a \
+         ID/ .`"
     );
     let hint = "check that all servers pass `verify`, and then move these files away";
     Some(Finding::warning(FindingId::FilesOutsideServerDirectory, message).hint(hint))
@@ -70,11 +71,11 @@ fn stray_files_warning(names: &[String]) -> Option<Finding> {
 
 fn nested_directory_warning(id: &str) -> Finding {
     let message = format!(
-        "the nested directory {id}/{id} contains Raft state, which op-conductor ignores unless its storage directory \
-         is {id}"
+        "the nested directory {id}/{id} contains Raft state, which op-conductor ignores unless \
+         its storage directory is {id}"
     );
-    let hint = "if --raft.storage.dir is the parent of the outer directory and the nested state is the correct one, stop \
-         op-conductor and move that state up one level";
+    let hint = "if --raft.storage.dir is the parent of the outer directory and the nested state \
+                is the correct one, stop op-conductor and move that state up one level";
     Finding::warning(FindingId::NestedDirectory, message)
         .in_node(id)
         .hint(hint)
@@ -153,6 +154,7 @@ fn missing_state_error(path: &Path) -> Option<Finding> {
     };
     let message =
         format!("{problem}, possibly because a volume is not mounted. op-conductor {consequence}");
-    let hint = "mount the volume before you start op-conductor. If the server runs on another host, remove this path";
+    let hint = "mount the volume before you start op-conductor. If the server runs on another \
+                host, remove this path";
     Some(Finding::error(id, message).hint(hint))
 }

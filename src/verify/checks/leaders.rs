@@ -32,14 +32,16 @@ pub(crate) fn check_leader_entries(nodes: &[Node]) -> Vec<Finding> {
             continue;
         };
         let message = format!(
-            "this server was the leader of term {term}, and server {} has entry {} of that term, but this log ends at entry \
-             {} of term {}. A leader stores each entry before it replicates it, so this log is outdated",
+            "this server was the leader of term {term}, and server {} has entry {} of that term, \
+             but this log ends at entry {} of term {}. A leader stores each entry before it \
+             replicates it, so this log is outdated",
             newest_holder.id,
             last_index(newest_holder),
             last_index(leader),
             last_term(leader)
         );
-        let hint = "if this directory is a copy, copy it again with `backup`. Otherwise, remove and re-add the server";
+        let hint = "if this directory is a copy, copy it again with `backup`. Otherwise, remove \
+                    and re-add the server";
         findings.push(
             Finding::error(FindingId::LeaderEntryMissing, message)
                 .in_node(&leader.id)
@@ -58,8 +60,9 @@ pub(crate) fn check_split_brain(nodes: &[Node]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for SplitBrain { rival, newest } in find_split_brains(nodes) {
         let message = format!(
-            "the servers form two clusters that can each elect a leader. This server can win with the votes of {} \
-             (configuration at index {}), and {} can win with the votes of {} (configuration at index {})",
+            "the servers form two clusters that can each elect a leader. This server can win with \
+             the votes of {} (configuration at index {}), and {} can win with the votes of {} \
+             (configuration at index {})",
             rival.voters.join(", "),
             rival.configuration_index,
             newest.id,
@@ -98,8 +101,9 @@ pub(crate) fn check_unrepairable_logs(logs: ServerLogs<'_>) -> Vec<Finding> {
         let leader_sends_entries = newest_start.0 <= last_shared.0.saturating_add(1);
         if has_compacted_shared_entry && leader_sends_entries {
             let message = format!(
-                "the log starts at index {start} and diverges from the log of server {} at that index. Raft needs the preceding entry \
-                 to repair the log, so this server cannot replicate from a leader that has the other log",
+                "the log starts at index {start} and diverges from the log of server {} at that \
+                 index. Raft needs the preceding entry to repair the log, so this server cannot \
+                 replicate from a leader that has the other log",
                 newest.id()
             );
             findings.push(

@@ -41,8 +41,8 @@ pub(crate) fn check(logs: ServerLogs<'_>) -> Vec<Finding> {
             return Vec::new();
         }
         let message = format!(
-            "this state is {blocks_behind} blocks behind server {}, and its log ends before that server joined the cluster. \
-             It may be a leftover copy from a cloned disk",
+            "this state is {blocks_behind} blocks behind server {}, and its log ends before that \
+             server joined the cluster. It may be a leftover copy from a cloned disk",
             newest.id
         );
         let hint = format!(

@@ -105,8 +105,8 @@ pub(crate) fn check(logs: ScannedLogs<'_>) -> Result<Vec<Finding>, Error> {
     let mut findings = Vec::new();
     for mismatch in find_mismatches(logs)? {
         let message = format!(
-            "the log diverges from the log of server {} at this entry of term {}, or at the entry before it. Raft will not detect \
-             this, because it compares only the index and the term",
+            "the log diverges from the log of server {} at this entry of term {}, or at the entry \
+             before it. Raft will not detect this, because it compares only the index and the term",
             logs.nodes[mismatch.reference_server].id, mismatch.term.0
         );
         let id = &logs.nodes[mismatch.server].id;

@@ -16,7 +16,8 @@ pub(crate) fn check_voter_count(members: &Configuration) -> Option<Finding> {
         return None;
     }
     let message = format!(
-        "the cluster has an even number of voters ({count}), which gives no more fault tolerance than {}",
+        "the cluster has an even number of voters ({count}), which gives no more fault tolerance \
+         than {}",
         count - 1
     );
     Some(Finding::warning(FindingId::EvenVoterCount, message))
@@ -61,7 +62,8 @@ pub(crate) fn check_outdated(logs: ServerLogs<'_>) -> Vec<Finding> {
             );
         } else if let Some(mut finding) = missed_change_warning(&node.id, &own, &current) {
             if !is_committed {
-                finding.message += ". The change may not be committed, because it was found on fewer than a quorum of the voters";
+                finding.message += ". The change may not be committed, because it was found on \
+                                    fewer than a quorum of the voters";
             }
             findings.push(finding.in_node(&node.id).at_index(current.index.0));
         }
@@ -73,8 +75,9 @@ pub(crate) fn check_outdated(logs: ServerLogs<'_>) -> Vec<Finding> {
 /// older configuration `own`. Only a recovery writes such a snapshot.
 fn separate_recovery_error(own: &ConfigurationAt, current: &ConfigurationAt) -> Finding {
     let message = format!(
-        "the snapshot has the configuration from index {}, although it covers the membership change at index {} \
-         ({}). This server was recovered with a different peers.json, so it belongs to a separate cluster",
+        "the snapshot has the configuration from index {}, although it covers the membership \
+         change at index {} ({}). This server was recovered with a different peers.json, so it \
+         belongs to a separate cluster",
         own.index,
         current.index,
         describe_member_difference(&own.configuration, &current.configuration)
@@ -134,16 +137,17 @@ fn missed_change_warning(
     };
     if after.address != before.address {
         let message = format!(
-            "this server's address changed to {} at index {}, but its own configuration (index {}) still has {}. \
-             The other servers connect only to the new address",
+            "this server's address changed to {} at index {}, but its own configuration (index \
+             {}) still has {}. The other servers connect only to the new address",
             after.address, current.index, own.index, before.address
         );
         return Some(Finding::warning(FindingId::AddressChanged, message));
     }
     if before.suffrage == Suffrage::Voter && after.suffrage != Suffrage::Voter {
         let message = format!(
-            "this server was demoted to {} at index {}, but its own configuration (index {}) still lists it as a \
-             voter. It will request votes without success until the leader contacts it",
+            "this server was demoted to {} at index {}, but its own configuration (index {}) \
+             still lists it as a voter. It will request votes without success until the leader \
+             contacts it",
             after.suffrage, current.index, own.index
         );
         return Some(Finding::warning(FindingId::MembershipOutdated, message));
@@ -162,8 +166,8 @@ fn missed_removal_warning(
         "will never rejoin"
     };
     let mut message = format!(
-        "this server was removed from the cluster at index {}, but its own configuration (index {}) still lists \
-         it as a member. On this state, it {effect}",
+        "this server was removed from the cluster at index {}, but its own configuration (index \
+         {}) still lists it as a member. On this state, it {effect}",
         current.index, own.index
     );
     if let Some(successor) = current

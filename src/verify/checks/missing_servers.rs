@@ -127,17 +127,19 @@ impl<'a> CheckedVoters<'a> {
             format!(" ({})", self.usable.join(", "))
         };
         let consequence = if self.empty.is_empty() {
-            "No leader can be elected without the other voters, which may have more committed entries".to_owned()
+            "No leader can be elected without the other voters, which may have more committed \
+             entries"
+                .to_owned()
         } else {
             format!(
-                "{} empty but may have had committed entries, and an empty server can vote for a leader that lacks those \
-                 entries",
+                "{} empty but may have had committed entries, and an empty server can vote for a \
+                 leader that lacks those entries",
                 servers_with_verb(&self.empty, "is", "are")
             )
         };
         format!(
-            "usable state was found for {} of {} voters{names}, but the configuration at index {} requires a quorum \
-             of {}. {consequence}",
+            "usable state was found for {} of {} voters{names}, but the configuration at index {} \
+             requires a quorum of {}. {consequence}",
             self.usable.len(),
             self.total,
             self.entry.index,

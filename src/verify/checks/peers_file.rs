@@ -11,8 +11,8 @@ pub(crate) fn check(node: &Node) -> Option<Finding> {
     if !node.path.join(PEERS_FILE).is_file() {
         return None;
     }
-    let message = "unlike Consul, Nomad and Vault, op-conductor ignores this file, so it does not change the cluster's \
-         members";
+    let message = "unlike Consul, Nomad and Vault, op-conductor ignores this file, so it does not \
+                   change the cluster's members";
     let hint = "delete the file. To recover from a lost quorum, use `recover plan`";
     Some(
         Finding::note(FindingId::UnusedPeersFile, message)

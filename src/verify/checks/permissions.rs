@@ -92,12 +92,12 @@ pub(crate) fn check_as_user(user: &User, node: &Node) -> Vec<Finding> {
     });
     if let Some(ancestor) = blocking {
         let message = format!(
-            "{process} cannot open the state because it cannot enter {}. This does not apply if a container mounts the \
-             state directly",
+            "{process} cannot open the state because it cannot enter {}. This does not apply if a \
+             container mounts the state directly",
             ancestor.display()
         );
-        let hint = "unless op-conductor runs in a container, make its user the owner of that directory, or run `chmod o+x` \
-             on the directory";
+        let hint = "unless op-conductor runs in a container, make its user the owner of that \
+                    directory, or run `chmod o+x` on the directory";
         findings.push(
             Finding::warning(FindingId::FilesNotAccessible, message)
                 .in_node(&node.id)
@@ -121,8 +121,8 @@ pub(crate) fn check_as_parent_owner(node: &Node) -> Option<Finding> {
             metadata.uid() != user.uid && !user.has_access(READ | WRITE, metadata)
         })?;
     let message = format!(
-        "the file has owner {} and mode {:04o}, so op-conductor cannot open it if it runs as {}, the owner of the \
-         storage directory",
+        "the file has owner {} and mode {:04o}, so op-conductor cannot open it if it runs as {}, \
+         the owner of the storage directory",
         User::from_metadata(&metadata).uid_and_gid(),
         metadata.mode() & 0o777,
         user.uid_and_gid()
@@ -168,12 +168,13 @@ fn check_required_access(
             " for writing"
         };
         let message = format!(
-            "{process} cannot open this {kind}{purpose}, because it has mode {:04o} and owner {owner}",
+            "{process} cannot open this {kind}{purpose}, because it has mode {:04o} and owner \
+             {owner}",
             metadata.mode() & 0o777
         );
         let hint = format!(
-            "run `chown -R {}` and `chmod -R u+rwX` on the server's directory. If op-conductor runs as another user, \
-             pass that user to chown",
+            "run `chown -R {}` and `chmod -R u+rwX` on the server's directory. If op-conductor \
+             runs as another user, pass that user to chown",
             user.uid_and_gid()
         );
         let finding = Finding::with_severity(FindingId::FilesNotAccessible, severity, message)

@@ -42,13 +42,13 @@ fn check_server(node: &Node) -> Option<Finding> {
         None => "has no readable block".to_owned(),
     };
     let message = format!(
-        "the current state {current_state}, but the replaced state in {} has block {}. Committed blocks will be lost if this \
-         server helps to elect a leader that lacks them",
+        "the current state {current_state}, but the replaced state in {} has block {}. Committed \
+         blocks will be lost if this server helps to elect a leader that lacks them",
         replaced_path.display(),
         replaced.number
     );
-    let hint = "start this server only if you rolled back all servers on purpose. Otherwise, put the replaced state \
-         back, or remove and re-add the server with an empty directory";
+    let hint = "start this server only if you rolled back all servers on purpose. Otherwise, put \
+                the replaced state back, or remove and re-add the server with an empty directory";
     Some(
         Finding::warning(FindingId::NewerStateReplaced, message)
             .in_node(&node.id)

@@ -152,7 +152,8 @@ impl<'a> RollbackCheck<'a> {
         }
         let lagging = self.voters_without_entry(&snapshot.configuration, index, term);
         let evidence = format!(
-            "the snapshot of server {} ends at entry {index} of term {term}, so a majority must have stored that entry",
+            "the snapshot of server {} ends at entry {index} of term {term}, so a majority must \
+             have stored that entry",
             holder.id()
         );
         rollback_error(&configurations, &lagging, &evidence, MissingState::Entry)
@@ -174,7 +175,8 @@ impl<'a> RollbackCheck<'a> {
 
         let lagging = self.voters_without_entry(configuration, *index, *term);
         let evidence = format!(
-            "server {} has a membership change at index {}, so a majority must have stored entry {index} of term {term}",
+            "server {} has a membership change at index {}, so a majority must have stored entry \
+             {index} of term {term}",
             holder.id(),
             change.latest.index
         );
@@ -232,8 +234,8 @@ impl<'a> RollbackCheck<'a> {
             .flat_map(|members| self.voters_without_entry(members, index, term))
             .collect();
         let evidence = format!(
-            "server {} has blocks {} to {}, and a block is built only after its parent is committed, so a majority \
-             must have stored entry {index} of term {term}",
+            "server {} has blocks {} to {}, and a block is built only after its parent is \
+             committed, so a majority must have stored entry {index} of term {term}",
             holder.id(),
             blocks.first_number,
             blocks.last_number
@@ -276,14 +278,14 @@ impl<'a> RollbackCheck<'a> {
             (format!("entries {first} to {last}"), "them", "they were")
         };
         let mut message = format!(
-            "server {} has {range}, but {subject} found on fewer than a quorum of the voters. If {subject} committed, \
-             electing a leader that lacks {pronoun} would lose data",
+            "server {} has {range}, but {subject} found on fewer than a quorum of the voters. If \
+             {subject} committed, electing a leader that lacks {pronoun} would lose data",
             holder.id
         );
         if suggests_rollback {
             message += &format!(
-                ". The entries were appended over {seconds} s, which suggests that {} rolled back or unable to store \
-                 them, for example because of a full disk",
+                ". The entries were appended over {seconds} s, which suggests that {} rolled back \
+                 or unable to store them, for example because of a full disk",
                 servers_with_verb(&lagging_voters, "was", "were")
             );
         }
@@ -409,8 +411,8 @@ fn rollback_error(
         MissingState::Entry => servers_with_verb(lagging, "does not have it", "do not have it"),
     };
     let message = format!(
-        "{evidence}. However, {contradiction}, which indicates a rollback or a swapped disk. Committed entries can be lost, and \
-         a rolled-back server can vote twice in one term"
+        "{evidence}. However, {contradiction}, which indicates a rollback or a swapped disk. \
+         Committed entries can be lost, and a rolled-back server can vote twice in one term"
     );
     Some(Finding::error(FindingId::ServersRolledBack, message))
 }

@@ -73,11 +73,13 @@ fn check_older_than_log(node: &Node, snapshot: &SnapshotMeta) -> Option<Finding>
         return None;
     }
     let message = format!(
-        "the snapshot (index {}, term {}) belongs to an earlier cluster, because it was taken before this log was \
-         created. After Raft compacts the log, op-conductor will fail to restart with \"log not found\"",
+        "the snapshot (index {}, term {}) belongs to an earlier cluster, because it was taken \
+         before this log was created. After Raft compacts the log, op-conductor will fail to \
+         restart with \"log not found\"",
         snapshot.index, snapshot.term
     );
-    let hint = "stop the server, and move snapshots/ out of its directory. No data is lost, because the log is complete";
+    let hint = "stop the server, and move snapshots/ out of its directory. No data is lost, \
+                because the log is complete";
     Some(Finding::error(FindingId::SnapshotsOfEarlierCluster, message).hint(hint))
 }
 
@@ -91,8 +93,8 @@ fn check_term_in_own_log(log: ServerLog<'_>, snapshot: &SnapshotMeta) -> Option<
         return None;
     }
     let message = format!(
-        "entry {} has term {} in the snapshot but term {term} in this server's log, so the snapshot does not belong \
-         to this log",
+        "entry {} has term {} in the snapshot but term {term} in this server's log, so the \
+         snapshot does not belong to this log",
         snapshot.index, snapshot.term
     );
     Some(Finding::error(
@@ -116,8 +118,8 @@ fn check_term_in_other_logs(
         .filter_map(|log| Some((log.id(), log.history.term_at(snapshot.index)?)))
         .find(|(_, term)| *term > snapshot.term)?;
     let message = format!(
-        "entry {} has term {} in the snapshot but term {term} in the log of server {other_id}, although a committed entry can \
-         never change",
+        "entry {} has term {} in the snapshot but term {term} in the log of server {other_id}, \
+         although a committed entry can never change",
         snapshot.index, snapshot.term
     );
     Some(Finding::error(
@@ -139,8 +141,8 @@ fn check_members(log: ServerLog<'_>, snapshot: &SnapshotMeta) -> Option<Finding>
         return None;
     }
     let message = format!(
-        "the snapshot and the log list different members for the configuration at index {}. Raft uses the members in \
-         the snapshot",
+        "the snapshot and the log list different members for the configuration at index {}. Raft \
+         uses the members in the snapshot",
         snapshot.configuration_index
     );
     Some(Finding::error(
@@ -180,7 +182,8 @@ fn check_block(owner: &Node, snapshot: &SnapshotMeta, logs: &[ServerLog<'_>]) ->
         format!("the log of {}", source.id)
     };
     let message = format!(
-        "the snapshot contains block {} ({}), but replaying {log_name} up to index {} gives block {} ({})",
+        "the snapshot contains block {} ({}), but replaying {log_name} up to index {} gives block \
+         {} ({})",
         stored.number, stored.hash, snapshot.index, replayed.number, replayed.hash
     );
     Some(Finding::error(

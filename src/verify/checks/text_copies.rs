@@ -81,7 +81,8 @@ impl Placeholder {
                 "run `git lfs pull` in the repository, and copy the file again"
             }
             Placeholder::Markup | Placeholder::Json => {
-                "check the URL and the credentials, make sure that the file still exists, and download it again"
+                "check the URL and the credentials, make sure that the file still exists, and \
+                 download it again"
             }
             Placeholder::Hex => "decode the file with `xxd -r -p FILE > NEW`",
             Placeholder::Base64 => "decode the file with `base64 -d FILE > NEW`",
@@ -108,7 +109,8 @@ pub(super) fn check(path: &Path) -> Option<Finding> {
         TextChange::Reencoded => "the content was converted to UTF-8",
     };
     let message = format!(
-        "the file is corrupt because it was copied in text mode ({change}). The original file is not affected"
+        "the file is corrupt because it was copied in text mode ({change}). The original file is \
+         not affected"
     );
     Some(
         Finding::error(FindingId::DatabaseCopiedAsText, message)

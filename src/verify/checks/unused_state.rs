@@ -49,16 +49,16 @@ fn unused_state_finding(node: &Node, used: &Node, nodes: &[Node]) -> Option<Find
             return None;
         }
         let message = format!(
-            "{subject}, and the log of server {other} starts with the same entries. It is safe to start this server, \
-             because the leader will send it the missing entries"
+            "{subject}, and the log of server {other} starts with the same entries. It is safe to \
+             start this server, because the leader will send it the missing entries"
         );
         return Some(Finding::note(FindingId::FreshServerInUsedCluster, message).in_node(&node.id));
     }
 
     let (message, hint) = if node.is_recovered() && members_of([node]).server(other).is_none() {
         let message = format!(
-            "{subject}, and server {other}, which the recovery removed, still has its old state. The removed servers could \
-             elect a second leader"
+            "{subject}, and server {other}, which the recovery removed, still has its old state. \
+             The removed servers could elect a second leader"
         );
         (
             message,
@@ -66,21 +66,25 @@ fn unused_state_finding(node: &Node, used: &Node, nodes: &[Node]) -> Option<Find
         )
     } else if node.is_recovered() && last_log_id(used) < last_log_id(node) {
         let message = format!(
-            "{subject}, and server {other} still has different state. Either the recovery is incomplete, or the other \
-             servers kept running and the entries that they committed since would be lost"
+            "{subject}, and server {other} still has different state. Either the recovery is \
+             incomplete, or the other servers kept running and the entries that they committed \
+             since would be lost"
         );
         (
             message,
-            "apply the plan to the other servers. If they have run since it was created, create a new plan",
+            "apply the plan to the other servers. If they have run since it was created, create a \
+             new plan",
         )
     } else {
         let message = format!(
-            "{subject}, but server {other} has already run. If this server ran earlier, it has lost votes and committed \
-             entries, and could help to elect a leader that lacks those entries"
+            "{subject}, but server {other} has already run. If this server ran earlier, it has \
+             lost votes and committed entries, and could help to elect a leader that lacks those \
+             entries"
         );
         (
             message,
-            "start this server on this state only if it has never run since the state was first written",
+            "start this server on this state only if it has never run since the state was first \
+             written",
         )
     };
     Some(

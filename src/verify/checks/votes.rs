@@ -26,8 +26,9 @@ pub(crate) fn check_lost_candidacies(logs: ServerLogs<'_>) -> Vec<Finding> {
             continue;
         }
         let message = format!(
-            "CurrentTerm is {}, but {} voted for this server in term {lost_term}. Unless another server had this \
-             address at the time, this server was rolled back and could vote or become the leader twice in one term",
+            "CurrentTerm is {}, but {} voted for this server in term {lost_term}. Unless another \
+             server had this address at the time, this server was rolled back and could vote or \
+             become the leader twice in one term",
             record.term,
             voters.join(", ")
         );
@@ -79,11 +80,12 @@ pub(crate) fn check_local_address_votes(nodes: &[Node], members: &Configuration)
             continue;
         }
         let message = format!(
-            "in term {term}, this server voted for {address}, which refers to a different host on each server. If \
-             two servers advertise this address, both can become the leader in one term, and blocks can be lost"
+            "in term {term}, this server voted for {address}, which refers to a different host on \
+             each server. If two servers advertise this address, both can become the leader in \
+             one term, and blocks can be lost"
         );
-        let hint = "on every host, make --consensus.advertised resolve to the address that the other servers use. Check \
-             /etc/hosts";
+        let hint = "on every host, make --consensus.advertised resolve to the address that the \
+                    other servers use. Check /etc/hosts";
         findings.push(
             Finding::warning(FindingId::VotesForLocalAddress, message)
                 .in_node(&node.id)

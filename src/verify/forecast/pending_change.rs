@@ -74,8 +74,8 @@ impl PendingChange {
     pub(crate) fn to_finding(&self) -> Finding {
         let Server { id, address, .. } = &self.server;
         let message = format!(
-            "the membership change that makes server {id} a voter at {address} may never have been committed, and the \
-             checked servers do not form a quorum without {id}"
+            "the membership change that makes server {id} a voter at {address} may never have \
+             been committed, and the checked servers do not form a quorum without {id}"
         );
         Finding::warning(FindingId::MembershipChangePending, message)
             .at_index(self.index.0)

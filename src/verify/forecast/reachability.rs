@@ -76,8 +76,8 @@ impl UnreachableMember {
     /// Describes a member whose address another member used in `term`.
     fn with_taken_address(member: &Server, term: Term) -> UnreachableMember {
         let reason = format!(
-            "another member responded at this address in term {term}, so a leader may receive its own heartbeats and \
-             step down"
+            "another member responded at this address in term {term}, so a leader may receive its \
+             own heartbeats and step down"
         );
         UnreachableMember {
             id: member.id.clone(),
@@ -100,9 +100,11 @@ impl UnreachableMember {
         if let Some(twin) = &self.twin {
             let twin_address = members.server(twin).map_or("", |server| &server.address);
             let message = format!(
-                "{twin} ({twin_address:?}) and {id} ({address:?}) have the same address, so only one of them is reachable"
+                "{twin} ({twin_address:?}) and {id} ({address:?}) have the same address, so only \
+                 one of them is reachable"
             );
-            let hint = "find out which of the two servers listens at this address, and give the other one its own address";
+            let hint = "find out which of the two servers listens at this address, and give the \
+                        other one its own address";
             return Finding::error(FindingId::MemberUnreachable, message).hint(hint);
         }
 
@@ -170,8 +172,8 @@ pub(crate) fn check_addresses(members: &Configuration, nodes: &[&Node]) -> Vec<F
             "once another voter is added, this member will be unreachable at {:?}: {problem}",
             voter.address
         );
-        let hint = "before you add a voter, call conductor_addServerAsVoter on this server with its own id and a reachable \
-             address";
+        let hint = "before you add a voter, call conductor_addServerAsVoter on this server with \
+                    its own id and a reachable address";
         findings.push(
             Finding::warning(FindingId::MemberUnreachable, message)
                 .in_node(&voter.id)
@@ -180,8 +182,8 @@ pub(crate) fn check_addresses(members: &Configuration, nodes: &[&Node]) -> Vec<F
     }
     if let Some(zones) = describe_mixed_zones(members) {
         let message = format!(
-            "the members' addresses use different IPv6 zones ({zones}). A zone names a network interface of the \
-             connecting host, so every host needs all of these interfaces"
+            "the members' addresses use different IPv6 zones ({zones}). A zone names a network \
+             interface of the connecting host, so every host needs all of these interfaces"
         );
         let hint =
             "use addresses without a zone, or with an interface name that exists on every host";
@@ -189,9 +191,11 @@ pub(crate) fn check_addresses(members: &Configuration, nodes: &[&Node]) -> Vec<F
     }
     if let Some(suspicious_ports) = describe_rpc_ports(members) {
         let message = format!(
-            "{suspicious_ports}. If a service other than Raft listens on a member's port, that member cannot vote"
+            "{suspicious_ports}. If a service other than Raft listens on a member's port, that \
+             member cannot vote"
         );
-        let hint = "check that each member's address has the port of its --consensus.port (50050 by default)";
+        let hint = "check that each member's address has the port of its --consensus.port (50050 \
+                    by default)";
         findings.push(Finding::warning(FindingId::PortsOfOtherServers, message).hint(hint));
     }
     findings

@@ -145,12 +145,13 @@ impl Sequence {
             return None;
         };
         let message = format!(
-            "the chain was rolled back and the log now ends at block {}, but op-conductor keeps block {} as its unsafe \
-             head. A new leader whose execution client is at block {} will report \"unsafe head mismatch\" and will not \
-             produce blocks",
+            "the chain was rolled back and the log now ends at block {}, but op-conductor keeps \
+             block {} as its unsafe head. A new leader whose execution client is at block {} will \
+             report \"unsafe head mismatch\" and will not produce blocks",
             last.number, head.number, last.number
         );
-        let hint = "run `verify` with --execution-rpc URL to check whether an execution client has the unsafe head";
+        let hint = "run `verify` with --execution-rpc URL to check whether an execution client \
+                    has the unsafe head";
         Some(Finding::error(FindingId::ChainReorged, message).hint(hint))
     }
 }
@@ -174,20 +175,20 @@ fn client_mismatch_finding(
         None => "a new leader".to_owned(),
     };
     let message = format!(
-        "the execution client's latest block, {number} ({hash}), is {relation} Raft's unsafe head, {} ({}). \
-         Sequencing requires the unsafe head or its parent, so {leader} will report \"unsafe head mismatch\" \
-         and will not produce blocks",
+        "the execution client's latest block, {number} ({hash}), is {relation} Raft's unsafe \
+         head, {} ({}). Sequencing requires the unsafe head or its parent, so {leader} will \
+         report \"unsafe head mismatch\" and will not produce blocks",
         head.number, head.hash
     );
     let hint = if can_catch_up && severity == Severity::Warning {
-        "if this execution client does not catch up, search its log for INVALID. Leave the Raft state \
-         unchanged"
+        "if this execution client does not catch up, search its log for INVALID. Leave the Raft \
+         state unchanged"
     } else if can_catch_up {
-        "wait until this execution client reaches the unsafe head or its parent, or replay the missing \
-         blocks to it"
+        "wait until this execution client reaches the unsafe head or its parent, or replay the \
+         missing blocks to it"
     } else {
-        "leave this execution client unchanged, and store its latest block as the unsafe head with `recover \
-         plan --execution-rpc URL`"
+        "leave this execution client unchanged, and store its latest block as the unsafe head with \
+         `recover plan --execution-rpc URL`"
     };
     attach_server(
         Finding::with_severity(FindingId::ExecutionClientMismatch, severity, message).hint(hint),
@@ -198,8 +199,9 @@ fn client_mismatch_finding(
 /// Returns the note about a client that is ahead of the unsafe head of the only checked server.
 pub(crate) fn client_ahead_note(head: &Head, client: &ClientHead) -> Finding {
     let message = format!(
-        "this server's latest block is {}, but the execution client is already at block {} ({}). The other servers \
-         should have the missing blocks, unless those blocks were produced without op-conductor",
+        "this server's latest block is {}, but the execution client is already at block {} ({}). \
+         The other servers should have the missing blocks, unless those blocks were produced \
+         without op-conductor",
         head.number, client.latest.number, client.latest.hash
     );
     let hint = "to find out, verify the directories of all servers together";
@@ -278,10 +280,10 @@ pub(crate) fn check_snapshot_crash(nodes: &[Node]) -> Vec<Finding> {
         let Some(name) = crashed_snapshot_name(node) else {
             continue;
         };
-        let message = "op-conductor crashed during its first snapshot and left it empty. It will crash again, because the log \
-             contains no block";
-        let hint = "stop every op-conductor, and add an unsafe head by running `recover plan` with --execution-rpc or \
-             --unsafe-head";
+        let message = "op-conductor crashed during its first snapshot and left it empty. It will \
+                       crash again, because the log contains no block";
+        let hint = "stop every op-conductor, and add an unsafe head by running `recover plan` \
+                    with --execution-rpc or --unsafe-head";
         let file = format!("{SNAPSHOTS_DIR}/{name}");
         findings.push(
             Finding::error(FindingId::CrashedAtFirstSnapshot, message)

@@ -3,8 +3,9 @@
 use crate::durable::{Volume, parse_linux_version};
 use crate::report::{Finding, FindingId, Severity};
 
-const NETWORK_RISK: &str = "where locking and fsync depend on the file server and the mount options. Two servers could open the same \
-     database, and committed entries could be lost";
+const NETWORK_RISK: &str = "where locking and fsync depend on the file server and the mount \
+                            options. Two servers could open the same database, and committed \
+                            entries could be lost";
 
 /// Reports a volume whose file system is unsuitable for a database.
 pub(super) fn check_type(volume: &Volume) -> Option<Finding> {
@@ -24,16 +25,18 @@ fn known_risk(file_system: &str) -> Option<(Severity, &'static str)> {
         }
         // docker/for-mac #6690, #7494
         "virtiofs" | "fakeowner" | "fuse.grpcfuse" | "fuse.osxfs" | "osxfs" => {
-            "which shares files between a virtual machine and its host, and is known to return stale data"
+            "which shares files between a virtual machine and its host, and is known to return \
+             stale data"
         }
         // bbolt #257, boltdb #690
         "nfs" | "nfs4" | "cifs" | "smb3" | "smbfs" | "afs" | "ncpfs" => NETWORK_RISK,
         "tmpfs" | "ramfs" => {
-            "which is held in memory, so the server loses its votes and entries when the host restarts"
+            "which is held in memory, so the server loses its votes and entries when the host \
+             restarts"
         }
         "overlay" | "aufs" => {
-            "which is a container's writable layer, so the server loses its votes and entries when the container is \
-             removed"
+            "which is a container's writable layer, so the server loses its votes and entries when \
+             the container is removed"
         }
         _ if file_system.starts_with("fuse.") => return Some((Severity::Note, NETWORK_RISK)),
         _ => return None,
@@ -55,8 +58,8 @@ pub(super) fn check_fast_commit(volume: &Volume, kernel: &str) -> Option<Finding
         ),
     };
     let message = format!(
-        "Linux {kernel} can lose flushed data in a power failure if ext4 uses fast_commit, unless your distribution \
-         has backported the fix. {status}"
+        "Linux {kernel} can lose flushed data in a power failure if ext4 uses fast_commit, unless \
+         your distribution has backported the fix. {status}"
     );
     let hint =
         "update the kernel to 5.10.94, 5.15.27, 5.17 or later, or disable fast_commit with tune2fs";

@@ -18,8 +18,9 @@ const STARTUP_WRITE_LEN: u64 = 1 << 20;
 /// A snapshot is a directory with two files.
 const INODES_PER_SNAPSHOT: u64 = 3;
 
-const ENLARGE_HINT: &str = "enlarge the volume, or delete unrelated files from it. To shrink a database that has free pages, run \
-     `compact` with --output-dir on another disk";
+const ENLARGE_HINT: &str = "enlarge the volume, or delete unrelated files from it. To shrink a \
+                            database that has free pages, run `compact` with --output-dir on \
+                            another disk";
 
 /// Returns what is wrong with a volume that is known to lack writable space.
 pub(super) fn fault_kind(volume: &Volume) -> VolumeFault {
@@ -50,8 +51,8 @@ pub(super) fn check_volume(forecast: &VolumeForecast) -> Option<Finding> {
             Severity::Warning
         };
         let message = format!(
-            "the volume has only {} bytes free, but bbolt grows a file by up to {BOLT_ALLOC_LEN} bytes at a time. Raft panics \
-             if the disk is full",
+            "the volume has only {} bytes free, but bbolt grows a file by up to {BOLT_ALLOC_LEN} \
+             bytes at a time. Raft panics if the disk is full",
             volume.free
         );
         return Some(
@@ -63,8 +64,8 @@ pub(super) fn check_volume(forecast: &VolumeForecast) -> Option<Finding> {
     let growth = growth.filter(|growth| growth.bytes_to_come > available)?;
     let hours = growth.hours_to_fill(volume.free)?;
     let message = format!(
-        "the volume will be full in {hours} hours. It has {} bytes free, and the Raft logs grow by {} bytes per hour \
-         and need {} more bytes before compaction limits their size",
+        "the volume will be full in {hours} hours. It has {} bytes free, and the Raft logs grow \
+         by {} bytes per hour and need {} more bytes before compaction limits their size",
         volume.free, growth.bytes_per_hour, growth.bytes_to_come
     );
     Some(Finding::warning(FindingId::VolumeFullOrReadOnly, message).hint(ENLARGE_HINT))
@@ -131,7 +132,8 @@ fn check_free_inodes(count: u64) -> Option<Finding> {
 /// `needed_len` bytes free.
 fn check_separate_volume(name: &str, volume: &Volume, needed_len: u64) -> Option<Finding> {
     if volume.is_read_only {
-        let message = "this path is on a separate volume that is mounted read-only, so op-conductor cannot start";
+        let message = "this path is on a separate volume that is mounted read-only, so \
+                       op-conductor cannot start";
         return Some(Finding::error(FindingId::VolumeFullOrReadOnly, message).in_file(name));
     }
     if volume.free >= needed_len {

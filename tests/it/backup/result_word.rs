@@ -6,7 +6,8 @@ use std::path::Path;
 use crate::common::state::run_in;
 use crate::common::temp_dir;
 
-const GENERATE: &str = "generate --nodes a.example:50050,b.example:50050,c.example:50050 --server-ids a,b,c --initial-leader a --output-dir state";
+const GENERATE: &str = "generate --nodes a.example:50050,b.example:50050,c.example:50050 \
+                        --server-ids a,b,c --initial-leader a --output-dir state";
 const SAMPLE_HEAD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/sample-block.json");
 
 /// Runs a command that must succeed, and returns its standard output followed by its standard

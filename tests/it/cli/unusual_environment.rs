@@ -93,7 +93,8 @@ fn execution_client_is_queried_without_threads() {
     ]);
     for url in [url.clone(), url.replace("127.0.0.1", "localhost")] {
         let line = format!(
-            "generate --nodes a:1 --server-ids a --initial-leader a --dry-run --execution-rpc {url}"
+            "generate --nodes a:1 --server-ids a --initial-leader a --dry-run --execution-rpc \
+             {url}"
         );
         let output = run_without_threads(dir.path(), &line);
         assert!(output.status.success(), "{}", format_output(&output));
@@ -104,7 +105,8 @@ fn execution_client_is_queried_without_threads() {
 fn unreachable_servers_give_the_same_exit_status_without_threads() {
     let dir = temp_dir();
     let url = start_unresponsive_server();
-    let generate = "generate --nodes a:1,b:1 --server-ids a,b --initial-leader a --only a --if-absent --output-dir new";
+    let generate = "generate --nodes a:1,b:1 --server-ids a,b --initial-leader a --only a \
+                    --if-absent --output-dir new";
     for (line, expected_status) in [
         // `verify` has nothing to check.
         (format!("verify {url}"), 2),

@@ -26,9 +26,11 @@ const MEMBERSHIP: &str = r#"{"jsonrpc":"2.0","id":1,"result":{"version":3,"serve
     {"id":"a","addr":"a.x:1","suffrage":0},{"id":"b","addr":"b.x:1","suffrage":0},{"id":"c","addr":"c.x:1","suffrage":1}]}}"#;
 
 /// A configuration file of op-conductor-ops, with two networks.
-const CONFIG: &str = "[networks.one]\nsequencers = ['a', 'b', 'c']\n[networks.two]\nsequencers = ['d']\n\
-    [sequencers.a]\nraft_addr = 'a.x:1'\nvoting = true\n[sequencers.b]\nraft_addr = 'b.x:1'\nvoting = true\n\
-    [sequencers.c]\nraft_addr = 'c.x:1'\nvoting = false\n[sequencers.d]\nraft_addr = 'd.x:1'\nvoting = true\n";
+const CONFIG: &str = "[networks.one]\nsequencers = ['a', 'b', 'c']\n[networks.two]\nsequencers = \
+                      ['d']\n[sequencers.a]\nraft_addr = 'a.x:1'\nvoting = \
+                      true\n[sequencers.b]\nraft_addr = 'b.x:1'\nvoting = \
+                      true\n[sequencers.c]\nraft_addr = 'c.x:1'\nvoting = \
+                      false\n[sequencers.d]\nraft_addr = 'd.x:1'\nvoting = true\n";
 
 /// Runs `generate` into the directory `output`, and returns its exit status and stderr.
 fn generate(dir: &Path, output: &str, flags: &[&str]) -> (i32, String) {

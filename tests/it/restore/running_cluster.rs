@@ -145,7 +145,8 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
     // Commands that do not replace the member's state send no request.
     let nodes = addresses.join(",");
     let generate = format!(
-        "generate --nodes {nodes} --server-ids a,b,c --initial-leader a --unsafe-head {V3_PAYLOAD_PATH} --output-dir state"
+        "generate --nodes {nodes} --server-ids a,b,c --initial-leader a --unsafe-head \
+         {V3_PAYLOAD_PATH} --output-dir state"
     );
     host.run_ok(&generate);
     host.run_ok("backup state backups");

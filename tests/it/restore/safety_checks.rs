@@ -278,7 +278,8 @@ fn backup_of_another_cluster_with_the_same_ids_is_refused() {
     assert!(text.contains("a.staging:50050"), "{stdout}");
 
     // The backup is accepted if its addresses are renamed to those of the target.
-    let renamed = "a.staging:50050=a.example:50050,b.staging:50050=b.example:50050,c.staging:50050=c.example:50050";
+    let renamed = "a.staging:50050=a.example:50050,b.staging:50050=b.example:50050,c.staging:\
+                   50050=c.example:50050";
     assert!(!is_refused_as_foreign(
         &fixture,
         &other,

@@ -138,7 +138,8 @@ fn record_lost_volumes(advice: &mut AdviceLog) {
 /// Records freshly generated state with an empty stable store, without and with an unsafe head.
 fn record_corrupt_generated_state(advice: &mut AdviceLog) {
     let generate = split_args(
-        "generate --output-dir . --server-ids a,b,c --nodes a:1,b:1,c:1 --initial-leader a --nonvoters c",
+        "generate --output-dir . --server-ids a,b,c --nodes a:1,b:1,c:1 --initial-leader a \
+         --nonvoters c",
     );
     for head_flags in [&[][..], &["--unsafe-head", V3_PAYLOAD_PATH]] {
         let cluster = Cluster::new();

@@ -131,9 +131,8 @@ impl LocalCluster {
         self.devnet.stop_program(host, "op-conductor");
         let flags = self.conductor_flags[host].join(" ");
         self.set_systemd_unit(&format!(
-            "Id=op-conductor.service\n\
-             LoadState=loaded\n\
-             ExecStart={{ path=x ; argv[]=x {flags} ; x }}\n"
+            "Id=op-conductor.service\nLoadState=loaded\nExecStart={{ path=x ; argv[]=x {flags} ; \
+             x }}\n"
         ));
     }
 

@@ -229,7 +229,8 @@ fn follower_under_supervisord(cluster: &mut LocalCluster, [follower, _]: &Follow
     let program = program_path("op-conductor").display().to_string();
     let flags = cluster.conductor_flags[follower].join(" ");
     let config = format!(
-        "[supervisord]\nchildlogdir=.\n[program:it]\nautorestart=false\ncommand={program} {flags}\n"
+        "[supervisord]\nchildlogdir=.\n[program:it]\nautorestart=false\ncommand={program} \
+         {flags}\n"
     );
     fs::write(cluster.devnet.path().join("supervisord.conf"), config).unwrap();
     let mut supervisord = cluster

@@ -385,7 +385,8 @@ pub(crate) fn program_path(program: &str) -> PathBuf {
         .join(file_name);
     assert!(
         path.is_file(),
-        "{file_name} is missing: run oracle/build.sh op-node op-geth payments op-conductor:v0.9.4 (needs Go)"
+        "{file_name} is missing: run oracle/build.sh op-node op-geth payments op-conductor:v0.9.4 \
+         (needs Go)"
     );
     path
 }

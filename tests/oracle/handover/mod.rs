@@ -97,7 +97,8 @@ fn hand_over_to_node_with_wrong_key(fixture: &mut HandoverFixture) {
         _ => false,
     };
     assert_contract(
-        "op-node continues to sequence even if no peer accepts its blocks, for example because `--p2p.sequencer.key` is wrong.",
+        "op-node continues to sequence even if no peer accepts its blocks, for example because \
+         `--p2p.sequencer.key` is wrong.",
         is_unpublished,
     );
     fixture.wait_for_blocks("wrong sequencer key", start);
@@ -118,7 +119,8 @@ fn hand_over_to_node_that_fails(fixture: &mut HandoverFixture, signal: Signal) {
     }
     fixture.wait_for_blocks("failed op-node", start);
     assert_contract(
-        "op-node publishes a block only after its op-conductor has accepted it, and op-conductor accepts blocks only while it is the leader.",
+        "op-node publishes a block only after its op-conductor has accepted it, and op-conductor \
+         accepts blocks only while it is the leader.",
         fixture.monitors[0].agrees_with(&fixture.monitors[OBSERVER]),
     );
 

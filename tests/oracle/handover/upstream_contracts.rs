@@ -49,16 +49,19 @@ pub(super) fn check_contracts(fixture: &mut HandoverFixture) {
 
 fn check_start_sequencer_errors(devnet: &Devnet) {
     assert_contract(
-        "op-node rejects `admin_startSequencer` if the hash is not that of its unsafe head, and the call has no effect.",
+        "op-node rejects `admin_startSequencer` if the hash is not that of its unsafe head, and \
+         the call has no effect.",
         start_sequencer_error(devnet, LEADER).contains("hash does not match")
             && devnet.active_sequencers() == [SEQUENCER],
     );
     assert_contract(
-        "op-node rejects `admin_startSequencer` with \"not the leader\" if its op-conductor is not the leader.",
+        "op-node rejects `admin_startSequencer` with \"not the leader\" if its op-conductor is \
+         not the leader.",
         start_sequencer_error(devnet, FOLLOWER).contains("not the leader"),
     );
     assert_contract(
-        "op-node rejects `admin_startSequencer` with \"already running\" if it is already sequencing.",
+        "op-node rejects `admin_startSequencer` with \"already running\" if it is already \
+         sequencing.",
         start_sequencer_error(devnet, SEQUENCER).contains("already running"),
     );
 }
@@ -76,7 +79,8 @@ fn start_sequencer_error(devnet: &Devnet, server: usize) -> String {
 fn check_node_identity(devnet: &Devnet) {
     let sequencer_url = devnet.node_url(SEQUENCER);
     assert_contract(
-        "op-node lists `admin` in its response to `rpc_modules`. kona-node lacks that method, and some of its releases start sequencing without checking the hash.",
+        "op-node lists `admin` in its response to `rpc_modules`. kona-node lacks that method, and \
+         some of its releases start sequencing without checking the hash.",
         has_rpc_module(&sequencer_url, "admin"),
     );
 
@@ -94,7 +98,8 @@ fn check_node_status(devnet: &Devnet) {
     let head = &rpc::call(&sequencer_url, "optimism_syncStatus").unwrap()["unsafe_l2"];
     let peer_count = rpc::call(&sequencer_url, "opp2p_peerStats").unwrap()["connected"].as_u64();
     assert_contract(
-        "op-node returns the number, hash and time of its unsafe head from `optimism_syncStatus`, and its peer count from `opp2p_peerStats`.",
+        "op-node returns the number, hash and time of its unsafe head from `optimism_syncStatus`, \
+         and its peer count from `opp2p_peerStats`.",
         head["number"].is_u64()
             && head["hash"].is_string()
             && head["timestamp"].is_u64()
@@ -111,7 +116,8 @@ fn check_leader_forwards_calls(devnet: &Devnet) {
     let follower_url = devnet.conductor_url(FOLLOWER);
     let params = json!(["latest", false]);
     assert_contract(
-        "The leader's op-conductor forwards `eth_getBlockByNumber` to its execution client. A follower rejects the call with \"non-leader\".",
+        "The leader's op-conductor forwards `eth_getBlockByNumber` to its execution client. A \
+         follower rejects the call with \"non-leader\".",
         has_rpc_module(&leader_url, "eth")
             && rpc::error_message(&leader_url, "eth_getBlockByNumber", &params).is_empty()
             && rpc::error_message(&follower_url, "eth_getBlockByNumber", &params)
@@ -132,7 +138,8 @@ fn check_removal_of_unknown_server(devnet: &Devnet) {
     let members_before = cluster_members(&leader_url);
     let result = rpc::call_with(&leader_url, "conductor_removeServer", &json!(["nobody", 0]));
     assert_contract(
-        "If the server id is not a member of the cluster, `conductor_removeServer` changes nothing and returns no error.",
+        "If the server id is not a member of the cluster, `conductor_removeServer` changes \
+         nothing and returns no error.",
         result.is_some() && cluster_members(&leader_url) == members_before,
     );
 }
@@ -149,7 +156,8 @@ fn check_pause_is_not_persistent(devnet: &mut Devnet) {
     let initially_paused = is_paused_after_restart(devnet, &unpaused_flags);
     rpc::call(&devnet.conductor_url(FOLLOWER), "conductor_pause").unwrap();
     assert_contract(
-        "op-conductor does not store its paused state, so it resumes if it restarts without `--paused`.",
+        "op-conductor does not store its paused state, so it resumes if it restarts without \
+         `--paused`.",
         !initially_paused
             && !is_paused_after_restart(devnet, &unpaused_flags)
             && is_paused_after_restart(devnet, &paused_flags),
@@ -182,7 +190,8 @@ fn check_disabled_sequencer_cannot_start(devnet: &mut Devnet, original_flags: &[
     });
 
     assert_contract(
-        "op-node rejects `admin_startSequencer` with \"not enabled\" if it runs without `--sequencer.enabled`.",
+        "op-node rejects `admin_startSequencer` with \"not enabled\" if it runs without \
+         `--sequencer.enabled`.",
         start_sequencer_error(devnet, FOLLOWER).contains("not enabled"),
     );
 }
@@ -191,7 +200,8 @@ fn check_admin_state_conflicts_with_conductor(devnet: &mut Devnet, original_flag
     let first_start_succeeds = starts_with_admin_state(devnet, original_flags);
     let second_start_succeeds = starts_with_admin_state(devnet, original_flags);
     assert_contract(
-        "With both `--conductor.enabled` and `--rpc.admin-state`, op-node starts once, but fails at every restart.",
+        "With both `--conductor.enabled` and `--rpc.admin-state`, op-node starts once, but fails \
+         at every restart.",
         first_start_succeeds && !second_start_succeeds,
     );
 }

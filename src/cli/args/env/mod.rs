@@ -167,7 +167,8 @@ impl Environment {
             return None;
         }
         Some(format!(
-            "note: {} is ignored, because it applies only to `generate`. For this command, pass --force or set {}",
+            "note: {} is ignored, because it applies only to `generate`. For this command, pass \
+             --force or set {}",
             setting.origin,
             force.env_vars.first()?
         ))

@@ -17,7 +17,9 @@ use crate::cli::render::text::limited_lines;
 use crate::state::Validity;
 
 /// The note for freshly generated state, which may mean that the wrong directory was backed up.
-pub(super) const UNUSED_STATE_NOTE: &str = "note: op-conductor has not used this state yet. If op-conductor is already running, check that its --raft.storage.dir is the directory that was backed up";
+pub(super) const UNUSED_STATE_NOTE: &str = "note: op-conductor has not used this state yet. If \
+                                            op-conductor is already running, check that its \
+                                            --raft.storage.dir is the directory that was backed up";
 
 const HELP: &str = "\
 Examples:
@@ -96,7 +98,8 @@ impl Options {
         }
         if !Validity::new(&created.findings).passes() {
             notice(
-                "warning: the state has errors, so this backup does not pass `backups verify`. Keep the older backups",
+                "warning: the state has errors, so this backup does not pass `backups verify`. \
+                 Keep the older backups",
             );
         }
 

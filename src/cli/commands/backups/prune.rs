@@ -63,11 +63,13 @@ impl PruneOptions {
     fn report_exceptions(&self, pruned: &PruneReport) {
         for name in &pruned.last_sound {
             notice(format_args!(
-                "note: also kept {name}, because no newer backup of the same servers passes verification"
+                "note: also kept {name}, because no newer backup of the same servers passes \
+                 verification"
             ));
         }
         report_names(
-            "warning: these backups were kept, but no backup of their servers passes `backups verify`",
+            "warning: these backups were kept, but no backup of their servers passes `backups \
+             verify`",
             &pruned.none_valid,
         );
         report_names(
@@ -75,7 +77,8 @@ impl PruneOptions {
             &pruned.none_sound,
         );
         report_names(
-            "note: these backups are dated in the future, so they were kept and do not count towards --keep",
+            "note: these backups are dated in the future, so they were kept and do not count \
+             towards --keep",
             &pruned.from_the_future,
         );
 

@@ -77,12 +77,14 @@ fn verification_result(outcome: ResultWord, server_count: usize) -> String {
         ResultWord::Ok => format!("the backup of {servers} is valid"),
         ResultWord::Warning => {
             format!(
-                "the backup of {servers} is valid, but its state needs attention (see `verify` for the next steps)"
+                "the backup of {servers} is valid, but its state needs attention (see `verify` \
+                 for the next steps)"
             )
         }
         ResultWord::Incomplete => {
             format!(
-                "the backup of {servers} is valid, but does not contain every member of the cluster"
+                "the backup of {servers} is valid, but does not contain every member of the \
+                 cluster"
             )
         }
         ResultWord::Failed | ResultWord::Refused => {

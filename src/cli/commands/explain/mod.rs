@@ -72,9 +72,11 @@ pub(crate) fn parse_error_code(code: &str) -> Result<&'static Explanation, Strin
 /// message.
 fn not_found(query: &str) -> Failure {
     let hint = match symptoms::nearest(query) {
-        Some(phrase) => format!("for the most similar known message, run `op-conductor-init explain {phrase:?}`"),
-        None => "run `op-conductor-init status` to diagnose a running cluster, or `op-conductor-init verify DIR` to \
-                 check a server's state"
+        Some(phrase) => format!(
+            "for the most similar known message, run `op-conductor-init explain {phrase:?}`"
+        ),
+        None => "run `op-conductor-init status` to diagnose a running cluster, or \
+                 `op-conductor-init verify DIR` to check a server's state"
             .to_owned(),
     };
     Failure::new(anyhow!("no explanation found for {query:?}")).hint(hint)

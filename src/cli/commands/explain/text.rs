@@ -85,8 +85,8 @@ fn symptoms_with_procedures(symptoms: &[&Symptom]) -> String {
     parts.extend(procedures.iter().map(|section| procedure_text(section)));
     if uses_rpc || !procedures.is_empty() {
         parts.push(format!(
-            "Replace CONDUCTOR and NODE with the RPC URLs of op-conductor and op-node.\n\
-             Define the shell function `rpc` first:\n  {}\n",
+            "Replace CONDUCTOR and NODE with the RPC URLs of op-conductor and op-node.\nDefine \
+             the shell function `rpc` first:\n  {}\n",
             rpc_function()
         ));
     }

@@ -26,6 +26,7 @@ pub(super) async fn remove_leftovers() -> Result<(), Failure> {
     for name in &removed.removal_errors {
         text += &format!("Still in use: {}\n", one_line(name));
     }
-    text += "\nTo also remove Go's caches, which all projects share, run:\n  go clean -cache -modcache\n";
+    text += "\nTo also remove Go's caches, which all projects share, run:\n  go clean -cache \
+             -modcache\n";
     print(&text)
 }

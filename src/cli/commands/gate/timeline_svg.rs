@@ -22,9 +22,10 @@ const CHARACTER_WIDTH: f64 = 7.0;
 /// The possible distances between grid lines, in seconds.
 const GRID_INTERVALS: [f64; 10] = [1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0];
 
-const LEGEND: &str = "Bands: <b class=\"k follower\">thin</b> follower, <b class=\"k candidate\">dotted</b> candidate, \
-     <b class=\"k leader\">thick</b> leader; <b class=\"k sequencing\">line below</b> sequencing. \
-     Marks: \u{25b6} started, \u{25a0} stopped, \u{25c6} block committed.";
+const LEGEND: &str = "Bands: <b class=\"k follower\">thin</b> follower, <b class=\"k \
+                      candidate\">dotted</b> candidate, <b class=\"k leader\">thick</b> leader; \
+                      <b class=\"k sequencing\">line below</b> sequencing. Marks: \u{25b6} \
+                      started, \u{25a0} stopped, \u{25c6} block committed.";
 
 /// Appends the drawing, which extends to `end`, and the same events as a list.
 pub(super) fn write_timeline(html: &mut String, events: &[TimelineEvent], end: Option<Timestamp>) {
@@ -46,7 +47,8 @@ pub(super) fn write_timeline(html: &mut String, events: &[TimelineEvent], end: O
 
     _ = writeln!(
         html,
-        "<figure>\n<svg viewBox=\"0 0 {DRAWING_WIDTH} {height}\" role=\"img\" aria-label=\"timeline of {} servers over {:.1} seconds\">",
+        "<figure>\n<svg viewBox=\"0 0 {DRAWING_WIDTH} {height}\" role=\"img\" \
+         aria-label=\"timeline of {} servers over {:.1} seconds\">",
         events_by_server.len(),
         axis.total_seconds
     );
@@ -108,7 +110,8 @@ fn write_grid(html: &mut String, axis: &TimeAxis, height: f64) {
         let x = axis.x(seconds);
         _ = writeln!(
             html,
-            "<line class=\"axis\" x1=\"{x:.1}\" y1=\"0\" x2=\"{x:.1}\" y2=\"{:.1}\"/><text class=\"time\" x=\"{x:.1}\" y=\"{:.1}\">{seconds:.0} s</text>",
+            "<line class=\"axis\" x1=\"{x:.1}\" y1=\"0\" x2=\"{x:.1}\" y2=\"{:.1}\"/><text \
+             class=\"time\" x=\"{x:.1}\" y=\"{:.1}\">{seconds:.0} s</text>",
             height - 22.0,
             height - 6.0
         );
@@ -202,7 +205,9 @@ impl ServerRow<'_> {
         let width = (self.axis.x(end_seconds) - x).max(1.0);
         _ = writeln!(
             html,
-            "<rect class=\"{name}\" x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height:.1}\"><title>{name} from {start_seconds:.1} s to {end_seconds:.1} s</title></rect>"
+            "<rect class=\"{name}\" x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" \
+             height=\"{height:.1}\"><title>{name} from {start_seconds:.1} s to {end_seconds:.1} \
+             s</title></rect>"
         );
     }
 
@@ -217,7 +222,8 @@ impl ServerRow<'_> {
         let seconds = self.axis.seconds_since_start(event.time);
         _ = writeln!(
             html,
-            "<text class=\"mark\" x=\"{:.1}\" y=\"{:.1}\">{symbol}<title>{} at {seconds:.1} s</title></text>",
+            "<text class=\"mark\" x=\"{:.1}\" y=\"{:.1}\">{symbol}<title>{} at {seconds:.1} \
+             s</title></text>",
             self.axis.x(seconds),
             self.center_y - BAND_HEIGHT / 2.0 - 3.0,
             escape(&describe_event(&event.what))

@@ -34,14 +34,19 @@ op-conductor-init generate [OPTIONS] --nodes <LIST> --server-ids <LIST>
 
 const HELP: &str = "\
 Examples:
-  Generate the state of three servers, with sequencer-1 as the initial leader:
+  Generate the state of three servers, with sequencer-1 as the initial \
+                    leader:
     op-conductor-init generate \\
-      --server-ids sequencer-1,sequencer-2,sequencer-3 \\
+      --server-ids sequencer-1,sequencer-2,sequencer-3 \
+                    \\
       --nodes seq1.example:50050,seq2.example:50050,seq3.example:50050 \\
-      --initial-leader sequencer-1
+      \
+                    --initial-leader sequencer-1
 
-  Generate one server's state in an init container, at every pod start:
-    op-conductor-init generate --if-absent --only \"$POD_NAME\" \\
+  Generate one server's state in an init container, \
+                    at every pod start:
+    op-conductor-init generate --if-absent --only \"$POD_NAME\" \
+                    \\
       --output-dir /data --peer-rpc http://seq-2:8547,http://seq-3:8547 \\
       ...followed by the cluster's flags, which are the same in every pod
 
@@ -235,14 +240,20 @@ impl Options {
         match error {
             Error::UnknownServer { id } => unknown_server_failure(&id),
             Error::Unreached(unsuitable_members) => {
-// --nodes overrides the addresses in a members file, so the file is not blamed then.
-let members_file = if self.nodes.is_some() { None } else { self.members.as_deref() };
-spec_failure(&unsuitable_members, members_file)
-}
+                // --nodes overrides the addresses in a members file, so the file is not blamed
+                // then.
+                let members_file = if self.nodes.is_some() {
+                    None
+                } else {
+                    self.members.as_deref()
+                };
+                spec_failure(&unsuitable_members, members_file)
+            }
             // The server had no state when it was inspected, so the conflict is with cluster.json
             // or with files that appeared since.
             Error::Existing { .. } if self.init_container.if_absent => Failure::from(error).hint(
-                "pass the flags that generated the existing files. If the files are no longer needed, move them elsewhere",
+                "pass the flags that generated the existing files. If the files are no longer \
+                 needed, move them elsewhere",
             ),
             error => error.into(),
         }

@@ -155,7 +155,8 @@ fn startup_steps(plan: &Plan<'_>) -> Vec<NextStep> {
     )];
     if let Some(head) = unsafe_head(plan) {
         steps.push(NextStep::new(format!(
-            "Keep sequencing stopped. Every execution client must be at block {} or at its parent block.",
+            "Keep sequencing stopped. Every execution client must be at block {} or at its parent \
+             block.",
             head.number
         )));
     }
@@ -179,14 +180,15 @@ fn diagnostics(plan: &Plan<'_>, options: &Options) -> Vec<String> {
         diagnostics.push(missing_head_warning(plan, options));
     }
     if options.only.is_some() {
-        let note = "note: generate the state of the other servers with the same flags. Do not use this state in a cluster that \
-            has already run, because the cluster could lose blocks.";
+        let note = "note: generate the state of the other servers with the same flags. Do not use \
+                    this state in a cluster that has already run, because the cluster could lose \
+                    blocks.";
         diagnostics.push(wrap("", 2, note));
     }
     if plan.spec().election() == Election::Open {
-        let note = "note: with --election open, never start a server with --raft.bootstrap=true. Until the first \
-            membership change, a server that bootstraps on an empty disk acts as the only member, and blocks can be \
-            lost.";
+        let note = "note: with --election open, never start a server with --raft.bootstrap=true. \
+                    Until the first membership change, a server that bootstraps on an empty disk \
+                    acts as the only member, and blocks can be lost.";
         diagnostics.push(wrap("", 2, note));
     }
     diagnostics
@@ -197,18 +199,21 @@ fn diagnostics(plan: &Plan<'_>, options: &Options) -> Vec<String> {
 fn missing_head_warning(plan: &Plan<'_>, options: &Options) -> String {
     // An init container runs again at every start, so it must never be given --force.
     let stopped_chain = if options.init_container.if_absent {
-        "move the generated state of all servers elsewhere, and generate again with --execution-rpc URL"
+        "move the generated state of all servers elsewhere, and generate again with \
+         --execution-rpc URL"
     } else {
         "run generate again with --execution-rpc URL --force"
     };
     let members = plan.spec().configuration();
     // In a migration, the running sequencer joins last, so the other voters must form a quorum.
     let live_chain = if members.voters().count() > members.quorum() {
-        "start op-conductor with --paused, on the new servers only, and follow docs/guides/migrate-to-ha.md"
+        "start op-conductor with --paused, on the new servers only, and follow \
+         docs/guides/migrate-to-ha.md"
     } else {
         "stop sequencing first, because a migration without downtime requires at least 3 voters"
     };
-    let headline = "warning[PAY-002]: no unsafe head. The cluster will elect a leader, but will not produce blocks.";
+    let headline = "warning[PAY-002]: no unsafe head. The cluster will elect a leader, but will \
+                    not produce blocks.";
     [
         wrap("", 2, headline),
         wrap("  New or stopped chain: ", 24, stopped_chain),
@@ -269,14 +274,15 @@ fn election_explanation(plan: &Plan<'_>) -> String {
     let leader = &plan.spec().leader().id;
     match plan.spec().election() {
         Election::Named => paragraph(&format!(
-            "Only server {leader} can win the first election, in term {first_term}. Its log ends with the highest term, \
-             and a follower starts no election while its own log lists it as a nonvoter. The current term is set to \
-             {current_term} so that Raft cannot confuse the cluster's entries with those of a server that is \
-             bootstrapped again on an empty disk."
+            "Only server {leader} can win the first election, in term {first_term}. Its log ends \
+             with the highest term, and a follower starts no election while its own log lists it \
+             as a nonvoter. The current term is set to {current_term} so that Raft cannot confuse \
+             the cluster's entries with those of a server that is bootstrapped again on an empty \
+             disk."
         )),
         Election::Open => paragraph(&format!(
-            "Any voter can win the first election, in term {first_term}. The current term is the initial term, \
-             {current_term}, because the logs contain no other term."
+            "Any voter can win the first election, in term {first_term}. The current term is the \
+             initial term, {current_term}, because the logs contain no other term."
         )),
     }
 }

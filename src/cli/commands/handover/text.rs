@@ -7,7 +7,8 @@ use crate::text::one_line;
 
 /// The advice if `--to` is already active. The op-nodes do not show whether an earlier run
 /// completed the handover or the flags are swapped.
-const ALREADY_ACTIVE: &str = "The op-node in --to is already the active sequencer. If it is the old sequencer, swap --from and --to, and run the command again.";
+const ALREADY_ACTIVE: &str = "The op-node in --to is already the active sequencer. If it is the \
+                              old sequencer, swap --from and --to, and run the command again.";
 
 /// Renders the current status of the servers, and the RPC calls that a handover would make.
 pub(super) fn render_dry_run(calls: &PlannedCalls, status: &SequencingStatus) -> String {
@@ -48,7 +49,8 @@ pub(super) fn render_success(done: &HandoverOutcome, survey: &InitialState) -> S
     }
     if done.is_cluster {
         text += &paragraph(
-            "The op-conductors of the new sequencer are resumed, and now select the active sequencer.",
+            "The op-conductors of the new sequencer are resumed, and now select the active \
+             sequencer.",
         );
     }
     let steps = remaining_steps(done, survey);
@@ -67,13 +69,21 @@ fn remaining_steps(done: &HandoverOutcome, survey: &InitialState) -> Vec<NextSte
 
     let mut instructions = Vec::new();
     if survey.leaves_cluster() {
-        instructions.push("Shut down the op-conductors of the old cluster permanently. They are paused now, but after a restart they would start a second sequencer.");
+        instructions.push(
+            "Shut down the op-conductors of the old cluster permanently. They are paused now, but \
+             after a restart they would start a second sequencer.",
+        );
     } else if done.is_cluster {
-        instructions.push("Add the old server to the cluster now (docs/guides/migrate-to-ha.md). Until then, the chain halts if one server of the cluster fails, and the old op-node forks the chain if it restarts without --sequencer.stopped.");
+        instructions.push(
+            "Add the old server to the cluster now (docs/guides/migrate-to-ha.md). Until then, \
+             the chain halts if one server of the cluster fails, and the old op-node forks the \
+             chain if it restarts without --sequencer.stopped.",
+        );
     }
     if !done.is_cluster {
         instructions.push(
-            "Remove --sequencer.stopped from the flags of the new op-node. Otherwise its next restart halts the chain.",
+            "Remove --sequencer.stopped from the flags of the new op-node. Otherwise its next \
+             restart halts the chain.",
         );
     }
     instructions.into_iter().map(NextStep::new).collect()

@@ -10,7 +10,9 @@ use crate::raft::Index;
 use crate::state::{Completeness, StateDir, check_completeness};
 
 /// The hint for a log from which entries are missing.
-pub(super) const MISSING_ENTRIES_HINT: &str = "run `verify` for details. To save the entries that are still in the file, run `salvage` with --output-dir";
+pub(super) const MISSING_ENTRIES_HINT: &str = "run `verify` for details. To save the entries that \
+                                               are still in the file, run `salvage` with \
+                                               --output-dir";
 
 /// Fails if the log in `directory` may have entries within `range` that a reader does not find.
 ///
@@ -33,7 +35,8 @@ pub(super) fn ensure_complete(
             .hint(MISSING_ENTRIES_HINT)),
         Completeness::Unchecked => {
             notice(format_args!(
-                "note: the pages of {path} were not checked, because the running server changes the file faster than it can be read"
+                "note: the pages of {path} were not checked, because the running server changes \
+                 the file faster than it can be read"
             ));
             Ok(())
         }

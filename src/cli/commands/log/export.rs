@@ -98,7 +98,8 @@ fn ensure_valid_meta_pages(directory: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     let error = anyhow!(
-        "the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} is corrupt",
+        "the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} \
+         is corrupt",
         directory.display()
     );
     Err(Failure::new(error)
@@ -113,7 +114,8 @@ fn ensure_valid_meta_pages(directory: &Path) -> Result<(), Failure> {
 fn report_gap(directory: &Path, first: u64, last: u64) -> Result<(), Failure> {
     let next = last.saturating_add(1);
     let text = format!(
-        "the export is incomplete. Its last gap is at entries {first} to {last}, so `log import` accepts only the entries from index {next} onwards"
+        "the export is incomplete. Its last gap is at entries {first} to {last}, so `log import` \
+         accepts only the entries from index {next} onwards"
     );
     let snapshots = snapshots::list(&directory.join(SNAPSHOTS_DIR)).map_err(Failure::new)?;
     if !snapshots.covers_index(Index(last)) {

@@ -99,7 +99,8 @@ impl FilterOptions {
             .map_err(read_failure)?;
         if is_number {
             notice(format_args!(
-                "note: {number:#x} is treated as block number {number}. To search for a hash prefix instead, append two dots (..) to the value"
+                "note: {number:#x} is treated as block number {number}. To search for a hash \
+                 prefix instead, append two dots (..) to the value"
             ));
         }
         Ok(Some(

@@ -185,7 +185,8 @@ fn render_result(directory: &Path, imported: Imported) -> String {
     if first_index.0 > 1 {
         text.push('\n');
         text += &paragraph(&format!(
-            "The log starts at index {first_index}. Before you start the server, add a snapshot that covers the entries up to index {}.",
+            "The log starts at index {first_index}. Before you start the server, add a snapshot \
+             that covers the entries up to index {}.",
             first_index.0 - 1
         ));
     }

@@ -23,7 +23,8 @@ pub(super) fn open_log(argument: &str, directory: &Path, start: Index) -> Result
     ensure_single_server(argument, directory)?;
     if start == Index(0) && has_corrupt_meta_page(&directory.join(LOG_FILE)) {
         notice(format_args!(
-            "note: the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} is corrupt. Run `verify` for details",
+            "note: the latest entries of {} may be missing, because one of the two meta pages of \
+             {LOG_FILE} is corrupt. Run `verify` for details",
             directory.display()
         ));
     }

@@ -42,7 +42,8 @@ fn ensure_same_content(path: &Path, content: &[u8]) -> Result<(), Failure> {
         path.display()
     );
     let hint = format!(
-        "keep the existing file, because it may be in use, and pass another name, such as --output {}",
+        "keep the existing file, because it may be in use, and pass another name, such as \
+         --output {}",
         unused_plan_name()
     );
     Err(Failure::refused(error).hint(hint))

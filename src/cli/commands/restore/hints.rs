@@ -19,7 +19,8 @@ pub(super) fn refusal_hint(
     match remedy {
         RestoreRemedy::RepairFromLeader => leader_guard::other_leader_hint(),
         RestoreRemedy::RestoreWithRename(rename) => Message::with_command(
-            "the state directory belongs to another cluster. To replace that cluster with the backup and keep its ids and addresses, run:",
+            "the state directory belongs to another cluster. To replace that cluster with the \
+             backup and keep its ids and addresses, run:",
             &format!(
                 "op-conductor-init restore {} {}{}{}",
                 shell_quote_path(&plan.backup),
@@ -49,7 +50,8 @@ pub(super) fn restart_hint(
             &verify,
         ),
         RestartMethod::StartUnchanged => Message::with_command(
-            "the current state is healthy, so start op-conductor without restoring. To check the state against an execution client, run:",
+            "the current state is healthy, so start op-conductor without restoring. To check the \
+             state against an execution client, run:",
             &format!("{verify} --execution-rpc URL"),
         ),
         RestartMethod::RecoverFromCurrentState => Message::with_command(

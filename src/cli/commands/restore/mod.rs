@@ -179,7 +179,8 @@ impl Options {
             LatestBackup::SplitByServer(backups) => backups,
         };
         let error = anyhow!(
-            "the latest backups cannot be restored together, because they cover different servers and were created at different times (nothing was changed)"
+            "the latest backups cannot be restored together, because they cover different servers \
+             and were created at different times (nothing was changed)"
         );
         Err(Failure::refused(error).hint(hints::recover_from_backups(&backups)))
     }
@@ -332,7 +333,8 @@ fn ensure_old_state_is_readable(plan: &RestorePlan) -> Result<(), Failure> {
         return Ok(());
     };
     let error = anyhow!(
-        "refusing to delete the old state of {}, because it is unreadable and may hold newer data (nothing was changed)",
+        "refusing to delete the old state of {}, because it is unreadable and may hold newer data \
+         (nothing was changed)",
         node.id
     );
     Err(Failure::refused(error).hint("run the command again without --discard-replaced"))
@@ -354,7 +356,8 @@ fn report_changed_owner(plan: &RestorePlan) {
     if let Some(owners) = plan.owner {
         let [owner, recorded] = owners.map(|owner| format!("{}:{}", owner.uid, owner.gid));
         notice(format_args!(
-            "note: the restored files are owned by {owner} to match the state directory, although the backup records {recorded}. Use --owner to set a different owner"
+            "note: the restored files are owned by {owner} to match the state directory, although \
+             the backup records {recorded}. Use --owner to set a different owner"
         ));
     }
 }

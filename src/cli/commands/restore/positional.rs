@@ -43,7 +43,8 @@ pub(crate) fn assign_backup_argument(
     let latest = line.take_directory(|path| path == LATEST && !path.exists());
     if latest.is_some() && !is_set_in_environment(backup_flag) {
         let error = anyhow!(
-            "`{LATEST}` requires the environment variable OP_CONDUCTOR_INIT_BACKUP_DIR, which is not set"
+            "`{LATEST}` requires the environment variable OP_CONDUCTOR_INIT_BACKUP_DIR, which is \
+             not set"
         );
         return Err(Failure::new(error)
             .hint("set the variable, or pass the directory that contains the backups"));

@@ -170,7 +170,8 @@ fn unsafe_head_text(plan: &RestorePlan) -> String {
         return String::new();
     };
     paragraph(&format!(
-        "Sequencing requires every execution client to be at block {number} ({hash}) or at its parent."
+        "Sequencing requires every execution client to be at block {number} ({hash}) or at its \
+         parent."
     ))
 }
 

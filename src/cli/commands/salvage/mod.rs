@@ -47,7 +47,8 @@ Exit status:
 /// Save the readable data of a server's corrupt databases, and report any data loss
 #[derive(Debug, Args)]
 #[command(
-    override_usage = "op-conductor-init salvage --state-dir <DIR> --output-dir <DIR>\n       op-conductor-init salvage --state-dir <DIR> --in-place"
+    override_usage = "op-conductor-init salvage --state-dir <DIR> --output-dir <DIR>\n       \
+                      op-conductor-init salvage --state-dir <DIR> --in-place"
 )]
 #[command(after_help = HELP, group = ArgGroup::new("target").required(true).args(["output_dir", "in_place"]))]
 pub(crate) struct Options {

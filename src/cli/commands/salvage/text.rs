@@ -111,10 +111,12 @@ fn steps_after_data_loss() -> String {
     next_steps(&[
         NextStep::new("Do not start op-conductor on this state."),
         NextStep::new(
-            "If a quorum of the other servers is healthy, remove this server from the cluster and re-add it with an empty directory. See docs/runbooks/replace-server.md",
+            "If a quorum of the other servers is healthy, remove this server from the cluster and \
+             re-add it with an empty directory. See docs/runbooks/replace-server.md",
         ),
         NextStep::new(
-            "If there is no quorum, recover the cluster from the remaining state with `recover plan`. See docs/runbooks/disaster-recovery.md",
+            "If there is no quorum, recover the cluster from the remaining state with `recover \
+             plan`. See docs/runbooks/disaster-recovery.md",
         ),
     ])
 }

@@ -281,7 +281,8 @@ fn all_is_well() {
         .text
         .replace(|letter: char| letter.is_ascii_digit(), "1")
         .replace("1111111111", "N");
-    let expected = "The chain goes on: n1 leader_guard, block N.\nOne more server may fail.\n\n* n1  follows\n  n1  leads\n  n1  follows\n";
+    let expected = "The chain goes on: n1 leader_guard, block N.\nOne more server may fail.\n\n* \
+                    n1  follows\n  n1  leads\n  n1  follows\n";
     assert_eq!((text.as_str(), answer.verdict), (expected, Verdict::Passed));
 }
 

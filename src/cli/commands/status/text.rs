@@ -60,12 +60,14 @@ fn headline(live: &Live) -> String {
     match (live.goes_on, leader) {
         (None, _) if live.head.is_some() => {
             format!(
-                "Whether the chain goes on can't be seen from here. The newest, {at}, is {old} old."
+                "Whether the chain goes on can't be seen from here. The newest, {at}, is {old} \
+                 old."
             )
         }
         (None, _) => "Whether the chain goes on can't be seen from here.".to_owned(),
         (Some(true), _) if live.is_elsewhere => format!(
-            "The chain goes on at {at}, but not by this cluster: {} leader_guard, and another sequencer makes the blocks.",
+            "The chain goes on at {at}, but not by this cluster: {} leader_guard, and another \
+             sequencer makes the blocks.",
             leader.unwrap_or("nobody")
         ),
         (Some(true), None) => {
@@ -117,7 +119,8 @@ fn reserve(live: &Live) -> String {
         () if most <= needed => {
             let at_most = if most > up { "at most " } else { "" };
             format!(
-                "One more loss stops it: {at_most}{most} of {all} servers run, {needed} are needed."
+                "One more loss stops it: {at_most}{most} of {all} servers run, {needed} are \
+                 needed."
             )
         }
         () if all - unable < 2 => {

@@ -170,26 +170,39 @@ fn describe_needed_votes(needed: &[VotesNeeded]) -> String {
 fn describe_sequencing(forecast: &StartupForecast) -> String {
     match &forecast.sequence {
         Sequence::On { head } if let Some(lowest) = forecast.lowest => {
-            format!("continues from block {} or block {}, depending on the leader", head.number, lowest.number)
+            format!(
+                "continues from block {} or block {}, depending on the leader",
+                head.number, lowest.number
+            )
         }
         Sequence::On { head } => format!(
-            "continues from block {}, if the leader's execution client is at that block or its parent",
+            "continues from block {}, if the leader's execution client is at that block or its \
+             parent",
             head.number
         ),
         Sequence::WentBack { head, last } => format!(
-            "cannot continue from block {} if the execution clients are at block {}, the last one in the log",
+            "cannot continue from block {} if the execution clients are at block {}, the last one \
+             in the log",
             head.number, last.number
         ),
         Sequence::Unread { head } => {
-            format!("does not start, because this release cannot read the unsafe head (block {})", head.number)
+            format!(
+                "does not start, because this release cannot read the unsafe head (block {})",
+                head.number
+            )
         }
-        Sequence::NoHead => "does not start automatically, because no unsafe head is stored".to_owned(),
-        Sequence::Crashes => {
-            "does not start, because no unsafe head is stored and op-conductor crashes at each snapshot".to_owned()
+        Sequence::NoHead => {
+            "does not start automatically, because no unsafe head is stored".to_owned()
         }
+        Sequence::Crashes => "does not start, because no unsafe head is stored and op-conductor \
+                              crashes at each snapshot"
+            .to_owned(),
         Sequence::Apart { head, clients } => {
             let latest = clients.first().map_or(0, |client| client.latest.number);
-            format!("cannot continue from block {}, because an execution client is at block {latest}", head.number)
+            format!(
+                "cannot continue from block {}, because an execution client is at block {latest}",
+                head.number
+            )
         }
     }
 }

@@ -66,7 +66,8 @@ fn print_clusters(options: &Options, clusters: &[Answer]) -> Result<Verdict, Fai
         ))?;
     } else if clusters.is_empty() {
         print(
-            "No op-conductor was found on this host. To check state files, run:\n  op-conductor-init verify DIR\n",
+            "No op-conductor was found on this host. To check state files, run:\n  \
+             op-conductor-init verify DIR\n",
         )?;
     } else {
         print(&status::text(clusters, true))?;

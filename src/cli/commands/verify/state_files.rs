@@ -97,7 +97,8 @@ fn open_sources(options: &Options, dirs: &[PathBuf]) -> Result<Vec<StateSource>,
         .collect::<Result<Vec<_>, _>>()?;
     if options.preflight && sources.iter().any(StateSource::is_unpacked) {
         let error = anyhow::anyhow!(
-            "--preflight cannot be used with a backup, because op-conductor does not start from one"
+            "--preflight cannot be used with a backup, because op-conductor does not start from \
+             one"
         );
         return Err(
             Failure::new(error).hint("give the server's state directory, or remove --preflight")

@@ -318,14 +318,15 @@ pub(super) fn quorum_text(report: &Report, advice: &Advice) -> String {
     let usable = forecast.capabilities.voting_count(&members);
     if usable >= required && needs_recovery(advice) {
         return paragraph(&format!(
-            "Quorum: {usable} of {voters} voters can start, {required} required, but starting them \
-             can lose committed entries"
+            "Quorum: {usable} of {voters} voters can start, {required} required, but starting \
+             them can lose committed entries"
         ));
     }
     if unchecked > 0 {
         let spare = forecast.one_lost.spare;
         let quorum = format!(
-            "Quorum: {usable} of {voters} voters usable, {unchecked} not checked, {required} required."
+            "Quorum: {usable} of {voters} voters usable, {unchecked} not checked, {required} \
+             required."
         );
         let tolerance = format!("Fault tolerance: {spare}, counting only the checked servers");
         return paragraph(&quorum) + &paragraph(&tolerance);
@@ -362,7 +363,8 @@ fn unused_state_text(report: &Report) -> String {
     };
     let origin = origin_name(StateOrigin::from_unused_node(node));
     let mut text = format!(
-        "This state has not been used yet. Start it only with servers that began from the same {origin}."
+        "This state has not been used yet. Start it only with servers that began from the same \
+         {origin}."
     );
     if let Some(first) = &report.outlook.one_lost.first {
         text += &format!(" The first election requires server {}.", one_line(first));

@@ -62,10 +62,9 @@ pub(super) fn describe(condition: &Condition) -> String {
         Condition::PlanRefused => {
             "`recover apply` refuses because a server has run since the plan was created".to_owned()
         }
-        Condition::NoOtherSequencer => {
-            "no other sequencer is producing blocks for this chain, for example at another site"
-                .to_owned()
-        }
+        Condition::NoOtherSequencer => "no other sequencer is producing blocks for this chain, \
+                                        for example at another site"
+            .to_owned(),
         Condition::RollbackWanted => "you want to roll the chain back (a reorg)".to_owned(),
         Condition::ClientsOnOtherFork => "the execution clients are on a different fork".to_owned(),
     }

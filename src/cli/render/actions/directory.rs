@@ -110,8 +110,8 @@ fn move_aside(dir: &ServerDir, reason: MoveReason) -> Instruction {
             "Stop op-conductor on {id}, which is not a member, and move its directory aside."
         ),
         MoveReason::RemovedFromCluster => format!(
-            "Move the directory of server {id} aside, and do not start op-conductor on it, because \
-             the server was removed from the cluster."
+            "Move the directory of server {id} aside, and do not start op-conductor on it, \
+             because the server was removed from the cluster."
         ),
         MoveReason::NotInPlan => {
             format!("Move the directory of server {id} aside, and do not start op-conductor on it.")

@@ -30,9 +30,9 @@ pub(super) fn render(inspection: &Inspection, verify_command: &VerifyCommand<'_>
             join_with_and(unchecked)
         )),
         Inspection::VerifyAllServersForRecovery { unchecked } => Instruction::new(format!(
-            "Copy the state of {} to this host, as directories or as the output of \
-             `recover collect`. Verify all servers together, and follow the steps in the output. \
-             A recovery needs the state of every server.",
+            "Copy the state of {} to this host, as directories or as the output of `recover \
+             collect`. Verify all servers together, and follow the steps in the output. A \
+             recovery needs the state of every server.",
             join_with_and(unchecked)
         )),
         Inspection::VerifyEachCluster => Instruction::new(
@@ -126,8 +126,8 @@ fn check_client_logs(servers: Option<&[String]>, fault_tolerance: usize) -> Inst
         None => "A server whose execution client is at another block".to_owned(),
     };
     Instruction::new(format!(
-        "If an execution client is behind, search its log for INVALID, which means that it rejects \
-         the leader's blocks. {subject} cannot sequence, so the fault tolerance is \
+        "If an execution client is behind, search its log for INVALID, which means that it \
+         rejects the leader's blocks. {subject} cannot sequence, so the fault tolerance is \
          {fault_tolerance}."
     ))
 }
@@ -146,9 +146,9 @@ fn rule_out_cause(cause: &Cause) -> String {
              The checked files contain text instead. Continue only if the databases are lost."
         ),
         Cause::CopiedInPart { .. } => format!(
-            "Check whether the files of {servers} were copied and unpacked completely, and whether \
-             the volume is mounted. If not, fix that and run `verify` again. Continue only if the \
-             data is lost."
+            "Check whether the files of {servers} were copied and unpacked completely, and \
+             whether the volume is mounted. If not, fix that and run `verify` again. Continue \
+             only if the data is lost."
         ),
         Cause::CopiedWhileRunning { .. } => format!(
             "If the state of {servers} was copied while the servers were running, or at different \
@@ -158,8 +158,8 @@ fn rule_out_cause(cause: &Cause) -> String {
         ),
         Cause::WrittenByOthers { .. } => format!(
             "Check whether another cluster has a member at the address of {servers}. If so, first \
-             remove that member from the other cluster, or give {servers} another address. Entries \
-             in the middle of the log differ, so another leader may have sent them."
+             remove that member from the other cluster, or give {servers} another address. \
+             Entries in the middle of the log differ, so another leader may have sent them."
         ),
         Cause::OlderThanSnapshots { .. } => format!(
             "Run `verify` with --execution-rpc URL first, to compare the unsafe head with an \

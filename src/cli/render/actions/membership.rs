@@ -46,8 +46,8 @@ pub(super) fn render(action: &MembershipAction) -> Instruction {
             Instruction::with_rpc(add_text(id, address, *purpose), call)
         }
         MembershipAction::RejoinIfCopied { id } => Instruction::new(format!(
-            "If the directory of {id} was copied from another server, remove {id} from the cluster \
-             and re-add it with an empty directory.",
+            "If the directory of {id} was copied from another server, remove {id} from the \
+             cluster and re-add it with an empty directory.",
             id = one_line(id)
         )),
         MembershipAction::RejoinUnableToAppend { id } => Instruction::new(format!(
@@ -60,8 +60,8 @@ pub(super) fn render(action: &MembershipAction) -> Instruction {
             ids_with_noun(servers)
         )),
         MembershipAction::MatchExpectedMembers => Instruction::new(
-            "Correct the file given to --expect, or change the cluster membership on the leader to \
-             match that file.",
+            "Correct the file given to --expect, or change the cluster membership on the leader \
+             to match that file.",
         ),
     }
 }

@@ -64,7 +64,8 @@ pub(super) fn render(action: &ProcessAction) -> Instruction {
             join_with_and(servers)
         ),
         ProcessAction::StartAwaitedVoter { voters, changed } => format!(
-            "Start op-conductor on {} with --raft.bootstrap=false, and check that {} listens at {}.",
+            "Start op-conductor on {} with --raft.bootstrap=false, and check that {} listens at \
+             {}.",
             join_with_or(voters),
             one_line(&changed.id),
             one_line(&changed.address)

@@ -13,7 +13,8 @@ pub(super) fn describe(situation: &Situation) -> String {
             "The checked state is valid, and has not been used yet.".to_owned()
         }
         Situation::ValidAndMatchesClients { block } => format!(
-            "The checked state is valid, and its unsafe head (block {block}) matches the execution client."
+            "The checked state is valid, and its unsafe head (block {block}) matches the \
+             execution client."
         ),
         Situation::ValidUpTo(newest) => format!(
             "The checked state is valid, and ends at {}.",
@@ -59,10 +60,9 @@ pub(super) fn describe(situation: &Situation) -> String {
             "The Raft log of {} is in a store that this tool does not support.",
             ids_with_noun(servers)
         ),
-        Situation::UnsupportedPayload => {
-            "The state is intact, but this op-conductor release cannot read its unsafe head."
-                .to_owned()
-        }
+        Situation::UnsupportedPayload => "The state is intact, but this op-conductor release \
+                                          cannot read its unsafe head."
+            .to_owned(),
         Situation::DiffersFromExpected => {
             "The state is intact, but does not match the file given to --expect.".to_owned()
         }
@@ -78,7 +78,8 @@ pub(super) fn describe(situation: &Situation) -> String {
             join_with_and(servers)
         ),
         Situation::TooLargeToMap { servers } => format!(
-            "The database files of {} are too large to be memory-mapped, but their content is intact.",
+            "The database files of {} are too large to be memory-mapped, but their content is \
+             intact.",
             join_with_and(servers)
         ),
         Situation::SwappedDatabases { servers } => format!(
@@ -106,10 +107,9 @@ pub(super) fn describe(situation: &Situation) -> String {
             ids_with_verb(directories, "may be a copy", "may be copies")
         ),
 
-        Situation::NeverCommitted => {
-            "No quorum has ever run on this state, so it can be replaced without losing data."
-                .to_owned()
-        }
+        Situation::NeverCommitted => "No quorum has ever run on this state, so it can be replaced \
+                                      without losing data."
+            .to_owned(),
         Situation::QuorumIntact { intact, broken } => format!(
             "The state of {} is intact, so remove and re-add {}.",
             ids_with_noun(intact),
@@ -125,7 +125,8 @@ pub(super) fn describe(situation: &Situation) -> String {
             intact,
         } => describe_possible_quorum(servers, unchecked, intact),
         Situation::NoLogEntries { servers } => format!(
-            "{} no log entries. This is normal for a server that was just added, until the leader sends its log.",
+            "{} no log entries. This is normal for a server that was just added, until the leader \
+             sends its log.",
             ids_with_verb(servers, "has", "have")
         ),
         Situation::MembersUnknown { servers } => format!(
@@ -140,12 +141,13 @@ pub(super) fn describe(situation: &Situation) -> String {
             newest,
             can_elect_leader,
         } => {
-            let mut text =
-                "Fewer than a quorum of the servers are intact, so the cluster must be recovered."
-                    .to_owned();
+            let mut text = "Fewer than a quorum of the servers are intact, so the cluster must be \
+                            recovered."
+                .to_owned();
             text += &newest_logs_suffix(newest.as_ref());
             if *can_elect_leader {
-                text += " Do not start these servers before the recovery, because they can elect a leader.";
+                text += " Do not start these servers before the recovery, because they can elect \
+                         a leader.";
             }
             text
         }
@@ -164,7 +166,8 @@ pub(super) fn describe(situation: &Situation) -> String {
             ids_with_noun(servers)
         ),
         Situation::PlanOutdated { servers } => format!(
-            "The plan is outdated, because {} continued to run after it was created. The plan lacks the entries that were committed since.",
+            "The plan is outdated, because {} continued to run after it was created. The plan \
+             lacks the entries that were committed since.",
             join_with_and(servers)
         ),
         Situation::PartialRestore {
@@ -188,7 +191,8 @@ pub(super) fn describe(situation: &Situation) -> String {
             id_count,
             kept,
         } => format!(
-            "The server at {} has run under {id_count} ids, and started with empty state under each. {}.",
+            "The server at {} has run under {id_count} ids, and started with empty state under \
+             each. {}.",
             one_line(address),
             describe_kept_cluster(kept)
         ),
@@ -204,7 +208,8 @@ pub(super) fn describe(situation: &Situation) -> String {
             )
         }
         Situation::UncommittedMembershipChange { server, required } => format!(
-            "The change that makes server {} a voter at {} may never have been committed, and no leader can be elected without {}.",
+            "The change that makes server {} a voter at {} may never have been committed, and no \
+             leader can be elected without {}.",
             one_line(&server.id),
             one_line(&server.address),
             join_with_or(required)
@@ -213,7 +218,8 @@ pub(super) fn describe(situation: &Situation) -> String {
             "No unsafe head is stored, so op-conductor crashes at each snapshot.".to_owned()
         }
         Situation::ChainMovedWithoutRaft { head } => format!(
-            "The unsafe head in Raft is block {head}, but the chain has advanced, was rolled back or was reset without Raft."
+            "The unsafe head in Raft is block {head}, but the chain has advanced, was rolled back \
+             or was reset without Raft."
         ),
         Situation::ClientBehind {
             head,
@@ -271,7 +277,8 @@ fn describe_partial_restore(renamed: RenamedFields, some: &[String], others: &[S
         RenamedFields::IdsAndAddresses => "ids and addresses",
     };
     format!(
-        "The members have different {fields} on {} than on {}. A backup was restored with new {fields} on only some servers.",
+        "The members have different {fields} on {} than on {}. A backup was restored with new \
+         {fields} on only some servers.",
         join_with_and(some),
         join_with_and(others)
     )
@@ -303,7 +310,8 @@ fn describe_lagging_client(head: u64, first_missing_block: Option<u64>) -> Strin
         format!("The unsafe head in Raft is block {head}, and an execution client is behind");
     match first_missing_block {
         Some(first) => format!(
-            "{behind} on the same chain. The log has the missing blocks from block {first}, so no recovery is needed."
+            "{behind} on the same chain. The log has the missing blocks from block {first}, so no \
+             recovery is needed."
         ),
         None => format!("{behind}."),
     }

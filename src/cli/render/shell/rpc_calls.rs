@@ -36,7 +36,8 @@ fn loop_header(addresses: &[String]) -> String {
     if count > MAX_LISTED_ADDRESSES {
         // zsh splits the output of a command into words, but not the value of a variable.
         return format!(
-            ": \"${{RPC:?set it to the RPC addresses of all {count} servers}}\" &&\nfor c in $(echo \"$RPC\")"
+            ": \"${{RPC:?set it to the RPC addresses of all {count} servers}}\" &&\nfor c in \
+             $(echo \"$RPC\")"
         );
     }
     let quoted: Vec<String> = addresses

@@ -107,7 +107,12 @@ impl Options {
             EmptyServerDecision::Generate => Ok(None),
             EmptyServerDecision::Join { join, node } => {
                 let message = text::joining_message(&join, id, members);
-                Ok(Some(SkippedServer { reason: SkipReason::Empty, node, leader: join.leader, message }))
+                Ok(Some(SkippedServer {
+                    reason: SkipReason::Empty,
+                    node,
+                    leader: join.leader,
+                    message,
+                }))
             }
             EmptyServerDecision::WaitForLeader(node) => Ok(Some(SkippedServer {
                 reason: SkipReason::Waiting,
@@ -117,7 +122,8 @@ impl Options {
             })),
             EmptyServerDecision::StartedTooEarly(node) => Err(started_too_early(&node.path)),
             EmptyServerDecision::NotAMember => Err(unknown_server_failure(id).hint(format!(
-                "--server-ids must list all servers for the first start. To add a server to a running cluster, pass --peer-rpc URL, and call {ADD_VOTER_METHOD} on the leader"
+                "--server-ids must list all servers for the first start. To add a server to a \
+                 running cluster, pass --peer-rpc URL, and call {ADD_VOTER_METHOD} on the leader"
             ))),
         }
     }

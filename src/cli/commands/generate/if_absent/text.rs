@@ -11,12 +11,19 @@ use crate::state::Node;
 
 pub(super) const ADD_VOTER_METHOD: &str = "conductor_addServerAsVoter";
 
-const FIRST_START_STILL_SET: &str = "--first-start is still set, although the cluster has already run. Unset it as soon as all servers are running. Otherwise a server that loses its disk could be generated again, and blocks could be lost. On Kubernetes, run:";
+const FIRST_START_STILL_SET: &str = "--first-start is still set, although the cluster has already \
+                                     run. Unset it as soon as all servers are running. Otherwise \
+                                     a server that loses its disk could be generated again, and \
+                                     blocks could be lost. On Kubernetes, run:";
 
 /// The command that reverts the setting in deploy/kubernetes/first-start.yaml.
 const UNSET_FIRST_START: &str = r#"kubectl patch configmap op-conductor-first-start --patch '{"data":{"first-start":"false"}}'"#;
 
-const OUTDATED_STATE: &str = "This state was generated with other members or another initial leader than the flags now specify. If no server of the cluster has run yet, you can apply the new flags. Move cluster.json and the directories of all servers elsewhere, then start the servers again with --first-start.";
+const OUTDATED_STATE: &str = "This state was generated with other members or another initial \
+                              leader than the flags now specify. If no server of the cluster has \
+                              run yet, you can apply the new flags. Move cluster.json and the \
+                              directories of all servers elsewhere, then start the servers again \
+                              with --first-start.";
 
 /// The explanation of why no state was generated, and advice for the operator.
 pub(super) struct SkipMessage {
@@ -70,7 +77,8 @@ pub(super) fn waiting_message(id: &str) -> SkipMessage {
         "server {id} has an empty log, and waits for a leader to replicate to it. Nothing changed."
     );
     let advice = format!(
-        "If server {id} is not a member yet, call {ADD_VOTER_METHOD} on the leader with its id and address."
+        "If server {id} is not a member yet, call {ADD_VOTER_METHOD} on the leader with its id \
+         and address."
     );
     SkipMessage {
         result_word: ResultWord::Ok,
@@ -95,10 +103,12 @@ pub(super) fn joining_message(join: &Join, id: &str, requested: &Configuration) 
         format!("call {ADD_VOTER_METHOD} on the leader with the parameters {id:?}, {address:?}, 0");
     let advice = match &join.other_address {
         Some(stored_address) => format!(
-            "The cluster knows server {id} by another address, {stored_address}. To update the address, {add_voter}."
+            "The cluster knows server {id} by another address, {stored_address}. To update the \
+             address, {add_voter}."
         ),
         None if join.is_member => format!(
-            "Server {id} is a member, so the leader will replicate its log as soon as op-conductor starts."
+            "Server {id} is a member, so the leader will replicate its log as soon as \
+             op-conductor starts."
         ),
         None => format!("Server {id} is not a member. To add it, {add_voter}."),
     };
@@ -170,7 +180,8 @@ fn own_membership_note(
 ) -> Option<Note> {
     let Some(stored_server) = stored.server(id) else {
         return Some(Note::Paragraph(format!(
-            "According to this state, server {id} is not a member of the cluster. To re-add it, call {ADD_VOTER_METHOD} on the leader with its id and address."
+            "According to this state, server {id} is not a member of the cluster. To re-add it, \
+             call {ADD_VOTER_METHOD} on the leader with its id and address."
         )));
     };
     let requested_server = requested.server(id)?;
@@ -178,7 +189,8 @@ fn own_membership_note(
         return None;
     }
     Some(Note::Paragraph(format!(
-        "The stored address of server {id} is {}, which differs from the address in the flags. The flags apply only to the first start.",
+        "The stored address of server {id} is {}, which differs from the address in the flags. \
+         The flags apply only to the first start.",
         stored_server.address
     )))
 }
@@ -187,7 +199,8 @@ fn own_membership_note(
 fn new_servers_note(new_ids: &[&str]) -> Note {
     let is_or_are = if new_ids.len() == 1 { "is" } else { "are" };
     Note::Paragraph(format!(
-        "The flags list {}, which {is_or_are} not in the stored configuration. The flags apply only to the first start, so call {ADD_VOTER_METHOD} on the leader for each new server.",
+        "The flags list {}, which {is_or_are} not in the stored configuration. The flags apply \
+         only to the first start, so call {ADD_VOTER_METHOD} on the leader for each new server.",
         new_ids.join(", ")
     ))
 }

@@ -227,7 +227,8 @@ fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
         )
     } else {
         Message::with_command(
-            "if the plan has the execution clients' latest block, move the corrupt state away and apply the plan again:",
+            "if the plan has the execution clients' latest block, move the corrupt state away and \
+             apply the plan again:",
             &move_aside_command(path, id),
         )
     };
@@ -241,7 +242,8 @@ fn warn_about_unrecovered_servers(outcome: &ApplyReport<'_>) {
         recover::unrecovered_servers(outcome.plan, outcome.applied, outcome.directory);
     if !unrecovered.is_empty() {
         notice(format_args!(
-            "warning: the plan has not been applied to {}. Apply the plan before starting any server",
+            "warning: the plan has not been applied to {}. Apply the plan before starting any \
+             server",
             name_list(&unrecovered)
         ));
     }
@@ -250,7 +252,8 @@ fn warn_about_unrecovered_servers(outcome: &ApplyReport<'_>) {
 /// Warns that `--state-dir` did not exist, which may mean that it was misspelled.
 fn warn_about_new_directory(directory: &Path) {
     let warning = format!(
-        "warning: created the directory {}. If that is not op-conductor's --raft.storage.dir, remove it and apply the plan to the correct directory.",
+        "warning: created the directory {}. If that is not op-conductor's --raft.storage.dir, \
+         remove it and apply the plan to the correct directory.",
         directory.display()
     );
     notice_paragraph(&warning);

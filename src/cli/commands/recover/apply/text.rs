@@ -51,7 +51,8 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
         && outcome.applied.replaced.is_none()
     {
         sections.push(paragraph(&format!(
-            "If server {id} lost its disk after the recovered cluster had started, do not start it on this state. Remove it and re-add it with an empty directory."
+            "If server {id} lost its disk after the recovered cluster had started, do not start \
+             it on this state. Remove it and re-add it with an empty directory."
         )));
     }
     sections.push(next_steps(&remaining_steps(options, outcome)));
@@ -78,7 +79,8 @@ fn remaining_steps(options: &Options, outcome: &ApplyReport<'_>) -> Vec<NextStep
 
     if options.output_dir.is_some() {
         steps.push(NextStep::new(
-            "Copy each server's directory into --raft.storage.dir on its host, in place of the old directory.",
+            "Copy each server's directory into --raft.storage.dir on its host, in place of the \
+             old directory.",
         ));
     } else if let Some(storage_dir) = &outcome.applied.storage_dir {
         steps.push(NextStep::new(format!(
@@ -92,7 +94,8 @@ fn remaining_steps(options: &Options, outcome: &ApplyReport<'_>) -> Vec<NextStep
     }
 
     steps.push(NextStep::new(format!(
-        "When the plan is applied to every member, start every op-conductor with --raft.bootstrap=false. Server {} must be running for the first election.",
+        "When the plan is applied to every member, start every op-conductor with \
+         --raft.bootstrap=false. Server {} must be running for the first election.",
         outcome.plan.leader
     )));
     steps

@@ -23,7 +23,8 @@ pub(super) fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<NextStep
     ));
     if !file.coverage.covered {
         steps.push(NextStep::new(
-            "Stop the sequencers of the lost servers. Wipe those servers, or isolate them from every address in this plan.",
+            "Stop the sequencers of the lost servers. Wipe those servers, or isolate them from \
+             every address in this plan.",
         ));
     }
 
@@ -37,7 +38,8 @@ pub(super) fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<NextStep
     // A cluster needs three servers to tolerate a failure.
     if file.members.len() < file.members_before.len().min(3) {
         steps.push(NextStep::new(
-            "Re-add the other servers. Start each on an empty directory with --raft.bootstrap=false, then call conductor_addServerAsVoter on the leader.",
+            "Re-add the other servers. Start each on an empty directory with \
+             --raft.bootstrap=false, then call conductor_addServerAsVoter on the leader.",
         ));
     }
     steps
@@ -50,7 +52,8 @@ fn missing_members_step(file: &PlanFile) -> Option<NextStep> {
         return None;
     }
     Some(NextStep::new(format!(
-        "Provide a host for each member that has no state ({}). To continue without those members, plan again with {}.",
+        "Provide a host for each member that has no state ({}). To continue without those \
+         members, plan again with {}.",
         missing.join(", "),
         flag_with_value("--remove", &shell_quote(&missing.join(",")))
     )))
@@ -92,14 +95,18 @@ fn apply_step(file: &PlanFile, plan_path: &str) -> NextStep {
 fn start_step(file: &PlanFile) -> NextStep {
     let leader = &file.leader;
     let mut instruction = format!(
-        "Start every op-conductor with --raft.bootstrap=false. Server {leader} must be running for the first election. If {leader} cannot start, plan again from the recovered directories with another --initial-leader."
+        "Start every op-conductor with --raft.bootstrap=false. Server {leader} must be running \
+         for the first election. If {leader} cannot start, plan again from the recovered \
+         directories with another --initial-leader."
     );
     let voters = file
         .members
         .iter()
         .filter(|server| server.suffrage == Suffrage::Voter);
     if voters.count() == 1 {
-        instruction += " A single op-conductor stops permanently when its op-node loses its only peer. Until there are three servers again, run op-node without --conductor.enabled and --sequencer.stopped.";
+        instruction += " A single op-conductor stops permanently when its op-node loses its only \
+                        peer. Until there are three servers again, run op-node without \
+                        --conductor.enabled and --sequencer.stopped.";
     }
     NextStep::new(instruction)
 }
