@@ -13,6 +13,9 @@ const ENABLE_ADMIN_HINT: &str = "restart op-node with --rpc.enable-admin. If it 
                                  then start with sequencing stopped";
 const UPGRADE_HINT: &str = "upgrade op-node to v1.9.4 or later";
 
+/// A hash that no block has, so that op-node rejects a start on it.
+const NONEXISTENT_BLOCK_HASH: Hash = Hash([0; 32]);
+
 /// The state of all servers before a handover.
 #[derive(Debug)]
 pub(crate) struct InitialState {
@@ -95,11 +98,13 @@ impl InitialState {
         let mut from = query_op_node(&nodes.from)?;
         let mut to = query_op_node(&nodes.to)?;
 
-        if from.is_active || !to.is_active {
-            to.start_obstacle = probe_start(&nodes.to);
+        // If both sequencers are active, their obstacles show which one has lost leadership.
+        let are_both_active = from.is_active && to.is_active;
+        if !to.is_active || are_both_active {
+            to.start_obstacle = find_obstacle_by_trial_start(&nodes.to);
         }
-        if from.is_active && to.is_active {
-            from.start_obstacle = probe_start(&nodes.from);
+        if are_both_active {
+            from.start_obstacle = find_obstacle_by_trial_start(&nodes.from);
         }
         Ok(InitialState {
             from,
@@ -112,15 +117,26 @@ impl InitialState {
     ///
     /// If both op-nodes have an op-conductor, the new cluster is that of the first op-conductor.
     pub(super) fn side_of(&self, conductor: &ConductorState) -> Side {
+        if !self.from.has_conductor {
+            return Side::New;
+        }
+        if !self.to.has_conductor {
+            return Side::Old;
+        }
         let is_in_first_cluster = self
             .conductors
             .first()
             .is_some_and(|first| first.members == conductor.members);
-        if !self.from.has_conductor || (self.to.has_conductor && is_in_first_cluster) {
+        if is_in_first_cluster {
             Side::New
         } else {
             Side::Old
         }
+    }
+
+    /// Returns the number of the higher of the two op-nodes' unsafe heads.
+    pub(super) fn highest_block_number(&self) -> u64 {
+        self.from.unsafe_head.number.max(self.to.unsafe_head.number)
     }
 
     /// Returns the op-conductors of one side.
@@ -207,17 +223,24 @@ fn leads_to_own_host(endpoint: &Endpoint, peer: &PeerInfo) -> bool {
     })
 }
 
-/// Returns why the sequencer would not start, by requesting a start on a hash that no block has.
+/// Calls `admin_startSequencer` with a hash that no block has, and returns the obstacle that the
+/// rejection reveals.
 ///
-/// Returns `None` if it would start. Servers other than op-node are not probed, because some
-/// releases of kona-node start on any hash.
-fn probe_start(node: &OpNode) -> Option<StartObstacle> {
-    if !node.client().lists_admin_namespace() {
+/// `None` means that no obstacle is known. It does not prove that a real start will succeed.
+fn find_obstacle_by_trial_start(node: &OpNode) -> Option<StartObstacle> {
+    // Only op-node is tried, because some releases of kona-node start on any hash.
+    let is_op_node = node.client().lists_admin_namespace();
+    if !is_op_node {
         return None;
     }
-    let error = node.control.start_sequencer(Hash([0; 32])).err()?;
+    let Err(error) = node.control.start_sequencer(NONEXISTENT_BLOCK_HASH) else {
+        // op-node never accepts this hash, and a server that does has reported no obstacle.
+        return None;
+    };
+
     let rejection = StartRejection::from_error(&error);
-    if rejection == Some(StartRejection::HashMismatch) {
+    let is_only_hash_wrong = rejection == Some(StartRejection::HashMismatch);
+    if is_only_hash_wrong {
         return None;
     }
     Some(StartObstacle {
@@ -252,10 +275,13 @@ fn query_conductor(conductor: &Conductor) -> Result<ConductorState, RpcError> {
     })
 }
 
-/// Explains a failed call of an admin method. `hint` is the fix for an op-node that lacks the
-/// method.
+/// Returns the error for a failed call of an admin method.
+///
+/// A server that rejects the method is queried again, because it may be another program than
+/// op-node. If it is op-node, it lacks the method, and `hint` is the fix.
 fn admin_method_error(node: &OpNode, cause: RpcError, hint: &'static str) -> Error {
-    if cause.rpc_error_message().is_none() {
+    let has_server_responded = cause.rpc_error_message().is_some();
+    if !has_server_responded {
         return Error::Node { cause };
     }
     detect_wrong_program(node.endpoint(), Program::OpNode).unwrap_or_else(|| Error::NoMethod {
@@ -264,9 +290,12 @@ fn admin_method_error(node: &OpNode, cause: RpcError, hint: &'static str) -> Err
     })
 }
 
-/// Explains a failed query of an op-conductor.
+/// Returns the error for a failed query of an op-conductor.
+///
+/// A server that rejects the query is queried again, because it may be another program.
 fn conductor_error(conductor: &Conductor, cause: RpcError) -> Error {
-    if cause.rpc_error_message().is_none() {
+    let has_server_responded = cause.rpc_error_message().is_some();
+    if !has_server_responded {
         return Error::Conductor { cause };
     }
     detect_wrong_program(conductor.endpoint(), Program::OpConductor)

@@ -24,6 +24,8 @@ impl InitialState {
     pub(super) fn check_preconditions(&self) -> Result<RemainingWork, Error> {
         self.check_same_chain()?;
         let work = self.remaining_work()?;
+        let must_stop_old = work == RemainingWork::StopAndStart;
+        let must_start_new = work != RemainingWork::Confirm;
 
         let old_cluster = self.cluster(Side::Old);
         let new_cluster = self.cluster(Side::New);
@@ -31,18 +33,10 @@ impl InitialState {
         check_single_leader(&new_cluster)?;
         self.check_conductors_match_op_nodes(&old_cluster, work)?;
 
-        // The leader of the new cluster may manage another op-node than `to`.
-        if work == RemainingWork::StopAndStart
-            && let Some(conductor) = new_cluster
-                .iter()
-                .find(|conductor| conductor.has_active_sequencer)
-        {
-            return Err(Error::BothActive {
-                from: self.from.url.clone(),
-                to: conductor.url.clone(),
-            });
+        if must_stop_old {
+            self.check_no_second_sequencer(&new_cluster)?;
         }
-        if work != RemainingWork::Confirm {
+        if must_start_new {
             // Only a move between two clusters requires every old member. In a rollback to a single
             // sequencer, the op-conductor of the server that is kept has been stopped.
             if self.to.has_conductor {
@@ -51,22 +45,36 @@ impl InitialState {
             check_cluster_can_commit(&old_cluster, work)?;
         }
         check_cluster_can_commit(&new_cluster, work)?;
-
-        if let Some(cause) = new_cluster
-            .iter()
-            .find_map(|conductor| conductor.execution_client_error.clone())
-        {
-            return Err(Error::NoClient { cause });
-        }
-        if work != RemainingWork::Confirm
-            && let Some(obstacle) = &self.to.start_obstacle
-        {
-            return Err(Error::NoStart {
-                url: self.to.url.clone(),
-                cause: obstacle.message.clone(),
-            });
+        check_execution_clients(&new_cluster)?;
+        if must_start_new {
+            self.check_no_start_obstacle()?;
         }
         Ok(work)
+    }
+
+    /// Checks that the new cluster has no active sequencer besides the old one. Its leader may
+    /// manage another op-node than `to`.
+    fn check_no_second_sequencer(&self, new_cluster: &[&ConductorState]) -> Result<(), Error> {
+        for conductor in new_cluster {
+            if conductor.has_active_sequencer {
+                return Err(Error::BothActive {
+                    from: self.from.url.clone(),
+                    to: conductor.url.clone(),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the trial start of the new sequencer has revealed no obstacle.
+    fn check_no_start_obstacle(&self) -> Result<(), Error> {
+        match &self.to.start_obstacle {
+            Some(obstacle) => Err(Error::NoStart {
+                url: self.to.url.clone(),
+                cause: obstacle.message.clone(),
+            }),
+            None => Ok(()),
+        }
     }
 
     /// Checks that the new op-node, and the op-node of the first leader, follow the old op-node's
@@ -101,7 +109,9 @@ impl InitialState {
             (true, true) => {
                 let from = self.from.url.clone();
                 let to = self.to.url.clone();
-                if self.from.peer_id.is_some() && self.from.peer_id == self.to.peer_id {
+                let have_same_peer_id =
+                    self.from.peer_id.is_some() && self.from.peer_id == self.to.peer_id;
+                if have_same_peer_id {
                     Err(Error::OnePeer { from, to })
                 } else {
                     Err(Error::BothActive { from, to })
@@ -123,8 +133,10 @@ impl InitialState {
             conductors,
         } = self;
         match (from.has_conductor, to.has_conductor) {
+            // All listed op-conductors belong to one cluster.
             (true, true) if old_cluster.is_empty() => {
-                if work == RemainingWork::Start {
+                let is_neither_sequencing = work == RemainingWork::Start;
+                if is_neither_sequencing {
                     Err(Error::BothWait {
                         from: from.url.clone(),
                     })
@@ -162,10 +174,9 @@ impl InitialState {
             // The second active sequencer is another member of the new cluster.
             return Some(&self.from.url);
         }
-        match (
-            self.is_superseded(&self.from, &self.to),
-            self.is_superseded(&self.to, &self.from),
-        ) {
+        let is_old_superseded = self.is_superseded(&self.from, &self.to);
+        let is_new_superseded = self.is_superseded(&self.to, &self.from);
+        match (is_old_superseded, is_new_superseded) {
             (true, false) => Some(&self.from.url),
             (false, true) => Some(&self.to.url),
             _ => None,
@@ -183,23 +194,34 @@ impl InitialState {
             .conductors
             .first()
             .is_some_and(|conductor| conductor.is_leader);
-        own_conductor_is_follower
-            || (first_conductor_is_leader && other.has_conductor && !node.has_conductor)
+        // If only `other` has an op-conductor, the first listed op-conductor is that one.
+        let only_other_has_conductor = other.has_conductor && !node.has_conductor;
+        own_conductor_is_follower || (only_other_has_conductor && first_conductor_is_leader)
     }
 }
 
 /// Rejects a second leader in one cluster, which usually is the first one under another URL.
 fn check_single_leader(cluster: &[&ConductorState]) -> Result<(), Error> {
-    match cluster
-        .iter()
-        .filter(|conductor| conductor.is_leader)
-        .nth(1)
-    {
-        Some(second_leader) => Err(Error::OneConductor {
+    let mut leaders = cluster.iter().filter(|conductor| conductor.is_leader);
+    if let Some(second_leader) = leaders.nth(1) {
+        return Err(Error::OneConductor {
             url: second_leader.url.clone(),
-        }),
-        None => Ok(()),
+        });
     }
+    Ok(())
+}
+
+/// Checks that each op-conductor can query its execution client. One that cannot could become the
+/// leader, but could not start its sequencer.
+fn check_execution_clients(cluster: &[&ConductorState]) -> Result<(), Error> {
+    for conductor in cluster {
+        if let Some(cause) = &conductor.execution_client_error {
+            return Err(Error::NoClient {
+                cause: cause.clone(),
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Checks that as many op-conductors of the old cluster are listed as it has members. One that is
@@ -221,31 +243,20 @@ fn check_no_member_is_omitted(old_cluster: &[&ConductorState]) -> Result<(), Err
 /// Checks that the first op-conductor is the leader, that a quorum follows it, and that all report
 /// healthy sequencers. Without such a quorum, op-node cannot commit its blocks.
 fn check_cluster_can_commit(cluster: &[&ConductorState], work: RemainingWork) -> Result<(), Error> {
-    let [first, followers @ ..] = cluster else {
+    let [leader, followers @ ..] = cluster else {
         return Ok(());
     };
-    if !first.is_leader {
-        if first.leader_id.is_empty() {
-            return Err(Error::NoLeader {
-                url: first.url.clone(),
+    check_is_leader(leader)?;
+    for follower in followers {
+        if follower.leader_id != leader.leader_id {
+            return Err(Error::OtherLeader {
+                url: follower.url.clone(),
+                leader: leader.leader_id.clone(),
             });
         }
-        return Err(Error::NotLeader {
-            url: first.url.clone(),
-            leader: first.leader_id.clone(),
-        });
-    }
-    if let Some(follower) = followers
-        .iter()
-        .find(|follower| follower.leader_id != first.leader_id)
-    {
-        return Err(Error::OtherLeader {
-            url: follower.url.clone(),
-            leader: first.leader_id.clone(),
-        });
     }
 
-    let quorum = first.members.quorum();
+    let quorum = leader.members.quorum();
     if cluster.len() < quorum {
         return Err(Error::NoQuorum {
             quorum,
@@ -254,7 +265,8 @@ fn check_cluster_can_commit(cluster: &[&ConductorState], work: RemainingWork) ->
     }
 
     // After a halt, op-conductor reports its sequencer as unhealthy until there are new blocks.
-    if work == RemainingWork::StopAndStart
+    let is_old_sequencer_active = work == RemainingWork::StopAndStart;
+    if is_old_sequencer_active
         && let Some(unhealthy) = cluster.iter().find(|conductor| !conductor.is_healthy)
     {
         return Err(Error::Unhealthy {
@@ -262,6 +274,22 @@ fn check_cluster_can_commit(cluster: &[&ConductorState], work: RemainingWork) ->
         });
     }
     Ok(())
+}
+
+/// Checks that an op-conductor is the leader. The error names the actual leader, if there is one.
+fn check_is_leader(conductor: &ConductorState) -> Result<(), Error> {
+    if conductor.is_leader {
+        return Ok(());
+    }
+    let url = conductor.url.clone();
+    if conductor.leader_id.is_empty() {
+        Err(Error::NoLeader { url })
+    } else {
+        Err(Error::NotLeader {
+            url,
+            leader: conductor.leader_id.clone(),
+        })
+    }
 }
 
 #[cfg(test)]
@@ -273,7 +301,8 @@ mod tests {
     use crate::raft::{Server, Suffrage};
     use crate::rpc::{Block, Chain};
 
-    /// Returns a stopped op-node without an op-conductor.
+    /// Returns a stopped op-node without an op-conductor. Its block and chain are arbitrary, but
+    /// the same for all op-nodes.
     fn op_node(url: &str) -> OpNodeState {
         OpNodeState {
             url: url.to_owned(),
@@ -314,7 +343,7 @@ mod tests {
     }
 
     /// Returns a single active sequencer, and a new cluster in which two of three op-conductors
-    /// run.
+    /// run: the leader "b", followed by "c".
     fn migration_state() -> InitialState {
         let members = ["a", "b", "c"];
         InitialState {
@@ -374,14 +403,20 @@ mod tests {
     fn two_active_sequencers_are_refused() {
         let error = error_after(|state| state.to.is_active = true);
         assert!(matches!(error, Error::BothActive { .. }));
+    }
 
+    #[test]
+    fn two_active_sequencers_with_one_peer_id_are_reported_as_one_op_node() {
         let error = error_after(|state| {
             state.to.is_active = true;
             state.from.peer_id = Some("a".to_owned());
             state.to.peer_id = Some("a".to_owned());
         });
         assert!(matches!(error, Error::OnePeer { .. }));
+    }
 
+    #[test]
+    fn old_sequencer_must_stop_if_another_member_of_the_new_cluster_is_active() {
         let mut state = migration_state();
         state.conductors[0].has_active_sequencer = true;
         assert!(
@@ -412,17 +447,27 @@ mod tests {
     }
 
     #[test]
-    fn cluster_that_cannot_commit_is_refused() {
+    fn follower_listed_first_is_refused() {
         let error = error_after(|state| state.conductors.reverse());
         assert!(matches!(error, Error::NotLeader { leader, .. } if leader == "b"));
+    }
 
+    #[test]
+    fn follower_that_does_not_know_the_leader_is_refused() {
         let error = error_after(|state| state.conductors[1].leader_id.clear());
         assert!(matches!(error, Error::OtherLeader { .. }));
+    }
 
+    #[test]
+    fn second_leader_is_refused() {
         // The leader is listed again, under another name of its host.
         let error = error_after(|state| state.conductors[1].is_leader = true);
         assert!(matches!(error, Error::OneConductor { url } if url == "c"));
+    }
 
+    #[test]
+    fn fewer_conductors_than_a_quorum_are_refused() {
+        // One op-conductor remains, and the quorum of three members is two.
         let error = error_after(|state| state.conductors.truncate(1));
         assert!(matches!(
             error,
@@ -431,10 +476,16 @@ mod tests {
                 given: 1
             }
         ));
+    }
 
+    #[test]
+    fn unhealthy_conductor_is_refused() {
         let error = error_after(|state| state.conductors[1].is_healthy = false);
         assert!(matches!(error, Error::Unhealthy { .. }));
+    }
 
+    #[test]
+    fn cluster_without_a_leader_is_refused() {
         let error = error_after(|state| {
             state.conductors[0].is_leader = false;
             state.conductors[0].leader_id.clear();

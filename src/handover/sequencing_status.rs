@@ -32,9 +32,12 @@ impl SequencingStatus {
             servers.push((conductor.to_string(), describe_conductor(conductor)));
         }
 
+        // The second block time allows for a block that is late.
         let timeout = query_block_time(nodes).unwrap_or(DEFAULT_BLOCK_TIME) * 2;
-        let chain =
-            unsafe_head.map(|number| (number, wait_for_block_after(nodes, number, timeout)));
+        let chain = unsafe_head.map(|number| {
+            let is_producing = wait_for_block_after(nodes, number, timeout);
+            (number, is_producing)
+        });
         SequencingStatus { servers, chain }
     }
 
@@ -81,7 +84,7 @@ fn wait_for_block_after(nodes: &Nodes, number: u64, timeout: Duration) -> bool {
     true
 }
 
-/// Queries an op-node, and describes its status.
+/// Queries an op-node, and describes its status. Any failed query counts as "unreachable".
 fn describe_op_node(node: &OpNode) -> String {
     let client = node.client();
     match (client.is_sequencer_active(), client.unsafe_head()) {
@@ -91,7 +94,7 @@ fn describe_op_node(node: &OpNode) -> String {
     }
 }
 
-/// Queries an op-conductor, and describes its status.
+/// Queries an op-conductor, and describes its status. Any failed query counts as "unreachable".
 fn describe_conductor(conductor: &Conductor) -> String {
     let client = conductor.client();
     let (Ok(is_leader), Ok(is_paused), Ok(is_healthy)) = (

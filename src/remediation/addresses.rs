@@ -10,6 +10,9 @@ use crate::raft::{Index, Server};
 use crate::verify::UnreachableMember;
 
 /// Plans to give unreachable `members` new addresses through the leader.
+///
+/// If the checked servers are no quorum, a leader depends on the `unchecked` ones, so a recovery is
+/// the alternative for the case that those are lost.
 pub(super) fn plan_addresses_by_leader(
     members: &[UnreachableMember],
     unchecked: &[String],

@@ -94,6 +94,11 @@ impl<'a> RepairContext<'a> {
             .filter(move |finding| finding.is(kind))
     }
 
+    /// Returns whether the report has a finding of this kind.
+    pub(super) fn has_any_finding(&self, kind: FindingId) -> bool {
+        self.findings(kind).next().is_some()
+    }
+
     /// Returns whether server `id` has a finding of this kind.
     pub(super) fn has_finding(&self, id: &str, kind: FindingId) -> bool {
         self.findings(kind)
@@ -120,6 +125,7 @@ impl<'a> RepairContext<'a> {
         {
             return Some(new_address(member));
         }
+        // The address in an uncommitted membership change may be why it was never committed.
         match &forecast.pending_change {
             Some(change) if change.server.id == id => Some(MemberAddress::NeedsReplacement),
             _ => None,
@@ -159,6 +165,7 @@ impl<'a> RepairContext<'a> {
             return if_available;
         }
 
+        // A query to any of these servers shows the operator which alternative applies.
         let mut steps = Vec::new();
         let host = unchecked
             .iter()

@@ -59,36 +59,54 @@ pub(super) fn plan_swap_databases(servers: &[String], context: &RepairContext<'_
 }
 
 /// Plans the lossless fix for the layout finding with this `code`, which the `servers` have.
+///
+/// `verify` gives this advice for exactly three findings: a nested directory, a mismatched server
+/// id, and snapshots of an earlier cluster.
 pub(super) fn plan_layout_fix(
     code: &str,
     servers: &[String],
     context: &RepairContext<'_>,
 ) -> RepairPlan {
     if code == FindingId::NestedDirectory.code() {
-        let steps =
-            fix_each_and_verify(servers, context, |dir| DirectoryAction::MoveStateUp { dir });
-        return RepairPlan::new(
-            Situation::NestedState {
-                servers: servers.to_vec(),
-            },
-            steps,
-        );
+        plan_move_nested_state_up(servers, context)
+    } else if code == FindingId::ServerIdMismatch.code() {
+        plan_correct_server_ids(servers, context)
+    } else {
+        plan_move_stale_snapshots(servers, context)
     }
-    if code == FindingId::ServerIdMismatch.code() {
-        let mut steps = follow_hints(FindingId::ServerIdMismatch, context);
-        steps.extend(fix_each_and_verify(servers, context, |dir| {
-            DirectoryAction::MoveAside {
-                dir,
-                reason: MoveReason::WrongServerId,
-            }
-        }));
-        return RepairPlan::new(
-            Situation::ServerIdMismatch {
-                servers: servers.to_vec(),
-            },
-            steps,
-        );
-    }
+}
+
+/// Plans to move up state that is one directory level too deep.
+fn plan_move_nested_state_up(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
+    let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::MoveStateUp { dir });
+    RepairPlan::new(
+        Situation::NestedState {
+            servers: servers.to_vec(),
+        },
+        steps,
+    )
+}
+
+/// Plans to correct the ids with which op-conductor was started, and to move aside the directories
+/// of the wrong ids.
+fn plan_correct_server_ids(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
+    let mut steps = follow_hints(FindingId::ServerIdMismatch, context);
+    steps.extend(fix_each_and_verify(servers, context, |dir| {
+        DirectoryAction::MoveAside {
+            dir,
+            reason: MoveReason::WrongServerId,
+        }
+    }));
+    RepairPlan::new(
+        Situation::ServerIdMismatch {
+            servers: servers.to_vec(),
+        },
+        steps,
+    )
+}
+
+/// Plans to move aside snapshots that belong to an earlier cluster.
+fn plan_move_stale_snapshots(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
     let steps = fix_each_and_verify(servers, context, |dir| {
         DirectoryAction::MoveSnapshotsAside { dir }
     });
@@ -158,9 +176,9 @@ fn rename_or_ignore_copy(
 ) -> RepairStep {
     let member = member_suggested_by_name(directory, members);
     let newer_copy = all_copies.iter().find(|other| {
-        member.is_some()
-            && member_suggested_by_name(other, members) == member
-            && recency(other, context) > recency(directory, context)
+        let is_copy_of_same_member =
+            member.is_some() && member_suggested_by_name(other, members) == member;
+        is_copy_of_same_member && recency(other, context) > recency(directory, context)
     });
     if let Some(newer_copy) = newer_copy {
         return RepairStep::new(DirectoryAction::IgnoreOlderCopy {
@@ -191,13 +209,22 @@ fn member_suggested_by_name<'a>(directory: &str, members: &'a [String]) -> Optio
     }
 }
 
-/// Returns a key that orders copies by their last log entry, and equal ones by name.
-fn recency<'a>(
+/// The sort key of a copied directory. A later last log entry makes a copy newer, and the name
+/// breaks ties.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Recency<'a> {
+    /// The term comes before the index, because Raft compares logs in that order.
+    last_entry: Option<(Term, Index)>,
     directory: &'a str,
-    context: &RepairContext<'_>,
-) -> (Option<(Term, Index)>, &'a str) {
+}
+
+/// Returns the key by which the copy in `directory` is compared with other copies.
+fn recency<'a>(directory: &'a str, context: &RepairContext<'_>) -> Recency<'a> {
     let last_entry = context.node(directory).map(Node::last);
-    (last_entry.map(|(index, term)| (term, index)), directory)
+    Recency {
+        last_entry: last_entry.map(|(index, term)| (term, index)),
+        directory,
+    }
 }
 
 /// Returns the steps for a directory that is named after no member.
@@ -209,50 +236,65 @@ pub(super) fn handle_non_member(
     unchecked: &UncheckedMembers,
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {
-    let id = directory.to_owned();
     if context.node(directory).is_some_and(Node::is_empty) {
-        let add = add_server(
-            directory,
-            MemberAddress::NotRecorded,
-            AddPurpose::NewMember,
-            context,
-        );
-        return vec![
-            RepairStep::new(DirectoryAction::MoveAsideUnlessJoining { id: id.clone() }),
-            add.only_if(Condition::AddingServer { id }),
-        ];
+        return add_or_move_aside(directory, context);
     }
 
     let owner = likely_unchecked_owner(directory, unchecked)
         .or_else(|| member_with_unused_state(directory, context));
-    let Some(owner) = owner else {
-        return vec![move_aside(directory, MoveReason::NotMember, context)];
-    };
+    match owner {
+        Some(owner) => identify_and_rename(directory, &owner.id, context),
+        None => vec![move_aside(directory, MoveReason::NotMember, context)],
+    }
+}
 
-    let member = owner.id.clone();
+/// Returns the steps for the empty state of a non-member: add server `id` if it is meant to join
+/// the cluster, and otherwise move its directory aside.
+fn add_or_move_aside(id: &str, context: &RepairContext<'_>) -> Vec<RepairStep> {
+    let add = add_server(
+        id,
+        MemberAddress::NotRecorded,
+        AddPurpose::NewMember,
+        context,
+    );
+    vec![
+        RepairStep::new(DirectoryAction::MoveAsideUnlessJoining { id: id.to_owned() }),
+        add.only_if(Condition::AddingServer { id: id.to_owned() }),
+    ]
+}
+
+/// Returns the steps that find out whether `directory` belongs to `member`, and rename it if so.
+fn identify_and_rename(
+    directory: &str,
+    member: &str,
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    // If a directory already has the member's name, it holds the state that was never used.
     let unused_dir = context
-        .node(&member)
+        .node(member)
         .map(|node| context.server_dir(&node.id));
     let identify = Inspection::IdentifyDirectory {
-        directory: id.clone(),
-        member: member.clone(),
+        directory: directory.to_owned(),
+        member: member.to_owned(),
         has_unused_state: unused_dir.is_some(),
     };
     let rename = DirectoryAction::RenameAndRestart {
         dir: context.server_dir(directory),
-        member: member.clone(),
+        member: member.to_owned(),
         unused_dir,
+    };
+    let belongs_to_member = Condition::DirectoryBelongsToMember {
+        directory: directory.to_owned(),
+        member: member.to_owned(),
     };
     vec![
         RepairStep::new(identify),
-        RepairStep::new(rename).only_if(Condition::DirectoryBelongsToMember {
-            directory: id,
-            member,
-        }),
+        RepairStep::new(rename).only_if(belongs_to_member),
     ]
 }
 
-/// Returns the unchecked member to which a directory with another name may belong.
+/// Returns the unchecked member to which a directory with another name may belong: the only
+/// unchecked member, or else the first one after which the directory is named.
 pub(super) fn likely_unchecked_owner<'a>(
     directory: &str,
     unchecked: &'a UncheckedMembers,

@@ -183,6 +183,7 @@ fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan
         ),
 
         // Files must be moved, renamed or rewritten.
+        // `by_any` is whether any command that writes state can finish the replacement.
         Advice::Settle { by_any: true } => {
             directories::plan_finish_replacement(DirectoryAction::FinishReplacement {
                 state_dir: context.writable_state_dir(),

@@ -26,22 +26,11 @@ pub(super) fn plan_without_findings(
     unchecked: &UncheckedMembers,
     context: &RepairContext<'_>,
 ) -> RepairPlan {
-    let mut steps = rejoin_unchecked_if_lost(unchecked, &[], context);
     let Some(newest) = newest else {
-        if let Some(leader) = unchecked_initial_leader(context.report.forecast()) {
-            let start = ProcessAction::StartUncheckedInitialLeader {
-                id: leader.to_owned(),
-            };
-            return RepairPlan::new(
-                Situation::InitialLeaderNotChecked {
-                    leader: leader.to_owned(),
-                },
-                vec![RepairStep::new(start)],
-            );
-        }
-        return RepairPlan::new(Situation::ValidAndUnused, steps);
+        return plan_for_unused_state(unchecked, context);
     };
 
+    let mut steps = rejoin_unchecked_if_lost(unchecked, &[], context);
     if context.invocation.has_clients
         && let Some(block) = newest.block
     {
@@ -53,14 +42,34 @@ pub(super) fn plan_without_findings(
     RepairPlan::new(Situation::ValidUpTo(newest.clone()), steps)
 }
 
+/// Plans the precautions for valid state on which no server has run.
+///
+/// Only a leader can re-add a server. If the initial leader is among the unchecked members, the
+/// only step is therefore to start it.
+fn plan_for_unused_state(unchecked: &UncheckedMembers, context: &RepairContext<'_>) -> RepairPlan {
+    if let Some(leader) = unchecked_initial_leader(context.report.forecast()) {
+        let start = ProcessAction::StartUncheckedInitialLeader {
+            id: leader.to_owned(),
+        };
+        let situation = Situation::InitialLeaderNotChecked {
+            leader: leader.to_owned(),
+        };
+        return RepairPlan::new(situation, vec![RepairStep::new(start)]);
+    }
+    let steps = rejoin_unchecked_if_lost(unchecked, &[], context);
+    RepairPlan::new(Situation::ValidAndUnused, steps)
+}
+
 /// Returns the initial leader, if several servers were checked and none of them can be elected.
 fn unchecked_initial_leader(forecast: &StartupForecast) -> Option<&str> {
-    match forecast.election() {
-        Lead::Elsewhere(candidates) if !forecast.is_single_server() => forecast
-            .required_first_leader()
-            .or(candidates.first().map(String::as_str)),
-        _ => None,
+    let Lead::Elsewhere(unchecked_candidates) = forecast.election() else {
+        return None;
+    };
+    if forecast.is_single_server() {
+        return None;
     }
+    let first_candidate = unchecked_candidates.first().map(String::as_str);
+    forecast.required_first_leader().or(first_candidate)
 }
 
 /// Returns the steps that replace each unchecked member if its disk is lost.
@@ -110,7 +119,9 @@ pub(super) fn plan_for_warnings(
     for id in warnings.removed {
         steps.push(move_aside(id, MoveReason::RemovedFromCluster, context));
     }
-    if !warnings.removed.is_empty() && warnings.removed.len() == context.nodes.len() {
+    let are_all_removed =
+        !warnings.removed.is_empty() && warnings.removed.len() == context.nodes.len();
+    if are_all_removed {
         return plan_for_removed_servers(steps, context);
     }
 
@@ -122,7 +133,9 @@ pub(super) fn plan_for_warnings(
     steps.extend(restore_fault_tolerance(context));
     steps.extend(fix_storage_warnings(context));
     steps.extend(start_in_order(warnings, context));
-    if !context.report.nodes.is_empty() && context.report.forecast().sequence == Sequence::NoHead {
+    let lacks_unsafe_head =
+        !context.report.nodes.is_empty() && context.report.forecast().sequence == Sequence::NoHead;
+    if lacks_unsafe_head {
         steps.push(RepairStep::new(SequencingAction::BeginSequencing));
     }
     if steps.is_empty() {
@@ -185,46 +198,71 @@ pub(super) fn plan_for_single_server(
     has_warnings: bool,
     context: &RepairContext<'_>,
 ) -> RepairPlan {
+    let initial_leader = context.report.forecast().required_first_leader();
+    let awaited_leader = initial_leader.filter(|leader| *leader != id);
+
     let mut steps = Vec::new();
     if has_warnings {
         steps.push(read_warnings());
     }
     steps.extend(fix_storage_warnings(context));
+    steps.extend(first_start_precautions(id, awaited_leader, context));
 
-    let awaited_leader = context
-        .report
-        .forecast()
-        .required_first_leader()
-        .filter(|leader| *leader != id);
-    if let Some(leader) = awaited_leader {
-        steps.push(
-            RepairStep::new(ProcessAction::StartInitialLeader {
-                id: leader.to_owned(),
-            })
-            .optional(),
-        );
+    // A server without warnings gets one suggestion: the recovery if there is one, and otherwise
+    // the comparison with its execution client. A server with warnings gets both.
+    let recovery = suggest_recovery_without_peers(peers, context);
+    if has_warnings || recovery.is_empty() {
+        steps.push(RepairStep::new(Inspection::CompareServerWithClient).optional());
     }
+    steps.extend(recovery);
 
-    let mut recovery = Vec::new();
-    if let Some(unused) = context.nodes.iter().find(|node| node.is_planned()) {
-        // Unused entries have higher terms than those of a running cluster, and would replace them.
+    RepairPlan::new(single_server_situation(id, awaited_leader, context), steps)
+}
+
+/// Returns the optional steps for the first start of server `id`. `awaited_leader` is another
+/// server that must win the first election.
+fn first_start_precautions(
+    id: &str,
+    awaited_leader: Option<&str>,
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    let mut steps = Vec::new();
+    if let Some(leader) = awaited_leader {
+        let start = ProcessAction::StartInitialLeader {
+            id: leader.to_owned(),
+        };
+        steps.push(RepairStep::new(start).optional());
+    }
+    if let Some(unused) = node_with_unused_state(context) {
+        // Raft prefers the log with the higher term, and `generate` and `recover` write high terms.
+        // If the peers began from other state, this server's entries would replace theirs.
         let start = ProcessAction::StartOnlyWithSameOrigin {
             id: id.to_owned(),
             origin: StateOrigin::from_unused_node(unused),
         };
         steps.push(RepairStep::new(start).optional());
-    } else if !peers.is_empty() {
-        recovery = propose_recovery_if_lost(peers, context);
     }
+    steps
+}
 
-    // A server without warnings gets one suggestion: the recovery if there is one, and otherwise
-    // the comparison with its execution client. A server with warnings gets both.
-    if has_warnings || recovery.is_empty() {
-        steps.push(RepairStep::new(Inspection::CompareServerWithClient).optional());
+/// Returns the optional step that recovers from the only checked server if its `peers` are lost.
+/// There is no step if the server has no peers, or has never run on its state.
+fn suggest_recovery_without_peers(
+    peers: &[String],
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    if node_with_unused_state(context).is_some() || peers.is_empty() {
+        return Vec::new();
     }
-    steps.extend(recovery.into_iter().map(RepairStep::optional));
+    propose_recovery_if_lost(peers, context)
+        .into_iter()
+        .map(RepairStep::optional)
+        .collect()
+}
 
-    RepairPlan::new(single_server_situation(id, awaited_leader, context), steps)
+/// Returns a checked server whose state is still as `generate` or `recover` wrote it.
+fn node_with_unused_state<'a>(context: &RepairContext<'a>) -> Option<&'a Node> {
+    context.nodes.iter().find(|node| node.is_planned())
 }
 
 /// Describes the only checked server, `id`. `awaited_leader` is another server that must win the
@@ -262,11 +300,7 @@ pub(super) fn plan_check_remaining_servers(
 /// Plans the steps for intact state that differs from the file given to `--expect`.
 pub(super) fn plan_match_expected(context: &RepairContext<'_>) -> RepairPlan {
     let mut steps = vec![RepairStep::new(MembershipAction::MatchExpectedMembers)];
-    if context
-        .findings(FindingId::UnexpectedAddress)
-        .next()
-        .is_some()
-    {
+    if context.has_any_finding(FindingId::UnexpectedAddress) {
         let recover = RecoveryAction::CreatePlanWithExpectedMembers {
             inputs: context.input_dirs.to_vec(),
         };
@@ -283,24 +317,14 @@ fn read_warnings() -> RepairStep {
 /// Returns the steps that free up a full volume, and those that put back replaced newer state.
 fn fix_storage_warnings(context: &RepairContext<'_>) -> Vec<RepairStep> {
     let mut steps = Vec::new();
-    if context
-        .findings(FindingId::VolumeFullOrReadOnly)
-        .next()
-        .is_some()
-    {
-        steps.extend(
-            context
-                .nodes
-                .iter()
-                .filter_map(|node| compact_sparse_log(node, context)),
-        );
+    if context.has_any_finding(FindingId::VolumeFullOrReadOnly) {
+        for node in context.nodes {
+            steps.extend(compact_sparse_log(node, context));
+        }
     }
-    steps.extend(
-        context
-            .nodes
-            .iter()
-            .filter_map(|node| restore_replaced_state(node, context)),
-    );
+    for node in context.nodes {
+        steps.extend(restore_replaced_state(node, context));
+    }
     steps
 }
 
@@ -311,7 +335,8 @@ fn compact_sparse_log(node: &Node, context: &RepairContext<'_>) -> Option<Repair
     store.free_pages?;
     let used_len = store.used_len();
     let file_len = store.file_len?;
-    if file_len <= used_len.saturating_mul(2).max(MIN_COMPACTABLE_LEN) {
+    let is_mostly_free = file_len > used_len.saturating_mul(2);
+    if !is_mostly_free || file_len <= MIN_COMPACTABLE_LEN {
         return None;
     }
     Some(RepairStep::new(DirectoryAction::CompactViaOtherVolume {
@@ -353,6 +378,7 @@ fn restore_fault_tolerance(context: &RepairContext<'_>) -> Vec<RepairStep> {
         .filter(|finding| finding.severity == Severity::Warning)
         .collect();
     if !mismatches.is_empty() {
+        // The list is `None` if any of the findings names no server.
         let servers: Option<Vec<String>> = mismatches
             .iter()
             .map(|finding| finding.place.node.clone())

@@ -17,7 +17,8 @@ pub(super) fn plan_start_fixes(mut fixes: Vec<RepairStep>) -> RepairPlan {
     RepairPlan::new(Situation::CannotStart, fixes)
 }
 
-/// Returns the steps for volumes on which op-conductor cannot write.
+/// Returns the steps for volumes on which op-conductor cannot write. A volume that is not known to
+/// be read-only is presumed to be full.
 pub(super) fn fix_volumes(context: &RepairContext<'_>) -> Vec<RepairStep> {
     let forecast = context.report.forecast();
     let is_read_only =
@@ -35,6 +36,9 @@ pub(super) fn fix_volumes(context: &RepairContext<'_>) -> Vec<RepairStep> {
 }
 
 /// Returns the steps that correct the owner and mode of files that op-conductor cannot open.
+///
+/// The new owner is the user that op-conductor runs as, if that was given, and otherwise is derived
+/// from the server's files. If no owner is known, the step refers to the fixes in the findings.
 pub(super) fn fix_permissions(context: &RepairContext<'_>) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     for node in context.nodes {

@@ -20,7 +20,9 @@ pub(crate) struct OtherLeader {
     pub leader_rpc: String,
 }
 
-/// Returns the leader, if a local op-conductor uses one of `dirs` and another member is the leader.
+/// Queries the cluster of the local op-conductors that use one of `dirs`, and returns its leader if
+/// that is another member. `None` does not prove that there is no leader, because members may be
+/// unreachable.
 ///
 /// `fallback_members` are queried for a server whose own state lists no members. No request is sent
 /// unless this host is a member's, because the members of a copy may be production servers.
@@ -31,18 +33,16 @@ pub(crate) fn find_other_leader(
     let limits = Limits::default();
     let mut servers = local_servers_using(dirs, limits);
     for server in &mut servers {
-        if server.servers.is_empty() {
-            server
-                .servers
-                .extend(fallback_members.iter().map(|member| listed_member(member)));
-        }
+        fill_in_missing_members(server, fallback_members);
     }
     servers.retain(|server| is_hosted_here(server, limits));
     let local_id = servers.first()?.process.id.clone();
 
     let cluster = Live::of_machine(servers, limits);
     let leader_id = cluster.leader.as_deref()?;
-    if cluster.is_foreign || cluster.at(leader_id).is_some() {
+    let is_other_chain = cluster.is_foreign;
+    let is_leader_local = cluster.at(leader_id).is_some();
+    if is_other_chain || is_leader_local {
         return None;
     }
     let leader = cluster
@@ -54,6 +54,14 @@ pub(crate) fn find_other_leader(
         leader_id: leader_id.to_owned(),
         leader_rpc: leader.rpc.to_string(),
     })
+}
+
+/// Gives a server the `fallback_members`, if its own state lists no members.
+fn fill_in_missing_members(server: &mut Local, fallback_members: &[Arc<Server>]) {
+    let members = &mut server.servers;
+    if members.is_empty() {
+        members.extend(fallback_members.iter().map(|member| listed_member(member)));
+    }
 }
 
 /// Returns the op-conductors in this network namespace that use one of `dirs`.
@@ -78,8 +86,9 @@ fn is_hosted_here(server: &Local, limits: Limits) -> bool {
         .iter()
         .find(|member| member.id == conductor.id);
     let ip = own_entry.and_then(|member| Live::address(conductor, member, limits));
-    // Only an address of this host can be bound.
-    conductor.pid.is_some() || ip.is_some_and(|ip| UdpSocket::bind((ip, 0)).is_ok())
+    let is_running = conductor.pid.is_some();
+    // Only an address of this host can be bound. Port 0 means any free port.
+    is_running || ip.is_some_and(|ip| UdpSocket::bind((ip, 0)).is_ok())
 }
 
 fn listed_member(server: &Server) -> Listed {

@@ -66,10 +66,10 @@ pub(super) fn add_empty_server(
     add_server(id, address, AddPurpose::Rejoin, context)
 }
 
-/// Returns the step that gives an unreachable member a new address.
+/// Returns the steps that give an unreachable member a new address.
 ///
-/// If two members share an address, either may be the one that listens there, so there is a
-/// conditional step for each.
+/// That is normally one step. If two members share an address, either may be the one that listens
+/// there, so there is a conditional step for each.
 pub(super) fn change_address(
     member: &UnreachableMember,
     context: &RepairContext<'_>,

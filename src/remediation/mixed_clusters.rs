@@ -42,7 +42,10 @@ pub(super) fn plan_separate_clusters(
         .collect();
     let kept = compare_with_others(kept_nodes, &other_nodes);
 
-    if let (Some(address), [node]) = (common_single_member_address(context.nodes), kept_nodes) {
+    // The apparent clusters may be a single server that has run under several ids.
+    if let Some(address) = common_single_member_address(context.nodes)
+        && let [node] = kept_nodes
+    {
         let steps = vec![
             RepairStep::new(ProcessAction::StartWithId {
                 id: node.id.clone(),
@@ -171,6 +174,7 @@ fn merge_clusters(
         ..*context
     };
 
+    // If the kept cluster needs no recovery, its broken servers join it like the others.
     let continuation = context.report.continuation(&nodes);
     let mut joining = others.to_vec();
     if let Continuation::Start { broken, .. } = &continuation {
@@ -191,15 +195,23 @@ fn merge_clusters(
         if steps.iter().any(|step| step.always_starts(&node.id)) {
             continue;
         }
-        let former_members = members_of([node]);
-        let member = members.server(&node.id).or(former_members.server(&node.id));
-        steps.extend(start_and_add(
-            &node.id,
-            member.map(|member| member.address.as_str()),
-            &kept_context,
-        ));
+        steps.extend(join_kept_cluster(node, &kept_context));
     }
     steps
+}
+
+/// Returns the steps that start a server with an empty directory and add it to the kept cluster.
+///
+/// The server gets the address that the kept cluster has recorded for it, or else the one that it
+/// had in its former cluster.
+fn join_kept_cluster(node: &Node, context: &RepairContext<'_>) -> [RepairStep; 2] {
+    let former_members = members_of([node]);
+    let member = context
+        .members
+        .server(&node.id)
+        .or(former_members.server(&node.id));
+    let address = member.map(|member| member.address.as_str());
+    start_and_add(&node.id, address, context)
 }
 
 /// Returns the steps after which the kept cluster is running, and ready for the `joining` servers.
@@ -235,24 +247,10 @@ pub(super) fn plan_restore_all(
     others: &[String],
     context: &RepairContext<'_>,
 ) -> RepairPlan {
-    let left = recorded_members(some, context);
-    let right = recorded_members(others, context);
-    let ids_differ = left
-        .iter()
-        .map(|server| &server.id)
-        .ne(right.iter().map(|server| &server.id));
-    let addresses_differ = left
-        .iter()
-        .map(|server| &server.address)
-        .ne(right.iter().map(|server| &server.address));
-
-    let renamed = if !ids_differ {
-        RenamedFields::Addresses
-    } else if addresses_differ {
-        RenamedFields::IdsAndAddresses
-    } else {
-        RenamedFields::Ids
-    };
+    let renamed = renamed_fields(
+        &recorded_members(some, context),
+        &recorded_members(others, context),
+    );
     RepairPlan::new(
         Situation::PartialRestore {
             renamed,
@@ -264,6 +262,24 @@ pub(super) fn plan_restore_all(
             RepairStep::new(Inspection::VerifyAgain),
         ],
     )
+}
+
+/// Returns the fields in which two lists of members differ. The lists are known to differ, so equal
+/// ids imply different addresses.
+fn renamed_fields(left: &[Arc<Server>], right: &[Arc<Server>]) -> RenamedFields {
+    let left_ids = left.iter().map(|server| &server.id);
+    let right_ids = right.iter().map(|server| &server.id);
+    if left_ids.eq(right_ids) {
+        return RenamedFields::Addresses;
+    }
+
+    let left_addresses = left.iter().map(|server| &server.address);
+    let right_addresses = right.iter().map(|server| &server.address);
+    if left_addresses.eq(right_addresses) {
+        RenamedFields::Ids
+    } else {
+        RenamedFields::IdsAndAddresses
+    }
 }
 
 /// Returns the members that the first checked server among `ids` has recorded.

@@ -5,8 +5,8 @@ use std::path::Path;
 use super::cluster_file::find_cluster_file;
 use super::membership::add_empty_server;
 use super::recovery_dry_run::{
-    DryRunOutcome, PlannerResult, changed_members, dry_run_recovery, members_to_remove,
-    required_plan_flags,
+    DryRunOutcome, PlannerResult, changed_members, dry_run_recovery, find_flags_by_dry_run,
+    members_to_remove,
 };
 use super::{
     ApplyScope, DirectoryAction, GenerateTarget, Inspection, MoveReason, NewestLogs, PlanFlags,
@@ -68,10 +68,9 @@ fn newest_logs(loss: &QuorumLoss<'_>, context: &RepairContext<'_>) -> Option<New
 
     let mut servers = vec![newest.to_owned()];
     for id in loss.readable {
-        if id != newest
-            && !loss.broken.contains(id)
-            && context.node(id).map(Node::last) == last_entry
-        {
+        let is_usable = !loss.broken.contains(id);
+        let has_same_last_entry = context.node(id).map(Node::last) == last_entry;
+        if id != newest && is_usable && has_same_last_entry {
             servers.push(id.clone());
         }
     }
@@ -181,7 +180,7 @@ fn create_plan_step(
     RepairStep::new(RecoveryAction::CreatePlan(RecoveryProposal {
         inputs: context.input_dirs.to_vec(),
         uses_salvaged_state,
-        partly_salvaged: partly_salvaged_servers(context),
+        partly_salvaged: read_partly_salvaged_servers(context),
         flags: dry_run.flags.clone(),
         is_head_outdated: head_source == RecoveryHead::NewerThanSnapshot,
         removes_members: !dry_run.removed.is_empty(),
@@ -190,8 +189,9 @@ fn create_plan_step(
     }))
 }
 
-/// Returns the ids of the checked servers that `salvage` wrote, and for which it reported losses.
-fn partly_salvaged_servers(context: &RepairContext<'_>) -> Vec<String> {
+/// Reads the marks that `salvage` leaves, and returns the ids of the checked servers for which it
+/// reported losses.
+fn read_partly_salvaged_servers(context: &RepairContext<'_>) -> Vec<String> {
     let mut ids = Vec::new();
     for node in context.nodes {
         if let Ok(Some(mark)) = SalvageMark::read(&node.path)
@@ -203,21 +203,32 @@ fn partly_salvaged_servers(context: &RepairContext<'_>) -> Vec<String> {
     ids
 }
 
-/// Returns the step that applies the plan to the `planned` servers. A server's own directory can
-/// take only its own state.
+/// Returns the step that applies a plan which writes the state of the `planned` servers.
 fn apply_plan_step(planned: &[String], context: &RepairContext<'_>) -> RepairStep {
-    let scope = match context.directly_named_node().map(|node| node.id.clone()) {
-        None => ApplyScope::AllServers,
-        Some(id) if planned == [id.as_str()] => ApplyScope::OnlyServer { id },
-        Some(id) if planned.is_empty() || planned.contains(&id) => {
-            ApplyScope::EachHost { local_id: Some(id) }
-        }
-        Some(_) => ApplyScope::EachHost { local_id: None },
-    };
+    let scope = apply_scope(planned, context);
     RepairStep::new(RecoveryAction::ApplyPlan {
         state_dir: context.writable_state_dir(),
         scope,
     })
+}
+
+/// Returns the servers that one `recover apply` command writes. `planned` is empty if the dry run
+/// failed, so that the servers of the plan are unknown.
+///
+/// If the operator named one server's own directory, that directory can take only that server's
+/// state, so any other servers need a command on their own hosts.
+fn apply_scope(planned: &[String], context: &RepairContext<'_>) -> ApplyScope {
+    let Some(local) = context.directly_named_node() else {
+        return ApplyScope::AllServers;
+    };
+    let id = local.id.clone();
+    if planned == [id.as_str()] {
+        return ApplyScope::OnlyServer { id };
+    }
+    let may_be_in_plan = planned.is_empty() || planned.contains(&id);
+    ApplyScope::EachHost {
+        local_id: may_be_in_plan.then_some(id),
+    }
 }
 
 /// Returns the steps that add the members back that a recovery has removed.
@@ -258,7 +269,7 @@ pub(super) fn propose_recovery_if_lost(
             },
             None => RecoveryAction::CreatePlanFromChecked {
                 inputs: context.input_dirs.to_vec(),
-                flags: flags_without_risks(context),
+                flags: flags_without_overrides(context),
             },
         };
         vec![RepairStep::new(action)]
@@ -268,6 +279,7 @@ pub(super) fn propose_recovery_if_lost(
 /// Returns the parent of a checked backup, if it also has a backup of one of these servers.
 fn backup_dir_containing<'a>(ids: &[String], context: &RepairContext<'a>) -> Option<&'a Path> {
     for path in context.input_dirs {
+        // A backup is a directory or an archive file.
         if !is_backup(path) && !path.is_file() {
             continue;
         }
@@ -285,13 +297,11 @@ fn backup_dir_containing<'a>(ids: &[String], context: &RepairContext<'a>) -> Opt
 }
 
 /// Returns the flags that a plan from the checked servers needs, without overriding any check.
-fn flags_without_risks(context: &RepairContext<'_>) -> PlanFlags {
-    // A dry run reads all state again. That is unnecessary for a voter with a head in its log.
-    let has_usable_voter = context
-        .nodes
-        .iter()
-        .any(|node| node.candidacy().will && node.head.is_some_and(|stored| !stored.in_snapshot));
-    if has_usable_voter {
+///
+/// A dry run would find them, but reads all state again. It is skipped if one server supplies the
+/// members, a leader and an unsafe head, so that only changes to the members remain to be passed.
+fn flags_without_overrides(context: &RepairContext<'_>) -> PlanFlags {
+    if context.nodes.iter().any(is_electable_with_head_in_log) {
         let removed = members_to_remove(&context.members.servers, context);
         return PlanFlags {
             members: changed_members(&removed, context),
@@ -299,10 +309,16 @@ fn flags_without_risks(context: &RepairContext<'_>) -> PlanFlags {
         };
     }
 
-    PlanFlags {
-        allowed_risks: Vec::new(),
-        ..required_plan_flags(context)
-    }
+    let mut flags = find_flags_by_dry_run(context);
+    flags.allowed_risks.clear();
+    flags
+}
+
+/// Returns whether a server would start an election, and has an unsafe head in its log. A head that
+/// is only in a snapshot may be outdated.
+fn is_electable_with_head_in_log(node: &Node) -> bool {
+    let starts_elections = node.candidacy().will;
+    starts_elections && node.head.is_some_and(|head| !head.in_snapshot)
 }
 
 /// Returns the steps for a cluster without any usable state. The execution clients have the chain.

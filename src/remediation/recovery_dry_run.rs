@@ -46,7 +46,7 @@ impl PlannerResult {
 }
 
 /// Returns the flags that a recovery of the checked servers needs. This reads their state again.
-pub(super) fn required_plan_flags(context: &RepairContext<'_>) -> PlanFlags {
+pub(super) fn find_flags_by_dry_run(context: &RepairContext<'_>) -> PlanFlags {
     dry_run_recovery(context.recovery_head(), context)
         .map(|outcome| outcome.flags)
         .unwrap_or_default()
@@ -81,7 +81,8 @@ pub(super) fn dry_run_recovery(
         flags: PlanFlags::default(),
     };
 
-    // Each retry sets one of the four options that was not set before, so the loop ends.
+    // Each retry sets `removed`, `explicit_members`, `chosen_leader` or `chosen_head` for the first
+    // time, so the loop ends.
     loop {
         match dry_run.attempt() {
             Attempt::Retry => {}
@@ -141,6 +142,7 @@ impl DryRun<'_> {
             Some(explicit) => Members::List(explicit.configuration.clone()),
             None => Members::Changed(planner_changes(&self.removed, self.context)),
         };
+        // The head comes from the source server's log, because a dry run queries no client.
         let head = HeadChoice::Base(self.chosen_head);
         let mut options = PlanOptions::new(&members, &head);
         options.leader = self.chosen_leader.as_deref();
@@ -150,7 +152,8 @@ impl DryRun<'_> {
     /// Returns the ids of the `members` that the plan must remove, unless its members are already
     /// chosen.
     fn members_left_to_remove(&self, members: &[Arc<Server>]) -> Vec<String> {
-        if self.explicit_members.is_some() || !self.removed.is_empty() {
+        let are_members_chosen = self.explicit_members.is_some() || !self.removed.is_empty();
+        if are_members_chosen {
             return Vec::new();
         }
         members_to_remove(members, self.context)
@@ -179,12 +182,14 @@ impl DryRun<'_> {
     /// Adds the option that resolves `error`. If there is none, ends the dry run.
     fn resolve_error(&mut self, error: &Error) -> Attempt {
         match error {
+            // The last stored block is not the highest one, so the planner needs a choice.
             Error::UnclearHead { .. } if self.chosen_head.is_none() => {
                 self.chosen_head = Some(WhichHead::Highest);
                 // With a head from an execution client, the real plan does not face this choice.
                 self.flags.uses_highest_block = self.head_source == RecoveryHead::Stored;
                 Attempt::Retry
             }
+            // No log lists the members, but a cluster.json may.
             Error::NoConfiguration
                 if self.explicit_members.is_none()
                     && let Some(file) = find_cluster_file(self.context.input_dirs) =>
@@ -332,6 +337,7 @@ pub(super) fn members_to_remove(
         .collect()
 }
 
+/// Returns the input whose last log entry has the highest term, and then the highest index.
 fn newest_input(inputs: &[Input]) -> Option<&Input> {
     inputs.iter().max_by_key(|input| input.facts.last_log_id())
 }
@@ -359,6 +365,7 @@ fn surviving_members(inputs: &[Input]) -> Option<(Configuration, String)> {
         })
         .collect();
 
+    // The server with the newest log is preferred, if it is a member.
     let leader = members
         .server(&newest.id)
         .or(members.voters().next())?

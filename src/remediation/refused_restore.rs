@@ -48,6 +48,7 @@ pub(crate) fn find_leader_preventing_restore(prepared: &PreparedRestore) -> Opti
         .iter()
         .map(|server| server.directory.as_path())
         .collect();
+    // The members in the restored state are queried if the current state lists none.
     let configuration = servers
         .iter()
         .find_map(|server| server.after.as_ref()?.configuration.as_ref());
@@ -97,9 +98,9 @@ pub(crate) fn choose_restart_method(plan: &RestorePlan, state_dir: &Path) -> Res
 /// Returns whether the state has no errors, elects a leader, and lets that leader sequence.
 fn is_healthy(report: &Report) -> bool {
     let StartupForecast { lead, sequence, .. } = &report.outlook;
-    report.counts().errors == 0
-        && matches!(lead, Lead::One(_))
-        && matches!(sequence, Sequence::On { .. })
+    let elects_leader = matches!(lead, Lead::One(_));
+    let can_sequence = matches!(sequence, Sequence::On { .. });
+    report.counts().errors == 0 && elects_leader && can_sequence
 }
 
 /// Chooses a recovery from the plan's backup. If that holds a single server, the backups of the

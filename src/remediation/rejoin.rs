@@ -139,12 +139,16 @@ pub(super) fn rejoin_unknown_cluster(
             servers: servers.to_vec(),
         })]
     };
+    // The other servers cannot be named, because the members are unknown.
     context.branch_on_availability(&[], rejoin, || {
         rebuild_without_members(corrupt, cluster_file, context)
     })
 }
 
 /// Returns the steps that rebuild a cluster from servers that have no list of members.
+///
+/// Corrupt servers are salvaged, which may reveal the members. Intact data is recovered with
+/// members that the operator supplies. Without any data, new state is generated.
 fn rebuild_without_members(
     corrupt: &[String],
     cluster_file: Option<LocatedClusterFile>,
@@ -197,10 +201,20 @@ fn rejoin_steps(
     for server in servers {
         steps.extend(start_and_add(server.id, server.recorded_address, context));
     }
+    steps.extend(change_remaining_addresses(servers, context));
+    steps
+}
 
+/// Returns the steps that give unreachable members new addresses and start them. The `readded`
+/// servers are skipped, because they got their new addresses when they were added.
+fn change_remaining_addresses(
+    readded: &[RejoiningServer<'_>],
+    context: &RepairContext<'_>,
+) -> Vec<RepairStep> {
+    let mut steps = Vec::new();
     for unreachable in context.report.forecast().unreachable_members() {
-        // A re-added server already has its new address.
-        if servers.iter().all(|server| server.id != unreachable.id) {
+        let is_readded = readded.iter().any(|server| server.id == unreachable.id);
+        if !is_readded {
             steps.extend(change_address(unreachable, context));
             steps.push(ensure_running(std::slice::from_ref(&unreachable.id)));
         }
@@ -240,6 +254,7 @@ pub(crate) fn plan_for_empty_directory(path: &Path) -> Option<RepairPlan> {
         SERVER_ID_PLACEHOLDER
     };
 
+    // An empty directory reveals nothing about its cluster, so the context is empty too.
     let context = RepairContext {
         report: &Report::from_findings(Vec::new()),
         invocation: &Invocation::default(),

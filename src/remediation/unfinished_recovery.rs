@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::recovery_dry_run::required_plan_flags;
+use super::recovery_dry_run::find_flags_by_dry_run;
 use super::{
     Condition, DirectoryAction, MoveReason, RecoveryAction, RepairContext, RepairPlan, RepairStep,
     Situation,
@@ -11,6 +11,8 @@ use crate::report::Severity;
 use crate::state::Node;
 
 /// Plans the rest of a recovery that was applied to the `recovered` servers but not the `others`.
+///
+/// If the same plan is refused, a new one must replace it. Finding its flags reads all state again.
 pub(super) fn plan_finish_recovery(
     recovered: &[String],
     others: &[String],
@@ -23,7 +25,7 @@ pub(super) fn plan_finish_recovery(
 
     let replace = RecoveryAction::ReplacePlan {
         inputs: context.input_dirs.to_vec(),
-        flags: required_plan_flags(context),
+        flags: find_flags_by_dry_run(context),
     };
 
     RepairPlan::new(

@@ -96,31 +96,44 @@ impl<'a> Handover<'a> {
     /// succeeded. op-node publishes no block that its op-conductor does not accept.
     /// (op-node/rollup/sequencing/sequencer.go `onBuildSealed`)
     pub(super) fn fence_new_sequencer(&self) -> bool {
+        // The preconditions have checked that the first op-conductor of a cluster is its leader.
         let conductors = self.conductors(Side::New);
         let [leader, followers @ ..] = conductors.as_slice() else {
             return false;
         };
-        let transfer = leader.control.transfer_leadership();
-        match &transfer {
-            Ok(()) => self.report(leader, "conductor_transferLeader", "leadership transferred"),
-            Err(error) => self.report(leader, "conductor_transferLeader", error),
-        }
 
-        // The leader responds when it has stepped down, which can be before its successor has won.
-        // (hashicorp/raft raft.go leaderLoop)
+        let has_successor = match leader.control.transfer_leadership() {
+            Ok(()) => {
+                self.report(leader, "conductor_transferLeader", "leadership transferred");
+                // The leader responds when it has stepped down, which can be before its successor
+                // has won. (hashicorp/raft raft.go leaderLoop)
+                self.wait_for_leader_among(followers)
+            }
+            Err(error) => {
+                self.report(leader, "conductor_transferLeader", error);
+                // Leadership may have moved although the call failed.
+                has_leader_among(followers)
+            }
+        };
+        has_successor && matches!(leader.client().is_leader(), Ok(false))
+    }
+
+    /// Returns whether one of the `conductors` becomes the leader within the timeout.
+    fn wait_for_leader_among(&self, conductors: &[&Conductor]) -> bool {
         let deadline = Instant::now() + self.timeouts.takeover;
-        while !followers
-            .iter()
-            .any(|follower| follower.client().is_leader().unwrap_or(false))
-        {
-            if transfer.is_err() || Instant::now() >= deadline {
+        while !has_leader_among(conductors) {
+            if Instant::now() >= deadline {
                 return false;
             }
             sleep(POLL_INTERVAL);
         }
-        leader
-            .client()
-            .is_leader()
-            .is_ok_and(|is_leader| !is_leader)
+        true
     }
+}
+
+/// Queries the `conductors`, and returns whether one of them reports that it is the leader.
+fn has_leader_among(conductors: &[&Conductor]) -> bool {
+    conductors
+        .iter()
+        .any(|conductor| conductor.client().is_leader().unwrap_or(false))
 }

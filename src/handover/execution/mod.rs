@@ -14,7 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 use sequencer::{SequencerState, StartError, StartPoint};
 
 use super::initial_state::{InitialState, Side};
-use super::nodes::Block;
+use super::nodes::{Block, Conductor};
 use super::preconditions::RemainingWork;
 use super::{Cause, Error, HandoverOutcome, Nodes, POLL_INTERVAL, Step, Timeouts, Watcher};
 use crate::payload::Hash;
@@ -67,18 +67,12 @@ pub(crate) fn execute(
     handover.run(initial.check_preconditions()?)
 }
 
-impl Handover<'_> {
+impl<'a> Handover<'a> {
     /// Performs `work` with the op-conductors paused, and then resumes those of the new sequencer.
     fn run(&self, work: RemainingWork) -> Result<HandoverOutcome, Error> {
         let mut paused = Vec::new();
         if self.initial.must_pause_conductors(work) {
-            // The old cluster comes first, because it would restart the old sequencer.
-            for side in [Side::Old, Side::New] {
-                if let Err(cause) = self.pause_cluster(side, &mut paused) {
-                    self.resume_old_cluster(&paused);
-                    return Err(self.abort(cause.into()));
-                }
-            }
+            self.pause_both_clusters_or_abort(&mut paused)?;
         }
 
         let switch = match self.switch_sequencer(work) {
@@ -106,6 +100,19 @@ impl Handover<'_> {
             is_cluster,
             is_moved: work != RemainingWork::Confirm,
         })
+    }
+
+    /// Pauses all op-conductors, and adds those that were not paused before to `paused`. If that
+    /// fails, resumes the old cluster and aborts the handover.
+    fn pause_both_clusters_or_abort(&self, paused: &mut Vec<&'a Conductor>) -> Result<(), Error> {
+        // The old cluster comes first, because it would restart the old sequencer.
+        for side in [Side::Old, Side::New] {
+            if let Err(cause) = self.pause_cluster(side, paused) {
+                self.resume_old_cluster(paused);
+                return Err(self.abort(cause.into()));
+            }
+        }
+        Ok(())
     }
 
     /// Makes the new op-node the active sequencer, and waits for its first block.
@@ -142,19 +149,22 @@ impl Handover<'_> {
     /// block time remains for the switch.
     fn wait_for_fresh_block(&self) -> Result<ObservedBlock, Cause> {
         let Nodes { from, to, .. } = self.nodes;
-        let deadline = Instant::now() + self.timeouts.takeover + self.block_time();
+        let deadline = Instant::now() + self.next_block_timeout();
         let starting_head = from.client().unsafe_head()?;
         loop {
             let new_head = ObservedBlock::now(to.client().unsafe_head()?);
             let old_head = from.client().unsafe_head()?;
-            if new_head.block.number > starting_head.number && new_head.block == old_head {
+            let is_fresh = new_head.block.number > starting_head.number;
+            let is_in_sync = new_head.block == old_head;
+            if is_fresh && is_in_sync {
                 return Ok(new_head);
             }
             if self.watcher.is_interrupted() {
                 return Err(Cause::Interrupted);
             }
             if new_head.observed_at > deadline {
-                if old_head == starting_head {
+                let is_chain_halted = old_head == starting_head;
+                if is_chain_halted {
                     return Err(Cause::NoBlock {
                         url: from.to_string(),
                     });
@@ -168,8 +178,11 @@ impl Handover<'_> {
         }
     }
 
-    /// Stops the old sequencer, and returns the hash of its last block. `latest` is the latest
-    /// block that was observed.
+    /// Stops the old sequencer, and returns the hash of its last block.
+    ///
+    /// The call is repeated only while an overloaded gateway rejects it. After any other failure,
+    /// the handover ends, and the sequencer's state decides how. `latest` is the latest block that
+    /// was observed, on which the operator can start a sequencer if that state is unknown.
     fn stop_old_sequencer(&self, latest: Block) -> Result<Hash, Error> {
         let from = &self.nodes.from;
         let deadline = Instant::now() + self.timeouts.takeover;
@@ -178,22 +191,12 @@ impl Handover<'_> {
                 Ok(last_hash) => return Ok(last_hash),
                 Err(error) => error,
             };
-            match self.state_after_failed_call(from, &error, SequencerState::Stopped) {
-                SequencerState::Active if error.is_retryable() && Instant::now() < deadline => {}
-                SequencerState::Active => return Err(self.abort(error.into())),
-                // Another process has stopped the sequencer since the last query, and may be
-                // starting another one.
-                SequencerState::Stopped if error.rpc_error_message().is_some() => {
-                    return Err(Error::StoppedElsewhere {
-                        url: from.to_string(),
-                    });
-                }
-                SequencerState::Stopped => {
-                    return Err(self.restart_old_sequencer(StartPoint::OwnHead, error.into()));
-                }
-                SequencerState::Unknown => {
-                    return Err(self.unknown_state_error(Side::Old, latest.hash, error.into()));
-                }
+            let state = self.state_after_failed_call(from, &error, SequencerState::Stopped);
+            let should_retry = state == SequencerState::Active
+                && error.is_retryable()
+                && Instant::now() < deadline;
+            if !should_retry {
+                return Err(self.roll_back_failed_stop(state, error, latest));
             }
         }
     }
@@ -211,13 +214,7 @@ impl Handover<'_> {
             old_head
         };
 
-        let initial_number = self
-            .initial
-            .from
-            .unsafe_head
-            .number
-            .max(self.initial.to.unsafe_head.number);
-        if head.number > initial_number {
+        if head.number > self.initial.highest_block_number() {
             return Err(Error::OtherSequencer);
         }
         self.report(
@@ -227,12 +224,10 @@ impl Handover<'_> {
         );
 
         // The block is dated by its timestamp, so that the reported gap includes the entire halt.
-        let unix_time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let age = unix_time.saturating_sub(Duration::from_secs(head.timestamp));
-        let now = Instant::now();
+        let observed_at = instant_from_unix_time(head.timestamp);
         Ok(ObservedBlock {
             block: head.into(),
-            observed_at: now.checked_sub(age).unwrap_or(now),
+            observed_at,
         })
     }
 
@@ -247,6 +242,7 @@ impl Handover<'_> {
         latest: ObservedBlock,
     ) -> Result<ObservedBlock, Error> {
         match self.start_when_synced(Side::New, StartPoint::Block(last_hash)) {
+            // For the same block, the earlier observation gives the more accurate gap.
             Ok(parent) if parent.block == latest.block => Ok(latest),
             Ok(parent) => Ok(parent),
             Err(StartError::NotStarted(cause)) => {
@@ -275,21 +271,29 @@ impl Handover<'_> {
 
         match self.wait_for_block(from, first_new.block.number, first_new.observed_at) {
             Ok(_) => Ok(first_new),
-            Err(Cause::NoBlock { .. }) => Err(self.roll_back(
-                last_old.block,
-                Cause::Unpublished {
+            // The old op-node responds but lacks the block, so the block was not published.
+            Err(Cause::NoBlock { .. }) => {
+                let cause = Cause::Unpublished {
                     url: to.to_string(),
-                },
-            )),
+                };
+                Err(self.roll_back(last_old.block, cause))
+            }
+            // An interruption or a failed query is no evidence against the new sequencer.
             Err(cause) => Err(self.incomplete_error(cause)),
         }
+    }
+
+    /// Returns how long to wait for the next block from an op-node that responds.
+    fn next_block_timeout(&self) -> Duration {
+        self.timeouts.takeover + self.block_time()
     }
 
     fn block_time(&self) -> Duration {
         Duration::from_secs(self.initial.to.chain.block_seconds)
     }
 
-    /// Returns the error for a failure after the new sequencer has become active.
+    /// Returns the error for a failure after the new sequencer has become active. Its op-conductors
+    /// may still be paused.
     fn incomplete_error(&self, cause: Cause) -> Error {
         Error::Paused {
             url: self.nodes.to.to_string(),
@@ -306,4 +310,13 @@ impl Handover<'_> {
             result: result.to_string(),
         });
     }
+}
+
+/// Converts a past Unix time, in seconds, to an instant. Returns the current instant if the time is
+/// in the future or cannot be represented.
+fn instant_from_unix_time(seconds: u64) -> Instant {
+    let unix_now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let age = unix_now.saturating_sub(Duration::from_secs(seconds));
+    let now = Instant::now();
+    now.checked_sub(age).unwrap_or(now)
 }

@@ -14,9 +14,11 @@ use crate::handover::initial_state::Side;
 use crate::handover::nodes::Block;
 use crate::handover::{Cause, Error, Nodes, POLL_INTERVAL};
 use crate::payload::Hash;
+use crate::rpc::RpcError;
 
 impl Handover<'_> {
-    /// Ends a handover that has not stopped the old sequencer, and checks that it is still active.
+    /// Ends a handover that has not stopped the old sequencer. Queries that sequencer, because the
+    /// error must say whether it is still active.
     pub(super) fn abort(&self, cause: Cause) -> Error {
         let from = &self.nodes.from;
         match self.wait_for_state(from, SequencerState::Active, Duration::ZERO) {
@@ -33,35 +35,74 @@ impl Handover<'_> {
         }
     }
 
-    /// Stops the new sequencer, and restarts the old one.
+    /// Ends a handover whose call to stop the old sequencer failed with `error`, and left that
+    /// sequencer in `state`. `latest` is the latest block that was observed.
+    pub(super) fn roll_back_failed_stop(
+        &self,
+        state: SequencerState,
+        error: RpcError,
+        latest: Block,
+    ) -> Error {
+        let was_rejected_by_op_node = error.rpc_error_message().is_some();
+        match state {
+            SequencerState::Active => self.abort(error.into()),
+            // A rejected call stops nothing. Another process has therefore stopped the sequencer,
+            // and may be starting another one.
+            SequencerState::Stopped if was_rejected_by_op_node => Error::StoppedElsewhere {
+                url: self.nodes.from.to_string(),
+            },
+            // The call took effect, but its response, with the hash of the last block, was lost.
+            SequencerState::Stopped => {
+                self.restart_old_sequencer(StartPoint::OwnHead, error.into())
+            }
+            SequencerState::Unknown => {
+                self.unknown_state_error(Side::Old, latest.hash, error.into())
+            }
+        }
+    }
+
+    /// Returns sequencing to the old op-node after the new sequencer was started.
+    ///
+    /// The exception is a new sequencer that was active under a resumed op-conductor before the
+    /// handover began. It is left active, because op-conductor would start it again.
     pub(super) fn roll_back(&self, last_old_block: Block, cause: Cause) -> Error {
-        let to = &self.nodes.to;
-        if self.initial.is_new_cluster_resumed() && self.initial.to.is_active {
-            // op-conductor would start the new sequencer again.
+        let is_managed_by_conductor =
+            self.initial.is_new_cluster_resumed() && self.initial.to.is_active;
+        if is_managed_by_conductor {
             return Error::Silent {
-                url: to.to_string(),
+                url: self.nodes.to.to_string(),
                 cause: cause.into(),
             };
         }
 
+        match self.stop_new_sequencer() {
+            Ok(start_point) => self.restart_old_sequencer(start_point, cause),
+            Err(new_state) => self.roll_back_without_stopping(last_old_block, cause, new_state),
+        }
+    }
+
+    /// Stops the new sequencer, and returns the block on which the old one should continue.
+    ///
+    /// Retries while the sequencer remains active, until the timeout. The error is the state in
+    /// which the sequencer was left: active or unknown.
+    fn stop_new_sequencer(&self) -> Result<StartPoint, SequencerState> {
+        let to = &self.nodes.to;
         let deadline = Instant::now() + self.timeouts.takeover;
         loop {
             let error = match self.try_stop(to) {
-                Ok(last_hash) => {
-                    return self.restart_old_sequencer(StartPoint::Block(last_hash), cause);
-                }
+                Ok(last_hash) => return Ok(StartPoint::Block(last_hash)),
                 Err(error) => error,
             };
             match self.state_after_failed_call(to, &error, SequencerState::Stopped) {
+                // The failed call returned no hash, so the last block must be queried.
                 SequencerState::Stopped => {
-                    let start_point = match to.client().unsafe_head() {
-                        Ok(new_head) => StartPoint::Block(new_head.hash),
-                        Err(_) => StartPoint::OwnHead,
+                    return match to.client().unsafe_head() {
+                        Ok(new_head) => Ok(StartPoint::Block(new_head.hash)),
+                        Err(_) => Ok(StartPoint::OwnHead),
                     };
-                    return self.restart_old_sequencer(start_point, cause);
                 }
                 SequencerState::Active if Instant::now() < deadline => sleep(POLL_INTERVAL),
-                state => return self.roll_back_without_stopping(last_old_block, cause, state),
+                state => return Err(state),
             }
         }
     }
@@ -142,11 +183,13 @@ impl Handover<'_> {
         };
 
         let mut result = self.start_when_synced(Side::Old, start_point);
-        if matches!(result, Err(StartError::NotStarted(Cause::Behind { .. }))) {
+        let is_block_missing = matches!(result, Err(StartError::NotStarted(Cause::Behind { .. })));
+        if is_block_missing {
             result = self.start_when_synced(Side::Old, StartPoint::OwnHead);
         }
 
         match result {
+            // The rollback has succeeded.
             Ok(_) => {
                 from.control.trigger_event_loop();
                 Error::Returned {

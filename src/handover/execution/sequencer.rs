@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::{Handover, ObservedBlock};
 use crate::handover::initial_state::Side;
 use crate::handover::nodes::OpNode;
-use crate::handover::{Cause, POLL_INTERVAL};
+use crate::handover::{Cause, POLL_INTERVAL, Timeouts};
 use crate::payload::Hash;
 use crate::rpc::{RpcError, StartRejection};
 
@@ -34,6 +34,29 @@ pub(super) enum StartError {
     NotStarted(Cause),
     /// The start was requested, and the op-node does not report whether it took effect.
     StateUnknown(Cause),
+}
+
+/// The shorter timeouts, which are fractions of `takeover` so that they scale with it.
+impl Timeouts {
+    /// Returns how long to retry a start of the new sequencer that is unlikely ever to succeed.
+    fn for_rejected_start(self) -> Duration {
+        self.takeover / 8
+    }
+
+    /// Returns how long a call whose response was lost is given to take effect.
+    fn for_delayed_effect(self) -> Duration {
+        self.takeover / 4
+    }
+
+    /// Returns how long to wait for an op-node whose queries fail with `error`. An op-node that
+    /// refuses connections is unlikely to come back soon.
+    fn for_unreachable_node(self, error: &RpcError) -> Duration {
+        if error.is_connection_refused() {
+            self.takeover / 4
+        } else {
+            self.takeover / 2
+        }
+    }
 }
 
 impl Handover<'_> {
@@ -65,8 +88,10 @@ impl Handover<'_> {
         let first_attempt_at = Instant::now();
         loop {
             let cause = match self.start_if_synced(node, start_point) {
+                Ok(parent) => return Ok(parent),
+                // Only a start that is known to have failed is safe to repeat.
                 Err(StartError::NotStarted(cause)) => cause,
-                result => return result,
+                Err(unknown @ StartError::StateUnknown(_)) => return Err(unknown),
             };
             // Starting the old sequencer is the rollback, which must not be interrupted.
             if side == Side::New && self.watcher.is_interrupted() {
@@ -90,7 +115,7 @@ impl Handover<'_> {
             _ => false,
         };
         if side == Side::New && is_likely_permanent {
-            self.timeouts.takeover / 8
+            self.timeouts.for_rejected_start()
         } else {
             self.timeouts.takeover
         }
@@ -134,6 +159,7 @@ impl Handover<'_> {
                 url: node.to_string(),
             })),
             _ if error.had_no_effect() => Err(StartError::NotStarted(error.into())),
+            // The response was lost, so only the op-node's state shows whether it has started.
             _ => match self.state_after_failed_call(node, &error, SequencerState::Active) {
                 SequencerState::Active => Ok(()),
                 SequencerState::Stopped => Err(StartError::NotStarted(error.into())),
@@ -156,13 +182,15 @@ impl Handover<'_> {
         let grace_period = if error.had_no_effect() {
             Duration::ZERO
         } else {
-            self.timeouts.takeover / 4
+            self.timeouts.for_delayed_effect()
         };
         self.wait_for_state(node, intended, grace_period)
     }
 
-    /// Polls a sequencer until it reports `expected`, until it reports any state after
-    /// `grace_period`, or until it has been unreachable for too long.
+    /// Waits up to `grace_period` for a sequencer to be in the `expected` state, and returns the
+    /// state that it reported last.
+    ///
+    /// Failed queries have their own timeout, after which the state is unknown.
     pub(super) fn wait_for_state(
         &self,
         node: &OpNode,
@@ -171,19 +199,14 @@ impl Handover<'_> {
     ) -> SequencerState {
         let started_at = Instant::now();
         loop {
-            match node.client().is_sequencer_active() {
-                Ok(is_active) => {
-                    let state = if is_active {
-                        SequencerState::Active
-                    } else {
-                        SequencerState::Stopped
-                    };
+            match query_sequencer_state(node) {
+                Ok(state) => {
                     if state == expected || started_at.elapsed() >= grace_period {
                         return state;
                     }
                 }
                 Err(error) => {
-                    if started_at.elapsed() > self.unreachable_timeout(&error) {
+                    if started_at.elapsed() > self.timeouts.for_unreachable_node(&error) {
                         return SequencerState::Unknown;
                     }
                 }
@@ -192,7 +215,9 @@ impl Handover<'_> {
         }
     }
 
-    /// Waits until an op-node has the block `number` or a later one, which is due at `expected_at`.
+    /// Waits until an op-node has the block `number` or a later one, and returns its unsafe head.
+    ///
+    /// `expected_at` is when the block is due. It affects only how often the op-node is polled.
     pub(super) fn wait_for_block(
         &self,
         node: &OpNode,
@@ -206,41 +231,45 @@ impl Handover<'_> {
             }
             match node.client().unsafe_head() {
                 Ok(head) if head.number >= number => return Ok(ObservedBlock::now(head)),
-                Ok(_) if started_at.elapsed() > self.timeouts.takeover + self.block_time() => {
-                    return Err(Cause::NoBlock {
-                        url: node.to_string(),
-                    });
+                Ok(_) => {
+                    if started_at.elapsed() > self.next_block_timeout() {
+                        return Err(Cause::NoBlock {
+                            url: node.to_string(),
+                        });
+                    }
                 }
-                Err(error)
-                    if started_at.elapsed()
-                        > self.unreachable_timeout(&error) + self.block_time() =>
-                {
-                    return Err(error.into());
+                Err(error) => {
+                    let timeout = self.timeouts.for_unreachable_node(&error) + self.block_time();
+                    if started_at.elapsed() > timeout {
+                        return Err(error.into());
+                    }
                 }
-                _ => sleep_until_next_poll(expected_at),
             }
-        }
-    }
-
-    /// Returns how long to wait for an op-node whose queries fail with `error`. An op-node that
-    /// refuses connections is unlikely to come back soon.
-    fn unreachable_timeout(&self, error: &RpcError) -> Duration {
-        if error.is_connection_refused() {
-            self.timeouts.takeover / 4
-        } else {
-            self.timeouts.takeover / 2
+            sleep_until_next_poll(expected_at);
         }
     }
 }
 
-/// Sleeps between two queries. The pause is shorter around `expected_at`, when the awaited change
-/// is due.
+/// Queries whether an op-node's sequencer is active or stopped.
+fn query_sequencer_state(node: &OpNode) -> Result<SequencerState, RpcError> {
+    if node.client().is_sequencer_active()? {
+        Ok(SequencerState::Active)
+    } else {
+        Ok(SequencerState::Stopped)
+    }
+}
+
+/// Sleeps between two queries for a change that is due at `expected_at`.
+///
+/// Polling is eight times as fast from one interval before that time until three intervals after
+/// it. The change is thus noticed early, without exceeding a gateway's rate limit for long.
 fn sleep_until_next_poll(expected_at: Instant) {
     let now = Instant::now();
-    let is_due = now + POLL_INTERVAL > expected_at && now < expected_at + POLL_INTERVAL * 3;
-    sleep(if is_due {
-        POLL_INTERVAL / 8
+    let is_almost_due = now + POLL_INTERVAL > expected_at;
+    let is_overdue = now >= expected_at + POLL_INTERVAL * 3;
+    if is_almost_due && !is_overdue {
+        sleep(POLL_INTERVAL / 8);
     } else {
-        POLL_INTERVAL
-    });
+        sleep(POLL_INTERVAL);
+    }
 }
