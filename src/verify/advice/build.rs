@@ -12,7 +12,6 @@ use super::{Advice, NewestEntry, UncheckedMembers};
 use crate::raft::Server;
 use crate::report::{FindingId, Severity};
 use crate::state::Node;
-use crate::verify::forecast::Lead;
 use crate::verify::node_queries::{
     has_known_stores, is_voter, last_index, last_log_id, most_up_to_date, node_ids,
 };
@@ -26,38 +25,60 @@ struct StartOrder {
 }
 
 impl ClusterModel<'_> {
+    /// Returns the advice that tells the operator how to carry out `remedy`.
     pub(super) fn build_advice(&self, remedy: Remedy) -> Advice {
         match remedy {
             Remedy::Start => self.start_advice(),
-            Remedy::Regenerate => Advice::Generate {
-                servers: self
-                    .members
-                    .servers
-                    .iter()
-                    .map(|member| self.with_reachable_address(member))
-                    .collect(),
-                leader: self.choose_initial_leader().unwrap_or_default(),
-                has_head: self.report.nodes.iter().any(|node| node.head.is_some()),
-            },
-            Remedy::ChangeAddresses => Advice::GiveAddresses {
-                members: self.report.forecast().unreachable_members().to_vec(),
-                servers: self.members.servers.clone(),
-                by_leader: self.can_commit(Unchecked::Running),
-                absent: self.unchecked_voter_ids(),
-            },
-            Remedy::AlignHead => Advice::GiveHead {
-                stored: self
-                    .report
-                    .forecast()
-                    .sequence
-                    .head()
-                    .map(|head| head.number),
-                may_catch_up: self.head_problem == Some(HeadProblem::ClientsLag),
-                absent: self.unchecked_voter_ids(),
-            },
+            Remedy::Regenerate => self.regenerate_advice(),
+            Remedy::ChangeAddresses => self.change_addresses_advice(),
+            Remedy::AlignHead => self.align_head_advice(),
             Remedy::Rejoin => self.rejoin_advice(),
             Remedy::Recover => self.recovery_advice(),
         }
+    }
+
+    /// Returns the advice to generate the state of the same members again, with reachable
+    /// addresses.
+    fn regenerate_advice(&self) -> Advice {
+        Advice::Generate {
+            servers: self
+                .members
+                .servers
+                .iter()
+                .map(|member| self.with_reachable_address(member))
+                .collect(),
+            leader: self.choose_initial_leader().unwrap_or_default(),
+            has_head: self.report.nodes.iter().any(|node| node.head.is_some()),
+        }
+    }
+
+    /// Returns the advice to give the unreachable members other addresses.
+    fn change_addresses_advice(&self) -> Advice {
+        let leader_can_commit_change = self.can_commit(Unchecked::Running);
+        Advice::GiveAddresses {
+            members: self.report.forecast().unreachable_members().to_vec(),
+            servers: self.members.servers.clone(),
+            by_leader: leader_can_commit_change,
+            absent: self.unchecked_voter_ids(),
+        }
+    }
+
+    /// Returns the advice to make the unsafe head and the execution clients agree.
+    fn align_head_advice(&self) -> Advice {
+        Advice::GiveHead {
+            stored: self.unsafe_head_number(),
+            may_catch_up: self.head_problem == Some(HeadProblem::ClientsLag),
+            absent: self.unchecked_voter_ids(),
+        }
+    }
+
+    /// Returns the block number of the unsafe head that the next leader would sequence on.
+    fn unsafe_head_number(&self) -> Option<u64> {
+        self.report
+            .forecast()
+            .sequence
+            .head()
+            .map(|head| head.number)
     }
 
     /// Returns the advice for Raft state that needs no repair.
@@ -66,6 +87,7 @@ impl ClusterModel<'_> {
         if has_severity(self.report, Severity::Error) {
             return match self.releases_that_read_heads() {
                 Some(readers) => Advice::OtherRelease { readers },
+                // The operator must reconcile the state with what it was expected to be.
                 None => Advice::Compare,
             };
         }
@@ -112,6 +134,7 @@ impl ClusterModel<'_> {
             && let [node] = self.report.nodes.as_slice()
             && has_logged_own_removal(node)
         {
+            // The only checked server was removed, so it is not expected to have a quorum.
             return Some(Advice::ReadWarnings {
                 first: Vec::new(),
                 rest: Vec::new(),
@@ -125,6 +148,7 @@ impl ClusterModel<'_> {
             });
         }
         if lacks_quorum && self.report.forecast().is_single_server() {
+            // One server was checked on its own host, where the others cannot be seen.
             return Some(Advice::Alone {
                 server: self
                     .report
@@ -144,11 +168,9 @@ impl ClusterModel<'_> {
         None
     }
 
+    /// Returns whether a leader can be elected, but only with voters that were not checked.
     fn election_needs_unchecked_voters(&self) -> bool {
-        matches!(
-            self.report.forecast().election(),
-            Lead::Votes(_) | Lead::Elsewhere(_)
-        )
+        self.report.forecast().election().needs_unchecked_voters()
     }
 
     /// Returns the cluster's newest entry, or `None` if no server has run.
@@ -161,12 +183,7 @@ impl ClusterModel<'_> {
         Some(NewestEntry {
             index: last_index(most_up_to_date(nodes.iter().copied())?),
             appended_at: append_times.map(|(_, last)| last).max(),
-            block: self
-                .report
-                .forecast()
-                .sequence
-                .head()
-                .map(|head| head.number),
+            block: self.unsafe_head_number(),
         })
     }
 
@@ -216,6 +233,7 @@ impl ClusterModel<'_> {
             .iter()
             .filter(|node| node.id != holder && is_voter(&self.members, &node.id))
             .collect();
+        // Healthy voters come first, and among them those with the most up-to-date logs.
         others.sort_by_key(|node| (!self.healthy.contains(&node.id), Reverse(last_log_id(node))));
         let needed_count = self.members.quorum().saturating_sub(1).min(others.len());
         let rest = others.split_off(needed_count);
@@ -246,11 +264,11 @@ impl ClusterModel<'_> {
         let Some(old_members) = old_members else {
             return false;
         };
-        old_members
+        let removal_count = old_members
             .voters()
             .filter(|voter| servers_with_removal.contains(&&voter.id))
-            .count()
-            < old_members.quorum()
+            .count();
+        removal_count < old_members.quorum()
     }
 
     /// Returns the initial leader for regenerated state: the member that most of the unused state
@@ -309,6 +327,7 @@ impl ClusterModel<'_> {
             .cloned()
             .collect();
         if servers.is_empty() {
+            // No faulty directory belongs to a member, so there is nothing to re-add.
             return Advice::MoveAway {
                 servers: self.faulty.clone(),
             };
@@ -325,12 +344,14 @@ impl ClusterModel<'_> {
         let unchecked_voters = self.unchecked_voter_ids();
         let salvageable = salvageable_servers(&self.report.nodes);
         if self.healthy.is_empty() {
+            // The unchecked voters must have a leader on their own.
             Advice::AddAgainElsewhere {
                 servers,
                 absent: unchecked_voters,
                 damaged: salvageable,
             }
         } else {
+            // The healthy and the unchecked voters must have a leader together.
             Advice::AddAgainWith {
                 servers,
                 absent: unchecked_voters,
@@ -340,40 +361,53 @@ impl ClusterModel<'_> {
         }
     }
 
-    fn recovery_advice(&self) -> Advice {
-        let nodes = &self.report.nodes;
-        let wiped = nodes
+    /// Returns the sorted ids of the servers that have no error, but were rolled back or wiped.
+    fn rolled_back_or_wiped_ids(&self) -> Vec<String> {
+        let wiped = self
+            .report
+            .nodes
             .iter()
             .filter(|node| node.is_empty())
             .map(|node| node.id.as_str());
-        let mut rolled_back: BTreeSet<String> = self
+        let mut ids: BTreeSet<String> = self
             .report
             .rolled_back_servers()
             .chain(wiped)
             .map(str::to_owned)
             .collect();
-        rolled_back.retain(|id| !self.faulty.contains(id));
+        ids.retain(|id| !self.faulty.contains(id));
+        ids.into_iter().collect()
+    }
 
+    /// Returns the id of the server with the most up-to-date readable log. Among equals, one that
+    /// is not faulty is preferred.
+    fn newest_readable_server_id(&self) -> Option<String> {
+        let mut candidates = self.report.cluster_nodes();
+        candidates.retain(|node| node.known_log().is_some());
         // Generated state has a high term, but has none of the entries of a cluster that has run.
-        let newest = self
-            .report
-            .cluster_nodes()
+        if self.may_have_run {
+            candidates.retain(|node| !node.is_freshly_generated());
+        }
+        let newest = candidates
             .into_iter()
-            .filter(|node| {
-                node.known_log().is_some() && !(self.may_have_run && node.is_freshly_generated())
-            })
-            .max_by_key(|node| (last_log_id(node), !self.faulty.contains(&node.id)));
-        let unchecked_are_quorum = self.unchecked_voter_ids().len() >= self.members.quorum();
+            .max_by_key(|node| (last_log_id(node), !self.faulty.contains(&node.id)))?;
+        Some(newest.id.clone())
+    }
 
+    /// Returns the advice to recover the cluster, with the servers that the recovery can draw on.
+    fn recovery_advice(&self) -> Advice {
+        let nodes = &self.report.nodes;
+        let unchecked_are_quorum = self.unchecked_voter_ids().len() >= self.members.quorum();
+        let lacks_only_unchecked_votes =
+            self.election_needs_unchecked_voters() && self.faulty.is_empty();
         Advice::Recover {
             readable: node_ids(nodes.iter().filter(|node| has_known_stores(node))),
             broken: self.faulty.clone(),
             absent: self.unchecked_member_ids(),
-            newest: newest.map(|node| node.id.clone()),
-            may_run_elsewhere: unchecked_are_quorum
-                || (self.election_needs_unchecked_voters() && self.faulty.is_empty()),
+            newest: self.newest_readable_server_id(),
+            may_run_elsewhere: unchecked_are_quorum || lacks_only_unchecked_votes,
             damaged: salvageable_servers(nodes),
-            rolled_back: rolled_back.into_iter().collect(),
+            rolled_back: self.rolled_back_or_wiped_ids(),
         }
     }
 }

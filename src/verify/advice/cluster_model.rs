@@ -32,6 +32,7 @@ pub(super) struct ClusterModel<'a> {
 }
 
 impl ClusterModel<'_> {
+    /// Sorts the servers of `report` into healthy, faulty and unchecked ones.
     pub(super) fn new(report: &Report) -> ClusterModel<'_> {
         let nodes = &report.nodes;
         let faulty = faulty_servers(report);
@@ -55,12 +56,9 @@ impl ClusterModel<'_> {
         let intact: Vec<&Node> = nodes
             .iter()
             .filter(|node| {
-                has_known_stores(node)
-                    && !faulty.contains(&node.id)
-                    && !capabilities.cannot_append(&node.id)
-            })
-            .filter(|node| {
-                node.members().is_some() && !(may_have_run && node.is_freshly_generated())
+                let has_lost_state = may_have_run && node.is_freshly_generated();
+                let has_fault = faulty.contains(&node.id) || capabilities.cannot_append(&node.id);
+                has_known_stores(node) && !has_fault && node.members().is_some() && !has_lost_state
             })
             .collect();
         let members = most_reliable_members(&intact, report);
@@ -173,7 +171,5 @@ fn most_reliable_members(intact: &[&Node], report: &Report) -> Arc<Configuration
 
 /// Returns whether a leader would reach itself at some member's address, and step down.
 pub(super) fn deposes_leaders(unreachable: &[UnreachableMember]) -> bool {
-    unreachable
-        .iter()
-        .any(super::super::forecast::reachability::UnreachableMember::is_loopback)
+    unreachable.iter().any(UnreachableMember::is_loopback)
 }

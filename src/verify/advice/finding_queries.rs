@@ -72,18 +72,25 @@ pub(super) enum HeadProblem {
     NeedsNewHead,
 }
 
+/// Returns why no leader would sequence, if the unsafe head or the execution clients are the
+/// reason.
 pub(super) fn head_problem(report: &Report) -> Option<HeadProblem> {
     match &report.forecast().sequence {
-        Sequence::Apart { head, clients }
-            if clients
+        // No execution client of a possible leader is at the unsafe head or its parent.
+        Sequence::Apart { head, clients } => {
+            let all_can_catch_up = clients
                 .iter()
-                .all(|client| can_catch_up(&client.latest, head, &report.nodes)) =>
-        {
-            Some(HeadProblem::ClientsLag)
+                .all(|client| can_catch_up(&client.latest, head, &report.nodes));
+            if all_can_catch_up {
+                Some(HeadProblem::ClientsLag)
+            } else {
+                Some(HeadProblem::NeedsNewHead)
+            }
         }
-        Sequence::Apart { .. } | Sequence::WentBack { .. } | Sequence::Crashes => {
-            Some(HeadProblem::NeedsNewHead)
-        }
+        // The chain was rolled back below the head, or op-conductor crashes for lack of one.
+        Sequence::WentBack { .. } | Sequence::Crashes => Some(HeadProblem::NeedsNewHead),
+        // A head that the release cannot decode calls for another release, and a missing head is
+        // only a warning.
         Sequence::On { .. } | Sequence::Unread { .. } | Sequence::NoHead => None,
     }
 }

@@ -18,6 +18,7 @@ pub(super) fn find_lossless_repair(report: &Report) -> Option<Advice> {
         .or_else(|| repair_host(report))
 }
 
+/// Returns the advice to run a command again that was interrupted while it replaced the state.
 fn finish_interrupted_command(report: &Report) -> Option<Advice> {
     if !has_error(report, FindingId::ReplacementInterrupted) {
         return None;
@@ -53,6 +54,7 @@ fn move_nested_state(report: &Report) -> Option<Advice> {
 /// Returns the advice for files that may be intact, but are inaccessible, oversized or misplaced.
 fn repair_files(report: &Report) -> Option<Advice> {
     if let Some(servers) = affected_servers(report, &[FindingId::FileUnreadable]) {
+        // Verify again as a user who can read the files.
         return Some(Advice::Open { servers });
     }
     if let Some(servers) = affected_servers(
@@ -62,14 +64,18 @@ fn repair_files(report: &Report) -> Option<Advice> {
         return Some(Advice::Mount { servers });
     }
     if let Some(servers) = affected_servers(report, &[FindingId::UnsupportedStore]) {
+        // Change nothing, because the log is in a store that this tool cannot read.
         return Some(Advice::Elsewhere { servers });
     }
     if let Some(servers) = affected_servers(report, &[FindingId::FileTooLong]) {
+        // Compact the oversized files.
         return Some(Advice::Shorten { servers });
     }
     if let Some(servers) = affected_servers(report, &[FindingId::DatabasesSwapped]) {
+        // Swap the names of the two databases.
         return Some(Advice::Exchange { servers });
     }
+    // The hints of these findings describe their repair.
     for id in [
         FindingId::ServerIdMismatch,
         FindingId::SnapshotsOfEarlierCluster,
@@ -115,6 +121,7 @@ fn follow_expected_plan(report: &Report) -> Option<Advice> {
     })
 }
 
+/// Returns the advice to take another backup, if a corrupt directory is part of a backup.
 fn replace_corrupt_backup(report: &Report) -> Option<Advice> {
     let is_corrupt_backup = report.nodes.iter().any(|node| {
         let is_in_backup = is_backup(&node.path) || is_backup(parent(&node.path));
@@ -135,6 +142,7 @@ fn repair_host(report: &Report) -> Option<Advice> {
     if has_error(report, FindingId::VolumeFullOrReadOnly) {
         Some(Advice::MakeRoom)
     } else {
+        // The remaining errors of the host are about file owners and modes.
         Some(Advice::Prepare)
     }
 }

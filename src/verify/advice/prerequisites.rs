@@ -64,12 +64,13 @@ impl ClusterModel<'_> {
 
     /// Returns the sorted codes of the errors that remain if `advice` re-adds the faulty servers.
     pub(super) fn unresolved_errors(&self, advice: &Advice) -> Vec<&'static str> {
-        if !matches!(
+        let is_rejoin = matches!(
             advice,
             Advice::AddAgain { .. }
                 | Advice::AddAgainElsewhere { .. }
                 | Advice::AddAgainWith { .. }
-        ) {
+        );
+        if !is_rejoin {
             return Vec::new();
         }
         let errors = self
@@ -89,13 +90,13 @@ impl ClusterModel<'_> {
         if error.is(FindingId::ExecutionClientMismatch) {
             return self.head_problem == Some(HeadProblem::ClientsLag);
         }
-        error
+        let is_about_faulty_server = error
             .place
             .node
             .as_ref()
-            .is_some_and(|id| self.faulty.contains(id))
-            || error.is_in(Category::Availability)
-            || error.is_in(Category::Host)
-            || error.is(FindingId::PayloadUnreadableByRelease)
+            .is_some_and(|id| self.faulty.contains(id));
+        let has_prerequisite =
+            error.is_in(Category::Host) || error.is(FindingId::PayloadUnreadableByRelease);
+        is_about_faulty_server || has_prerequisite || error.is_in(Category::Availability)
     }
 }

@@ -43,8 +43,8 @@ pub(crate) enum Continuation {
 /// Returns where a recovery from `nodes` must take its unsafe head from.
 pub(crate) fn recovery_head(report: &Report, nodes: &[Node]) -> RecoveryHead {
     // The execution clients were compared with the head of all servers, not with that of a subset.
-    if nodes.len() == report.nodes.len() && head_problem(report) == Some(HeadProblem::NeedsNewHead)
-    {
+    let includes_all_servers = nodes.len() == report.nodes.len();
+    if includes_all_servers && head_problem(report) == Some(HeadProblem::NeedsNewHead) {
         return RecoveryHead::ExecutionClient;
     }
     let Some(newest_entry) = nodes.iter().map(last_log_id).max() else {
@@ -114,6 +114,7 @@ pub(super) fn salvageable_servers(nodes: &[Node]) -> Vec<String> {
         let is_older = node.known_stable().is_some_and(|stable| {
             stable.vote().is_none() && (Term(1)..newest_term).contains(&stable.term())
         });
-        is_unreadable && node.log_store.file_len > Some(0) && !is_older
+        let has_log_data = node.log_store.file_len.is_some_and(|len| len > 0);
+        is_unreadable && has_log_data && !is_older
     }))
 }

@@ -26,11 +26,10 @@ impl ClusterModel<'_> {
     fn replace_go_tool_state(&self) -> Option<Advice> {
         let affected = servers_with_finding(self.report, FindingId::EarlyGoToolState);
         let nodes = &self.report.nodes;
-        if self.may_have_run
-            || !nodes
-                .iter()
-                .all(|node| affected.contains(&node.id) || node.is_empty())
-        {
+        let all_affected_or_empty = nodes
+            .iter()
+            .all(|node| affected.contains(&node.id) || node.is_empty());
+        if self.may_have_run || !all_affected_or_empty {
             return None;
         }
         let members = nodes.iter().find_map(go_tool::intended_members)?;
@@ -79,6 +78,7 @@ impl ClusterModel<'_> {
         })
     }
 
+    /// Returns whether the directory's name contains the id of exactly one unchecked member.
     fn is_named_after_one_unchecked_member(&self, node: &Node) -> bool {
         self.unchecked
             .iter()
@@ -90,7 +90,8 @@ impl ClusterModel<'_> {
     /// Returns advice that must come before a remedy that discards a server's state. It applies if
     /// a recovery or restore is incomplete, or if it is unclear which cluster the state belongs to.
     fn clarify_before_discarding_state(&self, remedy: Remedy) -> Option<Advice> {
-        if remedy < Remedy::Rejoin {
+        let discards_state = matches!(remedy, Remedy::Rejoin | Remedy::Recover);
+        if !discards_state {
             return None;
         }
         // Recovered servers wait for their initial leader, and have committed nothing yet.
@@ -171,7 +172,8 @@ impl ClusterModel<'_> {
         let foreign_latest = latest_head(foreign_nodes).map(|head| (head.timestamp, head.number));
         let own_latest = latest_head(own_nodes).map(|head| (head.timestamp, head.number));
 
-        if self.has_healthy_quorum() && foreign_latest <= own_latest && !foreign_ran_on_its_own {
+        let majority_has_latest_block = foreign_latest <= own_latest;
+        if self.has_healthy_quorum() && majority_has_latest_block && !foreign_ran_on_its_own {
             return None;
         }
         Some(Advice::Separate {
@@ -218,6 +220,7 @@ impl ClusterModel<'_> {
                 .is_none_or(|entry| entry.configuration.server(&node.id).is_some())
         });
         if kept.is_empty() {
+            // The plan is fully applied. Only servers that it removes still have old state.
             Some(Advice::ApplyPlan {
                 servers: Vec::new(),
                 outside: node_ids(removed),
@@ -256,6 +259,7 @@ impl ClusterModel<'_> {
         if forecast.capabilities.is_reachable(changed_id) && !awaited.contains(changed_id) {
             awaited.push(changed_id.clone());
         }
+        // The entry can be truncated only if no block follows it.
         let cut_from = if change.is_last_entry {
             change.holders.clone()
         } else {

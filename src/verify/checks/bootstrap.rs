@@ -11,7 +11,8 @@ use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::Entries;
 
-/// Reports the servers that this has happened to or, if there is none, that it can happen.
+/// Reports the servers that have bootstrapped themselves. If there is none, returns at most one
+/// note that the cluster is at risk.
 pub(crate) fn check(nodes: &[Node]) -> Vec<Finding> {
     // Any later configuration is replicated normally and supersedes the first entry.
     let mut on_first_configuration = Vec::new();
@@ -67,11 +68,11 @@ fn describe_received_entry(node: &Node) -> Option<String> {
     let (last_index, last_term) = node.known_log()?.last?;
     let vote_term = node.known_stable()?.last_vote_term.unwrap_or_default();
 
+    // The Noop's term is the first term plus the number of voters, so a gap above 1 means that it
+    // was generated for more than one voter.
     if let Some((index, noop_term)) = find_generated_noop(node)
-        && node
-            .log
-            .first
-            .is_some_and(|(_, first_term)| noop_term.0 > first_term.0.saturating_add(1))
+        && let Some((_, first_term)) = node.log.first
+        && noop_term.0 > first_term.0.saturating_add(1)
     {
         return Some(format!("entry {index} was generated for several servers"));
     }

@@ -15,12 +15,12 @@ pub(crate) fn check(
     nodes: &[Node],
     winners: Option<&[String]>,
 ) -> Result<Vec<Finding>, Error> {
-    let mut parsed = read_cluster_file(&path.join(CLUSTER_FILE))?;
-    if matches!(parsed, StoredClusterFile::Missing) && servers.is_single_server() {
-        parsed = read_cluster_file(&servers.root().join(CLUSTER_FILE))?;
+    let mut stored_file = read_cluster_file(&path.join(CLUSTER_FILE))?;
+    if matches!(stored_file, StoredClusterFile::Missing) && servers.is_single_server() {
+        stored_file = read_cluster_file(&servers.root().join(CLUSTER_FILE))?;
     }
     let mut findings = Vec::new();
-    match parsed {
+    match stored_file {
         StoredClusterFile::Missing => {}
         StoredClusterFile::Invalid(reason) => {
             let message =
@@ -96,10 +96,9 @@ fn check_initial_members(file: &ClusterFile, nodes: &[Node]) -> Vec<Finding> {
 fn check_initial_leader(file: &ClusterFile, nodes: &[Node], winners: &[String]) -> Option<Finding> {
     let is_complete_and_unused =
         nodes.iter().all(Node::is_planned) && nodes.len() == file.servers.len();
-    if !is_complete_and_unused
-        || file.election != Election::Named
-        || winners.iter().all(|id| *id == file.leader)
-    {
+    let has_initial_leader = file.election == Election::Named;
+    let only_initial_leader_wins = winners.iter().all(|id| *id == file.leader);
+    if !is_complete_and_unused || !has_initial_leader || only_initial_leader_wins {
         return None;
     }
     let message = format!(

@@ -59,6 +59,7 @@ fn check_file_len(store: &Store) -> Option<Finding> {
         );
         return Some(Finding::error(FindingId::FileTooLong, message).hint(hint));
     }
+    // Without a page size, the used length is unknown.
     if store.page_size == 0 || file_len.saturating_sub(used_len) <= MAX_UNUSED_LEN {
         return None;
     }

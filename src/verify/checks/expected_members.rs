@@ -28,10 +28,10 @@ pub fn compare_members(file: &MembersFile, nodes: &[Node]) -> Result<Vec<Finding
     let Some((_, first)) = by_server.first() else {
         return Ok(Vec::new());
     };
-    if by_server
+    let all_servers_agree = by_server
         .iter()
-        .all(|(_, differences)| differences == first)
-    {
+        .all(|(_, differences)| differences == first);
+    if all_servers_agree {
         return Ok(first.clone());
     }
 

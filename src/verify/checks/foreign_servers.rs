@@ -113,7 +113,9 @@ fn compare_at_same_index(stored: &[StoredConfiguration<'_>], logs: ServerLogs<'_
     {
         let id = &own.node.id;
         // A server's snapshot is compared with its own log by another check (SNAP-012).
-        if *id == reference.node.id || findings.iter().any(|finding| is_about_server(finding, id)) {
+        let is_reference_server = *id == reference.node.id;
+        let is_already_reported = findings.iter().any(|finding| is_about_server(finding, id));
+        if is_reference_server || is_already_reported {
             continue;
         }
         // The difference is harmless if one server joined the other's cluster afterwards.
@@ -121,26 +123,33 @@ fn compare_at_same_index(stored: &[StoredConfiguration<'_>], logs: ServerLogs<'_
             .find(id)
             .zip(reference_log)
             .and_then(|(log, other)| log.join_index(other));
-        if join_index > Some(own.index) {
+        if join_index.is_some_and(|joined| joined > own.index) {
             continue;
         }
-        let other_id = &reference.node.id;
-        let message = format!(
-            "this server and server {other_id} belong to different clusters, because the \
-             configuration at index {} differs between this server's {} and the {} of server \
-             {other_id} ({})",
-            own.index,
-            own.location(),
-            reference.location(),
-            describe_member_difference(own.members, reference.members)
-        );
-        findings.push(
-            Finding::error(FindingId::ConfigurationsDiffer, message)
-                .in_node(id)
-                .at_index(own.index.0),
-        );
+        findings.push(different_configuration_error(own, &reference));
     }
     findings
+}
+
+/// Returns the error for a server whose `own` configuration differs from the majority's `reference`
+/// at the same index.
+fn different_configuration_error(
+    own: &StoredConfiguration<'_>,
+    reference: &StoredConfiguration<'_>,
+) -> Finding {
+    let other_id = &reference.node.id;
+    let message = format!(
+        "this server and server {other_id} belong to different clusters, because the \
+         configuration at index {} differs between this server's {} and the {} of server \
+         {other_id} ({})",
+        own.index,
+        own.location(),
+        reference.location(),
+        describe_member_difference(own.members, reference.members)
+    );
+    Finding::error(FindingId::ConfigurationsDiffer, message)
+        .in_node(&own.node.id)
+        .at_index(own.index.0)
 }
 
 /// Reports servers whose configuration has no member in common with the majority's.
@@ -204,9 +213,9 @@ fn is_one_log_prefix_of_other(
     } else {
         (right, left)
     };
-    let positions =
-        [newer, older].map(|wanted| logs.nodes.iter().position(|node| node.id == wanted.id));
-    let [Some(newer_position), Some(older_position)] = positions else {
+    let (Some(newer_position), Some(older_position)) =
+        (logs.position(&newer.id), logs.position(&older.id))
+    else {
         return Ok(false);
     };
     let (index, term) = older.last();
@@ -214,6 +223,7 @@ fn is_one_log_prefix_of_other(
         return Ok(false);
     }
 
+    // Only these two logs are compared, because conflicts with other servers do not matter here.
     let pair = [newer_position, older_position];
     let mismatches = log_matching::find_mismatches(ScannedLogs {
         nodes: &pair.map(|position| logs.nodes[position].clone()),
@@ -252,6 +262,7 @@ fn group_by_members<'a>(stored: &[StoredConfiguration<'a>]) -> Vec<MemberGroup<'
 /// Groups with a server that has run are preferred. Among these the largest group wins, then the
 /// one with the most up-to-date log, and then the first.
 fn majority_configuration<'a>(groups: &[MemberGroup<'a>]) -> Option<StoredConfiguration<'a>> {
+    // `max_by_key` returns the last of equal groups, so the order is reversed.
     let winner = groups.iter().rev().max_by_key(|group| {
         let node = group.representative.node;
         (node.has_been_used(), group.count, last_log_id(node))

@@ -34,11 +34,12 @@ pub(crate) fn check_forked_logs(logs: ServerLogs<'_>) -> Vec<Finding> {
     let CommittedEntry { index, term, .. } = committed;
     let mut findings = Vec::new();
     for log in logs {
+        if !log.node.has_been_used() {
+            continue;
+        }
         // A snapshot that covers the entry counts even if the log before it is gone.
-        if !log.node.has_been_used()
-            || log.snapshot_covers(index, term)
-            || !log.lacks_entry(index, term)
-        {
+        let may_have_entry = log.snapshot_covers(index, term) || !log.lacks_entry(index, term);
+        if may_have_entry {
             continue;
         }
         let Some(own_state) = committed.describe_conflicting_state(log) else {
@@ -103,7 +104,10 @@ impl<'a> CommittedEntry<'a> {
         holders.retain(|log| is_voter(&members, log.id()));
 
         let index = holders.iter().map(|log| last_index(log.node)).min()?;
-        (holders.len() >= members.quorum()).then_some(CommittedEntry {
+        if holders.len() < members.quorum() {
+            return None;
+        }
+        Some(CommittedEntry {
             index,
             term,
             holders,
@@ -129,6 +133,8 @@ impl<'a> CommittedEntry<'a> {
                 snapshot.index, snapshot.term
             ));
         }
+        // A block is built only after its parent is committed, so consecutive blocks after the last
+        // shared entry were committed elsewhere.
         let last_shared = self
             .holders
             .iter()
@@ -167,9 +173,9 @@ fn is_renamed_copy(reference: &Node, node: &Node) -> bool {
                 continue;
             }
             // Without a block to compare, equal ids are the only sign of a common origin.
-            if share_last_block(reference, node)
-                .unwrap_or_else(|| have_same_ids(reference_members, members))
-            {
+            let has_common_origin = share_last_block(reference, node)
+                .unwrap_or_else(|| have_same_ids(reference_members, members));
+            if has_common_origin {
                 return true;
             }
         }
@@ -240,11 +246,11 @@ pub(crate) fn check_shared_addresses(nodes: &[Node], cluster_nodes: &[&Node]) ->
     for node in foreign_nodes {
         let foreign_members = members_of([node]);
         // If all addresses are shared, these are the same hosts under other names.
-        if foreign_members
+        let shares_all_addresses = foreign_members
             .servers
             .iter()
-            .all(|foreign| member_at(&members, &foreign.address).is_some())
-        {
+            .all(|foreign| member_at(&members, &foreign.address).is_some());
+        if shares_all_addresses {
             continue;
         }
         for foreign in &foreign_members.servers {

@@ -16,7 +16,10 @@ const LEGACY_HEADER_LEN: usize = 18;
 
 /// Reports a server whose state is from one of these releases.
 pub(crate) fn check(node: &Node) -> Option<Finding> {
-    read_sole_entry(node)?;
+    let is_from_go_tool = read_go_tool_entry(node).is_some();
+    if !is_from_go_tool {
+        return None;
+    }
     let message = "this state was written by release 0.1.3 or earlier of the Go tool. Raft cannot \
                    read the members from it, so no leader was ever elected on this state";
     let hint = "generate the state of all servers again. If the other servers already have a \
@@ -31,9 +34,10 @@ pub(crate) fn check(node: &Node) -> Option<Finding> {
 
 /// Returns the members that the Go tool meant to write.
 pub(crate) fn intended_members(node: &Node) -> Option<Configuration> {
-    let entry = read_sole_entry(node)?;
+    let entry = read_go_tool_entry(node)?;
     let members = match decode_log(&entry) {
         Ok(log) => decode_configuration(log.data.as_deref()?).ok()?,
+        // Releases up to 0.1.2 did not encode the entry with msgpack.
         Err(_) => decode_legacy_servers(entry.get(LEGACY_HEADER_LEN..)?)?,
     };
     members.check().ok()?;
@@ -41,9 +45,9 @@ pub(crate) fn intended_members(node: &Node) -> Option<Configuration> {
 }
 
 /// Returns the encoded entry, if the log is unused, has no configuration and has the Go tool's key.
-fn read_sole_entry(node: &Node) -> Option<Vec<u8>> {
-    if !node.is_freshly_generated() || node.log.count != 1 || node.latest_configuration().is_some()
-    {
+fn read_go_tool_entry(node: &Node) -> Option<Vec<u8>> {
+    let has_one_unused_entry = node.is_freshly_generated() && node.log.count == 1;
+    if !has_one_unused_entry || node.latest_configuration().is_some() {
         return None;
     }
     let entry = read_committed(&node.path.join(LOG_FILE), |database| {

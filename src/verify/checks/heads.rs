@@ -19,7 +19,9 @@ pub(crate) fn check_payloads(nodes: &[Node], release: Option<Release>) -> Vec<Fi
         .filter(|node| node.known_log().is_some_and(|log| log.count > 0) && node.head.is_none())
         .collect();
     let mut findings = Vec::new();
-    if headless.len() == nodes.len() && !headless.is_empty() {
+    let all_are_headless = !headless.is_empty() && headless.len() == nodes.len();
+    if all_are_headless {
+        // One warning for the cluster replaces the warnings for each server.
         findings.push(no_unsafe_head_warning(&headless, nodes));
     } else {
         for node in headless {

@@ -54,7 +54,10 @@ fn generated_for_other_server(node: &Node) -> Option<String> {
     }
     let members = node.members()?.configuration;
     let latest = node.latest_configuration()?.configuration;
-    members.server(&node.id)?;
+    let is_named_after_member = members.server(&node.id).is_some();
+    if !is_named_after_member {
+        return None;
+    }
 
     // Both configurations list the members in the same order.
     let demoted = members
@@ -102,14 +105,8 @@ impl<'a> Fingerprint<'a> {
                 });
             }
         }
-        // If the log starts after the snapshot, a leader may have sent it to all followers at once.
-        let own_snapshot = newest_snapshot(node).filter(|snapshot| {
-            creation_time_ms(snapshot).is_some()
-                && node
-                    .log
-                    .first
-                    .is_some_and(|(first, _)| first <= snapshot.index)
-        });
+        let own_snapshot =
+            newest_snapshot(node).filter(|snapshot| was_taken_locally(snapshot, node));
         Fingerprint {
             id: &node.id,
             databases,
@@ -137,10 +134,10 @@ impl<'a> Fingerprint<'a> {
         }
 
         let snapshot = self.own_snapshot?;
-        if snapshot.id != other.own_snapshot?.id
-            || self.stable != other.stable
-            || self.stable_txid != other.stable_txid
-        {
+        let has_same_snapshot = snapshot.id == other.own_snapshot?.id;
+        let has_same_stable_store =
+            self.stable == other.stable && self.stable_txid == other.stable_txid;
+        if !has_same_snapshot || !has_same_stable_store {
             return None;
         }
         let message = format!(
@@ -150,6 +147,16 @@ impl<'a> Fingerprint<'a> {
         let file = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);
         Some(Finding::warning(FindingId::DirectoryOfOtherServer, message).in_file(&file))
     }
+}
+
+/// Returns whether the server took `snapshot` itself. A plan's snapshot has no creation time, and a
+/// snapshot that ends before the log starts may have been sent to all followers at once.
+fn was_taken_locally(snapshot: &SnapshotMeta, node: &Node) -> bool {
+    let overlaps_log = node
+        .log
+        .first
+        .is_some_and(|(first_index, _)| first_index <= snapshot.index);
+    creation_time_ms(snapshot).is_some() && overlaps_log
 }
 
 /// Reports empty directories that op-conductor probably created because of a wrong server id.

@@ -9,6 +9,7 @@ use crate::durable::{self, JournalState, PendingReplacement};
 use crate::report::{Finding, FindingId, with_sources};
 use crate::state::ServerDirs;
 
+/// Returns whether `path` contains a staging directory, or `false` if that cannot be determined.
 pub(crate) fn has_staging_directory(path: &Path) -> bool {
     durable::find_pending_replacements(path).is_ok_and(|pending| !pending.is_empty())
 }

@@ -29,25 +29,20 @@ fn nested_server_ids(path: &Path, servers: &ServerDirs) -> Vec<String> {
     if let [only] = servers.dirs() {
         let id = only.id();
         if servers.is_single_server() {
-            return if contains_state(&path.join(id)) {
-                vec![id.to_owned()]
-            } else {
-                Vec::new()
-            };
+            // `path` is the outer directory of the server.
+            if contains_state(&path.join(id)) {
+                return vec![id.to_owned()];
+            }
+            return Vec::new();
         }
         // A storage directory may be named like its only server, unless other servers are beside
         // it.
         let real_path = path.canonicalize().unwrap_or_default();
         if real_path.ends_with(id) {
-            let outer = parent(&real_path);
-            let has_neighbors = visible_names(outer)
-                .iter()
-                .any(|name| name != id && contains_state(&outer.join(name)));
-            return if has_neighbors {
-                vec![id.to_owned()]
-            } else {
-                Vec::new()
-            };
+            if contains_other_server(parent(&real_path), id) {
+                return vec![id.to_owned()];
+            }
+            return Vec::new();
         }
     }
     let mut ids = visible_names(path);
@@ -55,6 +50,14 @@ fn nested_server_ids(path: &Path, servers: &ServerDirs) -> Vec<String> {
     ids
 }
 
+/// Returns whether `dir` has a subdirectory with Raft state that is not named `id`.
+fn contains_other_server(dir: &Path, id: &str) -> bool {
+    visible_names(dir)
+        .iter()
+        .any(|name| name != id && contains_state(&dir.join(name)))
+}
+
+/// Returns the warning about Raft files outside any server directory, unless `names` is empty.
 fn stray_files_warning(names: &[String]) -> Option<Finding> {
     let names = names.join(", ");
     if names.is_empty() {

@@ -23,6 +23,7 @@ pub(crate) fn check_leader_entries(nodes: &[Node]) -> Vec<Finding> {
     } in past_leaders(nodes)
     {
         let outdated = nodes.iter().find(|node| {
+            // After it has seen a later term, the server may legitimately have lost the entries.
             node.id == id
                 && node.known_log().is_some()
                 && current_term(node) == Some(term)

@@ -38,6 +38,8 @@ pub(crate) fn check(logs: ServerLogs<'_>) -> Vec<Finding> {
             && blocks_behind >= MIN_BLOCKS_BEHIND
             && joined_after(newest_log, node);
         if !is_leftover {
+            // One directory that is no leftover shows that this storage directory holds several
+            // live servers.
             return Vec::new();
         }
         let message = format!(
@@ -71,12 +73,12 @@ fn blocks_behind(node: &Node, newest: &Node) -> u64 {
 /// Returns whether `newest` was added, or removed and re-added, after the last entry of `older`.
 fn joined_after(newest: ServerLog<'_>, older: &Node) -> bool {
     let older_end = last_index(older);
-    let is_unknown = older
+    let is_unknown_to_older = older
         .members()
         .is_some_and(|entry| entry.configuration.server(newest.id()).is_none());
     let was_removed =
         newest.history.configurations().iter().any(|entry| {
             entry.index > older_end && entry.configuration.server(newest.id()).is_none()
         });
-    is_unknown || was_removed
+    is_unknown_to_older || was_removed
 }

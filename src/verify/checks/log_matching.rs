@@ -39,6 +39,12 @@ pub(crate) struct ScannedLogs<'a> {
 }
 
 impl<'a> ScannedLogs<'a> {
+    /// Returns the position of the server `id`.
+    pub(super) fn position(self, id: &str) -> Option<usize> {
+        self.nodes.iter().position(|node| node.id == id)
+    }
+
+    /// Returns the log of the server at `position`.
     pub(super) fn server_log(self, position: usize) -> ServerLog<'a> {
         ServerLog {
             node: &self.nodes[position],
@@ -55,6 +61,7 @@ pub(crate) struct LogDigest {
 }
 
 impl LogDigest {
+    /// Adds `entry` to the digest of its chunk.
     pub(crate) fn add(&mut self, entry: &Log<'_>) {
         let sum = self.chunks.entry(entry.index.0 / CHUNK_LEN).or_default();
         *sum = sum.wrapping_add(HASHER.hash_one((entry.index, entry.term, hash_entry(entry))));
@@ -80,6 +87,7 @@ struct EntryVersion {
 }
 
 impl EntryVersion {
+    /// Returns whether the contents differ, or the preceding terms are both known and differ.
     fn conflicts_with(&self, other: &EntryVersion) -> bool {
         let previous_terms = self.previous_term.zip(other.previous_term);
         self.content_hash != other.content_hash
@@ -231,18 +239,7 @@ fn attribute_conflict(logs: ScannedLogs<'_>, conflict: Conflict) -> Vec<LogMisma
         second_server,
     } = conflict;
 
-    // A server's version is the entry's content or, if that is equal, the previous entry's term.
-    let mut versions: Vec<Option<u64>> = logs
-        .nodes
-        .iter()
-        .map(|node| read_content_hash(node, index, term))
-        .collect();
-    if versions[first_server] == versions[second_server] {
-        for (version, history) in versions.iter_mut().zip(logs.histories) {
-            let previous_term = history.term_at(Index(index.0.saturating_sub(1)));
-            *version = version.and(previous_term).map(|term| term.0);
-        }
-    }
+    let versions = read_entry_versions(logs, conflict);
     let is_reproduced = versions[first_server]
         .zip(versions[second_server])
         .is_some_and(|(first, second)| first != second);
@@ -257,6 +254,39 @@ fn attribute_conflict(logs: ScannedLogs<'_>, conflict: Conflict) -> Vec<LogMisma
         }];
     }
 
+    find_dissenters(logs, &versions, index, term)
+}
+
+/// Reads each server's version of the conflicting entry, by position. A server without the entry
+/// has `None`.
+///
+/// A version is the hash of the entry's content or, if the two conflicting servers agree on that,
+/// the term of the previous entry.
+fn read_entry_versions(logs: ScannedLogs<'_>, conflict: Conflict) -> Vec<Option<u64>> {
+    let mut versions: Vec<Option<u64>> = logs
+        .nodes
+        .iter()
+        .map(|node| read_content_hash(node, conflict.index, conflict.term))
+        .collect();
+    let has_same_content = versions[conflict.first_server] == versions[conflict.second_server];
+    if has_same_content {
+        let previous_index = Index(conflict.index.0.saturating_sub(1));
+        for (version, history) in versions.iter_mut().zip(logs.histories) {
+            if version.is_some() {
+                *version = history.term_at(previous_index).map(|term| term.0);
+            }
+        }
+    }
+    versions
+}
+
+/// Returns a mismatch for each server that has the entry, but not in the most common of `versions`.
+fn find_dissenters(
+    logs: ScannedLogs<'_>,
+    versions: &[Option<u64>],
+    index: Index,
+    term: Term,
+) -> Vec<LogMismatch> {
     let holders: Vec<usize> = (0..versions.len())
         .filter(|&server| versions[server].is_some())
         .collect();
@@ -315,6 +345,7 @@ fn content_hash(entry: &Log<'_>, node: &Node) -> u64 {
     hash_entry(entry)
 }
 
+/// Returns whether `entry` follows the first configuration of the log and has the same members.
 fn repeats_first_configuration(entry: &Log<'_>, node: &Node) -> bool {
     let Some(first) = &node.log.first_configuration else {
         return false;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::wording::describe_member_difference;
 use crate::raft::{Configuration, ConfigurationAt, Server, Suffrage};
 use crate::report::{Finding, FindingId};
+use crate::state::Node;
 use crate::verify::history::ServerLogs;
 use crate::verify::node_queries::{current_configuration, is_voter, newest_snapshot};
 
@@ -40,18 +41,9 @@ pub(crate) fn check_outdated(logs: ServerLogs<'_>) -> Vec<Finding> {
 
     let mut findings = Vec::new();
     for node in readable.filter(|node| !node.is_recovered()) {
-        let Some(own) = node.latest_configuration() else {
+        let Some(own) = differing_configuration(node, &current) else {
             continue;
         };
-        // Generated logs share only their first entry. The later ones are specific to each server.
-        let is_generated_suffix = node.is_freshly_generated() && own.index > current.index;
-        if own.index == current.index
-            || is_generated_suffix
-            || have_same_members(&own.configuration, &current.configuration)
-        {
-            continue;
-        }
-
         let snapshot_covers_change =
             newest_snapshot(node).is_some_and(|snapshot| snapshot.index >= current.index);
         if own.index < current.index && snapshot_covers_change {
@@ -69,6 +61,21 @@ pub(crate) fn check_outdated(logs: ServerLogs<'_>) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Returns the configuration that the server acts on, if it differs from the cluster's `current`
+/// one.
+fn differing_configuration(node: &Node, current: &ConfigurationAt) -> Option<ConfigurationAt> {
+    let own = node.latest_configuration()?;
+    // Generated logs share only their first entry. The later ones are specific to each server.
+    let is_generated_suffix = node.is_freshly_generated() && own.index > current.index;
+    if own.index == current.index
+        || is_generated_suffix
+        || have_same_members(&own.configuration, &current.configuration)
+    {
+        return None;
+    }
+    Some(own)
 }
 
 /// Returns the error for a snapshot that covers the `current` configuration's index, but has the
@@ -155,6 +162,8 @@ fn missed_change_warning(
     None
 }
 
+/// Returns the warning for a server that its `own` configuration lists as `removed`, and that the
+/// `current` one no longer lists.
 fn missed_removal_warning(
     removed: &Server,
     own: &ConfigurationAt,

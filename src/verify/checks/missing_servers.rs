@@ -48,7 +48,8 @@ pub(crate) fn check_quorum_present(nodes: &[&Node], is_single_server: bool) -> O
         return None;
     }
 
-    let severity = if is_single_server || !nodes.iter().any(|node| node.has_been_used()) {
+    let is_unused = !nodes.iter().any(|node| node.has_been_used());
+    let severity = if is_single_server || is_unused {
         Severity::Note
     } else if voters.cluster_may_run_elsewhere(newest) {
         Severity::Warning
@@ -107,7 +108,8 @@ impl<'a> CheckedVoters<'a> {
             return false;
         }
         if self.empty.is_empty() {
-            return self.total - self.usable.len() >= self.quorum;
+            let other_voter_count = self.total - self.usable.len();
+            return other_voter_count >= self.quorum;
         }
         // A voter that was added after the start of the log may not have received anything yet.
         let Some(first) = &newest.log.first_configuration else {
@@ -120,6 +122,8 @@ impl<'a> CheckedVoters<'a> {
         were_added_later && self.total - self.empty.len() >= self.quorum
     }
 
+    /// Returns the message that says how many voters are usable, and what the lack of a quorum
+    /// risks.
     fn describe_shortfall(&self) -> String {
         let names = if self.usable.is_empty() {
             String::new()

@@ -19,6 +19,9 @@ const SEARCH: u32 = 0o1;
 const OWNER_SHIFT: u32 = 6;
 const GROUP_SHIFT: u32 = 3;
 
+/// The bits of a file mode that hold the permissions of the owner, the group and all others.
+const PERMISSION_BITS: u32 = 0o777;
+
 const ROOT_UID: u32 = 0;
 
 /// The user and the groups that op-conductor runs as.
@@ -49,7 +52,7 @@ impl User {
         } else {
             mode
         };
-        self.uid == ROOT_UID || granted & required == required
+        self.uid == ROOT_UID || (granted & required) == required
     }
 
     /// Returns `uid:gid`, as `chown` accepts it.
@@ -124,7 +127,7 @@ pub(crate) fn check_as_parent_owner(node: &Node) -> Option<Finding> {
         "the file has owner {} and mode {:04o}, so op-conductor cannot open it if it runs as {}, \
          the owner of the storage directory",
         User::from_metadata(&metadata).uid_and_gid(),
-        metadata.mode() & 0o777,
+        metadata.mode() & PERMISSION_BITS,
         user.uid_and_gid()
     );
     let hint = format!(
@@ -170,7 +173,7 @@ fn check_required_access(
         let message = format!(
             "{process} cannot open this {kind}{purpose}, because it has mode {:04o} and owner \
              {owner}",
-            metadata.mode() & 0o777
+            metadata.mode() & PERMISSION_BITS
         );
         let hint = format!(
             "run `chown -R {}` and `chmod -R u+rwX` on the server's directory. If op-conductor \

@@ -29,6 +29,7 @@ pub(crate) fn check(servers: &ServerDirs, nodes: &[Node]) -> Vec<Finding> {
     findings
 }
 
+/// Warns if the state that this server replaced has a newer block than its current state.
 fn check_server(node: &Node) -> Option<Finding> {
     let (replaced, replaced_path) = replaced_state(node)?;
     let current_state = match unsafe_head(node) {
@@ -87,6 +88,7 @@ fn read_last_block(dir: &Path) -> Option<Head> {
     snapshot_heads.first().map(|stored| stored.head)
 }
 
+/// Returns the last block near the end of the log. A short search is tried before a long one.
 fn read_last_logged_block(dir: &Path) -> Option<Head> {
     let (_, last_index) = Entries::open(dir, Index(0)).ok()?.bounds().ok()??;
     [SHORT_SEARCH_LEN, LONG_SEARCH_LEN]

@@ -81,6 +81,7 @@ impl<'a> RollbackCheck<'a> {
             });
         }
 
+        // Without a usable quorum, every entry would look under-replicated.
         if usable_voters(self.logs.nodes(), members).len() < members.quorum() {
             return None;
         }
@@ -218,11 +219,14 @@ impl<'a> RollbackCheck<'a> {
     fn check_committed_blocks(&self, members: &Configuration) -> Option<Finding> {
         let holder = self.logs.iter().max_by_key(|log| last_log_id(log.node))?;
         let tail = self.under_replicated_tail(members, holder.node)?;
+        if !holder.is_known() {
+            return None;
+        }
         // A short tail may consist of the blocks that were built while running servers were being
         // copied, even if those copies have been restored since.
-        if !holder.is_known()
-            || seconds_spent_appending(holder.node, tail.first_index)? <= MAX_LEADER_LEASE.as_secs()
-        {
+        let outlasts_lease =
+            seconds_spent_appending(holder.node, tail.first_index)? > MAX_LEADER_LEASE.as_secs();
+        if !outlasts_lease {
             return None;
         }
         let blocks = ConsecutiveBlocks::find(holder.node, tail.first_index)?;
@@ -262,26 +266,21 @@ impl<'a> RollbackCheck<'a> {
                 .iter()
                 .filter(|node| is_voter(members, &node.id)),
         )?;
-        holder.known_log()?;
+        let is_log_readable = holder.known_log().is_some();
+        if !is_log_readable {
+            return None;
+        }
         let UnderReplicatedTail {
             first_index: first,
             lagging_voters,
         } = self.under_replicated_tail(members, holder)?;
         let last = last_index(holder);
         let seconds = seconds_spent_appending(holder, first)?;
-        let suggests_rollback = seconds > MAX_LEADER_LEASE.as_secs()
-            && lagging_voters.len() > members.voters().count() - members.quorum();
+        let outlasts_lease = seconds > MAX_LEADER_LEASE.as_secs();
+        let fault_tolerance = members.voters().count() - members.quorum();
+        let suggests_rollback = outlasts_lease && lagging_voters.len() > fault_tolerance;
 
-        let (range, pronoun, subject) = if first == last {
-            (format!("entry {first}"), "it", "it was")
-        } else {
-            (format!("entries {first} to {last}"), "them", "they were")
-        };
-        let mut message = format!(
-            "server {} has {range}, but {subject} found on fewer than a quorum of the voters. If \
-             {subject} committed, electing a leader that lacks {pronoun} would lose data",
-            holder.id
-        );
+        let mut message = describe_under_replicated_entries(&holder.id, first, last);
         if suggests_rollback {
             message += &format!(
                 ". The entries were appended over {seconds} s, which suggests that {} rolled back \
@@ -328,6 +327,7 @@ impl<'a> RollbackCheck<'a> {
             }
         }
 
+        // In descending order, the index at position `quorum - 1` is the highest that a quorum has.
         match_indexes.sort_unstable_by(|left, right| right.cmp(left));
         let last_on_quorum = *match_indexes.get(members.quorum().checked_sub(1)?)?;
         if last_on_quorum >= last {
@@ -364,6 +364,19 @@ impl<'a> RollbackCheck<'a> {
     }
 }
 
+/// Returns the message that fewer than a quorum have the entries `first` to `last` of `holder_id`.
+fn describe_under_replicated_entries(holder_id: &str, first: Index, last: Index) -> String {
+    let (range, pronoun, subject) = if first == last {
+        (format!("entry {first}"), "it", "it was")
+    } else {
+        (format!("entries {first} to {last}"), "them", "they were")
+    };
+    format!(
+        "server {holder_id} has {range}, but {subject} found on fewer than a quorum of the \
+         voters. If {subject} committed, electing a leader that lacks {pronoun} would lose data"
+    )
+}
+
 /// Returns the configurations that can have committed the entry at `index`: the one that was in
 /// effect at that index, and all later ones.
 fn configurations_since(log: ServerLog<'_>, index: Index) -> Vec<&Configuration> {
@@ -397,11 +410,10 @@ fn rollback_error(
     evidence: &str,
     missing: MissingState,
 ) -> Option<Finding> {
-    if configurations.is_empty()
-        || !configurations
-            .iter()
-            .all(|members| is_beyond_fault_tolerance(members, lagging))
-    {
+    let no_quorum_has_state = configurations
+        .iter()
+        .all(|members| is_beyond_fault_tolerance(members, lagging));
+    if configurations.is_empty() || !no_quorum_has_state {
         return None;
     }
     let contradiction = match missing {

@@ -52,6 +52,7 @@ pub(crate) fn check(logs: ServerLogs<'_>) -> Vec<Finding> {
 
 /// Returns the Unix time at which a server took the snapshot, or `None` if a plan wrote it.
 pub(super) fn creation_time_ms(snapshot: &SnapshotMeta) -> Option<i64> {
+    // A snapshot id has the form `term-index-milliseconds`.
     let time_ms = snapshot.id.rsplit('-').next()?.parse().ok()?;
     (time_ms > MIN_SNAPSHOT_TIME_MS).then_some(time_ms)
 }
@@ -69,7 +70,8 @@ fn check_older_than_log(node: &Node, snapshot: &SnapshotMeta) -> Option<Finding>
     let is_older = log.times.is_none_or(|(log_start, _)| {
         snapshot_time_ms.saturating_add(MAX_CLOCK_SKEW_MS) < log_start.as_millisecond()
     });
-    if first_index != Index(1) || !is_older {
+    let is_log_complete = first_index == Index(1);
+    if !is_log_complete || !is_older {
         return None;
     }
     let message = format!(
@@ -134,10 +136,10 @@ fn check_term_in_other_logs(
 /// raft.go restoreSnapshot)
 fn check_members(log: ServerLog<'_>, snapshot: &SnapshotMeta) -> Option<Finding> {
     let entry = log.history.configuration_at(snapshot.configuration_index)?;
-    if !log.is_known()
-        || *entry.configuration == snapshot.configuration
-        || entry.term > snapshot.term
-    {
+    let has_same_members = *entry.configuration == snapshot.configuration;
+    // An entry of a later term cannot be the one that the snapshot was taken from.
+    let is_from_later_term = entry.term > snapshot.term;
+    if !log.is_known() || has_same_members || is_from_later_term {
         return None;
     }
     let message = format!(

@@ -33,65 +33,70 @@ pub(crate) fn check(nodes: &[Node]) -> Vec<Finding> {
 }
 
 /// Returns the finding about `node`, whose state has never been used, given that `used` has run.
+///
+/// The finding is a note if the server is safe to start, and an error otherwise. Returns `None` for
+/// a server that is safe to start but was removed, because it has a finding of its own.
 fn unused_state_finding(node: &Node, used: &Node, nodes: &[Node]) -> Option<Finding> {
-    let origin = if node.is_recovered() {
-        "recovered"
-    } else {
-        "generated"
-    };
-    let subject = format!("this server's {origin} state has never been used");
+    if !is_safe_to_start(node, nodes) {
+        return Some(unsafe_start_error(node, used).in_node(&node.id));
+    }
+    let is_member = members_of(nodes).server(&node.id).is_some();
+    if !is_member {
+        return None;
+    }
+    let message = format!(
+        "{}, and the log of server {} starts with the same entries. It is safe to start this \
+         server, because the leader will send it the missing entries",
+        describe_unused_state(node),
+        used.id
+    );
+    Some(Finding::note(FindingId::FreshServerInUsedCluster, message).in_node(&node.id))
+}
+
+/// Returns the error that explains the risk of starting the unused `node` beside `used`.
+fn unsafe_start_error(node: &Node, used: &Node) -> Finding {
+    let subject = describe_unused_state(node);
     let other = &used.id;
 
-    if is_safe_to_start(node, nodes) {
-        // A server that was removed has a finding of its own.
-        let is_member = members_of(nodes).server(&node.id).is_some();
-        if !is_member {
-            return None;
-        }
-        let message = format!(
-            "{subject}, and the log of server {other} starts with the same entries. It is safe to \
-             start this server, because the leader will send it the missing entries"
-        );
-        return Some(Finding::note(FindingId::FreshServerInUsedCluster, message).in_node(&node.id));
-    }
-
-    let (message, hint) = if node.is_recovered() && members_of([node]).server(other).is_none() {
+    let recovery_removed_other = node.is_recovered() && members_of([node]).server(other).is_none();
+    if recovery_removed_other {
         let message = format!(
             "{subject}, and server {other}, which the recovery removed, still has its old state. \
              The removed servers could elect a second leader"
         );
-        (
-            message,
-            "do not start the removed servers, and move their directories away",
-        )
-    } else if node.is_recovered() && last_log_id(used) < last_log_id(node) {
+        let hint = "do not start the removed servers, and move their directories away";
+        return Finding::error(FindingId::FreshServerInUsedCluster, message).hint(hint);
+    }
+
+    let other_lacks_recovery = node.is_recovered() && last_log_id(used) < last_log_id(node);
+    if other_lacks_recovery {
         let message = format!(
             "{subject}, and server {other} still has different state. Either the recovery is \
              incomplete, or the other servers kept running and the entries that they committed \
              since would be lost"
         );
-        (
-            message,
-            "apply the plan to the other servers. If they have run since it was created, create a \
-             new plan",
-        )
+        let hint = "apply the plan to the other servers. If they have run since it was created, \
+                    create a new plan";
+        return Finding::error(FindingId::FreshServerInUsedCluster, message).hint(hint);
+    }
+
+    let message = format!(
+        "{subject}, but server {other} has already run. If this server ran earlier, it has lost \
+         votes and committed entries, and could help to elect a leader that lacks those entries"
+    );
+    let hint = "start this server on this state only if it has never run since the state was \
+                first written";
+    Finding::error(FindingId::FreshServerInUsedCluster, message).hint(hint)
+}
+
+/// Returns the clause with which every message of this check begins.
+fn describe_unused_state(node: &Node) -> String {
+    let origin = if node.is_recovered() {
+        "recovered"
     } else {
-        let message = format!(
-            "{subject}, but server {other} has already run. If this server ran earlier, it has \
-             lost votes and committed entries, and could help to elect a leader that lacks those \
-             entries"
-        );
-        (
-            message,
-            "start this server on this state only if it has never run since the state was first \
-             written",
-        )
+        "generated"
     };
-    Some(
-        Finding::error(FindingId::FreshServerInUsedCluster, message)
-            .in_node(&node.id)
-            .hint(hint),
-    )
+    format!("this server's {origin} state has never been used")
 }
 
 /// Returns whether the `unused` server can be started without risk.

@@ -21,7 +21,7 @@ pub(crate) fn check_lost_candidacies(logs: ServerLogs<'_>) -> Vec<Finding> {
             continue;
         };
         if was_removed_since(logs, record.id, lost_term)
-            || has_reached_term_since_scan(nodes, record.id, lost_term)
+            || reread_term_is_at_least(nodes, record.id, lost_term)
         {
             continue;
         }
@@ -49,13 +49,16 @@ fn was_removed_since(logs: ServerLogs<'_>, id: &str, term: Term) -> bool {
         .any(|entry| entry.term >= term && entry.configuration.server(id).is_none())
 }
 
-/// Reads the server's stable store again, because a running server may have started the election
-/// after it was scanned.
-fn has_reached_term_since_scan(nodes: &[Node], id: &str, term: Term) -> bool {
-    let node = nodes
+/// Reads the server's stable store from disk again, and returns whether it has reached `term` by
+/// now. A running server may have started the election after it was scanned.
+fn reread_term_is_at_least(nodes: &[Node], id: &str, term: Term) -> bool {
+    let Some(node) = nodes
         .iter()
-        .find(|node| node.id == id && node.planned_term().is_none());
-    node.is_some_and(|node| read_stable_state(&node.path).is_ok_and(|stable| stable.term() >= term))
+        .find(|node| node.id == id && node.planned_term().is_none())
+    else {
+        return false;
+    };
+    read_stable_state(&node.path).is_ok_and(|stable| stable.term() >= term)
 }
 
 /// Reports votes for an address, such as a loopback address, that means another host on each

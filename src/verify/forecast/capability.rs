@@ -178,9 +178,9 @@ impl Capabilities {
             .iter()
             .filter(|position| **position == ClientPosition::Elsewhere)
             .count();
-        capable
-            .saturating_sub(unnamed_mismatches)
-            .max(matching.min(capable))
+        let without_mismatches = capable.saturating_sub(unnamed_mismatches);
+        let confirmed_by_clients = matching.min(capable);
+        without_mismatches.max(confirmed_by_clients)
     }
 
     fn has_entries(&self, id: &str) -> bool {

@@ -56,6 +56,11 @@ impl Lead {
         matches!(self, Lead::One(_))
     }
 
+    /// Returns whether a leader can be elected only with the votes of unchecked servers.
+    pub(crate) fn needs_unchecked_voters(&self) -> bool {
+        matches!(self, Lead::Votes(_) | Lead::Elsewhere(_))
+    }
+
     /// Returns the id of the winner, if the checked servers elect a leader and only one can win.
     pub(super) fn sole_winner(&self) -> Option<&str> {
         match self {
@@ -179,13 +184,14 @@ pub(crate) fn find_split_brains(nodes: &[Node]) -> Vec<SplitBrain> {
 
     let mut winners = Vec::new();
     for candidate in &participants {
-        if let Some(entry) = candidate.campaign_configuration()
-            && participants
-                .iter()
-                .filter(|voter| voter.supports(candidate))
-                .count()
-                >= entry.configuration.quorum()
-        {
+        let Some(entry) = candidate.campaign_configuration() else {
+            continue;
+        };
+        let vote_count = participants
+            .iter()
+            .filter(|voter| voter.supports(candidate))
+            .count();
+        if vote_count >= entry.configuration.quorum() {
             winners.push(candidate);
         }
     }
@@ -291,16 +297,13 @@ impl Election<'_> {
                     || self.capabilities.acknowledges_entries(responder.id());
                 granted_count += usize::from(responder.grants_vote(candidate));
                 appending_count += usize::from(appends);
-            } else if self
-                .inferred_logs
-                .get(&voter.id)
-                .is_some_and(|last_entry| *last_entry > last_log_id(candidate.node))
-            {
+            } else if self.is_inferred_to_be_ahead(voter, candidate) {
                 unchecked_ahead_count += 1;
             } else {
                 unchecked_voters.push(voter.id.clone());
             }
         }
+        // A leader needs a quorum both to be elected and to commit, so the lower count decides.
         let missing_count = own_members
             .quorum()
             .saturating_sub(granted_count.min(appending_count));
@@ -319,6 +322,14 @@ impl Election<'_> {
             voters: unchecked_voters,
             count: missing_count,
         })
+    }
+
+    /// Returns whether the unchecked `voter` is known to have a more up-to-date log than
+    /// `candidate`.
+    fn is_inferred_to_be_ahead(&self, voter: &Server, candidate: &Participant<'_>) -> bool {
+        self.inferred_logs
+            .get(&voter.id)
+            .is_some_and(|last_entry| *last_entry > last_log_id(candidate.node))
     }
 
     /// Returns the checked server that receives the requests for `voter`. If none has the voter's
@@ -437,6 +448,7 @@ pub(super) fn infer_unchecked_logs(logs: ServerLogs<'_>) -> InferredLogs {
                 .is_none_or(|log| !log.lacks_entry(*index, *term))
         })
         .collect();
+    // A quorum had the entry. If no more voters than that can have it, all of them do.
     if possible_holders.len() <= members.quorum() {
         for voter in possible_holders
             .into_iter()

@@ -77,6 +77,7 @@ pub(super) fn required_first_leader(
         return None;
     }
     match outcome {
+        // The winner may be a checked server or an unchecked one.
         Lead::One(winners) | Lead::Elsewhere(winners) if winners.len() == 1 => {
             winners.first().cloned()
         }

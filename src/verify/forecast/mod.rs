@@ -87,6 +87,7 @@ impl ServerStart {
     }
 }
 
+/// Returns the finding's id and, if it names one, its file.
 fn describe_obstacle(finding: &Finding) -> String {
     match &finding.place.file {
         Some(file) => format!("{} in {file}", finding.id),
@@ -110,6 +111,8 @@ impl StartupForecast {
         let inferred_logs = infer_unchecked_logs(logs);
         let election = forecast_election(all_nodes, &unreachable, &inferred_logs, &capabilities);
 
+        // The winner is required if a plan chose it, or if the others cannot elect a leader without
+        // it.
         let mut is_winner_required = all_nodes.iter().all(Node::is_planned);
         if let Some(winner) = election.sole_winner() {
             let others: Vec<Node> = all_nodes
@@ -263,22 +266,32 @@ impl StartupForecast {
     /// No execution client may lower the fault tolerance, and no entry may be on only one disk. If
     /// a single server was checked, returns whether that server does its part.
     pub fn is_ready(&self) -> bool {
-        let elects_leader = match &self.lead {
-            Lead::One(_) => true,
-            // The initial leader's directory may already have been moved to its own host.
-            Lead::Elsewhere(_) => self.is_single_server() || self.required_first_leader().is_some(),
-            Lead::Votes(_) => self.is_single_server(),
-            Lead::Turns(_) | Lead::Nobody => false,
-        };
         let all_servers_work = self.start.iter().all(|server| {
             server.obstacle.is_none() && !self.capabilities.cannot_append(&server.id)
         });
-        elects_leader
+        let has_entries_on_one_disk = self.one_lost.only_on.is_some();
+        self.expects_leader()
             && all_servers_work
             && !self.is_limited_by_clients()
             && self.unreachable_members().is_empty()
-            && matches!(self.sequence, Sequence::On { .. })
-            && self.one_lost.only_on.is_none()
+            && self.sequence.produces_blocks()
+            && !has_entries_on_one_disk
+    }
+
+    /// Returns whether a leader is elected, counting on unchecked servers only where their absence
+    /// is expected.
+    fn expects_leader(&self) -> bool {
+        match self.election() {
+            // The checked servers elect a leader on their own.
+            Lead::One(_) => true,
+            // Only an unchecked server can win. The initial leader's directory may already have
+            // been moved to its own host.
+            Lead::Elsewhere(_) => self.is_single_server() || self.required_first_leader().is_some(),
+            // A checked server can win with the votes of unchecked servers.
+            Lead::Votes(_) => self.is_single_server(),
+            // Every leader steps down again, or no server can win.
+            Lead::Turns(_) | Lead::Nobody => false,
+        }
     }
 }
 

@@ -58,7 +58,8 @@ impl PendingChange {
             .filter(|voter| voter.id != server.id && capabilities.can_vote(&voter.id))
             .count();
         let had_quorum = usable_voters(nodes, previous).len() >= previous.quorum();
-        if was_reached || !had_quorum || other_votes >= members.quorum() {
+        let has_quorum_without_server = other_votes >= members.quorum();
+        if was_reached || !had_quorum || has_quorum_without_server {
             return None;
         }
         let is_last_entry = last_index(newest) == change.index;
@@ -97,6 +98,7 @@ fn uncommitted_change(log: ServerLog<'_>) -> Option<(&Configuration, &Configurat
     if is_committed {
         return None;
     }
+    // The previous members are those of the snapshot, unless the log has a newer configuration.
     let previous = match (earlier.last(), snapshot) {
         (Some(logged), Some(meta)) if logged.index <= meta.index => &meta.configuration,
         (Some(logged), _) => logged.configuration.as_ref(),

@@ -90,6 +90,8 @@ impl UnreachableMember {
         }
     }
 
+    /// Returns the error about this member. If two members share an address, the error is about the
+    /// cluster, because either of them may be the unreachable one.
     fn to_finding(&self, members: &Configuration) -> Finding {
         let UnreachableMember {
             id,
@@ -97,7 +99,7 @@ impl UnreachableMember {
             reason,
             ..
         } = self;
-        if let Some(twin) = &self.twin {
+        if let Some(twin) = self.shares_address_with() {
             let twin_address = members.server(twin).map_or("", |server| &server.address);
             let message = format!(
                 "{twin} ({twin_address:?}) and {id} ({address:?}) have the same address, so only \
@@ -109,10 +111,11 @@ impl UnreachableMember {
         }
 
         let mut message = format!("this member is unreachable at {address:?}: {reason}");
-        if let Some(intended) = &self.meant {
+        if let Some(intended) = self.intended_address() {
             message += &format!(". The intended address is probably {intended}");
         }
-        let hint = if self.is_taken {
+        let was_used_by_other_member = self.is_taken;
+        let hint = if was_used_by_other_member {
             "move the hosts back to their previous addresses"
         } else {
             "give this member an address that all other members can reach"
@@ -151,6 +154,7 @@ pub(crate) fn find_unreachable_members(
     found
 }
 
+/// Returns the id of the voter, if there is exactly one.
 fn sole_voter_id(members: &Configuration) -> Option<&str> {
     let mut voters = members.voters();
     let first = voters.next()?;

@@ -69,19 +69,30 @@ impl Sequence {
         if let Some(reorg) = newest.and_then(detect_reorg) {
             return reorg;
         }
-        match newest
+        let stored_head = newest
             .and_then(unsafe_head)
-            .or_else(|| highest_head(leaders.iter().copied()))
-        {
-            Some(head) => Sequence::On { head },
-            None if leaders
-                .iter()
-                .any(|node| crashed_snapshot_name(node).is_some()) =>
-            {
-                Sequence::Crashes
-            }
-            None => Sequence::NoHead,
+            .or_else(|| highest_head(leaders.iter().copied()));
+        if let Some(head) = stored_head {
+            return Sequence::On { head };
         }
+        let has_crashed = leaders
+            .iter()
+            .any(|node| crashed_snapshot_name(node).is_some());
+        if has_crashed {
+            Sequence::Crashes
+        } else {
+            Sequence::NoHead
+        }
+    }
+
+    /// Returns whether the leader is expected to produce blocks on the stored unsafe head.
+    pub(super) fn produces_blocks(&self) -> bool {
+        matches!(self, Sequence::On { .. })
+    }
+
+    /// Returns whether the chain was rolled back below the stored unsafe head.
+    fn is_reorged(&self) -> bool {
+        matches!(self, Sequence::WentBack { .. })
     }
 
     /// Returns the stored unsafe head, if there is one.
@@ -103,6 +114,8 @@ impl Sequence {
         clients: &[ClientHead],
         can_be_leader: impl Fn(&ClientHead) -> bool,
     ) -> Sequence {
+        // The clients matter only if the leader has an unsafe head that it can decode, whether it
+        // is expected to sequence on it (`On`) or the chain was rolled back below it (`WentBack`).
         let (Sequence::On { head } | Sequence::WentBack { head, .. }) = self else {
             return self;
         };
@@ -111,16 +124,18 @@ impl Sequence {
             .filter(|client| can_be_leader(client))
             .cloned()
             .collect();
-        if clients
+        let has_matching_client = clients
             .iter()
-            .any(|client| head.sequences_on(&client.latest))
-        {
+            .any(|client| head.sequences_on(&client.latest));
+        if has_matching_client {
+            // The leader with that client produces blocks, even after a reorg.
             return Sequence::On { head };
         }
         // A reorg in the log already explains the mismatch.
-        if clients.is_empty() || matches!(self, Sequence::WentBack { .. }) {
+        if clients.is_empty() || self.is_reorged() {
             return self;
         }
+        // Every possible leader would report "unsafe head mismatch".
         Sequence::Apart { head, clients }
     }
 
@@ -128,7 +143,9 @@ impl Sequence {
     /// errors if no leader would produce blocks, and warnings otherwise.
     pub(crate) fn client_findings(&self, clients: &[ClientHead], nodes: &[Node]) -> Vec<Finding> {
         let (head, severity) = match self {
+            // Some possible leader produces blocks.
             Sequence::On { head } => (head, Severity::Warning),
+            // No possible leader has a matching client.
             Sequence::Apart { head, .. } => (head, Severity::Error),
             _ => return Vec::new(),
         };
@@ -156,6 +173,8 @@ impl Sequence {
     }
 }
 
+/// Returns the finding about a `client` that is at neither the unsafe `head` nor its parent. The
+/// hint depends on whether the client can still catch up.
 fn client_mismatch_finding(
     head: &Head,
     client: &ClientHead,
