@@ -218,7 +218,8 @@ fn diverges_only_before_log_end(node: &Node, nodes: &[Node], findings: &[Finding
     let with_same_end = nodes
         .iter()
         .filter(|other| other.id != node.id && other.last() == node.last());
-    last_divergence.is_some_and(|index| index < last_index(node).0) && with_same_end.count() > 1
+    let diverges_before_end = last_divergence.is_some_and(|index| index < last_index(node).0);
+    diverges_before_end && with_same_end.count() >= 2
 }
 
 /// Returns the ids of the lagging servers, if the findings prove that servers were rolled back.
@@ -260,9 +261,9 @@ fn may_share_plan(unused: &Node, used: &Node) -> bool {
     if start_with_same_configuration(unused, used) {
         return true;
     }
-    if unused.members().map(|entry| entry.configuration)
-        != used.members().map(|entry| entry.configuration)
-    {
+    let has_same_members = unused.members().map(|entry| entry.configuration)
+        == used.members().map(|entry| entry.configuration);
+    if !has_same_members {
         return false;
     }
     if unused.is_recovered() {

@@ -27,7 +27,7 @@ impl Report {
             {
                 findings.push(client_ahead_note(&head, client));
             } else {
-                compared.push(self.normalize_client(client, &members));
+                compared.push(self.align_client_with_cluster_head(client, &members));
             }
         }
 
@@ -55,6 +55,7 @@ impl Report {
     /// Returns whether the server is a forecast winner or, if the winners are unknown, a voter.
     fn can_be_elected(&self, id: &String, members: &Configuration) -> bool {
         match self.forecast().election() {
+            // The checked servers elect a leader on their own, so the winners are known.
             Lead::One(winners) => winners.contains(id),
             _ => is_voter(members, id),
         }
@@ -62,7 +63,11 @@ impl Report {
 
     /// Returns `client`, treated as being at the cluster's unsafe head if it matches the unsafe
     /// head of its own server and that server can be elected. That server would then sequence.
-    fn normalize_client(&self, client: &ClientHead, members: &Configuration) -> ClientHead {
+    fn align_client_with_cluster_head(
+        &self,
+        client: &ClientHead,
+        members: &Configuration,
+    ) -> ClientHead {
         if let Some(id) = &client.server
             && self.can_be_elected(id, members)
             && let Some(own_head) = find_node(&self.nodes, id).and_then(unsafe_head)
@@ -80,7 +85,8 @@ impl Report {
     /// Drops the findings about a reorg if the clients have disproved it. Otherwise drops their
     /// hint, which is to query the clients.
     fn update_reorg_findings(&mut self, clients: &[ClientHead]) {
-        if !matches!(self.outlook.sequence, Sequence::WentBack { .. }) {
+        let is_still_reorged = self.outlook.sequence.is_reorged();
+        if !is_still_reorged {
             self.findings
                 .retain(|finding| !finding.is(FindingId::ChainReorged));
         }
@@ -97,6 +103,7 @@ impl Report {
     /// Returns a server whose log has the blocks that the execution clients lack, and the number of
     /// the first missing block. The log of a server with an error is not used.
     pub(crate) fn blocks_for_clients(&self) -> Option<(&Node, u64)> {
+        // Blocks are needed only if no client of a possible leader matches the unsafe head.
         let Sequence::Apart { clients, .. } = &self.outlook.sequence else {
             return None;
         };

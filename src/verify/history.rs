@@ -48,11 +48,10 @@ impl LogHistory {
 
         // Only leaders set a timestamp. Entries of a bootstrap or a plan have the zero time.
         let is_from_leader = !entry.appended_at.is_zero();
-        if is_from_leader
-            && self
-                .last_leader_start
-                .is_none_or(|(_, last_term)| term > last_term)
-        {
+        let starts_new_term = self
+            .last_leader_start
+            .is_none_or(|(_, last_term)| term > last_term);
+        if is_from_leader && starts_new_term {
             self.last_leader_start = Some((index, term));
         }
 
@@ -188,13 +187,18 @@ impl<'a> ServerLog<'a> {
     /// only after the previous one is committed. (hashicorp/raft raft.go
     /// configurationChangeChIfStable)
     pub(super) fn last_membership_change(self) -> Option<MembershipChange<'a>> {
-        self.node.known_log()?;
+        if !self.is_known() {
+            return None;
+        }
         let [.., committed, latest] = self.history.configurations() else {
             return None;
         };
         // The configurations that a plan wrote precede the first leader, and prove nothing.
         let (leader_start, _) = self.history.last_leader_start?;
-        (leader_start <= latest.index).then_some(MembershipChange { committed, latest })
+        if latest.index < leader_start {
+            return None;
+        }
+        Some(MembershipChange { committed, latest })
     }
 
     /// Returns the last index up to which both logs are equal, or 0 if they differ from the start.
@@ -205,6 +209,7 @@ impl<'a> ServerLog<'a> {
         while index > Index(0) {
             match (self.term_at(index), other.term_at(index)) {
                 (Some(own_term), Some(other_term)) if own_term != other_term => {
+                    // The terms differ throughout the overlap of the two spans, so it is skipped.
                     let conflict_start = self
                         .history
                         .span_start(index)
@@ -245,7 +250,11 @@ impl<'a> ServerLog<'a> {
             (self.history.term_at(index), other.history.term_at(index)),
             (Some(own_term), Some(other_term)) if own_term != other_term
         );
-        (has_same_members && !terms_conflict && index > Index(1)).then_some(index)
+        // Index 1 holds each server's own bootstrap, so it cannot be where one of them joined.
+        if !has_same_members || terms_conflict || index <= Index(1) {
+            return None;
+        }
+        Some(index)
     }
 
     /// Returns the configuration at index 1, if the log still has it.

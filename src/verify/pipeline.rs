@@ -45,11 +45,11 @@ pub(super) fn verify_inputs(
 ) -> Result<Report, Error> {
     let dirs = server_dirs(inputs)?;
     for dir in &dirs {
-        progress.expect(
-            dir.log_path()
-                .metadata()
-                .map_or(0, |metadata| metadata.len()),
-        );
+        let log_len = dir
+            .log_path()
+            .metadata()
+            .map_or(0, |metadata| metadata.len());
+        progress.expect(log_len);
     }
     let is_in_backup = dirs
         .iter()
@@ -128,9 +128,13 @@ fn build_report(
     Ok(report)
 }
 
-/// Returns the value of [`Report::winners`].
+/// Returns the checked servers that can win the next election, for [`Report::winners`]. Returns
+/// `None` unless several servers were checked.
 fn possible_winners(nodes: &[Node], forecast: &StartupForecast) -> Option<Vec<String>> {
-    (nodes.len() > 1).then(|| forecast.election().candidates())
+    if nodes.len() < 2 {
+        return None;
+    }
+    Some(forecast.election().candidates())
 }
 
 /// Returns the directories of all servers, sorted by id.
@@ -162,7 +166,9 @@ fn check_cluster(
         for error in layout::check_unmounted_volumes(&input.servers, &scan.nodes, members) {
             // The error replaces the note that this member was not checked.
             findings.retain(|finding| {
-                !finding.is(FindingId::MembersNotChecked) || finding.place.node != error.place.node
+                let is_replaced = finding.is(FindingId::MembersNotChecked)
+                    && finding.place.node == error.place.node;
+                !is_replaced
             });
             findings.push(error);
         }

@@ -188,20 +188,16 @@ impl ClusterScan {
 
         let mut findings = self.check_foreign_servers()?;
         let checked_ids = self.nodes.iter().map(|node| node.id.as_str()).collect();
-        let filtered = self.without_servers(&foreign_ids(&findings));
-        findings.extend(
-            filtered
-                .as_ref()
-                .unwrap_or(self)
-                .compare_within_cluster(&checked_ids)?,
-        );
+        let without_foreign = self.without_servers(&foreign_ids(&findings));
+        let cluster = without_foreign.as_ref().unwrap_or(self);
+        findings.extend(cluster.compare_within_cluster(&checked_ids)?);
         findings.extend(identity::check_copied_directories(&self.nodes));
 
         // A rollback can also allow two leaders, and its own error is the more precise one.
-        if findings
+        let has_errors = findings
             .iter()
-            .all(|finding| finding.severity < Severity::Error)
-        {
+            .any(|finding| finding.severity == Severity::Error);
+        if !has_errors {
             findings.extend(leaders::check_split_brain(&self.nodes));
         }
         Ok(findings)

@@ -26,6 +26,7 @@ pub(crate) struct UntrustedServers {
 }
 
 impl UntrustedServers {
+    /// Records each of `nodes` as possibly rolled back, for the reason `evidence`.
     fn add_rolled_back<'a>(&mut self, nodes: impl IntoIterator<Item = &'a Node>, evidence: &str) {
         for node in nodes {
             self.rolled_back.push(Suspect {

@@ -227,9 +227,9 @@ impl<'a> VoteTally<'a> {
         let mut found = Vec::new();
         for (id, votes) in &self.received {
             let record = records.iter().find(|record| record.id == id);
-            if votes.iter().any(|vote| vote.term == term)
-                && record.is_some_and(|record| !record.voted_for_itself_in(term))
-            {
+            let received_votes = votes.iter().any(|vote| vote.term == term);
+            let was_no_candidate = record.is_some_and(|record| !record.voted_for_itself_in(term));
+            if received_votes && was_no_candidate {
                 found.push(Vote {
                     candidate: id.clone(),
                     term,

@@ -91,7 +91,7 @@ impl Sequence {
     }
 
     /// Returns whether the chain was rolled back below the stored unsafe head.
-    fn is_reorged(&self) -> bool {
+    pub(crate) fn is_reorged(&self) -> bool {
         matches!(self, Sequence::WentBack { .. })
     }
 
