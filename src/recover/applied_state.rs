@@ -80,9 +80,9 @@ impl From<&Log<'_>> for EntryContent {
 #[derive(Debug, Default)]
 struct LogStart {
     /// Entry S+1, which holds the planned members.
-    first: Option<EntryContent>,
+    members_entry: Option<EntryContent>,
     /// Entry S+2, which decides the first election.
-    second: Option<EntryContent>,
+    election_entry: Option<EntryContent>,
     /// The first block after these entries. It is read only if a later snapshot has replaced the
     /// planned head.
     first_block: Option<Head>,
@@ -102,11 +102,13 @@ impl LogStart {
         let first_index = snapshot_index.0.saturating_add(1);
         let mut entries = Entries::open(&node.path, Index(first_index))?.with_small_first_chunk();
         while let Some(log) = entries.next_log()? {
+            let needs_first_block =
+                snapshot_kind == SnapshotKind::Later && start.election_entry.is_some();
             match log.index.0.saturating_sub(first_index) {
-                0 => start.first = Some(EntryContent::from(&log)),
-                1 => start.second = Some(EntryContent::from(&log)),
-                _ if snapshot_kind != SnapshotKind::Later || start.second.is_none() => break,
-                _ => start.first_block = entries::block_head(&log),
+                0 => start.members_entry = Some(EntryContent::from(&log)),
+                1 => start.election_entry = Some(EntryContent::from(&log)),
+                _ if needs_first_block => start.first_block = entries::block_head(&log),
+                _ => break,
             }
             if start.first_block.is_some() {
                 break;
@@ -127,7 +129,8 @@ struct ExpectedState<'a> {
 }
 
 impl ExpectedState<'_> {
-    /// Compares the server's snapshot, log and stable store with this state.
+    /// Compares the server's snapshot, log and stable store with this state. An exact match is
+    /// tried first. Any other state must prove that it descends from the plan.
     fn compare(&self, node: &Node) -> Result<AppliedState, Error> {
         let snapshot_kind = match self.classify_snapshot(node) {
             Ok(snapshot_kind) => snapshot_kind,
@@ -143,10 +146,13 @@ impl ExpectedState<'_> {
             }
             Err(error) => return Err(error.into()),
         };
-        if snapshot_kind != SnapshotKind::Later && self.has_planned_stores(node, &log) {
+
+        let has_planned_snapshot = snapshot_kind != SnapshotKind::Later;
+        if has_planned_snapshot && self.has_planned_stores(node, &log) {
             if self.has_planned_head(node) {
                 return Ok(AppliedState::Planned);
             }
+            // The snapshot's checksum is the planned one, so its state file must be corrupt.
             return Ok(AppliedState::Other(Difference::Unreadable));
         }
         Ok(match self.check_descent(node, snapshot_kind, &log) {
@@ -161,12 +167,12 @@ impl ExpectedState<'_> {
     }
 
     /// Returns the planned entry S+1.
-    fn planned_first_entry(&self) -> Option<EntryContent> {
+    fn planned_members_entry(&self) -> Option<EntryContent> {
         self.server.entries.first().map(EntryContent::from)
     }
 
     /// Returns the planned entry S+2, if this server has one.
-    fn planned_second_entry(&self) -> Option<EntryContent> {
+    fn planned_election_entry(&self) -> Option<EntryContent> {
         self.server.entries.get(1).map(EntryContent::from)
     }
 
@@ -209,9 +215,9 @@ impl ExpectedState<'_> {
     fn has_planned_stores(&self, node: &Node, log: &LogStart) -> bool {
         node.stable == self.server.stable_state()
             && node.log.count == self.server.entries.len() as u64
-            && node.log.dated == 0
-            && log.first == self.planned_first_entry()
-            && log.second == self.planned_second_entry()
+            && !has_leader_appended_entries(node)
+            && log.members_entry == self.planned_members_entry()
+            && log.election_entry == self.planned_election_entry()
     }
 
     /// Returns whether the newest snapshot's state file holds the planned head, byte for byte.
@@ -243,18 +249,22 @@ impl ExpectedState<'_> {
             });
         }
         self.check_vote(node)?;
-        self.check_first_entry(node, snapshot_kind, log)?;
-        self.check_second_entry(node, snapshot_kind, log)?;
+        self.check_members_entry(node, snapshot_kind, log)?;
+        self.check_election_entry(node, snapshot_kind, log)?;
         if snapshot_kind == SnapshotKind::Later {
             self.check_later_snapshot(node, log)?;
         }
-        // The first election is held in the term after the planned one, and only a leader adds
-        // timestamps to entries.
-        let has_been_used = node.seen_term() > Some(planned_term) || node.log.dated > 0;
-        if !has_been_used {
+        // Unused state of this plan would have matched exactly, so another plan wrote this state.
+        if !self.has_been_used(node) {
             return Err(Difference::OtherPlan);
         }
         Ok(())
+    }
+
+    /// Returns whether the server has seen an election or a leader. The first election is held in
+    /// the term after the planned one.
+    fn has_been_used(&self, node: &Node) -> bool {
+        node.seen_term() > Some(self.plan.final_term()) || has_leader_appended_entries(node)
     }
 
     /// Checks that neither the planned vote nor a vote in the first election names another leader.
@@ -281,22 +291,22 @@ impl ExpectedState<'_> {
     }
 
     /// Checks that entry S+1 is the planned configuration, or that Raft had a reason to omit it.
-    fn check_first_entry(
+    fn check_members_entry(
         &self,
         node: &Node,
         snapshot_kind: SnapshotKind,
         log: &LogStart,
     ) -> Result<(), Difference> {
         let last_index = node.log.last.map(|(index, _)| index);
-        let first_matches = match (&log.first, snapshot_kind) {
-            (Some(_), _) => log.first == self.planned_first_entry(),
+        let is_as_expected = match (&log.members_entry, snapshot_kind) {
+            (Some(_), _) => log.members_entry == self.planned_members_entry(),
             // Raft removes entries only up to its newest snapshot.
             (None, SnapshotKind::Applied) => false,
             // A server that has just received the snapshot has nothing after it yet.
             (None, SnapshotKind::Received) => last_index < Some(self.index_after_snapshot(1)),
             (None, SnapshotKind::Later) => true,
         };
-        if !first_matches {
+        if !is_as_expected {
             return Err(Difference::Log {
                 index: self.index_after_snapshot(1),
                 term: self.snapshot.meta.term,
@@ -307,13 +317,13 @@ impl ExpectedState<'_> {
 
     /// Checks that entry S+2, if the log has it, was planned for this server or for the initial
     /// leader.
-    fn check_second_entry(
+    fn check_election_entry(
         &self,
         node: &Node,
         snapshot_kind: SnapshotKind,
         log: &LogStart,
     ) -> Result<(), Difference> {
-        if log.second.is_none() || log.second == self.planned_second_entry() {
+        if log.election_entry.is_none() || log.election_entry == self.planned_election_entry() {
             return Ok(());
         }
         // The leader overwrites every other server's second entry with its own.
@@ -322,7 +332,7 @@ impl ExpectedState<'_> {
             kind: LogType::Noop,
             data: None,
         };
-        if log.second != Some(leaders_entry) {
+        if log.election_entry != Some(leaders_entry) {
             return Err(Difference::OtherPlan);
         }
         // A log that ends with the leader's entry is also what another plan writes for its own
@@ -344,13 +354,14 @@ impl ExpectedState<'_> {
 
     /// Checks what remains of the plan after a later snapshot has replaced the planned one.
     fn check_later_snapshot(&self, node: &Node, log: &LogStart) -> Result<(), Difference> {
-        if log
+        let starts_from_other_head = log
             .first_block
-            .is_some_and(|block| !block.sequences_on(&self.head))
-        {
+            .is_some_and(|block| !block.sequences_on(&self.head));
+        if starts_from_other_head {
             return Err(Difference::OtherPlan);
         }
-        if log.first.is_some() {
+        // The log still has the planned members, and `check_members_entry` has compared them.
+        if log.members_entry.is_some() {
             return Ok(());
         }
         // The planned entries are compacted, so the snapshot's members and the head are the only
@@ -367,6 +378,12 @@ impl ExpectedState<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns whether a leader appended any entry of the log. Only a leader adds timestamps to
+/// entries.
+fn has_leader_appended_entries(node: &Node) -> bool {
+    node.log.dated > 0
 }
 
 /// Returns whether a recovery wrote this snapshot.

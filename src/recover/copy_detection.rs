@@ -75,10 +75,9 @@ fn is_in_backup(location: &Path) -> bool {
 fn has_backup_markers(root: &Path) -> bool {
     let manifest = root.join(MANIFEST_FILE);
     let sums = root.join(SUMS_FILE);
-    match (
-        manifest.symlink_metadata().is_ok(),
-        sums.symlink_metadata().is_ok(),
-    ) {
+    let has_manifest = manifest.symlink_metadata().is_ok();
+    let has_sums = sums.symlink_metadata().is_ok();
+    match (has_manifest, has_sums) {
         (true, true) => true,
         (true, false) => {
             !read_file(&manifest, MAX_MARKER_LEN).is_ok_and(|bytes| is_unrelated_json(&bytes))

@@ -195,6 +195,7 @@ fn is_child_of(block: &Head, parent: &Head) -> bool {
 /// Fails if the last block is not the highest, because releases of op-conductor then disagree about
 /// the head.
 fn refuse_ambiguous_head(facts: &ServerFacts) -> Result<(), Error> {
+    // `last_head` is set only if it differs from `head`.
     match (&facts.head, &facts.last_head) {
         (Some(highest), Some(last)) => Err(Error::UnclearHead {
             highest: highest.number,

@@ -189,6 +189,7 @@ impl PlanFile {
         }
         match serde_json::from_slice::<Header>(bytes) {
             Ok(header) => header.format == PlanFile::FORMAT,
+            // A truncated file cannot be parsed, so it is searched for the format name.
             Err(error) => {
                 error.is_eof() && String::from_utf8_lossy(bytes).contains(PlanFile::FORMAT)
             }
@@ -226,10 +227,10 @@ impl PlanFile {
     pub(super) fn check_consistency(&self, plan: &Plan<'_>) -> Result<(), Error> {
         let rebuilt = describe_servers(plan)?;
         for (stored, rebuilt) in self.servers.iter().zip(&rebuilt) {
-            if stored.id != rebuilt.id
-                || stored.role != rebuilt.role
-                || stored.files != rebuilt.files
-            {
+            let is_same_state = stored.id == rebuilt.id
+                && stored.role == rebuilt.role
+                && stored.files == rebuilt.files;
+            if !is_same_state {
                 return Err(Inconsistency::Files {
                     id: stored.id.clone(),
                 }
@@ -257,6 +258,7 @@ pub(super) fn describe_servers(plan: &Plan<'_>) -> Result<Vec<PlannedServer>, Er
         .collect()
 }
 
+/// Describes one server. Its files are built in memory, only to be hashed.
 fn describe_server(plan: &Plan<'_>, node: &NodePlan<'_>) -> Result<PlannedServer, Error> {
     let role = match node.role {
         Role::Leader => "leader",

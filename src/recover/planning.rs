@@ -170,7 +170,8 @@ impl<'a> DraftPlan<'a> {
             self.replay_from,
         ));
         // With a quorum, a block that the source lacks was never committed.
-        if !coverage.covered && matches!(options.head, HeadChoice::Base(_)) {
+        let uses_source_head = matches!(options.head, HeadChoice::Base(_));
+        if uses_source_head && !coverage.covered {
             findings.extend(safety_checks::check_no_higher_block(source, head, inputs));
         }
         findings.extend(safety_checks::check_release_decodes_head(

@@ -94,7 +94,9 @@ impl Coverage {
                 unconfirmed.push(id.as_str());
             }
         }
-        if !self.covered || self.counted.len() - unconfirmed.len() >= self.quorum {
+        let confirmed_count = self.counted.len() - unconfirmed.len();
+        let depends_on_unconfirmed = self.covered && confirmed_count < self.quorum;
+        if !depends_on_unconfirmed {
             return Vec::new();
         }
         unconfirmed
@@ -188,7 +190,8 @@ impl Exclusion {
     }
 }
 
-/// Returns why a voter does not count, or `None` if any of its inputs counts.
+/// Returns why a voter does not count, or `None` if any of its inputs counts. If several inputs
+/// are excluded, the reason is that of the last one.
 fn voter_exclusion(id: &str, source: &SourceServer<'_>, inputs: &[Input]) -> Option<Exclusion> {
     let mut reason = Some(Exclusion::Missing);
     for input in inputs.iter().filter(|input| input.facts.id == id) {
@@ -200,7 +203,11 @@ fn voter_exclusion(id: &str, source: &SourceServer<'_>, inputs: &[Input]) -> Opt
     reason
 }
 
-/// Returns why an input does not count, or `None` if it does.
+/// Returns why an input does not count toward the quorum, or `None` if it does.
+///
+/// An input counts only if it is certain to hold everything that its server has acknowledged. It
+/// must be the intact, own state of a stopped server, and must not have been replaced or
+/// rolled back.
 pub(super) fn exclusion_reason(
     input: &Input,
     source: &SourceServer<'_>,

@@ -38,15 +38,7 @@ impl ReplacementTraces {
     /// Reports corruption if a replacement of `dir` was interrupted, because `dir` may then hold
     /// either the old or the new state.
     pub(super) fn check_interrupted(&self, dir: &StateDir) -> Result<Option<Damage>, Error> {
-        // An unreadable journal may concern any server. A mounted volume has its journal inside.
-        let is_affected = self
-            .interrupted
-            .iter()
-            .any(|pending| pending.may_have_moved(dir.id()))
-            || durable::find_pending_replacements(dir.path())?
-                .iter()
-                .any(PendingReplacement::may_be_partial);
-        if !is_affected {
+        if !self.may_be_half_replaced(dir)? {
             return Ok(None);
         }
         Ok(Some(Damage {
@@ -55,6 +47,23 @@ impl ReplacementTraces {
                       run again"
                 .to_owned(),
         }))
+    }
+
+    /// Returns whether the journal of an interrupted replacement may concern `dir`. An unreadable
+    /// journal may concern any server.
+    fn may_be_half_replaced(&self, dir: &StateDir) -> Result<bool, Error> {
+        if self
+            .interrupted
+            .iter()
+            .any(|pending| pending.may_have_moved(dir.id()))
+        {
+            return Ok(true);
+        }
+        // A mounted volume has its journal inside.
+        let inner_journals = durable::find_pending_replacements(dir.path())?;
+        Ok(inner_journals
+            .iter()
+            .any(PendingReplacement::may_be_partial))
     }
 
     /// Returns a message if the server's earlier state has a term or a last entry that its
@@ -118,7 +127,8 @@ impl ReplacedState {
             .and_then(durable::parse_time_prefix);
         let replaced_dir = durable::parent(&self.path);
         let members = current.members().unwrap_or_default();
-        last_appended_at > replaced_at
+        let was_used_since = last_appended_at > replaced_at;
+        was_used_since
             && members
                 .voters()
                 .all(|voter| replaced_dir.join(&voter.id).is_dir())

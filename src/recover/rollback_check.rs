@@ -16,7 +16,8 @@ struct Rollback {
     evidence: String,
 }
 
-/// Sets [`ServerFacts::set_back`] for each server that the other inputs show to be rolled back.
+/// Records the evidence in [`ServerFacts::set_back`] for each server that the other inputs show to
+/// be rolled back. A server that already has evidence keeps it.
 ///
 /// # Errors
 /// Fails if the directories belong to two clusters.
@@ -33,10 +34,8 @@ pub(super) fn mark_rolled_back(inputs: &mut [Input]) -> Result<(), Error> {
     } in rollbacks
     {
         for input in inputs.iter_mut() {
-            if is_restart_state(input)
-                && input.facts.id == server_id
-                && !input.facts.is_rolled_back()
-            {
+            let is_affected = is_restart_state(input) && input.facts.id == server_id;
+            if is_affected && !input.facts.is_rolled_back() {
                 input.facts.set_back = Some(evidence.clone());
             }
         }
@@ -44,9 +43,9 @@ pub(super) fn mark_rolled_back(inputs: &mut [Input]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Runs the cross-server checks of `verify` on the inputs that are directories.
-fn compare_directories(inputs: &[Input]) -> Result<Vec<Rollback>, Error> {
-    // If several disks of one server are given, only the newest is compared.
+/// Returns the directory that each stopped server would restart from. If several disks of one
+/// server are given, the one with the most up-to-date log is chosen.
+fn newest_directories(inputs: &[Input]) -> Vec<StateDir> {
     let mut newest_by_id: BTreeMap<&str, &Input> = BTreeMap::new();
     for input in inputs {
         if !is_restart_state(input) || input.origin != Origin::Directory {
@@ -57,12 +56,18 @@ fn compare_directories(inputs: &[Input]) -> Result<Vec<Rollback>, Error> {
             *newest = input;
         }
     }
-
-    let dirs: Vec<StateDir> = newest_by_id
+    newest_by_id
         .into_values()
         .map(|input| StateDir::new(&input.path))
-        .collect();
-    let suspects = verify::find_untrusted_servers(&dirs)?;
+        .collect()
+}
+
+/// Runs the cross-server checks of `verify` on the inputs that are directories.
+///
+/// A server whose log contradicts the others counts as rolled back even if the cause is a corrupt
+/// block, because it equally lacks an entry that it may have acknowledged.
+fn compare_directories(inputs: &[Input]) -> Result<Vec<Rollback>, Error> {
+    let suspects = verify::find_untrusted_servers(&newest_directories(inputs))?;
     if let Some(foreign) = suspects.foreign {
         return Err(Error::TwoClusters {
             id: foreign.id,
@@ -137,7 +142,9 @@ fn voters_contradicting_majority(
         let states: Vec<&ServerFacts> = comparable_facts(inputs)
             .filter(|facts| facts.id == voter.id)
             .collect();
-        if !states.is_empty() && !states.into_iter().any(&has_item) {
+        // A voter without an input may have the item.
+        let is_known_to_lack_item = !states.is_empty() && !states.into_iter().any(&has_item);
+        if is_known_to_lack_item {
             lacking.push(Rollback {
                 server_id: voter.id.clone(),
                 evidence: format!(

@@ -212,7 +212,8 @@ pub(super) fn check_head_not_lowered(
 ) -> Option<Finding> {
     let stored = source.facts().head.as_ref()?;
     let number = head.number;
-    if number > stored.number || (number == stored.number && head.hash.to_string() == stored.hash) {
+    let is_stored_head = number == stored.number && head.hash.to_string() == stored.hash;
+    if is_stored_head || number > stored.number {
         return None;
     }
     if number == stored.number {
@@ -307,10 +308,10 @@ pub(super) fn foreign_input_finding(source: &SourceServer<'_>, input: &Input) ->
 /// The check is skipped for a cluster that has never been used, because nothing was acknowledged.
 pub(super) fn check_not_rolled_back(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Finding> {
     let mut findings = Vec::new();
-    if !inputs
+    let is_cluster_used = inputs
         .iter()
-        .any(|input| input.facts.is_from_used_cluster())
-    {
+        .any(|input| input.facts.is_from_used_cluster());
+    if !is_cluster_used {
         return findings;
     }
     for input in inputs {

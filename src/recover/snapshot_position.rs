@@ -13,9 +13,13 @@ use crate::state::TERM_DISTANCE;
 /// failed leader. If it had an entry at the snapshot's index, it would compare that entry with the
 /// snapshot, and reject all later entries forever. (hashicorp/raft raft.go appendEntries, state.go
 /// getLastEntry)
+///
+/// The value is a safety margin, not a bound that Raft guarantees. It does not protect a member
+/// whose log is at least this far ahead of all inputs.
 const MISSING_MEMBER_INDEX_DISTANCE: u64 = 16;
 
-/// The lowest stored index or term that is too close to Raft's limit for a recovery.
+/// The lowest stored index or term that is too close to Raft's limit for a recovery. Enough terms
+/// for two recoveries must remain.
 const OVERFLOW_THRESHOLD: u64 = MAX_INDEX_OR_TERM - 2 * TERM_DISTANCE;
 
 /// Returns an index and a term above everything that any input has stored.
@@ -26,8 +30,9 @@ pub(super) fn choose_snapshot_position(
     let mut highest_index = 0;
     let mut highest_term = 0;
     for Input { facts, .. } in inputs {
-        if facts.highest_index.0 >= OVERFLOW_THRESHOLD || facts.highest_term.0 >= OVERFLOW_THRESHOLD
-        {
+        let is_near_overflow = facts.highest_index.0 >= OVERFLOW_THRESHOLD
+            || facts.highest_term.0 >= OVERFLOW_THRESHOLD;
+        if is_near_overflow {
             return Err(Error::NoRoom {
                 id: facts.id.clone(),
                 index: facts.highest_index,

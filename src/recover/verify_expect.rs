@@ -48,8 +48,10 @@ fn has_advanced_without_plan(plan: &PlanFile, node: &Node) -> bool {
         .filter_map(|input| input.facts.last_log_id())
         .fold((plan.base.term, plan.base.index), Ord::max);
     let (index, term) = node.last();
+    let has_advanced = (term, index) > newest_known;
     // State that has reached the plan's term may descend from the plan, with a part of it missing.
-    (term, index) > newest_known && term < plan.term
+    let may_descend_from_plan = term >= plan.term;
+    has_advanced && !may_descend_from_plan
 }
 
 /// Returns whether the state would match the plan if its directory had the name of one of the

@@ -51,7 +51,8 @@ struct BlockChecker {
 }
 
 impl BlockChecker {
-    /// Checks the next encoded entry of the log.
+    /// Checks the next encoded entry of the log. A block is queued and hashed later with its batch,
+    /// and any other entry is checked at once.
     fn push(&mut self, value: &[u8]) {
         let Ok(log) = decode_log(value) else { return };
         let id = EntryId {
@@ -101,7 +102,8 @@ impl BlockChecker {
         self.check_pending_hashes();
         // A log that has nothing but other commands belongs to another program. In any other log, a
         // command without a block is corrupt.
-        if self.valid_count > 0 || !self.corrupt.is_empty() {
+        let is_conductor_log = self.valid_count > 0 || !self.corrupt.is_empty();
+        if is_conductor_log {
             self.corrupt.append(&mut self.non_blocks);
         }
         let (_, _, chain_findings) = self.chain.finish();
@@ -179,8 +181,10 @@ mod tests {
     #[test]
     fn non_block_among_blocks_counts_as_corrupt() {
         let mut wrong_hash = V3.to_vec();
+        // Any change to a hashed field makes the block hash wrong.
         wrong_hash[100] ^= 1;
         let mut checker = BlockChecker::default();
+        // Entries 0 and 1 are corrupt. Entries 2 and 3 are valid blocks in descending order.
         for (index, command) in (0..).zip([&b"x"[..], &wrong_hash, V4, V3]) {
             let mut log = Log::new(
                 Index(index),

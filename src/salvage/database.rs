@@ -95,6 +95,7 @@ impl<'p> CorruptDatabase<'p> {
     fn load_versions(&mut self, reader: Reader<TolerantFile>) -> Result<(), bolt::Error> {
         let metas = *reader.metas();
         let current = DatabaseVersion::new(reader, None)?;
+        // The meta pages are pages 0 and 1, and `live` is the one of the current version.
         let other_meta_page = 1 - metas.live;
         let other_reader = Reader::open_at(self.file.clone(), other_meta_page)?;
         if let Some(reader) = other_reader
@@ -128,6 +129,9 @@ impl<'p> CorruptDatabase<'p> {
     }
 
     /// Calls `visit` for every data page in file order, and skips holes in the file.
+    ///
+    /// Looking for a hole takes a system call, so it is done once per [`HOLE_CHECK_INTERVAL`].
+    /// Progress is reported at the same points.
     pub(super) fn visit_pages(&self, visit: PageVisitor<'_>) -> Result<(), bolt::Error> {
         let mut leaf_reader = self.leaf_reader()?;
         let page_size = self.page_size() as u64;
@@ -136,7 +140,8 @@ impl<'p> CorruptDatabase<'p> {
         while page < leaf_reader.page_count() {
             let offset = page * page_size;
             if offset >= next_hole_check {
-                page = page.max(self.file.next_data(offset) / page_size);
+                let first_page_with_data = self.file.next_data(offset) / page_size;
+                page = page.max(first_page_with_data);
                 next_hole_check = page
                     .saturating_mul(page_size)
                     .saturating_add(HOLE_CHECK_INTERVAL);
@@ -179,22 +184,19 @@ impl<'p> CorruptDatabase<'p> {
     fn origin(&self, page: PageId) -> Origin {
         if self.misplaced_pages.contains(&page) {
             Origin::LostPages
-        } else if self
-            .current
-            .as_ref()
-            .is_some_and(|version| version.leaves.contains(page))
-        {
+        } else if has_leaf(self.current.as_ref(), page) {
             Origin::LastState
-        } else if self
-            .previous
-            .as_ref()
-            .is_some_and(|version| version.leaves.contains(page))
-        {
+        } else if has_leaf(self.previous.as_ref(), page) {
             Origin::StateBefore
         } else {
             Origin::LostPages
         }
     }
+}
+
+/// Returns whether `version` exists and has a leaf at `page`.
+fn has_leaf(version: Option<&DatabaseVersion>, page: PageId) -> bool {
+    version.is_some_and(|version| version.leaves.contains(page))
 }
 
 impl DatabaseVersion {

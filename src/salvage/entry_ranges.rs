@@ -83,9 +83,11 @@ impl EntryRange {
 
     /// Returns whether this range can directly follow `previous` in one log.
     fn can_follow(&self, previous: &EntryRange) -> bool {
+        // If this range's own leaf has the preceding entry, that entry must be the same one.
+        let has_same_predecessor = self.previous_term.is_none_or(|term| term == previous.term);
         are_consecutive(previous.last, self.first)
             && previous.term <= self.term
-            && self.previous_term.is_none_or(|term| term == previous.term)
+            && has_same_predecessor
     }
 }
 
@@ -189,7 +191,8 @@ impl EntryRangeMap {
         (range.last >= index).then_some(range)
     }
 
-    /// Adds the parts of `new` for which no range of equal or higher priority exists.
+    /// Adds the parts of `new` for which no range of equal or higher priority exists, and removes
+    /// the parts of stored ranges that they replace.
     pub(super) fn merge(&mut self, new: EntryRange) {
         // The first index of `new` that is not settled yet, or `None` if there is none.
         let mut remaining_from = Some(new.first);
@@ -198,6 +201,7 @@ impl EntryRangeMap {
                 self.remove_overlap(&old, &new);
                 continue;
             }
+            // `old` stays, so `new` only fills the gap before it and resumes after it.
             if let Some(first) = remaining_from
                 && first < old.first
             {
@@ -345,8 +349,12 @@ mod tests {
         let expected = [(1..=4, Term(3)), (5..=9, Term(2)), (10..=20, Term(3))];
         assert_eq!(merged(&[current, unreachable]), expected);
         assert_eq!(merged(&[unreachable, current]), expected);
+    }
 
-        // Among unreachable entries, the higher term wins.
+    #[test]
+    fn higher_term_wins_among_unreachable_entries() {
+        let current = range(5..=9, Term(2), LastState);
+        let unreachable = range(1..=20, Term(3), LostPages);
         let newer = range(8..=12, Term(4), LostPages);
         assert_eq!(
             merged(&[unreachable, newer, current]),
@@ -396,6 +404,7 @@ mod tests {
 
     #[test]
     fn entry_with_an_outlier_term_is_omitted() {
+        // Entry 3 has term 2 with one flipped bit, and entry 6 is missing.
         let entries =
             [(1, 2), (2, 2), (3, 1026), (4, 2), (5, 3), (7, 3)].map(|(index, term)| EntryId {
                 index: Index(index),

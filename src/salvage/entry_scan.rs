@@ -3,8 +3,8 @@
 //! Entries are normally located through the element table of a leaf. If that table is corrupt, the
 //! page is searched for the bytes with which raft-boltdb starts every entry.
 //!
-//! A *run* is the buffer of a [`LeafReader`]: the bytes of one page and of the overflow pages that
-//! were read with it.
+//! A [`LeafReader`] holds one *run* of consecutive pages in memory: the page that was loaded last,
+//! and the overflow pages that were read with it. All offsets here are relative to that run.
 
 use std::ops::Range;
 
@@ -83,7 +83,10 @@ enum NestedEntries {
     Skip,
 }
 
-/// Reads `page` into the run of `leaf_reader`, and finds its entries.
+/// Loads `page` into `leaf_reader`, and finds its entries.
+///
+/// The element table is used if it is intact. The bytes are also searched if the table is corrupt
+/// or missing, or if bbolt has reused the overflow pages of an unreachable leaf.
 pub(super) fn find_entries<R: ReadAt>(
     leaf_reader: &mut LeafReader<R>,
     page: PageId,
@@ -91,6 +94,7 @@ pub(super) fn find_entries<R: ReadAt>(
 ) -> Result<PageEntries, bolt::Error> {
     let leaf = leaf_reader.leaf(page)?;
     let page_size = leaf_reader.page_size();
+    let run_len = leaf_reader.run().len();
     let mut entries = Vec::new();
     let is_intact_leaf = match leaf {
         Some(leaf) => collect_leaf_entries(leaf_reader.run(), &leaf, &mut entries),
@@ -99,14 +103,12 @@ pub(super) fn find_entries<R: ReadAt>(
 
     let mut page_count = 1;
     if is_intact_leaf {
-        if context.is_unreachable && has_overwritten_entry(leaf_reader.run(), page_size, &entries) {
-            search_run(
-                leaf_reader,
-                leaf_reader.run().len(),
-                NestedEntries::Include,
-                &mut entries,
-            )?;
+        let has_reused_pages =
+            context.is_unreachable && has_overwritten_entry(leaf_reader.run(), page_size, &entries);
+        if has_reused_pages {
+            search_run(leaf_reader, run_len, NestedEntries::Include, &mut entries)?;
         }
+        // The search may have extended the run.
         page_count = (leaf_reader.run().len() as u64)
             .div_ceil(page_size as u64)
             .max(1);
@@ -116,7 +118,7 @@ pub(super) fn find_entries<R: ReadAt>(
         let search_len = if entries.is_empty() {
             page_size
         } else {
-            leaf_reader.run().len()
+            run_len
         };
         search_run(leaf_reader, search_len, NestedEntries::Skip, &mut entries)?;
     }
@@ -129,16 +131,23 @@ pub(super) fn find_entries<R: ReadAt>(
     })
 }
 
-/// Finds all entries that start on `page`, without using its element table.
+/// Loads `page` into `leaf_reader`, and finds every entry that starts on it by searching its bytes.
+/// Unlike [`find_entries`], this also finds stale copies that the element table does not list.
 pub(super) fn find_raw_entries<R: ReadAt>(
     leaf_reader: &mut LeafReader<R>,
     page: PageId,
 ) -> Result<Vec<FoundEntry>, bolt::Error> {
+    load_page(leaf_reader, page)?;
     let page_size = leaf_reader.page_size();
-    leaf_reader.leaf(page)?;
     let mut entries = Vec::new();
     search_run(leaf_reader, page_size, NestedEntries::Include, &mut entries)?;
     Ok(entries)
+}
+
+/// Makes `page` the start of the bytes that [`LeafReader::run`] returns, even if it is not a leaf.
+fn load_page<R: ReadAt>(leaf_reader: &mut LeafReader<R>, page: PageId) -> Result<(), bolt::Error> {
+    let _element_table = leaf_reader.leaf(page)?;
+    Ok(())
 }
 
 /// Returns whether other entries were written over the data of an entry that is longer than a page.
@@ -146,6 +155,7 @@ pub(super) fn find_raw_entries<R: ReadAt>(
 /// A valid block can contain bytes that look like an entry, so the block must also be invalid.
 fn has_overwritten_entry(run: &[u8], page_size: usize, entries: &[FoundEntry]) -> bool {
     entries.iter().map(|entry| entry.bytes(run)).any(|bytes| {
+        // The first byte is skipped, because the entry's own start would match.
         bytes.len() > page_size
             && find_entry_start(&bytes[1..]).is_some()
             && EntryIntegrity::from_value(bytes) != EntryIntegrity::ValidBlock
@@ -199,15 +209,9 @@ fn search_run<R: ReadAt>(
         }
         position = start + 1;
 
-        // The fields that give the entry's length may continue on the next page.
-        leaf_reader.read_to(start + MAX_TRAILER_LEN)?;
-        let Some(max_end) = data_end(&leaf_reader.run()[start..])
-            .and_then(|end| end.checked_add(start + MAX_TRAILER_LEN))
-        else {
+        if !load_entry(leaf_reader, start)? {
             continue;
-        };
-        leaf_reader.read_to(max_end)?;
-
+        }
         let mut rest = &leaf_reader.run()[start..];
         if let Some(log) = take_log(&mut rest) {
             let end = leaf_reader.run().len() - rest.len();
@@ -218,6 +222,24 @@ fn search_run<R: ReadAt>(
         }
     }
     Ok(())
+}
+
+/// Extends the run to the furthest offset at which the entry at `start` can end. Returns whether
+/// the bytes at `start` declare a length, which every entry does.
+fn load_entry<R: ReadAt>(
+    leaf_reader: &mut LeafReader<R>,
+    start: usize,
+) -> Result<bool, bolt::Error> {
+    // The fields that give the entry's length may continue on the next page.
+    leaf_reader.read_to(start + MAX_TRAILER_LEN)?;
+    let Some(data_end) = data_end(&leaf_reader.run()[start..]) else {
+        return Ok(false);
+    };
+    let Some(max_end) = data_end.checked_add(start + MAX_TRAILER_LEN) else {
+        return Ok(false);
+    };
+    leaf_reader.read_to(max_end)?;
+    Ok(true)
 }
 
 /// Returns the first offset at which [`ENTRY_START`] occurs. At the end of `bytes`, a prefix of it

@@ -19,11 +19,10 @@ const MAX_SHOWN_PROBLEMS: usize = 10;
 pub(super) fn corruption(check: &Check) -> Vec<Finding> {
     let mut findings: Vec<Finding> = Vec::new();
     for problem in &check.problems {
-        if findings.len() >= MAX_SHOWN_PROBLEMS
-            && findings
-                .iter()
-                .any(|shown| shown.is(problem.kind.finding_id()))
-        {
+        let is_id_shown = findings
+            .iter()
+            .any(|shown| shown.is(problem.kind.finding_id()));
+        if findings.len() >= MAX_SHOWN_PROBLEMS && is_id_shown {
             continue;
         }
         let severity = if affects_only_allocation(problem) {
@@ -43,6 +42,8 @@ fn affects_only_allocation(problem: &Problem) -> bool {
 
 /// Returns the possible losses that follow from the corruption of a database. There are none if its
 /// content is intact.
+///
+/// Each problem of a meta page gets its own finding. All other problems share one.
 pub(super) fn losses_from_corruption(check: &Check) -> Vec<Finding> {
     let mut losses = Vec::new();
     let mut tree_problems = Vec::new();

@@ -68,6 +68,7 @@ impl LogBounds {
             .unwrap_or(LogBounds::Unknown)
     }
 
+    /// Returns `None` if the `logs` bucket or one of its ends cannot be read.
     fn try_read(version: &DatabaseVersion) -> Option<LogBounds> {
         let bucket = version.reader.require_bucket(LOGS_BUCKET).ok()?;
         let mut cursor = bucket.cursor();
@@ -123,11 +124,11 @@ impl LastTransaction {
             LogBounds::Empty => true,
             LogBounds::Entries { last, .. } => index > last.index,
         };
-        was_absent
-            && self
-                .after
-                .last_entry()
-                .is_some_and(|last| index <= last.index)
+        let is_present = self
+            .after
+            .last_entry()
+            .is_some_and(|last| index <= last.index);
+        was_absent && is_present
     }
 
     /// Describes the transaction if it is suspicious. A normal transaction appends entries, removes

@@ -44,7 +44,9 @@ struct SegmentPreference {
 /// A reason not to trust a current version whose pages are valid.
 #[derive(Debug, Clone, Copy)]
 enum VersionDefect {
+    /// Entries that Raft needs are not on the pages of the current version.
     UnreachableEntries,
+    /// Raft cannot have made the last transaction, for the given reason.
     ImplausibleTransaction(&'static str),
 }
 
@@ -78,6 +80,7 @@ pub(super) fn select_log(
         }
     }
 
+    // Trust decides which entry wins at each index, so an earlier scan cannot be reused.
     let scan = LogScan::read(database, snapshot_index, CurrentVersion::Untrusted)?;
     let indexes = scan.select_best_segment();
     Ok(scan.into_selection(indexes, losses))
@@ -152,6 +155,10 @@ impl LogScan {
 
     /// Selects the current version and the entries that continue it, or `None` if its log is empty.
     /// Adds a finding to `losses` if a newer entry exists elsewhere.
+    ///
+    /// # Errors
+    /// Fails if the current version lacks entries, or if Raft cannot have made its last
+    /// transaction. The disk may then have lost a write.
     fn select_current_version(
         &self,
         losses: &mut Vec<Finding>,
@@ -166,11 +173,11 @@ impl LogScan {
         if let Some(anomaly) = self.last_transaction.find_anomaly(self.snapshot_index) {
             return Err(VersionDefect::ImplausibleTransaction(anomaly));
         }
-        if self
+        let has_premature_copy = self
             .premature_copies
             .iter()
-            .any(|&entry| self.is_in_current_version(entry))
-        {
+            .any(|&entry| self.is_in_current_version(entry));
+        if has_premature_copy {
             return Err(VersionDefect::ImplausibleTransaction(
                 "entries that the last transaction appended also appear on older pages",
             ));

@@ -43,6 +43,7 @@ use serde::Serialize;
 
 pub use self::entry_ranges::Origin;
 use self::output::SalvageOutput;
+use self::pipeline::StagedState;
 #[doc(hidden)]
 pub use self::truncate_log::{CUT_GUARDS, Cut, cut_log};
 use crate::bolt;
@@ -188,9 +189,13 @@ pub fn salvage(
         });
     }
 
-    let salvaged = pipeline::stage_salvaged_state(which, &mut output, progress)?;
+    let StagedState {
+        salvaged,
+        rebuilt_snapshot_file,
+    } = pipeline::stage_salvaged_state(which, &mut output, progress)?;
     let directory = match destination {
         Destination::InPlace if !salvaged.nothing_lost => {
+            // The original files stay, because they may hold data that the new ones lack.
             return Ok(Salvaged {
                 recovered: output.stage.abort(),
                 ..salvaged
@@ -198,7 +203,7 @@ pub fn salvage(
         }
         Destination::InPlace => dir.path().to_owned(),
         Destination::Directory(parent) => {
-            output.copy_snapshots()?;
+            output.copy_snapshots(rebuilt_snapshot_file.as_ref())?;
             output.write_file(SALVAGE_FILE, &salvaged.to_mark().encode())?;
             parent.join(dir.id())
         }

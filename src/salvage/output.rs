@@ -18,8 +18,6 @@ pub(super) struct SalvageOutput {
     pub(super) stage: Stage,
     /// Whether only the databases in `source` are replaced.
     pub(super) is_in_place: bool,
-    /// A snapshot file that [`SalvageOutput::copy_snapshots`] writes instead of the original.
-    pub(super) rebuilt_file: Option<RebuiltFile>,
 }
 
 impl SalvageOutput {
@@ -46,7 +44,6 @@ impl SalvageOutput {
             source,
             stage,
             is_in_place,
-            rebuilt_file: None,
         })
     }
 
@@ -80,12 +77,10 @@ impl SalvageOutput {
         Reader::open(file).map_err(Error::bolt(&path))
     }
 
-    /// Copies the snapshots byte for byte, except for a file that was rebuilt.
-    pub(super) fn copy_snapshots(&mut self) -> Result<(), Error> {
-        let rebuilt = self.rebuilt_file.take();
-        let rebuilt_path = rebuilt
-            .as_ref()
-            .map(|file| Path::new(SNAPSHOTS_DIR).join(&file.path));
+    /// Copies the snapshots byte for byte, and writes `rebuilt` instead of the file that it
+    /// repairs.
+    pub(super) fn copy_snapshots(&mut self, rebuilt: Option<&RebuiltFile>) -> Result<(), Error> {
+        let rebuilt_path = rebuilt.map(|file| Path::new(SNAPSHOTS_DIR).join(&file.path));
         self.stage
             .copy_unchanged(&self.source, self.source.id(), |path| {
                 path.starts_with(SNAPSHOTS_DIR) && rebuilt_path.as_deref() != Some(path)

@@ -6,7 +6,7 @@ use super::database::CorruptDatabase;
 use super::entry_ranges::EntryRange;
 use super::last_transaction::{BoundaryEntry, LogBounds};
 use super::output::SalvageOutput;
-use super::snapshot_repair::NewestSnapshot;
+use super::snapshot_repair::{NewestSnapshot, RebuiltFile};
 use super::tolerant_file::DEFAULT_PAGE_SIZE;
 use super::{
     EntryId, Error, Origin, Salvaged, Span, WhichLog, findings, log_selection, log_writer,
@@ -18,6 +18,22 @@ use crate::report::{Finding, Progress, Severity};
 use crate::state::compact::KEEP_ALL;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::{SALVAGE_FILE, SalvageMark, StateDir, write_stable_store};
+
+/// The result of staging the databases of a server.
+pub(super) struct StagedState {
+    pub(super) salvaged: Salvaged,
+    /// The repaired file of the newest snapshot. It is not staged yet, because snapshots are
+    /// written only when the state is copied to another directory.
+    pub(super) rebuilt_snapshot_file: Option<RebuiltFile>,
+}
+
+/// The result of checking the newest snapshot. Both fields are `None` if it is intact or absent.
+#[derive(Default)]
+struct SnapshotCheck {
+    /// Reports the corruption, and whether it was repaired.
+    finding: Option<Finding>,
+    rebuilt_file: Option<RebuiltFile>,
+}
 
 /// The log that was written to the stage.
 struct StagedLog {
@@ -75,7 +91,7 @@ pub(super) fn stage_salvaged_state(
     which: WhichLog,
     output: &mut SalvageOutput,
     progress: &dyn Progress,
-) -> Result<Salvaged, Error> {
+) -> Result<StagedState, Error> {
     let snapshot = NewestSnapshot::read(&output.source);
     let snapshot_end = snapshot.as_ref().map(NewestSnapshot::last_entry);
     let snapshot_index = snapshot_end.map_or(Index(0), |end| end.index);
@@ -84,6 +100,7 @@ pub(super) fn stage_salvaged_state(
         WhichLog::Newest => stage_newest_log(snapshot_index, output, progress)?,
         WhichLog::Older => stage_previous_log(output, progress)?,
     };
+    // The salvaged term must not be below the term of any entry.
     let highest_term_entry = log
         .last_entry
         .into_iter()
@@ -91,29 +108,31 @@ pub(super) fn stage_salvaged_state(
         .max_by_key(|entry| entry.term);
     let stable = stage_stable_store(highest_term_entry, output, progress)?;
 
-    let mut possible_losses = [
-        log.findings.possible_losses,
-        stable.findings.possible_losses,
-    ]
-    .concat();
-    if let Some(snapshot) = snapshot
-        && !snapshot.is_intact()
-    {
-        possible_losses.push(repair_snapshot(&snapshot, output)?);
-    }
-    possible_losses.extend(check_earlier_salvage(&output.source));
+    let snapshot_check = check_snapshot(snapshot.as_ref(), output)?;
 
-    Ok(Salvaged {
+    let mut possible_losses = log.findings.possible_losses;
+    possible_losses.extend(stable.findings.possible_losses);
+    possible_losses.extend(snapshot_check.finding);
+    possible_losses.extend(check_earlier_salvage(&output.source));
+    // Only an error means that data may be lost. The other findings are informational.
+    let nothing_lost = possible_losses
+        .iter()
+        .all(|finding| finding.severity < Severity::Error);
+    let corruption = [log.findings.corruption, stable.findings.corruption].concat();
+
+    let salvaged = Salvaged {
         id: output.source.id().to_owned(),
-        nothing_lost: possible_losses
-            .iter()
-            .all(|finding| finding.severity < Severity::Error),
+        nothing_lost,
         entries: log.spans,
         current_term: stable.state.term(),
         vote: stable.state.last_vote(),
-        damage: [log.findings.corruption, stable.findings.corruption].concat(),
+        damage: corruption,
         doubts: possible_losses,
         ..Salvaged::default()
+    };
+    Ok(StagedState {
+        salvaged,
+        rebuilt_snapshot_file: snapshot_check.rebuilt_file,
     })
 }
 
@@ -160,7 +179,8 @@ fn write_empty_log_store(file: File) -> Result<(), bolt::Error> {
     write_stable_store(&StableState::default(), file, DEFAULT_PAGE_SIZE)
 }
 
-/// Stages the log as it was before the last transaction.
+/// Stages the log as it was before the last transaction, and reports that rollback as a possible
+/// loss. Fails if the log store is missing or has no previous version.
 fn stage_previous_log(
     output: &mut SalvageOutput,
     progress: &dyn Progress,
@@ -223,18 +243,22 @@ fn stage_stable_store(
     })
 }
 
-/// Tries to rebuild the corrupt file of `snapshot` from the staged log, and passes that file to
-/// `output`. Returns the finding that reports the outcome.
-fn repair_snapshot(
-    snapshot: &NewestSnapshot,
-    output: &mut SalvageOutput,
-) -> Result<Finding, Error> {
+/// Checks the newest `snapshot`. If it is corrupt, tries to rebuild its file from the staged log.
+fn check_snapshot(
+    snapshot: Option<&NewestSnapshot>,
+    output: &SalvageOutput,
+) -> Result<SnapshotCheck, Error> {
+    let Some(snapshot) = snapshot.filter(|snapshot| !snapshot.is_intact()) else {
+        return Ok(SnapshotCheck::default());
+    };
     let rebuilt = snapshot
         .rebuild(&output.open_staged_log()?)
         .map_err(Error::bolt(&output.source.log_path()))?;
     let finding = findings::corrupt_snapshot(&snapshot.name, rebuilt.as_ref(), output.is_in_place);
-    output.rebuilt_file = rebuilt;
-    Ok(finding)
+    Ok(SnapshotCheck {
+        finding: Some(finding),
+        rebuilt_file: rebuilt,
+    })
 }
 
 /// Reports an earlier salvage of `dir`, unless its mark proves that nothing was lost.

@@ -48,7 +48,8 @@ impl NewestSnapshot {
     pub(super) fn read(dir: &StateDir) -> Option<NewestSnapshot> {
         let entries = fs::read_dir(dir.snapshots_path()).ok()?.flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-        let ([term, index, _], name) = names
+        // Like Raft, this orders snapshots by term, then by index, and then by creation time.
+        let ([term, index, _created_ms], name) = names
             .filter_map(|name| Some((parse_snapshot_name(&name)?, name)))
             .max()?;
 
@@ -86,7 +87,9 @@ impl NewestSnapshot {
     /// impossible.
     pub(super) fn rebuild(&self, log: &Reader<File>) -> Result<Option<RebuiltFile>, bolt::Error> {
         let (file, bytes) = match (&self.meta, &self.state) {
+            // A valid meta.json identifies the state by its size and checksum.
             (Some(meta), _) => (STATE_FILE, find_state_in_log(meta, log)?),
+            // Without meta.json, only the block hash can prove that state.bin is intact.
             (None, Some(state))
                 if EntryIntegrity::from_payload(state) == EntryIntegrity::ValidBlock =>
             {

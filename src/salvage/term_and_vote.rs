@@ -72,7 +72,9 @@ fn salvage_database(database: &CorruptDatabase<'_>) -> Result<SalvagedStable, bo
     let is_in_current_version = pages
         .iter()
         .any(|page| page.origin.is_current() && page.state == state);
-    if possible_losses.is_empty() && !pages.is_empty() && !is_in_current_version {
+    let has_newer_value_elsewhere = !pages.is_empty() && !is_in_current_version;
+    // Corruption that is already reported explains the newer value.
+    if has_newer_value_elsewhere && possible_losses.is_empty() {
         let message =
             "a newer term or vote was found on a page outside the current database version";
         possible_losses.push(findings::unproven_vote(message));
@@ -168,7 +170,10 @@ fn find_candidate(pages: &[StablePage], vote_term: Option<Term>) -> Option<Vec<u
         .filter(|page| {
             page.state.last_vote_term == vote_term && page.state.last_vote_cand.is_some()
         })
-        .max_by_key(|page| (!repeats_earlier_candidate(&page.state, pages), page.origin))?;
+        .max_by_key(|page| {
+            let is_new_candidate = !repeats_earlier_candidate(&page.state, pages);
+            (is_new_candidate, page.origin)
+        })?;
     best.state.last_vote_cand.clone()
 }
 

@@ -11,14 +11,18 @@ use crate::bolt::{self, ReadAt, Reader};
 use crate::durable::{Committed, Recovery};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, Progress};
-use crate::state::Destination;
 use crate::state::compact::{copy_pairs, index_after, open_for_rewrite, verify_copy};
 use crate::state::dir::LOG_FILE;
+use crate::state::{Destination, StateDir};
 
 /// The ids of the safety checks that can refuse a truncation, and that the user can override.
 pub const CUT_GUARDS: [&str; 1] = [FindingId::CutMayLoseEntries.code()];
 
-/// The result of truncating a log.
+/// The result of truncating a log. There are three cases:
+///
+/// - There was nothing to remove: `removed` is `None`.
+/// - The removal was refused: `refused` is set, and the log is unchanged.
+/// - The entries were removed: `removed` is set, and `refused` is `None`.
 #[derive(Debug, Default)]
 pub struct Cut {
     /// The first and last index of the entries that were or would be removed, or `None` if there
@@ -51,26 +55,23 @@ pub fn cut_log(
     let path = output.source.log_path();
     let original = open_for_rewrite(&path, &output.source.snapshots_path(), after)?;
     let file = output.create_database(LOG_FILE)?;
+    // The copy only goes to the staging area. It comes first because it finds the removed range.
     let removed = copy_up_to(&original, after, file, progress).map_err(Error::bolt(&path))?;
     let Some((first, last)) = removed else {
-        return Ok(Cut {
-            recovered: output.stage.abort(),
-            ..Cut::default()
-        });
+        return Ok(abort_cut(output, Cut::default()));
     };
 
-    // A snapshot that Raft cannot load covers nothing.
-    let snapshot = NewestSnapshot::read(&output.source).filter(NewestSnapshot::is_intact);
-    let snapshot_index = snapshot.map_or(Index(0), |snapshot| snapshot.index);
-    if last > snapshot_index && !may_remove_committed {
-        let first_uncovered = first.max(Index(snapshot_index.0.saturating_add(1)));
-        let refused = Some(may_be_committed(first_uncovered, last));
-        return Ok(Cut {
-            removed,
-            refused,
-            replaced: None,
-            recovered: output.stage.abort(),
-        });
+    if let Some(refusal) = check_covered_by_snapshot(&output.source, first, last)
+        && !may_remove_committed
+    {
+        return Ok(abort_cut(
+            output,
+            Cut {
+                removed,
+                refused: Some(refusal),
+                ..Cut::default()
+            },
+        ));
     }
 
     verify_copy(
@@ -90,6 +91,28 @@ pub fn cut_log(
         replaced,
         recovered,
     })
+}
+
+/// Discards the staged log, so that the original stays. Returns `cut` with the interrupted
+/// replacements that had already been resolved.
+fn abort_cut(output: SalvageOutput, cut: Cut) -> Cut {
+    Cut {
+        recovered: output.stage.abort(),
+        ..cut
+    }
+}
+
+/// Refuses to remove the entries from `first` to `last` unless the newest snapshot in `dir` covers
+/// them all. The other entries may be committed, and the server would lose them.
+fn check_covered_by_snapshot(dir: &StateDir, first: Index, last: Index) -> Option<Finding> {
+    // A snapshot that Raft cannot load covers nothing.
+    let snapshot = NewestSnapshot::read(dir).filter(NewestSnapshot::is_intact);
+    let snapshot_index = snapshot.map_or(Index(0), |snapshot| snapshot.index);
+    if last <= snapshot_index {
+        return None;
+    }
+    let first_uncovered = first.max(Index(snapshot_index.0.saturating_add(1)));
+    Some(may_be_committed(first_uncovered, last))
 }
 
 /// Returns the finding that refuses to remove the entries from `first` to `last`.
@@ -114,6 +137,7 @@ pub(super) fn copy_up_to<R: ReadAt>(
     progress: &dyn Progress,
 ) -> Result<Option<(Index, Index)>, bolt::Error> {
     let mut omitted: Option<(Index, Index)> = None;
+    // The callback returns whether to keep the pair.
     copy_pairs(reader, file, progress, &mut |bucket, pair| {
         let Some(index) = index_after(bucket, pair.key, last_kept) else {
             return true;

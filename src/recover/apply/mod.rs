@@ -124,13 +124,18 @@ pub(super) fn apply_with_mount_points(
 
     let selection = TargetGroup::resolve(destination, file, options.only)?;
     let groups = selection.split_by_volume(is_mount_point)?;
-    let (replacements, mut servers) = lock_and_inspect(&groups, file, options)?;
+    let locked_groups = lock_and_inspect(&groups, file, options)?;
+    let mut servers: Vec<TargetServer> = locked_groups
+        .iter()
+        .flat_map(|locked| &locked.servers)
+        .cloned()
+        .collect();
     refuse_lost_state(&servers)?;
 
     // Every group is staged and verified before the first one is committed.
     let mut prepared = Vec::new();
-    for (replacement, group) in replacements.into_iter().zip(&groups) {
-        prepared.push(prepare_group(replacement, group, &servers, &plan, file)?);
+    for locked in locked_groups {
+        prepared.push(locked.prepare(&servers, &plan, file)?);
     }
 
     let mut replaced_dirs = Vec::new();
@@ -158,6 +163,41 @@ pub(super) fn apply_with_mount_points(
     })
 }
 
+/// A group of servers that is locked and inspected.
+struct LockedGroup<'a> {
+    group: &'a TargetGroup,
+    /// The replacement that holds the locks.
+    replacement: Replacement,
+    servers: Vec<TargetServer>,
+}
+
+impl LockedGroup<'_> {
+    /// Stages the new state of the group, if it needs any. `all_servers` holds the servers of all
+    /// groups.
+    fn prepare(
+        self,
+        all_servers: &[TargetServer],
+        plan: &Plan<'_>,
+        file: &PlanFile,
+    ) -> Result<PreparedGroup, Error> {
+        let ids_to_write: Vec<&str> = self
+            .servers
+            .iter()
+            .filter(|server| server.needs_write())
+            .map(|server| server.id.as_str())
+            .collect();
+        // cluster.json describes all servers, including those on other volumes.
+        let needs_cluster_file =
+            !self.group.is_server_dir() && all_servers.iter().any(TargetServer::needs_write);
+
+        if ids_to_write.is_empty() && !needs_cluster_file {
+            return Ok(PreparedGroup::UpToDate(self.replacement));
+        }
+        let stage = stage_group(self.replacement, self.group, &ids_to_write, plan, file)?;
+        Ok(PreparedGroup::Staged(stage))
+    }
+}
+
 /// A locked group of servers that is ready to be committed.
 enum PreparedGroup {
     /// The new state is staged and verified.
@@ -167,6 +207,7 @@ enum PreparedGroup {
 }
 
 impl PreparedGroup {
+    /// Moves the staged state into place. Without any, this only resolves interrupted replacements.
     fn commit(self) -> Result<Committed, Error> {
         Ok(match self {
             PreparedGroup::Staged(stage) => stage.commit()?,
@@ -175,31 +216,42 @@ impl PreparedGroup {
     }
 }
 
-/// Locks each group, and decides what to do with each server. Returns one replacement per group,
-/// and the servers of all groups.
-fn lock_and_inspect(
-    groups: &[TargetGroup],
+/// Locks each group, and decides what to do with each of its servers.
+///
+/// This may finish or roll back an interrupted replacement of an earlier command, even if the plan
+/// is refused afterwards.
+fn lock_and_inspect<'a>(
+    groups: &'a [TargetGroup],
     file: &PlanFile,
     options: &ApplyOptions<'_>,
-) -> Result<(Vec<Replacement>, Vec<TargetServer>), Error> {
-    let mut replacements = Vec::new();
-    let mut servers = Vec::new();
+) -> Result<Vec<LockedGroup<'a>>, Error> {
+    let mut locked_groups = Vec::new();
     for group in groups {
         let owner = options.owner.or_else(|| group.default_owner());
         let mut replacement =
             Replacement::begin(group.targets.clone(), owner, options.lock_timeout)?;
         replacement.lock(options.lock_timeout)?;
-        if group.is_server_dir() || groups.len() > 1 {
-            // An interrupted replacement can leave a server's files half old and half new, so it
-            // must be resolved before they are inspected.
+
+        // Inside a server's directory, files are replaced one by one, so an interruption can leave
+        // them half old and half new. With several groups, some servers are such directories. If
+        // only whole directories are renamed, `dir_after_recovery` finds each one, and the recovery
+        // can wait until the plan is accepted.
+        let replaces_single_files = group.is_server_dir() || groups.len() > 1;
+        if replaces_single_files {
             replacement.recover_interrupted()?;
         }
+
+        let mut servers = Vec::new();
         for id in group.ids() {
             servers.push(group.inspect_server(file, id, &replacement.dir_after_recovery(id))?);
         }
-        replacements.push(replacement);
+        locked_groups.push(LockedGroup {
+            group,
+            replacement,
+            servers,
+        });
     }
-    Ok((replacements, servers))
+    Ok(locked_groups)
 }
 
 /// Refuses to write a server that has no state if another server has been used since the plan was
@@ -208,9 +260,7 @@ fn lock_and_inspect(
 /// The empty server may have been part of that cluster, and would then vote without the entries
 /// that it acknowledged.
 fn refuse_lost_state(servers: &[TargetServer]) -> Result<(), Error> {
-    let used = servers
-        .iter()
-        .find(|server| server.outcome == ServerOutcome::GoneOn);
+    let used = servers.iter().find(|server| server.was_used_since_plan());
     let empty = servers.iter().find(|server| !server.has_state);
     match (used, empty) {
         (Some(used), Some(empty)) => Err(Error::Forgotten {
@@ -219,33 +269,4 @@ fn refuse_lost_state(servers: &[TargetServer]) -> Result<(), Error> {
         }),
         _ => Ok(()),
     }
-}
-
-/// Stages the new state of a group, if it needs any. `servers` holds the servers of all groups.
-fn prepare_group(
-    replacement: Replacement,
-    group: &TargetGroup,
-    servers: &[TargetServer],
-    plan: &Plan<'_>,
-    file: &PlanFile,
-) -> Result<PreparedGroup, Error> {
-    let ids_to_write: Vec<&str> = servers
-        .iter()
-        .filter(|server| server.needs_write() && group.ids().contains(&server.id))
-        .map(|server| server.id.as_str())
-        .collect();
-    // cluster.json describes all servers, including those on other volumes.
-    let needs_cluster_file =
-        !group.is_server_dir() && servers.iter().any(TargetServer::needs_write);
-
-    if ids_to_write.is_empty() && !needs_cluster_file {
-        return Ok(PreparedGroup::UpToDate(replacement));
-    }
-    Ok(PreparedGroup::Staged(stage_group(
-        replacement,
-        group,
-        &ids_to_write,
-        plan,
-        file,
-    )?))
 }

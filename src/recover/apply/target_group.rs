@@ -24,6 +24,7 @@ pub(super) struct TargetGroup {
 }
 
 /// A selected server, and what applying the plan will do to it.
+#[derive(Clone)]
 pub(super) struct TargetServer {
     pub(super) id: String,
     /// Whether the server's directory holds any state now.
@@ -34,6 +35,11 @@ pub(super) struct TargetServer {
 impl TargetServer {
     pub(super) fn needs_write(&self) -> bool {
         self.outcome == ServerOutcome::Written
+    }
+
+    /// Returns whether the server has started from the planned state, and has been used since.
+    pub(super) fn was_used_since_plan(&self) -> bool {
+        self.outcome == ServerOutcome::GoneOn
     }
 }
 
@@ -111,7 +117,9 @@ impl TargetGroup {
 
         // A read-only directory that holds only mount points, as in a container, gets no
         // cluster.json.
-        if !remaining_ids.is_empty() || access(&self.targets.root, Access::WRITE_OK).is_ok() {
+        let needs_root_group =
+            !remaining_ids.is_empty() || access(&self.targets.root, Access::WRITE_OK).is_ok();
+        if needs_root_group {
             let remaining = ReplacementTargets {
                 names: remaining_ids,
                 ..self.targets.clone()
@@ -151,7 +159,9 @@ impl TargetGroup {
     }
 
     /// Returns the owner of the first existing server directory, or else the owner of the root.
+    /// The result is `None` unless this process runs as root.
     pub(super) fn default_owner(&self) -> Option<Owner> {
+        // For a server root, `owner` examines the root and not its subdirectories.
         let root_itself = ReplacementTargets {
             root_kind: RootKind::Server,
             ..self.targets.clone()
@@ -213,12 +223,14 @@ impl TargetGroup {
             .filter(|input| input.facts.id == id)
             .map(|input| &input.facts.sha256)
             .collect();
+        // The plan was created without this server's state.
         if input_hashes.is_empty() {
             return Err(Error::Unseen {
                 id: id.to_owned(),
                 path,
             });
         }
+        // The state has changed since the plan read it.
         if !input_hashes.contains(&&current_hash) {
             return Err(Error::RanAgain {
                 id: id.to_owned(),

@@ -3,15 +3,17 @@
 use super::*;
 use crate::raft::SnapshotMeta;
 
-/// Returns the two entries that the planned leader starts with.
+/// Returns the two entries that the planned leader starts with: the members, and a no-op in the
+/// last planned term, which precedes the first election.
 fn leader_entries(file: &PlanFile) -> Vec<Log<'static>> {
     vec![
         configuration_entry(file.index.0 + 1, file.term.0, &voters(ABC)),
-        noop(file.index.0 + 2, file.term.0 + 3),
+        noop(file.index.0 + 2, first_election_term(file) - 1),
     ]
 }
 
-/// Returns server b with this log, after it has taken a snapshot of its own at `S + 100`.
+/// Returns server b with this log, after it has taken a snapshot of its own 100 entries after the
+/// planned one.
 fn with_later_snapshot(cluster: &TestCluster, file: &PlanFile, entries: &[Log<'static>]) -> Node {
     cluster.write_server("b", entries, first_election_term(file), None);
     let mut node = cluster.node("b");
@@ -43,6 +45,7 @@ fn compacted_state_descends_only_while_it_has_the_planned_members() {
     assert_eq!(difference(&file, &node), None);
 
     let changes: [fn(&mut SnapshotMeta); 2] = [
+        // A later entry has changed the configuration.
         |meta| meta.configuration_index.0 += 15,
         |meta| meta.configuration = voters(&["a", "b"]),
     ];
@@ -68,6 +71,7 @@ fn compacted_state_below_the_planned_head_does_not_descend() {
     );
     assert_eq!(difference(&file, &node), None);
     let stored = node.head.as_mut().unwrap();
+    // The planned head is block 100, so this is its parent.
     stored.head = Head {
         number: 99,
         hash: stored.head.parent_hash,
@@ -114,44 +118,86 @@ fn first_block_shows_the_head_after_the_planned_snapshot_is_gone() {
     }
 }
 
+/// Returns whether server b descends from the plan with this log, after the first election.
+fn descends_with_applied_snapshot(
+    cluster: &TestCluster,
+    file: &PlanFile,
+    entries: &[Log<'static>],
+) -> bool {
+    cluster.write_server("b", entries, first_election_term(file), None);
+    difference(file, &cluster.node("b")).is_none()
+}
+
+/// Like [`descends_with_applied_snapshot`], but server b has received its snapshot from the leader.
+fn descends_with_received_snapshot(
+    cluster: &TestCluster,
+    file: &PlanFile,
+    entries: &[Log<'static>],
+) -> bool {
+    cluster.write_server("b", entries, first_election_term(file), None);
+    let mut node = cluster.node("b");
+    // Raft stores a received snapshot under a name with another timestamp.
+    node.snapshots.listed[0].id.push('1');
+    difference(file, &node).is_none()
+}
+
 #[test]
 fn log_must_continue_the_planned_snapshot() {
     let (cluster, file) = TestCluster::recovered();
-    let first = file.index.0 + 1;
+    let members_entry = leader_entries(&file).remove(0);
+    let unplanned_entry = noop(file.index.0 + 2, first_election_term(&file));
+    let continued_by_other_entry = [members_entry.clone(), unplanned_entry];
+
+    assert!(descends_with_applied_snapshot(
+        &cluster,
+        &file,
+        &[members_entry]
+    ));
+    assert!(!descends_with_applied_snapshot(&cluster, &file, &[]));
+    assert!(!descends_with_applied_snapshot(
+        &cluster,
+        &file,
+        &continued_by_other_entry
+    ));
+}
+
+#[test]
+fn received_snapshot_needs_no_entries_after_it() {
+    let (cluster, file) = TestCluster::recovered();
+    let entry_covered_by_snapshot = noop(file.index.0, 1);
+
+    assert!(descends_with_received_snapshot(&cluster, &file, &[]));
+    assert!(descends_with_received_snapshot(
+        &cluster,
+        &file,
+        &[entry_covered_by_snapshot]
+    ));
+}
+
+#[test]
+fn entries_after_a_received_snapshot_must_start_with_the_planned_members() {
+    let (cluster, file) = TestCluster::recovered();
     let term = first_election_term(&file);
-    // The log, whether the snapshot came from a leader, and whether that state descends from the
-    // plan.
-    let cases = [
-        (vec![], true, true),
-        (vec![noop(first - 1, 1)], true, true),
-        (vec![], false, false),
-        (vec![noop(first + 1, term)], true, false),
-        (vec![noop(first, term)], true, false),
-        (
-            vec![leader_entries(&file).remove(0), noop(first + 1, term)],
-            false,
-            false,
-        ),
-        (vec![leader_entries(&file).remove(0)], false, true),
-    ];
-    for (entries, is_received, descends) in cases {
-        cluster.write_server("b", &entries, term, None);
-        let mut node = cluster.node("b");
-        if is_received {
-            node.snapshots.listed[0].id += "1";
-        }
-        assert_eq!(
-            difference(&file, &node).is_none(),
-            descends,
-            "{entries:?}, received: {is_received}"
-        );
-    }
+    let instead_of_members = noop(file.index.0 + 1, term);
+    let after_a_gap = noop(file.index.0 + 2, term);
+
+    assert!(!descends_with_received_snapshot(
+        &cluster,
+        &file,
+        &[instead_of_members]
+    ));
+    assert!(!descends_with_received_snapshot(
+        &cluster,
+        &file,
+        &[after_a_gap]
+    ));
 }
 
 #[test]
 fn term_below_the_planned_one_does_not_descend() {
     let (cluster, file) = TestCluster::recovered();
-    cluster.write_server("a", &leader_entries(&file), file.term.0 + 2, None);
+    let planned_term = first_election_term(&file) - 1;
+    cluster.write_server("a", &leader_entries(&file), planned_term - 1, None);
     assert!(matches!(
         difference(&file, &cluster.node("a")),
         Some(Difference::Term { .. })

@@ -58,12 +58,13 @@ fn applying_again_keeps_planned_and_used_state() {
 #[test]
 #[ignore = "extended: needs root"]
 fn new_files_get_the_owner_of_the_replaced_directory() {
+    const OTHER_UID: u32 = 1000;
     let (cluster, file) = TestCluster::with_plan();
     for id in ABC {
-        chown(cluster.dir(id), Some(1000), None).unwrap();
+        chown(cluster.dir(id), Some(OTHER_UID), None).unwrap();
     }
     cluster.apply(&file).unwrap();
-    assert_eq!(log_owner(&cluster, "b"), 1000);
+    assert_eq!(log_owner(&cluster, "b"), OTHER_UID);
 }
 
 #[test]
@@ -183,14 +184,22 @@ fn plan_writes_identical_files_to_every_destination() {
         let permissions = server_dir.join(name).metadata().unwrap().permissions();
         assert_eq!(permissions.mode() & 0o7777, mode, "{name}");
     }
-    for path in file.servers[1].files.keys() {
+    let planned_b = &file.servers[1];
+    for path in planned_b.files.keys() {
         assert_eq!(
             fs::read(server_dir.join(path)).unwrap(),
             fs::read(new_root.join("b").join(path)).unwrap(),
             "{path}"
         );
     }
+}
 
+#[test]
+fn new_destination_must_not_hold_other_state() {
+    let (cluster, file) = TestCluster::with_plan();
+    cluster.apply_only(&file, "b").unwrap();
+
+    // Servers a and c still have their old state.
     let error = apply(
         &file,
         Destination::New(cluster.path()),

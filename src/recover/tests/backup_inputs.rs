@@ -91,7 +91,7 @@ fn modified_backup_counts_as_damage() {
     fs::write(&sums_path, "").unwrap();
     assert_eq!(
         count_manifest_damage(&path),
-        3,
+        ABC.len(),
         "either the manifest or the checksum list may have changed"
     );
 

@@ -77,6 +77,7 @@ fn majority_that_lacks_the_last_entry_of_a_snapshot_is_rolled_back() {
     assert_eq!(rolled_back_ids(&inputs), ["b", "c"]);
 }
 
+/// Server c has an entry of term 9, so a majority had that term. Servers a and b are in term 5.
 #[test]
 fn majority_that_lacks_the_term_of_a_leader_is_not_counted() {
     let cluster = TestCluster::with_three_voters();

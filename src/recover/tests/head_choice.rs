@@ -72,6 +72,8 @@ fn source_head_is_kept_if_the_execution_client_is_at_its_parent() {
         cluster.write_server(id, &[bootstrap(ABC), block(2, 5, &child)], 5, None);
     }
 
+    // A client at the parent or at the head itself keeps the stored head. Any other block replaces
+    // it.
     let child = child.as_slice();
     for (client_block, expected) in [(BLOCK_100, child), (child, child), (BLOCK_101, BLOCK_101)] {
         let head = client_head(client_block);
@@ -108,10 +110,7 @@ fn corrupt_source_keeps_its_head_if_no_other_server_has_a_higher_block() {
     );
     let mut inputs = cluster.inputs(&["a", "b"]);
     mark_corrupt(&mut inputs[0]);
-    inputs[1].facts.last = Some(Position {
-        term: Term(5),
-        index: Index(2),
-    });
+    mark_lagging(&mut inputs[1]);
 
     let file = default_plan(inputs).file;
     assert_eq!(file.base.id, "a");

@@ -224,6 +224,7 @@ impl TestCluster {
     /// Gives a recovered server the term and the first entry of the first election's winner.
     fn simulate_first_election(&self, id: &str, file: &PlanFile) {
         let term = first_election_term(file);
+        // Two planned entries follow the snapshot.
         self.put_entry(id, &noop(file.index.0 + 3, term));
         self.set_current_term(id, term);
     }
@@ -276,7 +277,8 @@ fn put_value(database: &Path, bucket: &[u8], key: &[u8], value: &[u8]) {
     fs::write(database, db.into_storage()).unwrap();
 }
 
-/// Returns the term of the first election after a plan for three voters.
+/// Returns the term of the first election after a plan for three voters. The planned entries use
+/// the three terms after the snapshot's term.
 fn first_election_term(file: &PlanFile) -> u64 {
     file.term.0 + 4
 }
@@ -305,6 +307,15 @@ fn only_server(id: &str) -> ApplyOptions<'_> {
 
 fn default_plan(inputs: Vec<Input>) -> PlanOutcome {
     plan(inputs, &default_options()).unwrap()
+}
+
+/// Makes an input of [`TestCluster::with_three_voters`] appear to end before the block at index 3,
+/// so that it cannot be the source server.
+fn mark_lagging(input: &mut Input) {
+    input.facts.last = Some(Position {
+        term: Term(5),
+        index: Index(2),
+    });
 }
 
 fn mark_corrupt(input: &mut Input) {

@@ -15,6 +15,7 @@ fn plan_round_trips_and_truncation_is_detected() {
     let (_cluster, file) = TestCluster::with_plan();
     let bytes = file.encode();
     assert_eq!(PlanFile::decode(&bytes).unwrap().encode(), bytes);
+    // The second length removes only the closing brace and the line breaks around it.
     for len in [bytes.len() / 2, bytes.len() - 3] {
         assert!(matches!(
             PlanFile::decode(&bytes[..len]),

@@ -3,6 +3,7 @@
 use super::*;
 use crate::cluster::ClusterSpec;
 use crate::plan::Plan;
+use crate::state::TERM_DISTANCE;
 
 #[track_caller]
 fn assert_counts(coverage: &Coverage, counted: &[&str], uncounted: &[&str], quorum: usize) {
@@ -114,9 +115,11 @@ fn generated_state_is_not_counted_and_is_not_the_source() {
         ["RECOVER-001", "RECOVER-002", "RECOVER-004"],
         "{findings:?}"
     );
+    // Generated state starts in term 40, and adds one term per voter and the usual distance.
+    let highest_generated_term = 40 + 3 + TERM_DISTANCE;
     assert_eq!(
         file.term,
-        Term(2043),
+        Term(highest_generated_term + TERM_DISTANCE),
         "the generated terms still raise the snapshot's term"
     );
 }

@@ -97,6 +97,7 @@ fn interrupted_replacement_counts_as_damage() {
     let cluster = TestCluster::with_three_voters();
     let stage = cluster.path().join(".op-conductor-init-x");
     fs::create_dir(&stage).unwrap();
+    // This journal describes an unfinished replacement of server a.
     let journal = r#"{"version":1,"replaced":".replaced-1","entries":[{"name":"a","new":{"inode":1,"file_count":1,"total_len":0,"written_ns":null},"old":null}]}"#;
     fs::write(stage.join("journal.json"), journal).unwrap();
     fs::set_permissions(&stage, fs::Permissions::from_mode(0o700)).unwrap();
@@ -130,6 +131,7 @@ fn unrecognized_file_is_an_error() {
 #[test]
 fn last_entry_comes_from_the_snapshot_if_the_log_is_behind_it() {
     let (cluster, file) = TestCluster::recovered();
+    // Two planned entries follow the snapshot.
     assert_eq!(
         cluster.input("a").facts.last.unwrap().index,
         Index(file.index.0 + 2)
@@ -217,6 +219,7 @@ fn head_is_read_by_index_despite_a_corrupt_page_elsewhere() {
     let mut fatal_pages = Vec::new();
     for page in pages {
         let mut corrupt = intact.clone();
+        // A page starts with its own id.
         corrupt[page * PAGE_SIZE] ^= 0x80;
         fs::write(&log_path, corrupt).unwrap();
         let head = read_head(&cluster.dir("a"), Index(40));

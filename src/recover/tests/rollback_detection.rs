@@ -34,6 +34,7 @@ fn assert_rolled_back(cluster: &TestCluster, ids: &[&str], finding_id: &str) {
 #[test]
 fn server_that_lost_its_own_candidacy_is_rolled_back() {
     let cluster = TestCluster::with_three_voters();
+    // Server c has voted for b in term 6, but b is now back in term 2.
     cluster.write_server("b", &[bootstrap(ABC), block(2, 1, BLOCK_100)], 2, None);
 
     let inputs = cluster.inputs(ABC);
@@ -50,6 +51,7 @@ fn server_that_lost_its_own_candidacy_is_rolled_back() {
 #[test]
 fn only_votes_of_used_servers_prove_a_lost_candidacy() {
     let mut inputs = TestCluster::with_three_voters().inputs(ABC);
+    // Server c (input 2) has voted for a (input 0) in a term that a does not know.
     inputs[2].facts.vote = Some(crate::raft::Vote {
         term: Term(99),
         candidate: voter("a").address,
@@ -145,6 +147,7 @@ fn cluster_with_corrupt_block(corrupt_id: &str) -> TestCluster {
     cluster
 }
 
+/// A server with a corrupt block lacks the real entry, so it is treated as rolled back.
 #[test]
 fn corrupt_block_excludes_only_its_own_server() {
     let cluster = cluster_with_corrupt_block("b");
@@ -165,6 +168,7 @@ fn compare_after_changing_b(cluster: &TestCluster, change: fn(&mut Input)) -> Ve
     inputs
 }
 
+/// Server a has an entry of term 9, so a majority had that term. Servers b and c both lack it.
 #[test]
 fn backup_or_running_server_may_lack_the_term_of_a_majority() {
     let cluster = TestCluster::with_three_voters();
@@ -228,6 +232,7 @@ fn is_rolled_back_if_last_used_at(cluster: &TestCluster, unix_seconds: i64) -> b
 
 #[test]
 fn replaced_state_is_ignored_once_all_voters_were_replaced_and_used() {
+    // These Unix times are in 2017 and 2023, and the replacement was in 2020.
     const BEFORE_REPLACEMENT: i64 = 1_500_000_000;
     const AFTER_REPLACEMENT: i64 = 1_700_000_000;
     let cluster = TestCluster::with_three_voters();

@@ -27,7 +27,7 @@ fn corrupt_source_is_an_error_and_another_corrupt_input_is_a_warning() {
         let mut inputs = cluster.inputs(ABC);
         mark_corrupt(&mut inputs[position]);
         // Server b must be behind, so that a is the source.
-        inputs[1].facts.last = inputs[2].facts.last;
+        mark_lagging(&mut inputs[1]);
 
         let outcome = default_plan(inputs);
         let finding = first_finding(&outcome.findings, "RECOVER-005").unwrap();
@@ -38,6 +38,7 @@ fn corrupt_source_is_an_error_and_another_corrupt_input_is_a_warning() {
 
 #[test]
 fn head_that_the_release_cannot_decode_is_refused() {
+    // This release predates V4 payloads.
     let old = PlanOptions {
         release: Release::find("v1.9.3"),
         ..default_options()
@@ -72,6 +73,7 @@ fn overridden_checks_become_warnings_and_are_recorded() {
         ["RECOVER-003", "RECOVER-007"]
     );
 
+    // Ids are accepted in any case.
     let allow = ["recover-003".to_owned(), "RECOVER-007".to_owned()];
     options.allow = &allow;
     let outcome = plan_from_block_101(&options);
@@ -225,6 +227,7 @@ fn foreign_server_b(configuration_index: u64) -> TestCluster {
 #[test]
 fn directories_of_two_clusters_are_an_error() {
     let cluster = TestCluster::with_three_voters();
+    // The foreign members are in the first entry of the log, or in a later one.
     for configuration_index in [1, 2] {
         let foreign = foreign_server_b(configuration_index);
         let dirs = [cluster.dir("a"), cluster.dir("c"), foreign.dir("b")];

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::raft::MAX_INDEX_OR_TERM;
+use crate::state::TERM_DISTANCE;
 
 #[test]
 fn source_has_the_highest_last_term_rather_than_the_highest_index() {
@@ -24,7 +25,7 @@ fn source_has_the_highest_last_term_rather_than_the_highest_index() {
     assert_eq!((file.base.term, file.base.index), (Term(5), Index(3)));
     assert_eq!(
         (file.index, file.term),
-        (Index(10), Term(1005)),
+        (Index(10), Term(5 + TERM_DISTANCE)),
         "the snapshot is also above the log of c"
     );
     assert_eq!(file.leader, "a");
@@ -33,14 +34,19 @@ fn source_has_the_highest_last_term_rather_than_the_highest_index() {
 #[test]
 fn snapshot_term_exceeds_terms_that_have_only_votes() {
     let (_cluster, file) = TestCluster::with_plan();
-    assert_eq!((file.index, file.term), (Index(4), Term(1006)));
+    // The logs end at index 3 in term 5, but server c has voted in term 6.
+    assert_eq!((file.index, file.term), (Index(4), Term(6 + TERM_DISTANCE)));
 }
 
 /// Server b may have failed as the leader, with entries that no other server has.
 #[test]
 fn snapshot_index_leaves_a_gap_if_a_member_has_no_input() {
     let file = TestCluster::with_three_voters().plan(&["a", "c"]).file;
-    assert_eq!((file.index, file.term), (Index(19), Term(1006)));
+    // The highest known index is 3, and the gap is 16. The highest known term is 6.
+    assert_eq!(
+        (file.index, file.term),
+        (Index(3 + 16), Term(6 + TERM_DISTANCE))
+    );
 }
 
 /// Returns whether planning fails with [`Error::NoRoom`] after `change` is applied to one input.
@@ -57,21 +63,28 @@ fn index_or_term_near_the_limit_is_refused() {
     assert!(!overflows(|facts| facts.highest_term = Term(99)));
     // Enough terms for two recoveries must remain.
     assert!(overflows(
-        |facts| facts.highest_term = Term(MAX_INDEX_OR_TERM - 2_000)
+        |facts| facts.highest_term = Term(MAX_INDEX_OR_TERM - 2 * TERM_DISTANCE)
     ));
     assert!(!overflows(
-        |facts| facts.highest_term = Term(MAX_INDEX_OR_TERM - 2_001)
+        |facts| facts.highest_term = Term(MAX_INDEX_OR_TERM - 2 * TERM_DISTANCE - 1)
     ));
 }
 
 #[test]
 fn directory_is_preferred_to_its_backup() {
     let cluster = TestCluster::with_three_voters();
-    let mut inputs = cluster.inputs(&["a", "a", "b", "c"]);
-    inputs[0].origin = Origin::Backup;
-    inputs[0].path = "backup".into();
-    // Server b must be behind, so that only the two inputs of a compete.
-    inputs[2].facts.last = inputs[3].facts.last;
+    let mut backup_of_a = cluster.input("a");
+    backup_of_a.origin = Origin::Backup;
+    backup_of_a.path = "backup".into();
+    // Server b must be behind, as c already is, so that only the two inputs of a compete.
+    let mut lagging_b = cluster.input("b");
+    mark_lagging(&mut lagging_b);
+    let inputs = vec![
+        backup_of_a,
+        cluster.input("a"),
+        lagging_b,
+        cluster.input("c"),
+    ];
 
     assert_eq!(default_plan(inputs).file.base.path, cluster.dir("a"));
 }
@@ -110,7 +123,7 @@ fn unused_recovered_state_is_a_source_with_all_members() {
         "the followers' temporary demotions are ignored"
     );
     assert!(second.file.index > first.index);
-    assert!(second.file.term > Term(first.term.0 + 3));
+    assert!(second.file.term >= Term(first_election_term(&first)));
     assert_eq!(second.file.head.hash, first.head.hash);
 }
 
