@@ -3,7 +3,7 @@
 //! Enums are re-exported rather than aliased, so that programs can still import their variants.
 
 // These are the names of release 0.1.0.
-/// The former name of [`BackupFormat`].
+/// The former name of `BackupFormat`.
 #[deprecated(since = "0.5.0", note = "renamed to `BackupFormat`")]
 pub use super::BackupFormat as Form;
 pub use super::create::NewBackup as Outcome;
@@ -15,7 +15,7 @@ use super::{Backup, BackupFormat, BackupInfo, PruneReport};
 #[deprecated(since = "0.5.0", note = "renamed to `BackupInfo`")]
 pub type Listed = BackupInfo;
 
-/// The former name of [`ConcurrentChange`].
+/// The former name of `ConcurrentChange`.
 #[deprecated(since = "0.5.0", note = "renamed to `ConcurrentChange`")]
 pub use super::ConcurrentChange as Movement;
 

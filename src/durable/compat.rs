@@ -5,7 +5,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The former name of [`LockRequest`].
+/// The former name of `LockRequest`.
 #[deprecated(since = "0.5.0", note = "renamed to `LockRequest`")]
 pub use super::LockRequest as Moved;
 use super::{Error, IoError, LockRequest, Recovery, Root, Staging, Volume};

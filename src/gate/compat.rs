@@ -4,13 +4,13 @@
 
 use std::path::Path;
 
-/// The former name of [`Cause`].
+/// The former name of `Cause`.
 #[deprecated(since = "0.5.0", note = "renamed to `Cause`")]
 pub use super::Cause as CallError;
-/// The former name of [`Cause`].
+/// The former name of `Cause`.
 #[deprecated(since = "0.5.0", note = "renamed to `Cause`")]
 pub use super::Cause as NoImage;
-/// The former name of [`Error`].
+/// The former name of `Error`.
 #[deprecated(since = "0.5.0", note = "renamed to `Error`")]
 pub use super::Error as StateCopyError;
 use super::testing::{
@@ -25,7 +25,7 @@ use super::{
 #[deprecated(since = "0.5.0", note = "renamed to `TimelineEvent`")]
 pub type Moment = TimelineEvent;
 
-/// The former name of [`TimelineEventKind`].
+/// The former name of `TimelineEventKind`.
 #[deprecated(since = "0.5.0", note = "renamed to `TimelineEventKind`")]
 pub use super::TimelineEventKind as Happened;
 
@@ -49,10 +49,10 @@ pub type Call = OpNodeCall;
 #[deprecated(since = "0.5.0", note = "renamed to `NodeEvent`")]
 pub type Event = NodeEvent;
 
-/// The former name of [`NodeEventKind`].
+/// The former name of `NodeEventKind`.
 #[deprecated(since = "0.5.0", note = "renamed to `NodeEventKind`")]
 pub use super::testing::NodeEventKind as What;
-/// The former name of [`RaftState`].
+/// The former name of `RaftState`.
 #[deprecated(since = "0.5.0", note = "renamed to `RaftState`")]
 pub use super::testing::RaftState as State;
 

@@ -2,10 +2,10 @@
 //!
 //! Enums are re-exported rather than aliased, so that programs can still import their variants.
 
-/// The former name of [`HashMatch`].
+/// The former name of `HashMatch`.
 #[deprecated(since = "0.5.0", note = "renamed to `HashMatch`")]
 pub use super::HashMatch as RightHash;
-/// The former name of [`TestStatus`].
+/// The former name of `TestStatus`.
 #[deprecated(since = "0.5.0", note = "renamed to `TestStatus`")]
 pub use super::TestStatus as Tried;
 use super::{Release, TestStatus, Version};

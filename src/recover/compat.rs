@@ -19,7 +19,7 @@ pub type Applied = ApplyOutcome;
 #[deprecated(since = "0.5.0", note = "renamed to `SourceServer`")]
 pub type Base<'a> = SourceServer<'a>;
 
-/// The former name of [`ServerOutcome`].
+/// The former name of `ServerOutcome`.
 #[deprecated(since = "0.5.0", note = "renamed to `ServerOutcome`")]
 pub use super::ServerOutcome as Change;
 

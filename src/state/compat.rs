@@ -141,7 +141,7 @@ impl Node {
     }
 }
 
-/// The former name of [`CheckLevel`].
+/// The former name of `CheckLevel`.
 #[deprecated(since = "0.5.0", note = "renamed to `CheckLevel`")]
 pub use super::CheckLevel as Depth;
 
@@ -149,7 +149,7 @@ pub use super::CheckLevel as Depth;
 #[deprecated(since = "0.5.0", note = "renamed to `ForeignStore`")]
 pub type OtherStore = ForeignStore;
 
-/// The former name of [`PathKind`].
+/// The former name of `PathKind`.
 #[deprecated(since = "0.5.0", note = "renamed to `PathKind`")]
 pub use super::PathKind as Part;
 
