@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::path::Path;
 
 use super::error::Error;
-use crate::bolt::SyncAhead;
+use crate::bolt::{AlignedBuffer, SyncAhead};
 use crate::durable::{IoError, Sha256};
 use crate::report::Progress;
 
@@ -53,7 +53,8 @@ pub(super) fn copy_and_hash(
     target_path: &Path,
     progress: &dyn Progress,
 ) -> Result<FileDigest, CopyError> {
-    let mut buffer = vec![0; CHUNK_LEN];
+    let mut buffer = AlignedBuffer::zeroed(CHUNK_LEN)
+        .map_err(|error| CopyError::Read(IoError::new("reading", source_path, error)))?;
     let mut hasher = Sha256::default();
     let mut sync_ahead = SyncAhead::default();
     let mut total_len = 0;

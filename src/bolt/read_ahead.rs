@@ -5,6 +5,7 @@ use std::io;
 use std::ops::{Deref, Range};
 use std::sync::Arc;
 
+use super::aligned_buffer::AlignedBuffer;
 use super::page::to_usize;
 use super::storage::ReadAt;
 
@@ -26,7 +27,7 @@ pub(crate) struct ReadAhead<R> {
 /// A contiguous part of the file in memory.
 #[derive(Debug, Default)]
 struct ReadBuffer {
-    data: Arc<Vec<u8>>,
+    data: Arc<AlignedBuffer>,
     /// The number of valid bytes in `data`.
     len: usize,
     /// The file offset of the first byte of `data`.
@@ -38,7 +39,7 @@ struct ReadBuffer {
 /// A reference-counted slice of a read buffer. Later reads do not change it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SharedBytes {
-    data: Arc<Vec<u8>>,
+    data: Arc<AlignedBuffer>,
     range: Range<usize>,
 }
 
@@ -54,7 +55,7 @@ impl Deref for SharedBytes {
 impl From<&[u8]> for SharedBytes {
     fn from(bytes: &[u8]) -> SharedBytes {
         SharedBytes {
-            data: Arc::new(bytes.to_vec()),
+            data: Arc::new(bytes.to_vec().into()),
             range: 0..bytes.len(),
         }
     }
@@ -117,18 +118,19 @@ impl ReadBuffer {
         };
         let kept_len = self.len - kept_start;
         match Arc::get_mut(&mut self.data) {
-            Some(data) => data.copy_within(kept_start..self.len, 0),
-            // A `SharedBytes` still refers to the old allocation.
-            None => self.data = Arc::new(self.data[kept_start..self.len].to_vec()),
+            Some(data) if data.len() >= len => data.copy_within(kept_start..self.len, 0),
+            // The buffer is too small, or a `SharedBytes` still refers to it. The allocation can
+            // fail, because a sparse file can be larger than the available memory.
+            _ => {
+                let mut data = AlignedBuffer::zeroed(len.max(kept_len))?;
+                data[..kept_len].copy_from_slice(&self.data[kept_start..self.len]);
+                self.data = Arc::new(data);
+            }
         }
         self.start = offset;
         self.len = 0;
 
         let data = Arc::get_mut(&mut self.data).expect("the buffer is not shared at this point");
-        // A sparse file can be larger than the available memory.
-        data.try_reserve(len.saturating_sub(data.len()))
-            .map_err(|_| io::ErrorKind::OutOfMemory)?;
-        data.resize(len.max(data.len()), 0);
         let read_len = source.read_full_at(&mut data[kept_len..len], offset + kept_len as u64)?;
         self.len = kept_len + read_len;
         Ok(())
