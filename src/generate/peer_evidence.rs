@@ -67,7 +67,7 @@ pub(crate) struct PeerEvidence {
     pub nodes: Vec<Node>,
 }
 
-/// What is known about the cluster's past, apart from the evidence of the other servers.
+/// The history of the cluster, as far as it is known without querying the other servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClusterHistory {
     /// The operator has confirmed that the cluster has never run, or it has no other server.
