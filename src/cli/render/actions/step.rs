@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{ActionId, ConditionId};
-use crate::cli::render::shell::{curl_command, fold_command};
+use crate::cli::render::shell::{fold_command, leader_call_command};
 
 /// The wording of an action, and the command that carries it out.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -175,7 +175,7 @@ impl RenderedStep {
             fold_command(command, indent)
         } else if let Some(call) = &operation.rpc {
             fold_command(
-                &curl_command(&call.addresses, call.method, &call.params),
+                &leader_call_command(&call.addresses, call.method, &call.params),
                 indent,
             )
         } else {

@@ -1,0 +1,144 @@
+//! Suggested `curl` commands that send RPC calls to op-conductor and op-node.
+//!
+//! Every command exits with a non-zero status if it fails. Loops run in a subshell, so that their
+//! `exit` does not close the interactive shell into which they are pasted.
+
+use serde_json::Value;
+
+use crate::cli::render::text::shell_quote;
+
+/// Maximum number of addresses that a search for the leader lists. A corrupt configuration can have
+/// thousands of members, and a command for each.
+const MAX_LEADER_CANDIDATES: usize = 32;
+
+/// The curl invocation, which honours the proxy environment variables.
+const CURL: &str = "curl -sSm30 -H content-type:application/json";
+
+/// The curl invocation that ignores the proxy environment variables.
+const DIRECT_CURL: &str = "curl -sSm30 --noproxy '*' -H content-type:application/json";
+
+/// A filter that prints a response, and fails unless the response has a result. The status of curl
+/// is not enough, because a JSON-RPC error arrives with HTTP status 200.
+const REQUIRE_RESULT: &str = r#"awk '1; /"result":/ {ok=1} END {exit !ok}'"#;
+
+/// Returns a command that sends one RPC call to each of `addresses`, and stops at the first
+/// failure.
+pub(crate) fn curl_command(addresses: &[String], method: &str, params: &[Value]) -> String {
+    call_each(CURL, addresses, method, params)
+}
+
+/// Returns the same command as [`curl_command`], except that it bypasses any proxy.
+#[allow(dead_code)]
+pub(crate) fn direct_curl_command(addresses: &[String], method: &str, params: &[Value]) -> String {
+    call_each(DIRECT_CURL, addresses, method, params)
+}
+
+/// Returns a command that sends an RPC call to the leader, which is one of `candidates`.
+///
+/// The other servers are down or refuse the call, so the command stops at the first success. It
+/// fails if no server accepts the call.
+pub(crate) fn leader_call_command(candidates: &[String], method: &str, params: &[Value]) -> String {
+    if candidates.len() == 1 {
+        return curl_command(candidates, method, params);
+    }
+    let count = candidates.len();
+    let header = if count > MAX_LEADER_CANDIDATES {
+        // The shell refuses to run the loop until the operator has set the variable. zsh splits the
+        // output of a command into words, but not the value of a variable.
+        format!(
+            ": \"${{RPC:?set it to the RPC addresses of all {count} servers}}\"\nfor c in $(echo \"$RPC\")"
+        )
+    } else {
+        loop_header(candidates)
+    };
+    let call = checked_call(CURL, "\"$c\"", method, params);
+    format!("({header}\ndo {call} && exit; done; false)")
+}
+
+/// Returns a command that uses `curl` to call each of `addresses`, until one call fails.
+fn call_each(curl: &str, addresses: &[String], method: &str, params: &[Value]) -> String {
+    if let [address] = addresses {
+        return checked_call(curl, &quote_address(address), method, params);
+    }
+    let call = checked_call(curl, "\"$c\"", method, params);
+    format!("({}\ndo {call} || exit; done)", loop_header(addresses))
+}
+
+/// Returns a pipeline that sends one call to `quoted_address`, and fails unless the call succeeds.
+fn checked_call(curl: &str, quoted_address: &str, method: &str, params: &[Value]) -> String {
+    let params = params_member(params);
+    format!(
+        r#"{curl} {quoted_address} \
+  -d '{{"jsonrpc":"2.0","id":1,"method":"{method}"{params}}}' |
+  {REQUIRE_RESULT}"#
+    )
+}
+
+/// Returns the head of a `for` loop over `addresses`.
+fn loop_header(addresses: &[String]) -> String {
+    let quoted: Vec<String> = addresses
+        .iter()
+        .map(|address| quote_address(address))
+        .collect();
+    format!("for c in {}", quoted.join(" "))
+}
+
+/// Returns an address as an argument of curl, which must not be mistaken for a flag.
+fn quote_address(address: &str) -> String {
+    if address.starts_with('-') {
+        shell_quote(&format!("http://{address}"))
+    } else {
+        shell_quote(address)
+    }
+}
+
+/// Returns the `params` member of a request, with its leading comma, for use inside single quotes.
+fn params_member(params: &[Value]) -> String {
+    let params: Vec<String> = params
+        .iter()
+        .map(|param| param.to_string().replace('\'', r"'\''"))
+        .collect();
+    // Short parameters share a line, and long ones get a line each.
+    match params.concat().len() {
+        0 => String::new(),
+        1..50 => format!(",\n  \"params\":[{}]", params.join(",")),
+        _ => format!(",\n  \"params\":[\n{}]", params.join(",\n")),
+    }
+}
+
+/// Returns a command that replays the blocks of the log in `quoted_dir`, from `first_block` on, to
+/// the op-node at `node`.
+///
+/// The command stops at the first block that cannot be read or that op-node does not accept.
+pub(crate) fn replay_blocks_command(quoted_dir: &str, first_block: u64, node: &str) -> String {
+    replay_blocks(CURL, quoted_dir, first_block, node)
+}
+
+/// Returns the same command as [`replay_blocks_command`], except that it bypasses any proxy.
+#[allow(dead_code)]
+pub(crate) fn direct_replay_blocks_command(
+    quoted_dir: &str,
+    first_block: u64,
+    node: &str,
+) -> String {
+    replay_blocks(DIRECT_CURL, quoted_dir, first_block, node)
+}
+
+/// Returns a command that uses `curl` to replay blocks.
+///
+/// Each block goes through a pipe, because Linux limits an argument to 128 KiB. A pipeline ignores
+/// the status of `log`, so a failure of `log` appends an entry without a payload, which ends the
+/// loop.
+fn replay_blocks(curl: &str, quoted_dir: &str, first_block: u64, node: &str) -> String {
+    let node = quote_address(node);
+    format!(
+        r#"(op-conductor-init log --state-dir {quoted_dir} --block {first_block}.. --payload --format json || echo '{{}}') |
+(while read -r b; do b=$(printf %s "$b" | jq -c '{{jsonrpc:"2.0",id:1,
+  method:"admin_postUnsafePayload",params:[.payload // error]}}') &&
+printf %s "$b" | {curl} -d @- {node} |
+{REQUIRE_RESULT} || exit; done)"#
+    )
+}
+
+#[cfg(test)]
+mod tests;
