@@ -1,4 +1,5 @@
-//! Turns results into text, JSON, HTML, JUnit XML, GitHub annotations and shell commands.
+//! Turns results into text, JSON, HTML, JUnit XML, GitHub annotations, Prometheus metrics and shell
+//! commands.
 
 pub(crate) mod actions;
 pub(crate) mod color;
@@ -11,6 +12,7 @@ pub(crate) mod next_steps;
 pub(crate) mod output;
 pub(crate) mod output_file;
 pub(crate) mod progress;
+pub(crate) mod prometheus;
 pub(crate) mod prompt;
 pub(crate) mod replacement_notices;
 pub(crate) mod server_lists;

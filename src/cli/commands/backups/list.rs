@@ -3,13 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use jiff::Timestamp;
 
+use super::metrics::render_metrics;
 use crate::backup::{self, Backup, BackupInfo};
-use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::BackupListOutput;
+use crate::cli::render::output::{print, print_json};
 use crate::cli::render::text::{
     ResultWord, format_bytes, narrow_table, or_dash, paragraph, pluralize, result_line,
 };
@@ -24,8 +25,20 @@ pub(super) struct ListOptions {
     #[arg(value_name = "DIR")]
     backup_dir: PathBuf,
 
-    #[command(flatten)]
-    format: FormatOption,
+    /// Output format
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = ListFormat::Text)]
+    format: ListFormat,
+}
+
+/// The output formats of `backups list`.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum ListFormat {
+    /// Human-readable text
+    Text,
+    /// JSON, for scripts
+    Json,
+    /// Gauges for the textfile collector of node_exporter
+    Prometheus,
 }
 
 impl ListOptions {
@@ -39,10 +52,15 @@ impl ListOptions {
             return Err(Failure::new(error)
                 .hint("pass its parent directory, or check this backup with `backups verify`"));
         }
-        self.format.print(
-            || render_list(&self.backup_dir, &backups),
-            || BackupListOutput::new(&self.backup_dir, &backups),
-        )?;
+        match self.format {
+            ListFormat::Text => print(&render_list(&self.backup_dir, &backups))?,
+            ListFormat::Json => print_json(&BackupListOutput::new(&self.backup_dir, &backups))?,
+            ListFormat::Prometheus => print(&render_metrics(
+                &self.backup_dir,
+                &backups,
+                Timestamp::now(),
+            ))?,
+        }
         Ok(Verdict::Passed)
     }
 }

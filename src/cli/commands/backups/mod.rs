@@ -1,6 +1,7 @@
 //! The `backups` subcommand, which lists, verifies and prunes existing backups.
 
 mod list;
+mod metrics;
 mod prune;
 mod verify;
 

@@ -17,7 +17,7 @@ pub(super) fn escape_text(text: &str) -> String {
 }
 
 /// Escapes control characters except newlines, and only the legacy form of workflow commands.
-pub(super) fn escape_legacy_commands(text: &str) -> String {
+pub(crate) fn escape_legacy_commands(text: &str) -> String {
     escape_except_newlines(text).replace("##[", "#\\u{23}[")
 }
 

@@ -14,7 +14,8 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
 use anyhow::Context;
-use escape::{escape_legacy_commands, escape_text};
+pub(crate) use escape::escape_legacy_commands;
+use escape::escape_text;
 pub(crate) use line_stream::LineStream;
 use quiet::is_quiet;
 pub(crate) use quiet::{set_quiet, set_quiet_summary};
