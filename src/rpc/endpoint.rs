@@ -83,11 +83,7 @@ impl Endpoint {
         headers: impl IntoIterator<Item = &'a str>,
     ) -> Result<Endpoint, RpcError> {
         let url = RpcUrl::parse(url)?;
-        let headers = headers
-            .into_iter()
-            .zip(1..)
-            .map(|(text, number)| parse_header(text).ok_or(RpcError::Header { number }))
-            .collect::<Result<_, _>>()?;
+        let headers = parse_headers(headers)?;
         Ok(Endpoint {
             url,
             headers,
@@ -339,6 +335,17 @@ impl fmt::Debug for Endpoint {
             .field("headers", &header_names)
             .finish()
     }
+}
+
+/// Parses headers of the form `Name: value`.
+pub(super) fn parse_headers<'a>(
+    headers: impl IntoIterator<Item = &'a str>,
+) -> Result<Vec<(HeaderName, HeaderValue)>, RpcError> {
+    headers
+        .into_iter()
+        .zip(1..)
+        .map(|(text, number)| parse_header(text).ok_or(RpcError::Header { number }))
+        .collect()
 }
 
 /// Parses a header of the form `Name: value`.

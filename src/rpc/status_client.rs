@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use ureq::Body;
-use ureq::http::Response;
+use ureq::http::{HeaderName, HeaderValue, Response};
 
+use super::endpoint::parse_headers;
+use super::error::RpcError;
 use super::jsonrpc::request_object;
 use super::tls::TrustStore;
 use super::transport::{base_config, new_agent};
@@ -96,6 +98,8 @@ pub(crate) struct RpcAddress {
     pub host: String,
     pub port: u16,
     url: Option<RpcUrl>,
+    /// The user's headers. They are marked as sensitive, so `Debug` omits their values.
+    headers: Vec<(HeaderName, HeaderValue)>,
 }
 
 impl RpcAddress {
@@ -105,16 +109,27 @@ impl RpcAddress {
             host: host.to_owned(),
             port,
             url: None,
+            headers: Vec::new(),
         }
     }
 
     /// Parses a URL by the same rules as [`Endpoint::new`](super::Endpoint::new).
     pub(crate) fn from_url(url: &str) -> Option<RpcAddress> {
-        let url = RpcUrl::parse(url).ok()?;
-        Some(RpcAddress {
+        RpcAddress::parse(url, &[]).ok()
+    }
+
+    /// Validates a URL, and the headers of the form `Name: value` that are sent to it.
+    pub(crate) fn parse(url: &str, headers: &[&str]) -> Result<RpcAddress, RpcError> {
+        let url = RpcUrl::parse(url)?;
+        let mut headers = parse_headers(headers.iter().copied())?;
+        for (_, value) in &mut headers {
+            value.set_sensitive(true);
+        }
+        Ok(RpcAddress {
             host: url.host().to_owned(),
             port: url.port(),
             url: Some(url),
+            headers,
         })
     }
 

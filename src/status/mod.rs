@@ -4,6 +4,10 @@
 //! was watched for longer than one block takes, and than an election.
 
 mod member;
+#[allow(dead_code, unused_imports)]
+pub(crate) mod observation;
+#[allow(dead_code, unused_imports)]
+pub(crate) mod observe;
 mod probe;
 
 use std::collections::BTreeMap;

@@ -13,6 +13,7 @@ mod settings;
 mod tests;
 
 use std::collections::HashSet;
+use std::fmt;
 use std::sync::Arc;
 
 pub use error::MembersError;
@@ -29,6 +30,18 @@ pub struct MembersFile {
     lists: Vec<MemberList>,
     /// The object that contains the list of servers. It is empty if the file is only a list.
     top_level_object: Map<String, Value>,
+    sequencer_tables: SequencerTables,
+}
+
+/// The `[sequencers.ID]` tables of op-conductor-ops by id. `Debug` omits them, because their URLs
+/// may hold secrets.
+#[derive(Clone, Default, PartialEq, Eq)]
+struct SequencerTables(Map<String, Value>);
+
+impl fmt::Debug for SequencerTables {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.0.keys()).finish()
+    }
 }
 
 /// The members of one network.
@@ -100,6 +113,13 @@ impl MembersFile {
                 networks: self.network_names(),
             }),
         }
+    }
+
+    /// Returns the string under `key` in the `[sequencers.ID]` table of op-conductor-ops.
+    #[allow(dead_code)]
+    pub(crate) fn sequencer_setting(&self, id: &str, key: &str) -> Option<&str> {
+        let table = LenientObject::from_value(self.sequencer_tables.0.get(id)?)?;
+        table.get(key)?.as_str().map(str::trim)
     }
 
     fn network_names(&self) -> Vec<String> {

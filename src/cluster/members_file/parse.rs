@@ -8,7 +8,7 @@ use super::diagnose::diagnose_syntax;
 use super::json_object::LenientObject;
 use super::member::MemberEntry;
 use super::settings::check_format_version;
-use super::{MemberList, MembersError, MembersFile};
+use super::{MemberList, MembersError, MembersFile, SequencerTables};
 use crate::cluster::strip_kubectl_messages;
 use crate::raft::Suffrage;
 use crate::text::{KeyPolicy, ValueWithKeyPolicy, truncate_with_ellipsis};
@@ -96,6 +96,7 @@ fn from_json_array(elements: &[Value]) -> Result<MembersFile, MembersError> {
             servers,
         }],
         top_level_object: Map::new(),
+        sequencer_tables: SequencerTables::default(),
     })
 }
 
@@ -145,6 +146,7 @@ fn from_toml(table: &Map<String, Value>) -> Result<MembersFile, MembersError> {
         return Ok(MembersFile {
             lists,
             top_level_object: Map::new(),
+            sequencer_tables: SequencerTables(sequencers.clone()),
         });
     }
 

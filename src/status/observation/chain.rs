@@ -1,0 +1,65 @@
+//! What the op-nodes of a cluster show about the chain.
+
+use std::time::Duration;
+
+use crate::payload::Hash;
+
+/// A block of L1 or L2.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct BlockRef {
+    pub number: u64,
+    pub hash: Hash,
+    #[serde(default)]
+    pub parent_hash: Option<Hash>,
+    /// The time of the block, in seconds since the Unix epoch.
+    pub timestamp: i64,
+}
+
+/// The facts about the chain that follow from several op-nodes or several samples.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct ChainObservation {
+    pub progress: ChainProgress,
+    /// The time between two blocks, if an op-node reported its rollup configuration.
+    pub block_time: Option<Duration>,
+    /// How long L2 can advance without a new L1 block, if an op-node reported it.
+    pub max_sequencer_drift: Option<Duration>,
+    /// The age of the highest unsafe head in seconds, by the clock of the server that reported it.
+    /// It is at least the time for which that head was watched, and never negative.
+    pub head_age_seconds: Option<i64>,
+    pub branches: Branches,
+}
+
+/// Whether the op-nodes that could be seen receive new blocks.
+///
+/// This says nothing about the other op-nodes. `Stalled` proves a halt only if the leader's op-node
+/// was seen, or if there can be no leader.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum ChainProgress {
+    /// No op-node reported a head.
+    #[default]
+    Unknown,
+    /// An active sequencer has a fresh head, or a newer block appeared within the last block time.
+    Advancing,
+    /// Newer blocks appear, but they are old and no active sequencer was seen. An op-node may be
+    /// syncing a halted chain.
+    Syncing,
+    /// No newer block has appeared yet, but the chain was not watched for long enough to tell.
+    Undecided,
+    /// No newer block appeared for longer than a block time and a failover.
+    Stalled,
+    /// The head is the genesis block, and its time is in the future.
+    BeforeGenesis { starts_in_seconds: i64 },
+}
+
+/// Whether the unsafe heads of the op-nodes that could be seen lie on one branch.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Branches {
+    /// No head was seen, or the ancestry of one could not be established.
+    #[default]
+    Unknown,
+    /// Every head is the highest head or one of its ancestors.
+    Same,
+    /// Two op-nodes have different blocks at the same height.
+    Diverged,
+}

@@ -1,0 +1,169 @@
+//! What the local host shows about one of its op-conductors: its process, its unit and its files.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use super::chain::BlockRef;
+use crate::host::StartupStage;
+
+/// The facts about an op-conductor on the local host, which may be stopped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LocalServer {
+    pub pid: Option<u32>,
+    /// If a second process waits for the same databases, this describes the one that listens.
+    pub stage: StartupStage,
+    /// The pid of a second op-conductor that waits for the databases of this server.
+    pub waiting_pid: Option<u32>,
+    /// The server's state directory, as a path that this process can open.
+    pub dir: Option<PathBuf>,
+    pub restart_method: RestartMethod,
+    pub unit_state: UnitState,
+    /// Whether op-conductor is process 1 of this process's pid namespace, and so ignores SIGSTOP
+    /// and SIGKILL from here.
+    pub is_process_one: bool,
+    /// Whether the RPC server listens only on loopback. The other servers then probably do too.
+    pub is_rpc_private: bool,
+    pub state: StateCondition,
+    pub is_disk_full: bool,
+    pub deleted_databases: Option<DeletedDatabases>,
+    pub health_check: HealthCheckSettings,
+    /// The Raft log, if it could be read. It is not read for a stopped server.
+    pub log: Option<LogObservation>,
+}
+
+impl LocalServer {
+    /// Returns a server about which only the stage is known.
+    pub(crate) fn new(stage: StartupStage) -> LocalServer {
+        LocalServer {
+            pid: None,
+            stage,
+            waiting_pid: None,
+            dir: None,
+            restart_method: RestartMethod::Unknown,
+            unit_state: UnitState::Unknown,
+            is_process_one: false,
+            is_rpc_private: false,
+            state: StateCondition::Unknown,
+            is_disk_full: false,
+            deleted_databases: None,
+            health_check: HealthCheckSettings::default(),
+            log: None,
+        }
+    }
+}
+
+/// What starts an op-conductor again.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum RestartMethod {
+    Unknown,
+    /// The systemd service whose main process is op-conductor, without `.service`.
+    Unit(String),
+    /// The id of the Docker container whose process 1 is op-conductor.
+    Container(String),
+    /// Kubernetes restarts the container by itself. The pod must never be deleted.
+    Pod,
+}
+
+/// What systemd does with the service of a stopped op-conductor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UnitState {
+    /// There is no unit, op-conductor is running, or systemd did not tell.
+    Unknown,
+    Inactive,
+    /// op-conductor keeps exiting, and systemd keeps restarting it.
+    Restarting,
+    /// op-conductor exited with an error, and systemd does not restart it.
+    Failed,
+}
+
+/// The condition of a server's state directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum StateCondition {
+    /// The directory is unknown or could not be read, for example for lack of permission.
+    Unknown,
+    /// The databases exist and the end of the log is readable. They were not verified, because
+    /// op-conductor is running on them.
+    Present,
+    /// `verify` found no error.
+    Valid,
+    /// The directory is missing or empty, or its databases have no entries.
+    Missing,
+    /// `verify` found an error that prevents a start. `message` describes the first one.
+    Corrupt { message: String },
+    /// Reading the directory timed out.
+    Unresponsive,
+}
+
+/// The databases that were deleted while op-conductor still has them open.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct DeletedDatabases {
+    pub files: Vec<DeletedDatabase>,
+    /// The uid and gid with which the directory must be created, if it was deleted too.
+    pub missing_dir_owner: Option<(u32, u32)>,
+    pub state: DeletedState,
+}
+
+/// A deleted database, which can still be read at `/proc/PID/fd/FD`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct DeletedDatabase {
+    pub fd: u32,
+    /// The path that the database had.
+    pub path: PathBuf,
+}
+
+/// Whether op-conductor could start on a copy of its deleted databases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DeletedState {
+    /// The log starts at index 1, or a snapshot still exists.
+    CanStart,
+    /// The log was compacted, and its snapshot was deleted.
+    SnapshotLost,
+    Unreadable,
+}
+
+/// The limits of op-conductor's health check. (op-conductor/health/monitor.go)
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct HealthCheckSettings {
+    pub unsafe_interval_seconds: Option<i64>,
+    /// This is `None` unless `--healthcheck.safe-enabled` is set.
+    pub safe_interval_seconds: Option<i64>,
+    pub min_peer_count: Option<u64>,
+}
+
+/// The blocks in a local server's Raft log.
+///
+/// The log is read after the op-nodes were queried, and a sequencer commits a block before the
+/// block becomes its head. The leader's log can therefore appear ahead of a chain that is
+/// advancing, but never behind it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LogObservation {
+    /// The last block in the log or else in its snapshot, or `None` if Raft has no block.
+    pub last_block: Option<BlockRef>,
+    /// This is `None` if Raft has no block, or if no op-node reported a head.
+    pub comparison: Option<LogComparison>,
+}
+
+/// How a log relates to the unsafe head of an op-node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LogComparison {
+    /// The head of this server's op-node or, if that was not seen, the highest head.
+    pub head: BlockRef,
+    pub relation: LogRelation,
+}
+
+/// The position of a log's last block relative to an unsafe head.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum LogRelation {
+    /// The last block has a lower number than the head.
+    Behind,
+    /// The last block is the head.
+    AtHead,
+    /// The log's blocks above the head form a gapless chain whose first parent is the head, so they
+    /// can be replayed.
+    Ahead,
+    /// The log has later blocks, but they cannot be shown to continue the head without a gap.
+    AheadWithGap,
+    /// Raft's branch has another block at the height of the head.
+    OtherBranch,
+}

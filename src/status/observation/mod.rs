@@ -1,0 +1,71 @@
+//! The facts that were gathered about a running cluster.
+//!
+//! These types are plain data, so that tests can build them without sockets or processes. A fact
+//! that could not be observed is `None` or has a variant of its own. It never has a default value
+//! that looks like success.
+
+mod chain;
+mod local;
+mod server;
+
+pub(crate) use chain::{BlockRef, Branches, ChainObservation, ChainProgress};
+pub(crate) use local::{
+    DeletedDatabase, DeletedDatabases, DeletedState, HealthCheckSettings, LocalServer,
+    LogComparison, LogObservation, LogRelation, RestartMethod, StateCondition, UnitState,
+};
+pub(crate) use server::{
+    Backend, ConductorObservation, Identity, NoResponse, OpNodeObservation, PortState, ProxyState,
+    RpcEndpoint, ServerObservation,
+};
+
+use crate::raft::Server;
+
+/// Everything that is known about one cluster at the end of a sample.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Observations {
+    pub vantage: Vantage,
+    /// The members in the order of the membership, followed by the local or named servers that are
+    /// not members.
+    pub servers: Vec<ServerObservation>,
+    /// The op-conductors at the user's URLs that cannot be matched to a member, because only a
+    /// leader's response contains its own id. The `id` of each is its redacted URL.
+    pub unidentified: Vec<ServerObservation>,
+    pub chain: ChainObservation,
+    /// The membership that the user expects. The caller sets it after observing, because the
+    /// observed ids select one of the networks in a members file.
+    pub expected_members: Option<Vec<Server>>,
+}
+
+/// The place from which a cluster was observed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Vantage {
+    /// The cluster was queried by URL. A refused connection proves nothing, because a firewall may
+    /// treat this host differently from a member.
+    #[default]
+    Remote,
+    /// The cluster was queried from the host and the network namespace of a member.
+    MemberHost,
+    /// Like `MemberHost`, but the user's shell is in another network namespace. Printed commands
+    /// must enter the namespace of the process `pid`.
+    MemberNamespace { pid: u32 },
+}
+
+impl Observations {
+    /// Returns the server with this id.
+    pub(crate) fn server(&self, id: &str) -> Option<&ServerObservation> {
+        self.servers.iter().find(|server| server.id == id)
+    }
+
+    /// Returns all servers, including the unidentified ones.
+    pub(crate) fn all_servers(&self) -> impl Iterator<Item = &ServerObservation> {
+        self.servers.iter().chain(&self.unidentified)
+    }
+
+    /// Returns the highest unsafe head that any op-node reported, together with its op-node. Among
+    /// equal heads, that of an active sequencer is preferred.
+    pub(crate) fn highest_op_node(&self) -> Option<&OpNodeObservation> {
+        self.all_servers()
+            .filter_map(|server| server.op_node.status())
+            .max_by_key(|op_node| (op_node.unsafe_head.number, op_node.is_sequencing))
+    }
+}

@@ -1,0 +1,179 @@
+//! What one server's op-conductor, op-node and execution client responded.
+
+use super::chain::BlockRef;
+use super::local::LocalServer;
+use crate::raft::Server;
+
+/// The facts about one server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ServerObservation {
+    pub id: String,
+    /// The server's entry in the cluster's membership, or `None` if it has none.
+    pub member: Option<Server>,
+    pub identity: Identity,
+    /// The address at which op-conductor was queried.
+    pub rpc: RpcEndpoint,
+    /// The Raft port is probed only if op-conductor does not respond.
+    pub raft_port: PortState,
+    pub conductor: Result<ConductorObservation, NoResponse>,
+    pub proxy: ProxyState,
+    pub op_node: Backend<OpNodeObservation>,
+    /// The op-node's own address, if a local op-conductor or a members file names it.
+    pub op_node_rpc: Option<RpcEndpoint>,
+    pub execution_client: Backend<()>,
+    /// The server's process and files, if it is on the local host.
+    pub local: Option<LocalServer>,
+}
+
+impl ServerObservation {
+    /// Returns a server about which nothing is known yet.
+    pub(crate) fn new(id: &str, member: Option<Server>, rpc: RpcEndpoint) -> ServerObservation {
+        ServerObservation {
+            id: id.to_owned(),
+            member,
+            identity: Identity::Confirmed,
+            rpc,
+            raft_port: PortState::Unknown,
+            conductor: Err(NoResponse::NotQueried),
+            proxy: ProxyState::Unknown,
+            op_node: Backend::NotVisible,
+            op_node_rpc: None,
+            execution_client: Backend::NotVisible,
+            local: None,
+        }
+    }
+}
+
+/// How certain it is that the responses come from the server with this id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Identity {
+    /// The server is local, has the member's address, is named by a members file, or responded as
+    /// the leader.
+    Confirmed,
+    /// The user named as many URLs as there are members, and this one was matched by its position.
+    /// Counts are right, but two such servers may be swapped. Messages must name the URL, and no
+    /// command may rely on the id.
+    Assumed,
+}
+
+/// The address of an RPC server, in forms that are safe to print.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct RpcEndpoint {
+    /// The address for messages, such as `sequencer-2:8547`.
+    pub display: String,
+    /// The address for printed commands, in which a member's host name is already resolved. It is
+    /// `None` if the URL may hold a secret, or if requests need the user's headers.
+    pub command_url: Option<String>,
+    /// Whether the address was derived from the member's Raft address. If so, the RPC server may
+    /// listen on another port, or only on loopback.
+    pub is_derived: bool,
+}
+
+/// The result of connecting to a TCP port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PortState {
+    Open,
+    /// The host refused the connection. This is reported only from a member's host, where it proves
+    /// that the server is down.
+    Refused,
+    /// The port was not probed, or the attempt proves nothing.
+    Unknown,
+}
+
+/// The reason why a response is missing.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum NoResponse {
+    #[error("not queried")]
+    NotQueried,
+    #[error("the host name cannot be resolved")]
+    UnresolvedHost,
+    #[error("connection refused")]
+    Refused,
+    #[error("the request timed out")]
+    Timeout,
+    #[error("the connection failed")]
+    ConnectionFailed,
+    #[error("TLS error: {0}")]
+    Tls(String),
+    #[error("HTTP status {0}")]
+    HttpStatus(u16),
+    #[error("the response is not the expected JSON-RPC result")]
+    InvalidResponse,
+    /// The members differ by more than one, or the leader there has another id.
+    #[error("the response comes from another server or cluster")]
+    OtherCluster,
+    /// op-conductor forwarded the call, and returned its backend's error.
+    #[error("op-conductor gets no result from it")]
+    BackendError,
+}
+
+/// The responses of an op-conductor. A field is `None` if its method failed or does not exist.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct ConductorObservation {
+    /// Whether the server is the Raft leader. This is `false` under an override, which hides the
+    /// server's role.
+    pub is_leader: bool,
+    /// The leader that the server names. This is `None` if it knows no leader, or has an override.
+    pub leader_id: Option<String>,
+    /// Whether `conductor_overrideLeader` is in force.
+    pub has_override: bool,
+    /// The members that the server knows. An empty list means that it has no state.
+    pub members: Vec<Server>,
+    pub is_paused: Option<bool>,
+    pub is_stopped: Option<bool>,
+    pub is_healthy: Option<bool>,
+}
+
+/// Whether op-conductor forwards calls to its op-node and its execution client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ProxyState {
+    /// No proxied call was sent, or none got a response.
+    Unknown,
+    Enabled,
+    /// The methods do not exist, because of `--rpc.enable-proxy=false`.
+    Disabled,
+}
+
+/// What is known about an op-node or an execution client.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Backend<T> {
+    /// The backend cannot be queried from here, or there was no reason to query it.
+    NotVisible,
+    /// A follower's op-conductor reached the backend, but does not pass its response on.
+    Reachable,
+    Responding(T),
+    /// A query failed. Only `Refused` and `BackendError` show that the backend is down.
+    Failed(NoResponse),
+}
+
+impl<T> Backend<T> {
+    /// Returns the backend's response, if there is one.
+    pub(crate) fn status(&self) -> Option<&T> {
+        match self {
+            Backend::Responding(status) => Some(status),
+            _ => None,
+        }
+    }
+}
+
+/// The responses of an op-node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct OpNodeObservation {
+    pub unsafe_head: BlockRef,
+    pub safe_head: Option<BlockRef>,
+    /// The latest L1 block that the op-node knows.
+    pub l1_head: Option<BlockRef>,
+    /// The responding server's time, in seconds since the Unix epoch.
+    pub clock: Option<i64>,
+    pub is_sequencing: Option<bool>,
+    /// The number of connected peers. op-conductor does not proxy this query.
+    pub peer_count: Option<u64>,
+}
+
+impl OpNodeObservation {
+    /// Returns the age of `block` in seconds by this server's clock, which is negative for a block
+    /// from the future.
+    pub(crate) fn age_seconds(&self, block: &BlockRef) -> Option<i64> {
+        Some(self.clock?.saturating_sub(block.timestamp))
+    }
+}

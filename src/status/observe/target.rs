@@ -1,0 +1,120 @@
+//! The op-conductors that the user names, on the command line or in a members file.
+
+use crate::cluster::{MemberList, MembersFile};
+use crate::rpc::{RpcAddress, RpcError};
+
+/// An op-conductor that the user named. The user's headers are sent only to these addresses.
+#[derive(Debug, Clone)]
+pub(crate) struct Target {
+    /// The server id, if a members file gives it.
+    pub(super) id: Option<String>,
+    pub(super) conductor: RpcAddress,
+    pub(super) op_node: Option<RpcAddress>,
+}
+
+/// The reason why a members file cannot be used to query a cluster.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TargetError {
+    #[error("server {id:?} has no conductor_rpc_url")]
+    MissingUrl { id: String },
+    #[error("{key} of server {id:?}: {cause}")]
+    InvalidUrl {
+        id: String,
+        key: &'static str,
+        cause: Box<RpcError>,
+    },
+}
+
+impl Target {
+    /// Validates the URL of an op-conductor, and headers of the form `Name: value`.
+    pub(crate) fn from_url(url: &str, headers: &[&str]) -> Result<Target, RpcError> {
+        Ok(Target {
+            id: None,
+            conductor: RpcAddress::parse(url, headers)?,
+            op_node: None,
+        })
+    }
+
+    /// Returns a target for each member of `list`, which is one of the lists of `file`.
+    pub(crate) fn from_members_file(
+        file: &MembersFile,
+        list: &MemberList,
+        headers: &[&str],
+    ) -> Result<Vec<Target>, TargetError> {
+        let mut targets = Vec::new();
+        for server in &list.servers {
+            let id = &server.id;
+            let conductor = parse_member_url(file, id, "conductor_rpc_url", headers)?;
+            targets.push(Target {
+                id: Some(id.clone()),
+                conductor: conductor.ok_or_else(|| TargetError::MissingUrl { id: id.clone() })?,
+                op_node: parse_member_url(file, id, "node_rpc_url", headers)?,
+            });
+        }
+        Ok(targets)
+    }
+
+    /// Returns the address of the op-conductor, which displays without its secrets.
+    pub(crate) fn address(&self) -> &RpcAddress {
+        &self.conductor
+    }
+}
+
+/// Parses the URL under `key` in the entry of the server `id`, if there is one.
+fn parse_member_url(
+    file: &MembersFile,
+    id: &str,
+    key: &'static str,
+    headers: &[&str],
+) -> Result<Option<RpcAddress>, TargetError> {
+    let Some(url) = file.sequencer_setting(id, key) else {
+        return Ok(None);
+    };
+    match RpcAddress::parse(url, headers) {
+        Ok(address) => Ok(Some(address)),
+        Err(cause) => Err(TargetError::InvalidUrl {
+            id: id.to_owned(),
+            key,
+            cause: Box::new(cause),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse_targets(settings: &str) -> Result<Vec<Target>, TargetError> {
+        let text = format!(
+            "[networks.a]\nsequencers = ['n1']\n[sequencers.n1]\nraft_addr = 'n1:50050'\n{settings}"
+        );
+        let file = MembersFile::parse(&text).unwrap();
+        assert!(!format!("{file:?}").contains("secret"));
+        Target::from_members_file(&file, file.list_of_network(None).unwrap(), &[])
+    }
+
+    #[test]
+    fn members_file_names_conductors_and_op_nodes() {
+        let targets =
+            parse_targets("conductor_rpc_url = 'http://a:1'\nnode_rpc_url = 'http://b:2/secret'")
+                .unwrap();
+        assert_eq!(targets[0].id.as_deref(), Some("n1"));
+        assert_eq!(targets[0].conductor.to_string(), "a:1");
+        assert_eq!(
+            targets[0].op_node.as_ref().unwrap().to_string(),
+            "http://b:2/..."
+        );
+    }
+
+    #[test]
+    fn missing_or_invalid_url_is_refused() {
+        assert!(matches!(
+            parse_targets(""),
+            Err(TargetError::MissingUrl { .. })
+        ));
+        assert!(matches!(
+            parse_targets("conductor_rpc_url = 'http://a:85470'"),
+            Err(TargetError::InvalidUrl { .. })
+        ));
+    }
+}
