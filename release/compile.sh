@@ -20,6 +20,8 @@ missing() {
 case $target in *-linux-*) static="-C target-feature=+crt-static" ;; *) static="" ;; esac
 # Some dependencies have parts in C: these could have paths and the time in them.
 settings=("CFLAGS_${target//-/_}=-ffile-prefix-map=$PWD=. -ffile-prefix-map=$cargo=cargo" SOURCE_DATE_EPOCH=0)
+# The symbols are stripped here and not in Cargo.toml, because profilers need them in the other release builds.
+settings+=(CARGO_PROFILE_RELEASE_STRIP=symbols)
 # The linker is called through the C compiler. For this machine none is set: that would count for build scripts too, and all of
 # them would be compiled again for the next target.
 case $target in
