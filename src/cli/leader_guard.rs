@@ -39,8 +39,8 @@ pub(crate) fn other_leader_finding(other_leader: OtherLeader) -> Finding {
          {id} would lose votes and log entries but still take part in elections"
     );
     let hint = format!(
-        "start {id} with its existing state. If that state is lost or corrupt, call \
-         conductor_removeServer at {rpc}, start {id} with an empty directory, and call \
+        "start {id} with its existing state. If that state is lost or corrupt, keep {id} stopped, \
+         call conductor_removeServer at {rpc}, start {id} with an empty directory, and call \
          conductor_addServerAsVoter"
     );
     Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint)

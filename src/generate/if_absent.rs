@@ -266,10 +266,11 @@ fn check_intact(node: &Node) -> Result<(), Error> {
             node.path.display()
         ),
         &errors,
-        "if the cluster has a leader, remove and re-add this server: call conductor_removeServer \
-         on the leader, move this directory elsewhere, start op-conductor with an empty \
-         directory, and call conductor_addServerAsVoter. If the cluster has no leader, change \
-         nothing and see `recover --help`. Run `verify` for details",
+        "if the cluster has a leader, remove and re-add this server in this order: stop it so that \
+         it does not restart, call conductor_removeServer on the leader, move this directory \
+         aside, start op-conductor with an empty directory, and call conductor_addServerAsVoter. \
+         If the cluster has no leader, change nothing and see `recover --help`. Run `verify` for \
+         the commands",
     ))
 }
 

@@ -1,5 +1,6 @@
 //! The facts from which steps are planned: the report, the command line, and the servers in scope.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::{Condition, Inspection, MemberAddress, RepairStep, ServerDir, only_if};
@@ -25,6 +26,9 @@ pub(crate) struct Invocation<'a> {
     pub has_clients: bool,
     /// The RPC address of a leader that has responded, and whose state is elsewhere.
     pub leader_rpc: Option<String>,
+    /// The local systemd services that start op-conductor on the checked directories, by server
+    /// id.
+    pub services: BTreeMap<String, String>,
 }
 
 /// The cluster for which steps are planned.
@@ -73,7 +77,13 @@ impl<'a> RepairContext<'a> {
         ServerDir {
             id: id.to_owned(),
             path,
+            service: self.service(id),
         }
+    }
+
+    /// Returns the local systemd service of server `id`, if one is known.
+    pub(super) fn service(&self, id: &str) -> Option<String> {
+        self.invocation.services.get(id).cloned()
     }
 
     /// Returns the directory to which new state is written.

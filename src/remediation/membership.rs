@@ -42,6 +42,7 @@ pub(super) fn start_and_add(
 ) -> [RepairStep; 2] {
     let start = ProcessAction::StartEmpty {
         id: id.to_owned(),
+        service: context.service(id),
         is_first_after_recovery: false,
     };
     [

@@ -238,6 +238,9 @@ fn readd_removed_members(removed: &[String], context: &RepairContext<'_>) -> Vec
         let is_first_after_recovery = steps.is_empty();
         steps.push(RepairStep::new(ProcessAction::StartEmpty {
             id: server.id.clone(),
+            // A recovery leaves the old directory in place, so the service cannot simply be
+            // started.
+            service: None,
             is_first_after_recovery,
         }));
 

@@ -7,8 +7,8 @@ use super::cluster_file::{LocatedClusterFile, find_cluster_file};
 use super::membership::{change_address, ensure_running, leader_rpc, remove_server, start_and_add};
 use super::recovery::{generate_from_client, recovery_steps, stop_all};
 use super::{
-    Condition, DirectoryAction, Inspection, Invocation, MembershipAction, RecoveryAction,
-    RepairContext, RepairPlan, RepairStep, Situation, StopReason, only_if,
+    Condition, DirectoryAction, Inspection, Invocation, MembershipAction, ProcessAction,
+    RecoveryAction, RepairContext, RepairPlan, RepairStep, Situation, StopReason, only_if,
 };
 use crate::raft::{Configuration, Server};
 use crate::state::{StateDir, is_member_of_sibling};
@@ -181,8 +181,8 @@ fn rebuild_without_members(
 
 /// Returns the steps that remove and re-add `servers` while their `peers` are running.
 ///
-/// All servers are removed before the first one returns, because a member with an empty directory
-/// could vote twice in one term.
+/// All servers are removed before the first directory is emptied. A member with an empty directory
+/// could vote twice in one term, and a supervisor may restart a server at any time.
 fn rejoin_steps(
     servers: &[RejoiningServer<'_>],
     peers: &[String],
@@ -190,15 +190,23 @@ fn rejoin_steps(
 ) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     for server in servers {
-        steps.push(RepairStep::new(DirectoryAction::ClearForRejoin {
-            dir: context.server_dir(server.id),
-            is_shared: server.is_shared,
-            running_peers: peers.to_vec(),
-            has_leader: context.has_leader(),
+        steps.push(RepairStep::new(ProcessAction::StopForRejoin {
+            id: server.id.to_owned(),
+            service: context.service(server.id),
         }));
+    }
+    // A leader that has responded shows that enough peers are running.
+    if !peers.is_empty() && !context.has_leader() {
+        steps.push(ensure_running(peers));
+    }
+    for server in servers {
         steps.push(remove_server(server.id, context));
     }
     for server in servers {
+        steps.push(RepairStep::new(DirectoryAction::ClearForRejoin {
+            dir: context.server_dir(server.id),
+            is_shared: server.is_shared,
+        }));
         steps.extend(start_and_add(server.id, server.recorded_address, context));
     }
     steps.extend(change_remaining_addresses(servers, context));

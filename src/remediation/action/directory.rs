@@ -12,15 +12,11 @@ pub(crate) enum DirectoryAction {
     MoveAside { dir: ServerDir, reason: MoveReason },
     /// Move the empty directory of a non-member aside, unless that server is being added.
     MoveAsideUnlessJoining { id: String },
-    /// Stop a server and give it an empty directory, so that it can be re-added.
+    /// Give a stopped server, which was removed from the cluster, an empty directory.
     ClearForRejoin {
         dir: ServerDir,
         /// Whether another server uses the same files, which must therefore stay in place.
         is_shared: bool,
-        /// The servers that must be running meanwhile.
-        running_peers: Vec<String>,
-        /// Whether a leader has responded, which shows that enough peers are running.
-        has_leader: bool,
     },
     /// Rename a copied directory to the id of its member, which is `None` if it is unknown.
     RenameCopy {

@@ -38,9 +38,6 @@ impl Action {
     pub(crate) fn started_servers(&self) -> &[String] {
         match self {
             Action::Process(action) => action.started_servers(),
-            Action::Directory(DirectoryAction::ClearForRejoin { running_peers, .. }) => {
-                running_peers
-            }
             _ => &[],
         }
     }
@@ -51,6 +48,8 @@ impl Action {
 pub(crate) struct ServerDir {
     pub id: String,
     pub path: PathBuf,
+    /// The local systemd service that starts op-conductor on the directory, if one is known.
+    pub service: Option<String>,
 }
 
 impl From<Inspection> for Action {

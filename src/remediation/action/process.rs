@@ -10,6 +10,12 @@ pub(crate) enum ProcessAction {
     StopAll(StopReason),
     /// Stop op-conductor on these servers, and keep their directories.
     Stop { servers: Vec<String> },
+    /// Stop a server that is about to be removed from the cluster, so that it does not restart.
+    StopForRejoin {
+        id: String,
+        /// The local systemd service of the server, if one is known.
+        service: Option<String>,
+    },
     /// Start op-conductor on those of these servers where it is not running.
     EnsureRunning { servers: Vec<String> },
     /// Start these servers before the others, and wait for a leader with a complete log.
@@ -25,6 +31,8 @@ pub(crate) enum ProcessAction {
     /// Start a server with an empty directory, so that it can be added to the cluster.
     StartEmpty {
         id: String,
+        /// The local systemd service of the server, if one is known.
+        service: Option<String>,
         /// Whether this is the first of the servers that a recovery has removed.
         is_first_after_recovery: bool,
     },
@@ -64,7 +72,9 @@ impl ProcessAction {
                 voters: servers, ..
             } => servers,
             ProcessAction::StartEmpty { id, .. } => std::slice::from_ref(id),
-            ProcessAction::StopAll(_) | ProcessAction::Stop { .. } => &[],
+            ProcessAction::StopAll(_)
+            | ProcessAction::Stop { .. }
+            | ProcessAction::StopForRejoin { .. } => &[],
             // These starts are left to the operator, because each needs more than a plain start.
             ProcessAction::StartInitialLeader { .. }
             | ProcessAction::StartUncheckedInitialLeader { .. }

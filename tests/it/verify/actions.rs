@@ -54,7 +54,7 @@ fn healthy_cluster_is_only_compared_with_an_execution_client() {
 }
 
 #[test]
-fn corrupt_server_is_removed_and_added_again() {
+fn corrupt_server_is_stopped_and_removed_before_its_directory_is_moved() {
     let cluster = healthy_cluster();
     truncate_log(&cluster.0.path().join("c"));
 
@@ -62,8 +62,10 @@ fn corrupt_server_is_removed_and_added_again() {
         step_ids(&verify_steps(&cluster, ".")),
         [
             "rule_out_cause",
-            "clear_for_rejoin",
+            "stop_servers",
+            "start_servers",
             "remove_server",
+            "clear_for_rejoin",
             "start_empty_server",
             "add_server"
         ]

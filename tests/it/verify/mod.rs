@@ -21,4 +21,5 @@ mod separate_clusters;
 mod server_order;
 mod snapshot_checks;
 mod start_order;
+mod systemd_service;
 mod text_output;

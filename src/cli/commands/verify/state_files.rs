@@ -1,5 +1,6 @@
 //! Checks state files: reads them, adds the checks that the flags request, and plans the repair.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::Options;
@@ -37,6 +38,8 @@ struct HostFacts {
     user: Option<User>,
     /// The process that has the databases open.
     lock_holder: Option<StoreUser>,
+    /// The systemd services that start op-conductor on the directories, by server id.
+    services: BTreeMap<String, String>,
     /// The volumes, if `--preflight` was given.
     volumes: Option<Vec<VolumeForecast>>,
 }
@@ -175,8 +178,17 @@ fn check_host(
     Ok(HostFacts {
         user,
         lock_holder,
+        services: services_by_server(conductors),
         volumes,
     })
+}
+
+/// Returns the known systemd services of the `conductors`, by server id.
+fn services_by_server(conductors: &[ConductorProcess]) -> BTreeMap<String, String> {
+    conductors
+        .iter()
+        .filter_map(|conductor| Some((conductor.id.clone(), conductor.service.clone()?)))
+        .collect()
 }
 
 /// Returns the user that an op-conductor runs as, if it is known and exists on this host.
@@ -279,6 +291,7 @@ fn plan_state_repair(
         leader_rpc: clusters
             .iter()
             .find_map(|cluster| cluster.live.as_ref()?.leader_apart(&state.report)),
+        services: state.host.services.clone(),
     };
     let plan = plan_repair(&state.report, &state.diagnosis, &invocation);
     RenderedPlan::new(&plan, &options.repeat_command(state_dirs))

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::cli::render::output_file::unused_name;
 use crate::cli::render::shell;
-use crate::cli::render::text::shell_quote_path;
+use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::payload::Release;
 use crate::remediation::{MemberAddress, ServerDir};
 use crate::verify::User;
@@ -75,4 +75,9 @@ pub(super) fn salvage_output_dir() -> String {
 /// Returns the command that moves a server's directory aside.
 pub(super) fn move_server_aside_command(dir: &ServerDir) -> String {
     shell::move_aside_command(&dir.path, &dir.id)
+}
+
+/// Returns the command that applies `verb`, such as `stop`, to a systemd service.
+pub(super) fn systemctl_command(verb: &str, service: &str) -> String {
+    format!("systemctl {verb} {}", shell_quote(service))
 }

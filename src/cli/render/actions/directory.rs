@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use super::Instruction;
-use super::arguments::{dir_or_placeholder, move_server_aside_command};
-use crate::cli::render::server_lists::ids_with_noun;
+use super::arguments::{dir_or_placeholder, move_server_aside_command, systemctl_command};
 use crate::cli::render::shell;
 use crate::cli::render::text::{format_bytes, shell_quote, shell_quote_path};
 use crate::raft::Index;
@@ -23,21 +22,12 @@ pub(super) fn render(action: &DirectoryAction) -> Instruction {
         )),
         DirectoryAction::ClearForRejoin {
             dir,
-            is_shared,
-            running_peers,
-            has_leader,
-        } => {
-            let peers_to_check = if *has_leader {
-                &[]
-            } else {
-                running_peers.as_slice()
-            };
-            if *is_shared {
-                replace_shared_directory(dir, peers_to_check)
-            } else {
-                move_aside_for_rejoin(dir, peers_to_check)
-            }
-        }
+            is_shared: false,
+        } => move_aside_for_rejoin(dir),
+        DirectoryAction::ClearForRejoin {
+            dir,
+            is_shared: true,
+        } => replace_shared_directory(dir),
         DirectoryAction::RenameCopy { dir, member } => Instruction::with_command(
             format!(
                 "Rename {} to the server id of that member, and run `verify` again.",
@@ -75,12 +65,13 @@ pub(super) fn render(action: &DirectoryAction) -> Instruction {
             "Run the interrupted command again, with the same flags. The command completes the \
              replacement first.",
         ),
-        DirectoryAction::Compact { dir } => Instruction::with_command(
+        DirectoryAction::Compact { dir } => stop_and_run(
+            dir,
             format!(
                 "Stop op-conductor on {}, and compact its databases.",
                 one_line(&dir.id)
             ),
-            compact_in_place_command(Some(&dir.path)),
+            &compact_in_place_command(Some(&dir.path)),
         ),
         DirectoryAction::CompactViaOtherVolume {
             dir,
@@ -122,39 +113,42 @@ fn move_aside(dir: &ServerDir, reason: MoveReason) -> Instruction {
             format!("Stop op-conductor on {id}, and move its directory aside.")
         }
     };
-    Instruction::with_command(text, move_server_aside_command(dir))
+    let command = move_server_aside_command(dir);
+    if reason == MoveReason::WrongServerId {
+        // An earlier step has restarted the service with the correct id, on another directory.
+        return Instruction::with_command(text, command);
+    }
+    stop_and_run(dir, text, &command)
 }
 
-fn move_aside_for_rejoin(dir: &ServerDir, peers: &[String]) -> Instruction {
-    let text = format!(
-        "Stop op-conductor on server {}, and move its directory aside.",
-        one_line(&dir.id)
-    );
+/// Renders a step whose `command` changes `dir`, and stops the directory's systemd service first.
+///
+/// A service that keeps failing looks stopped, but systemd would start it on the changed directory
+/// within seconds.
+fn stop_and_run(dir: &ServerDir, text: String, command: &str) -> Instruction {
+    match &dir.service {
+        Some(service) => Instruction::with_command(
+            text,
+            format!("{} && {command}", systemctl_command("stop", service)),
+        ),
+        None => Instruction::with_command(text, command),
+    }
+}
+
+fn move_aside_for_rejoin(dir: &ServerDir) -> Instruction {
     Instruction::with_command(
-        text + &running_peers_suffix(peers),
+        format!("Move the directory of server {} aside.", one_line(&dir.id)),
         move_server_aside_command(dir),
     )
 }
 
 /// Renders the step without a command, because moving the files would take them from another
 /// server.
-fn replace_shared_directory(dir: &ServerDir, peers: &[String]) -> Instruction {
-    let text = format!(
-        "Stop op-conductor on server {}, and give it an empty directory of its own.",
+fn replace_shared_directory(dir: &ServerDir) -> Instruction {
+    Instruction::new(format!(
+        "Give server {} an empty directory of its own.",
         one_line(&dir.id)
-    );
-    Instruction::new(text + &running_peers_suffix(peers))
-}
-
-/// Returns a reminder that `peers` must be running, with a leading space, or an empty string.
-fn running_peers_suffix(peers: &[String]) -> String {
-    if peers.is_empty() {
-        return String::new();
-    }
-    format!(
-        " Make sure that op-conductor is running on {}.",
-        ids_with_noun(peers)
-    )
+    ))
 }
 
 fn rename_and_restart(
@@ -165,13 +159,14 @@ fn rename_and_restart(
     let mut commands = Vec::new();
     commands.extend(unused_dir.map(move_server_aside_command));
     commands.push(shell::rename_command(&dir.path, member));
-    Instruction::with_command(
+    stop_and_run(
+        dir,
         format!(
             "Stop op-conductor, rename the directory, and restart op-conductor with \
              --raft.server.id={}.",
             shell_quote(member)
         ),
-        commands.join(" && "),
+        &commands.join(" && "),
     )
 }
 
@@ -193,17 +188,18 @@ fn compact_via_other_volume(dir: &ServerDir, used_len: u64, file_len: u64) -> In
     let path = shell_quote_path(&dir.path);
     let compact = format!("op-conductor-init compact --state-dir {path} --output-dir OTHER-DISK");
     let copy_back = format!("cp OTHER-DISK/{}/raft-log.db {path}", shell_quote(&dir.id));
-    Instruction::with_command(text, format!("{compact} && {copy_back}"))
+    stop_and_run(dir, text, &format!("{compact} && {copy_back}"))
 }
 
 fn swap_databases(dir: &ServerDir) -> Instruction {
     let swap = "mv raft-log.db x && mv raft-stable.db raft-log.db && mv x raft-stable.db";
-    Instruction::with_command(
+    stop_and_run(
+        dir,
         format!(
             "Stop op-conductor on {}, and swap the names of its two databases.",
             one_line(&dir.id)
         ),
-        format!("(cd {} && {swap})", shell_quote_path(&dir.path)),
+        &format!("(cd {} && {swap})", shell_quote_path(&dir.path)),
     )
 }
 
@@ -216,33 +212,36 @@ fn move_state_up(dir: &ServerDir) -> Instruction {
     commands.extend(shell::move_files_aside_command(&dir.path));
     commands.push(format!("mv {nested}/* {path}"));
     commands.push(format!("rmdir {nested}"));
-    Instruction::with_command(
+    stop_and_run(
+        dir,
         format!(
             "Stop op-conductor on {}, and move its state up one level.",
             one_line(&dir.id)
         ),
-        commands.join(" && "),
+        &commands.join(" && "),
     )
 }
 
 fn move_snapshots_aside(dir: &ServerDir) -> Instruction {
     let path = shell_quote_path(&dir.path);
-    Instruction::with_command(
+    stop_and_run(
+        dir,
         format!(
             "Stop op-conductor on {}, and move its snapshots aside.",
             one_line(&dir.id)
         ),
-        format!("mv {path}/snapshots {path}/.snapshots-old"),
+        &format!("mv {path}/snapshots {path}/.snapshots-old"),
     )
 }
 
 fn restore_replaced_state(dir: &ServerDir, previous: &Path, block: u64) -> Instruction {
-    Instruction::with_command(
+    stop_and_run(
+        dir,
         format!(
             "Stop op-conductor on {}, and restore its previous state, which has block {block}.",
             one_line(&dir.id)
         ),
-        format!(
+        &format!(
             "{} && mv {} {}",
             move_server_aside_command(dir),
             shell_quote_path(previous),

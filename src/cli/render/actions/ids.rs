@@ -200,7 +200,7 @@ fn directory_id(action: &DirectoryAction) -> ActionId {
 fn process_id(action: &ProcessAction) -> ActionId {
     match action {
         ProcessAction::StopAll(_) => ActionId::StopAllServers,
-        ProcessAction::Stop { .. } => ActionId::StopServers,
+        ProcessAction::Stop { .. } | ProcessAction::StopForRejoin { .. } => ActionId::StopServers,
         ProcessAction::EnsureRunning { .. }
         | ProcessAction::StartRemaining { .. }
         | ProcessAction::StartRecovered { .. }

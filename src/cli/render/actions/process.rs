@@ -1,8 +1,10 @@
 //! The wording of the actions that start and stop op-conductor.
 //!
-//! These steps have no command, because it depends on how op-conductor is deployed.
+//! The command depends on how op-conductor is deployed, so a step has one only if the systemd
+//! service of its server is known.
 
 use super::Instruction;
+use super::arguments::systemctl_command;
 use crate::cli::render::server_lists::{ids_with_noun, ids_with_verb, join_with_and, join_with_or};
 use crate::cli::render::text::shell_quote;
 use crate::remediation::{ProcessAction, StateOrigin, StopReason};
@@ -10,11 +12,31 @@ use crate::text::one_line;
 
 /// Renders a start or a stop.
 pub(super) fn render(action: &ProcessAction) -> Instruction {
-    let text = match action {
+    let text = describe(action);
+    match action {
+        ProcessAction::StopForRejoin {
+            service: Some(service),
+            ..
+        } => Instruction::with_command(text, systemctl_command("stop", service)),
+        ProcessAction::StartEmpty {
+            service: Some(service),
+            ..
+        } => Instruction::with_command(text, systemctl_command("start", service)),
+        _ => Instruction::new(text),
+    }
+}
+
+/// Returns the wording of a start or a stop.
+fn describe(action: &ProcessAction) -> String {
+    match action {
         ProcessAction::StopAll(reason) => stop_all_text(*reason).to_owned(),
         ProcessAction::Stop { servers } => format!(
             "Stop op-conductor on {}, and keep the directories.",
             join_with_and(servers)
+        ),
+        ProcessAction::StopForRejoin { id, .. } => format!(
+            "Stop op-conductor on server {}, and make sure that it does not restart.",
+            one_line(id)
         ),
         ProcessAction::EnsureRunning { servers } => format!(
             "Make sure that op-conductor is running on {}.",
@@ -44,6 +66,7 @@ pub(super) fn render(action: &ProcessAction) -> Instruction {
         ProcessAction::StartEmpty {
             id,
             is_first_after_recovery,
+            ..
         } => {
             let introduction = if *is_first_after_recovery {
                 "Re-add the removed servers. "
@@ -89,8 +112,7 @@ pub(super) fn render(action: &ProcessAction) -> Instruction {
             "Start op-conductor with --raft.server.id={}, and do not change this id again.",
             shell_quote(id)
         ),
-    };
-    Instruction::new(text)
+    }
 }
 
 fn stop_all_text(reason: StopReason) -> &'static str {
