@@ -3,12 +3,18 @@
 //! Silence proves nothing, and neither does one look: a chain is said to stand still only after it
 //! was watched for longer than one block takes, and than an election.
 
+#[allow(dead_code)]
+pub(crate) mod cluster_status;
 mod member;
+#[allow(dead_code)]
+pub(crate) mod next_step;
 #[allow(dead_code, unused_imports)]
 pub(crate) mod observation;
 #[allow(dead_code, unused_imports)]
 pub(crate) mod observe;
 mod probe;
+#[allow(dead_code)]
+pub(crate) mod problem;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;

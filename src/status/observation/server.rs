@@ -166,6 +166,9 @@ pub(crate) struct OpNodeObservation {
     /// The responding server's time, in seconds since the Unix epoch.
     pub clock: Option<i64>,
     pub is_sequencing: Option<bool>,
+    /// The result of `admin_conductorEnabled`. Such an op-node cannot publish a block while its
+    /// op-conductor is down. op-conductor does not proxy this query.
+    pub is_conductor_enabled: Option<bool>,
     /// The number of connected peers. op-conductor does not proxy this query.
     pub peer_count: Option<u64>,
 }

@@ -1,0 +1,236 @@
+//! The status of a running cluster, which is the result of classifying the observations.
+
+use super::problem::Problem;
+use crate::payload::Hash;
+
+/// The overall state of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum State {
+    /// The chain advances, there is one leader, every voter is up, and no other condition fails.
+    Healthy,
+    /// Blocks are produced, but a condition fails.
+    Degraded,
+    /// No block was produced for longer than a block time and a failover.
+    Halted,
+    /// More than one sequencer is active.
+    SplitBrain,
+    /// Every op-conductor is paused, and a sequencer outside this cluster produces the blocks.
+    Standby,
+    /// Too little can be seen from here to tell.
+    Unknown,
+}
+
+impl State {
+    /// Every state, in the order in which monitoring output lists them.
+    pub(crate) const ALL: [State; 6] = [
+        State::Healthy,
+        State::Degraded,
+        State::Halted,
+        State::SplitBrain,
+        State::Standby,
+        State::Unknown,
+    ];
+
+    /// Returns the stable name of the state in JSON and Prometheus output.
+    pub(crate) fn id(self) -> &'static str {
+        match self {
+            State::Healthy => "healthy",
+            State::Degraded => "degraded",
+            State::Halted => "halted",
+            State::SplitBrain => "split_brain",
+            State::Standby => "standby",
+            State::Unknown => "unknown",
+        }
+    }
+}
+
+/// The status of one cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ClusterStatus {
+    pub state: State,
+    pub production: BlockProduction,
+    /// The id of the leader, or `None` if there is none, there are several, or it is not known.
+    pub leader: Option<String>,
+    /// The highest unsafe head of all op-nodes that were seen.
+    pub head: Option<UnsafeHead>,
+    /// The members in the order of the membership, followed by local servers that are not members.
+    pub servers: Vec<ServerStatus>,
+    /// The count of the voters, or `None` if the membership is not known.
+    pub quorum: Option<Quorum>,
+    /// The failed conditions. The most likely root cause is first, and symptoms are last.
+    pub problems: Vec<Problem>,
+    /// The conditions that cannot be seen from here.
+    pub not_checked: Vec<NotChecked>,
+}
+
+impl ClusterStatus {
+    /// Returns how many voters can fail without halting the chain, or `None` if that is unknown.
+    pub(crate) fn fault_tolerance(&self) -> Option<usize> {
+        self.quorum?.fault_tolerance
+    }
+
+    /// Returns the server with this id.
+    pub(crate) fn server(&self, id: &str) -> Option<&ServerStatus> {
+        self.servers.iter().find(|server| server.id == id)
+    }
+}
+
+/// Whether the chain advances, and who produces its blocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BlockProduction {
+    /// The chain advances, and nothing shows that its sequencer is outside this cluster.
+    Producing,
+    /// The chain advances, but its sequencer is outside this cluster.
+    External,
+    /// The chain has not begun, because its genesis is in the future.
+    BeforeGenesis {
+        seconds_left: u64,
+    },
+    /// No block was produced for longer than a block time and a failover.
+    Halted,
+    Unknown,
+}
+
+impl BlockProduction {
+    /// Returns whether the chain advances, or `None` if that is unknown or it has not begun.
+    pub(crate) fn is_advancing(self) -> Option<bool> {
+        match self {
+            BlockProduction::Producing | BlockProduction::External => Some(true),
+            BlockProduction::Halted => Some(false),
+            BlockProduction::BeforeGenesis { .. } | BlockProduction::Unknown => None,
+        }
+    }
+}
+
+/// The latest block of the chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct UnsafeHead {
+    pub number: u64,
+    pub hash: Hash,
+    /// The age of the block's timestamp, which is negative before genesis.
+    pub age_seconds: i64,
+}
+
+/// How many voters are ready, and how many are required.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Quorum {
+    pub voters: usize,
+    /// The number of voters that respond and fail no condition.
+    pub ready: usize,
+    /// The number of votes that a leader needs.
+    pub required: usize,
+    /// How many voters can fail while a quorum remains and one of its servers can sequence, or
+    /// `None` if too little can be seen to tell.
+    pub fault_tolerance: Option<usize>,
+}
+
+/// The status of one server. A field is `None` if its value cannot be seen from here.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ServerStatus {
+    pub id: String,
+    /// The Raft address, or `None` for a server that is not a member.
+    pub address: Option<String>,
+    /// Whether the server is on this host.
+    pub is_local: bool,
+    pub membership: Membership,
+    pub role: Role,
+    pub conductor: ConductorState,
+    pub is_paused: Option<bool>,
+    pub is_healthy: Option<bool>,
+    pub is_sequencing: Option<bool>,
+    /// Whether the server responds and fails no condition.
+    pub is_ready: bool,
+}
+
+/// The place of a server in the membership.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Membership {
+    Voter,
+    Nonvoter,
+    NotAMember,
+}
+
+/// The Raft role of a server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    Leader,
+    /// The server names a leader other than itself.
+    Follower,
+    /// The server responds, but names no leader.
+    NoLeader,
+    /// The server reports itself as the leader because of `conductor_overrideLeader`.
+    Overridden,
+    Unknown,
+}
+
+impl Role {
+    /// Returns the stable name of the role in JSON output, or `None` if the role is unknown.
+    pub(crate) fn id(self) -> Option<&'static str> {
+        match self {
+            Role::Leader => Some("leader"),
+            Role::Follower => Some("follower"),
+            Role::NoLeader => Some("no_leader"),
+            Role::Overridden => Some("overridden"),
+            Role::Unknown => None,
+        }
+    }
+}
+
+/// The state of a server's op-conductor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ConductorState {
+    /// op-conductor responds, and is neither paused nor stopped.
+    Active,
+    Paused,
+    /// The process exists, but has shut down its services, as after `conductor_stop`.
+    Stopped,
+    /// The Raft port is open, but the RPC server cannot be reached from here.
+    RaftPortOpen,
+    /// op-conductor is proven not to serve Raft.
+    Down,
+    /// op-conductor does not respond, but may be running.
+    Unreachable,
+}
+
+impl ConductorState {
+    /// Returns whether op-conductor is up, or `None` if it is unreachable.
+    pub(crate) fn is_up(self) -> Option<bool> {
+        match self {
+            ConductorState::Active | ConductorState::Paused | ConductorState::RaftPortOpen => {
+                Some(true)
+            }
+            ConductorState::Stopped | ConductorState::Down => Some(false),
+            ConductorState::Unreachable => None,
+        }
+    }
+}
+
+/// A condition that cannot be seen from here.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct NotChecked {
+    pub check: Check,
+    /// The servers for which it was not checked. The list is empty if it concerns the cluster.
+    pub servers: Vec<String>,
+}
+
+/// A check that needs more access than `status` may have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Check {
+    /// Whether op-conductor is paused, unhealthy, overridden or without contact with the leader.
+    ConductorState,
+    /// Whether op-node is sequencing.
+    Sequencing,
+    /// Whether the blocks of the chain are committed to the Raft log.
+    RaftLog,
+}
+
+impl Check {
+    /// Returns the stable name of the check in JSON output.
+    pub(crate) fn id(self) -> &'static str {
+        match self {
+            Check::ConductorState => "conductor_state",
+            Check::Sequencing => "sequencing",
+            Check::RaftLog => "raft_log",
+        }
+    }
+}
