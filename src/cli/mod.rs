@@ -42,7 +42,7 @@ use commands::{
 use failure::{Failure, Verdict};
 use render::output::{self, notice};
 
-use crate::host::Processes;
+use crate::host::{Processes, run_hidden_subcommand};
 
 /// The end of the top-level help.
 const AFTER_HELP: &str = "\
@@ -161,9 +161,13 @@ impl Subcommand {
 /// Runs the command with the arguments of the process.
 #[must_use]
 pub fn main() -> ExitCode {
+    let args: Vec<OsString> = std::env::args_os().collect();
+    if let Some(exit_code) = run_hidden_subcommand(&args) {
+        return exit_code;
+    }
     resource_limits::raise_open_file_limit();
     resource_limits::handle_file_size_signal();
-    run(&std::env::args_os().collect::<Vec<_>>())
+    run(&args)
 }
 
 /// Returns clap's definition of the complete command line.

@@ -16,6 +16,27 @@ const RETAINED_FLAGS: [(&str, &str); 9] = [
     ("healthcheck.min-peer-count", "0"),
 ];
 
+/// The flags that take no separate value. (op-conductor/flags/flags.go, op-service/*/cli.go)
+const SWITCHES: [&str; 13] = [
+    "healthcheck.execution-p2p-enabled",
+    "healthcheck.safe-enabled",
+    "log.color",
+    "log.pid",
+    "metrics.enabled",
+    "paused",
+    "pprof.enabled",
+    "raft.bootstrap",
+    "raft.round-robin-leader-transfer",
+    "rollup-boost.enabled",
+    "rollup-boost.next-enabled",
+    "rpc.enable-admin",
+    "rpc.enable-proxy",
+];
+
+/// Programs whose names start with `op-conductor`, but which are not op-conductor.
+const SIMILARLY_NAMED_PROGRAMS: [&str; 3] =
+    ["op-conductor-init", "op-conductor-ops", "op-conductor-mon"];
+
 /// The prefix of the environment variables that op-conductor reads.
 pub(super) const ENV_PREFIX: &str = "OP_CONDUCTOR_";
 
@@ -60,18 +81,33 @@ impl ConductorFlags {
     }
 }
 
+/// Returns whether the first word of a command line names another tool of the op-conductor family.
+pub(super) fn is_similarly_named_program(program: &str) -> bool {
+    let file_name = program.rsplit('/').next().unwrap_or(program);
+    SIMILARLY_NAMED_PROGRAMS
+        .iter()
+        .any(|name| file_name.starts_with(name))
+}
+
 /// Returns the value of each flag by its name. As in urfave/cli, `-x` is the same as `--x`, and
-/// parsing stops at the first positional argument.
+/// parsing stops at the first positional argument or at `--`. The word after a switch, as in
+/// `--paused false`, is such a positional argument.
 fn parse_args<'a>(args: impl IntoIterator<Item = &'a str>) -> BTreeMap<&'a str, &'a str> {
     let mut values = BTreeMap::new();
     let mut args = args.into_iter().peekable();
     while let Some(flag) = args.next().and_then(|arg| arg.strip_prefix('-')) {
         let flag = flag.strip_prefix('-').unwrap_or(flag);
+        if flag.is_empty() {
+            break;
+        }
+        if SWITCHES.contains(&flag) {
+            continue;
+        }
         if let Some((name, value)) = flag.split_once('=') {
             values.insert(name, value);
             continue;
         }
-        // Every retained flag takes a value. Any other flag may be a switch that takes none.
+        // Every retained flag takes a value. An unknown flag may be a switch of another release.
         let is_retained = RETAINED_FLAGS.iter().any(|(name, _)| *name == flag);
         let value = args.next_if(|next| is_retained || !next.starts_with('-'));
         values.insert(flag, value.unwrap_or_default());
@@ -106,6 +142,18 @@ mod tests {
         assert_eq!(flags.get("network"), Some("op"));
         assert_eq!(flags.get("node.rpc"), None);
         assert_eq!(flags.get("rpc.addr"), Some("0.0.0.0"));
+    }
+
+    #[test]
+    fn flags_after_the_first_positional_argument_are_ignored() {
+        for (args, expected_port) in [
+            ("--paused false --rpc.port 1", "8545"),
+            ("-- --rpc.port 1", "8545"),
+            ("--paused=false --rpc.port 1", "1"),
+        ] {
+            let flags = ConductorFlags::parse(args.split(' '), []);
+            assert_eq!(flags.get("rpc.port"), Some(expected_port), "{args}");
+        }
     }
 
     #[test]

@@ -1,22 +1,19 @@
 //! Finds the op-conductors of this host, with their flags and the stage of their startup.
 
-use std::env;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::Value;
 
-use super::conductor_flags::{ConductorFlags, ENV_PREFIX};
+use super::conductor_flags::{ConductorFlags, is_similarly_named_program};
 use super::directory_id::DirectoryId;
+use super::file_probe::read_file_with_timeout;
 use super::open_stores::OpenStore;
-use super::processes::{ProcessDir, Processes};
-use super::subprocess::read_file_with_timeout;
-use super::systemd::conductor_services;
+use super::processes::{Freeze, ProcessDir, Processes};
+use super::supervisor::Supervisor;
+use super::systemd::UnitState;
 use crate::rpc::RpcAddress;
 
-/// Programs whose names start with `op-conductor`, but which are not op-conductor.
-const SIMILARLY_NAMED_PROGRAMS: [&str; 3] =
-    ["op-conductor-init", "op-conductor-ops", "op-conductor-mon"];
 /// Timeout for reading the rollup configuration.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -29,6 +26,8 @@ pub(crate) struct ConductorProcess {
     pub service: Option<String>,
     /// The user that `service` runs as.
     pub user: Option<String>,
+    /// The state of `service`.
+    pub unit_state: Option<UnitState>,
     /// The flags from the command line and the environment, without those that may hold secrets.
     pub flags: ConductorFlags,
     /// The Raft server id.
@@ -39,6 +38,8 @@ pub(crate) struct ConductorProcess {
     /// listens, if `--rpc.port` is not a port number.
     pub rpc: RpcAddress,
     pub stage: StartupStage,
+    /// The reason why the process cannot run, if it is frozen.
+    pub freeze: Option<Freeze>,
     /// The Raft databases that the process has open.
     pub stores: Vec<OpenStore>,
     /// The name of the chain, or else the hash of its genesis block.
@@ -48,24 +49,26 @@ pub(crate) struct ConductorProcess {
     /// The root of op-conductor's file system, as a path that this process can open.
     pub root: PathBuf,
     /// The /proc directory of op-conductor, or of this process if op-conductor is not running.
-    #[cfg_attr(
-        not(target_os = "linux"),
-        allow(dead_code, reason = "only Linux has namespaces")
-    )]
     proc_dir: ProcessDir,
 }
 
-/// How far an op-conductor has got in its startup.
+/// How far an op-conductor has got in its startup. It first connects to its execution client and
+/// its op-node, then opens its databases, and finally starts its RPC server.
+/// (op-conductor/conductor/service.go init)
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StartupStage {
     /// op-conductor is not running.
     Stopped,
     /// The stage is unknown, because the process belongs to another user.
     PermissionDenied,
-    /// op-conductor is waiting for its op-node.
+    /// op-conductor has not opened its databases yet, so it is connecting to its execution client
+    /// or its op-node. It exits if the port of either is closed.
     Starting,
     /// op-conductor is waiting for a database lock. The field is the pid of the holder, if known.
     WaitingForLock(Option<u32>),
+    /// op-conductor holds the locks of its databases, but has no RPC port. Unless this lasts only a
+    /// moment, it was stopped with `conductor_stop`, or it is stuck while it loads its state.
+    NotListening,
     /// The RPC server is listening.
     Listening,
 }
@@ -79,47 +82,6 @@ impl Processes {
             .collect()
     }
 
-    /// Returns the running op-conductors, followed by those that a systemd service or the
-    /// environment of this process would start on another state directory.
-    pub(crate) fn conductors(&self) -> Vec<ConductorProcess> {
-        let mut conductors = self.running_conductors();
-
-        let mut configured = Vec::new();
-        for service in conductor_services() {
-            configured.push(ConductorProcess {
-                service: Some(service.name),
-                user: service.user,
-                ..self.stopped_conductor(service.flags)
-            });
-        }
-        configured.push(self.stopped_conductor(flags_from_own_environment()));
-
-        for conductor in configured {
-            if conductor.dir.is_some() && conductors.iter().all(|known| known.dir != conductor.dir)
-            {
-                conductors.push(conductor);
-            }
-        }
-        conductors
-    }
-
-    /// Returns a warning if this user cannot inspect all processes that may write to a database.
-    pub(crate) fn visibility_warning(&self) -> Option<String> {
-        let conductors = self.running_conductors();
-        let hidden = conductors
-            .iter()
-            .find(|conductor| conductor.stage == StartupStage::PermissionDenied);
-        if let Some(pid) = hidden.and_then(|conductor| conductor.pid) {
-            return Some(format!(
-                "cannot inspect op-conductor process {pid}, because it belongs to another user"
-            ));
-        }
-        if self.hides_other_users() {
-            return Some("cannot inspect the processes of other users".to_owned());
-        }
-        None
-    }
-
     /// Describes the process `pid`, or returns `None` if it is not an op-conductor.
     fn inspect_conductor(&self, pid: u32) -> Option<ConductorProcess> {
         let process = self.process(pid);
@@ -129,11 +91,7 @@ impl Processes {
         let cmdline = process.read_text("cmdline");
         let environ = process.read_text("environ");
         let mut args = cmdline.strip_suffix('\0')?.split('\0');
-        let program = Path::new(args.next()?).file_name()?.to_str()?;
-        if SIMILARLY_NAMED_PROGRAMS
-            .iter()
-            .any(|name| program.starts_with(name))
-        {
+        if is_similarly_named_program(args.next()?) {
             return None;
         }
 
@@ -147,6 +105,7 @@ impl Processes {
             working_dir: process.read_link("cwd"),
         };
         let mut conductor = ConductorProcess::from_flags(flags, &file_system, process);
+        conductor.freeze = self.freeze(pid);
 
         if let Some(stores) = self.open_stores(pid) {
             conductor.stage = self.startup_stage(pid, conductor.rpc.port, &stores);
@@ -157,28 +116,31 @@ impl Processes {
         Some(conductor)
     }
 
-    /// Describes an op-conductor that would start with `flags` in the root directory.
-    fn stopped_conductor(&self, flags: ConductorFlags) -> ConductorProcess {
+    /// Describes an op-conductor that would start with `flags` in `working_dir`.
+    pub(super) fn stopped_conductor(
+        &self,
+        flags: ConductorFlags,
+        working_dir: Option<PathBuf>,
+    ) -> ConductorProcess {
         let file_system = FileSystemView {
             processes: self,
             pid: None,
-            working_dir: Some(PathBuf::from("/")),
+            working_dir,
         };
         ConductorProcess::from_flags(flags, &file_system, self.own_process())
     }
 
-    /// Infers the startup stage of a running op-conductor, which first opens its databases, then
-    /// queries its op-node, and finally starts its RPC server. (op-conductor/conductor/service.go)
+    /// Infers the startup stage of a running op-conductor from its sockets and its databases.
     fn startup_stage(&self, pid: u32, rpc_port: u16, stores: &[OpenStore]) -> StartupStage {
         if self.process(pid).is_listening_on(rpc_port) {
             return StartupStage::Listening;
         }
-        let holds_lock = stores.iter().any(|store| store.is_locked);
-        match stores.first() {
-            Some(store) if !holds_lock => {
-                StartupStage::WaitingForLock(self.flock_owner(pid, store.fd))
-            }
-            _ => StartupStage::Starting,
+        if stores.is_empty() {
+            return StartupStage::Starting;
+        }
+        match stores.iter().find(|store| !store.is_locked) {
+            Some(store) => StartupStage::WaitingForLock(self.flock_owner(pid, store.fd)),
+            None => StartupStage::NotListening,
         }
     }
 }
@@ -194,6 +156,8 @@ impl ConductorProcess {
             pid: file_system.pid,
             service: None,
             user: None,
+            unit_state: None,
+            freeze: None,
             id: flags.get("raft.server.id").unwrap_or_default().to_owned(),
             dir: server_dir(&flags, file_system),
             rpc: rpc_address(&flags),
@@ -205,6 +169,30 @@ impl ConductorProcess {
             flags,
             proc_dir,
         }
+    }
+
+    /// Replaces the flags, and everything that follows from them, with those of `configured`.
+    pub(super) fn adopt_settings(&mut self, configured: ConductorProcess) {
+        self.flags = configured.flags;
+        self.id = configured.id;
+        self.dir = configured.dir;
+        self.rpc = configured.rpc;
+        self.chain = configured.chain;
+    }
+
+    /// Returns the system that would restart this op-conductor, if it is running. This may query
+    /// systemd, with a timeout.
+    pub(crate) fn supervisor(&self) -> Supervisor {
+        match self.pid {
+            Some(pid) => Supervisor::from_process(pid, &self.proc_dir),
+            None => Supervisor::Unknown,
+        }
+    }
+
+    /// Returns whether op-conductor is process 1 of the PID namespace of this process. If so, the
+    /// kernel discards SIGSTOP and SIGKILL from here, although `kill` succeeds. (pid_namespaces(7))
+    pub(crate) fn is_own_namespace_init(&self) -> bool {
+        self.pid == Some(1)
     }
 
     /// Returns whether `path` is this server's state directory or the parent of that directory.
@@ -267,23 +255,6 @@ impl FileSystemView<'_> {
             None => path.to_owned(),
         }
     }
-}
-
-/// Returns the flags that op-conductor would read from the environment of this process.
-fn flags_from_own_environment() -> ConductorFlags {
-    let mut env_vars = Vec::new();
-    for (name, value) in env::vars_os() {
-        let name = name.to_string_lossy();
-        if name.starts_with(ENV_PREFIX) {
-            env_vars.push((name.into_owned(), value.to_string_lossy().into_owned()));
-        }
-    }
-    ConductorFlags::parse(
-        [],
-        env_vars
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.as_str())),
-    )
 }
 
 /// Returns the server's state directory, which is named after its id.
@@ -359,7 +330,7 @@ mod tests {
             fdinfo: "flags:\t0100002\nino:\t99\nlock:\t1: FLOCK",
         };
         let unlocked_log = FakeDescriptor {
-            fdinfo: "flags:\t0100002\nino:\t99",
+            fdinfo: "flags:\t0100002\nmnt_id:\t9\nino:\t99",
             ..locked_log
         };
         let rpc_socket = FakeDescriptor {
@@ -374,13 +345,41 @@ mod tests {
         assert!(listening.uses_directory(&state.join("n1")));
         assert!(!listening.uses_directory(proc.path()));
 
-        let starting = add_conductor(&proc, 2, &[locked_log]);
-        assert_eq!(starting.stage, StartupStage::Starting);
+        assert_eq!(add_conductor(&proc, 2, &[]).stage, StartupStage::Starting);
+        assert_eq!(
+            add_conductor(&proc, 4, &[locked_log]).stage,
+            StartupStage::NotListening
+        );
 
-        let locks = "1: FLOCK  ADVISORY  WRITE 77 fe:00:99 0 EOF\n";
-        fs::write(proc.path().join("locks"), locks).unwrap();
+        // Process 66 has locked a file with the same inode on another device.
+        let locks = "1: FLOCK  ADVISORY  WRITE 66 fe:01:99 0 EOF\n2: FLOCK  ADVISORY  WRITE 77 fe:10:99 0 EOF\n";
+        proc.write("locks", locks);
+        proc.write(
+            "3/mountinfo",
+            "8 1 254:1 / / rw - ext4 a rw\n9 8 254:16 / /d rw - ext4 b rw\n",
+        );
         let waiting = add_conductor(&proc, 3, &[unlocked_log]);
         assert_eq!(waiting.stage, StartupStage::WaitingForLock(Some(77)));
+    }
+
+    #[test]
+    fn frozen_process_is_recognized() {
+        let proc = FakeProc::new();
+        proc.write("1/status", "Name:\top-conductor\nState:\tS (sleeping)\n");
+        proc.write("1/cgroup", "0::/running\n");
+        proc.write("cgroup/running/cgroup.events", "populated 1\nfrozen 0\n");
+        assert_eq!(add_conductor(&proc, 1, &[]).freeze, None);
+
+        proc.write("2/status", "Name:\top-conductor\nState:\tT (stopped)\n");
+        assert_eq!(add_conductor(&proc, 2, &[]).freeze, Some(Freeze::Signal));
+
+        proc.write("3/cgroup", "0::/paused\n");
+        proc.write("cgroup/paused/cgroup.events", "populated 1\nfrozen 1\n");
+        assert_eq!(add_conductor(&proc, 3, &[]).freeze, Some(Freeze::Cgroup));
+
+        proc.write("4/cgroup", "7:freezer:/paused\n");
+        proc.write("cgroup/freezer/paused/freezer.state", "FROZEN\n");
+        assert_eq!(add_conductor(&proc, 4, &[]).freeze, Some(Freeze::Cgroup));
     }
 
     #[test]

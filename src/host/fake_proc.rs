@@ -33,6 +33,13 @@ impl FakeProc {
         Processes::from_proc_root(self.path())
     }
 
+    /// Writes a file, and creates its parent directories.
+    pub(super) fn write(&self, relative_path: &str, content: &str) {
+        let path = self.path().join(relative_path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, content).unwrap();
+    }
+
     /// Adds a process with a command line and open files, whose descriptors start at 3.
     pub(super) fn add_process(&self, pid: u32, args: &[&str], descriptors: &[FakeDescriptor<'_>]) {
         let dir = self.path().join(pid.to_string());

@@ -1,20 +1,32 @@
-//! Inspects the local host: its processes, its op-conductors, their systemd services and their name
-//! resolution. Nothing on the host is changed.
+//! Inspects the local host: its processes, its op-conductors, their systemd services, their name
+//! resolution and its user accounts. Nothing on the host is changed.
 
+mod accounts;
 mod conductor_flags;
 mod conductor_process;
 mod directory_id;
+mod discovery;
 #[cfg(test)]
 mod fake_proc;
+mod file_probe;
 mod open_stores;
 mod processes;
 mod resolver;
 mod subprocess;
+mod supervisor;
 mod systemd;
 pub(crate) mod threads;
+mod unit_environment;
 
+pub(crate) use accounts::{UserAccount, find_group_id};
 pub(crate) use conductor_process::{ConductorProcess, StartupStage};
+pub(crate) use discovery::{Discovery, VisibilityGap};
+pub(crate) use file_probe::{
+    FileError, free_space_with_timeout, read_file_with_timeout, run_hidden_subcommand,
+};
 pub(crate) use open_stores::StoreUser;
-pub(crate) use processes::Processes;
-pub(crate) use resolver::NameResolver;
-pub(crate) use subprocess::{SubprocessError, run_with_timeout};
+pub(crate) use processes::{Freeze, Processes};
+pub(crate) use resolver::{LookupError, NameResolver};
+pub(crate) use subprocess::{SubprocessError, run_self_with_timeout, run_with_timeout};
+pub(crate) use supervisor::Supervisor;
+pub(crate) use systemd::{UnitActivity, UnitState};

@@ -1,6 +1,6 @@
 //! Finds the processes that have a server's Raft databases open.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
@@ -96,27 +96,43 @@ impl Processes {
         None
     }
 
-    /// Returns the databases that a process has open, or `None` if permission to list them is
-    /// denied.
+    /// Returns the databases that a process has open, or `None` if its open files are hidden.
     pub(super) fn open_stores(&self, pid: u32) -> Option<Vec<OpenStore>> {
         let entries = match fs::read_dir(self.process(pid).join("fd")) {
             Ok(entries) => entries,
             Err(error) if error.kind() == ErrorKind::PermissionDenied => return None,
             Err(_) => return Some(Vec::new()),
         };
-        let fds = entries
-            .flatten()
-            .filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        Some(
-            fds.filter_map(|fd| self.inspect_descriptor(pid, fd))
-                .collect(),
-        )
+        let links = entries.flatten().filter_map(|entry| {
+            let fd = entry.file_name().to_str()?.parse().ok()?;
+            Some((fd, fs::read_link(entry.path())))
+        });
+        self.stores_from_links(pid, links)
     }
 
-    /// Describes a file descriptor of a process, if it refers to a Raft database.
-    fn inspect_descriptor(&self, pid: u32, fd: u32) -> Option<OpenStore> {
+    /// Returns the databases among the targets of a process's descriptors, or `None` if a link is
+    /// denied. Without CAP_SYS_PTRACE, root can list the descriptors of another user's process, but
+    /// cannot read their links. (proc(5))
+    fn stores_from_links(
+        &self,
+        pid: u32,
+        links: impl IntoIterator<Item = (u32, io::Result<PathBuf>)>,
+    ) -> Option<Vec<OpenStore>> {
+        let mut stores = Vec::new();
+        for (fd, link) in links {
+            match link {
+                Ok(target) => stores.extend(self.inspect_descriptor(pid, fd, &target)),
+                Err(error) if error.kind() == ErrorKind::PermissionDenied => return None,
+                // The descriptor was closed after it was listed.
+                Err(_) => {}
+            }
+        }
+        Some(stores)
+    }
+
+    /// Describes a file descriptor of a process, if its `target` is a Raft database.
+    fn inspect_descriptor(&self, pid: u32, fd: u32, target: &Path) -> Option<OpenStore> {
         let process = self.process(pid);
-        let target = process.read_link(&format!("fd/{fd}"))?;
         let target = target.to_str()?;
         let path = Path::new(target.strip_suffix(DELETED_SUFFIX).unwrap_or(target));
         if !path.ends_with(LOG_FILE) && !path.ends_with(STABLE_FILE) {
@@ -199,6 +215,21 @@ mod tests {
             writer.to_string(),
             format!("process {} (sleep)", writer.pid)
         );
+    }
+
+    #[test]
+    fn denied_link_hides_the_open_files() {
+        let proc = FakeProc::new();
+        for (error, expected) in [
+            (ErrorKind::PermissionDenied, None),
+            (ErrorKind::NotFound, Some(Vec::new())),
+        ] {
+            assert_eq!(
+                proc.processes()
+                    .stores_from_links(7, [(3, Err(error.into()))]),
+                expected
+            );
+        }
     }
 
     #[test]

@@ -8,22 +8,39 @@ use std::path::{Path, PathBuf};
 /// The state of a listening socket in /proc/net/tcp.
 const TCP_LISTEN: &str = "0A";
 
+/// The reason why a process is not scheduled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Freeze {
+    /// A signal such as SIGSTOP has stopped the process. SIGCONT resumes it.
+    Signal,
+    /// The cgroup of the process is frozen, as after `docker pause` or `systemctl freeze`.
+    Cgroup,
+}
+
 /// The processes of a host, as its /proc shows them.
 #[derive(Debug, Clone)]
 pub(crate) struct Processes {
     proc_root: PathBuf,
+    cgroup_root: PathBuf,
 }
 
 impl Processes {
     /// Returns the processes of the local host.
     pub(crate) fn local() -> Processes {
-        Processes::from_proc_root("/proc")
+        Processes {
+            proc_root: PathBuf::from("/proc"),
+            cgroup_root: PathBuf::from("/sys/fs/cgroup"),
+        }
     }
 
-    /// Returns the processes in a directory that is laid out like /proc.
+    /// Returns the processes in a directory that is laid out like /proc. Its subdirectory `cgroup`
+    /// represents /sys/fs/cgroup.
+    #[cfg(test)]
     pub(crate) fn from_proc_root(proc_root: impl Into<PathBuf>) -> Processes {
+        let proc_root = proc_root.into();
         Processes {
-            proc_root: proc_root.into(),
+            cgroup_root: proc_root.join("cgroup"),
+            proc_root,
         }
     }
 
@@ -58,7 +75,37 @@ impl Processes {
     /// Returns whether /proc hides the processes of other users. Process 1 is visible otherwise.
     /// (Linux proc(5) hidepid)
     pub(super) fn hides_other_users(&self) -> bool {
-        self.own_process().0.exists() && !self.process(1).0.exists()
+        self.own_process().0.exists() && !self.process(1).is_readable()
+    }
+
+    /// Returns whether /proc hides a process that is known to exist.
+    pub(super) fn is_hidden(&self, pid: u32) -> bool {
+        self.hides_other_users() && !self.process(pid).is_readable()
+    }
+
+    /// Returns the reason why a process is frozen, if it is.
+    pub(super) fn freeze(&self, pid: u32) -> Option<Freeze> {
+        let process = self.process(pid);
+        if field(&process.read_text("status"), "State").is_some_and(|state| state.starts_with('T'))
+        {
+            return Some(Freeze::Signal);
+        }
+        let is_frozen = process
+            .read_text("cgroup")
+            .lines()
+            .any(|line| self.is_cgroup_frozen(line));
+        is_frozen.then_some(Freeze::Cgroup)
+    }
+
+    /// Returns whether the cgroup in a line of `/proc/PID/cgroup` is frozen. (cgroups(7))
+    fn is_cgroup_frozen(&self, line: &str) -> bool {
+        let (file, frozen_line) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
+            [_, "", cgroup] => (format!(".{cgroup}/cgroup.events"), "frozen 1"),
+            [_, "freezer", cgroup] => (format!("freezer{cgroup}/freezer.state"), "FROZEN"),
+            _ => return false,
+        };
+        fs::read_to_string(self.cgroup_root.join(file))
+            .is_ok_and(|content| content.lines().any(|line| line == frozen_line))
     }
 
     /// Translates a path as the process `pid` sees it into a path that this process can open.
@@ -80,23 +127,15 @@ impl Processes {
 
     /// Returns the process that holds the `flock` on the file that `pid` has open as `fd`.
     ///
-    /// This needs Linux 5.14 or later, where `fdinfo` includes the inode. The device is not
-    /// compared, so a locked file with the same inode on another file system matches too.
+    /// This needs Linux 5.14 or later, where `fdinfo` includes the inode.
     pub(super) fn flock_owner(&self, pid: u32, fd: u32) -> Option<u32> {
-        let fdinfo = self.process(pid).read_text(&format!("fdinfo/{fd}"));
-        let inode = fdinfo
-            .lines()
-            .find_map(|line| line.strip_prefix("ino:"))?
-            .trim();
-
+        let file_id = self.process(pid).lock_table_id(fd)?;
         let locks = fs::read_to_string(self.proc_root.join("locks")).ok()?;
         locks.lines().find_map(|line| {
             let fields: Vec<&str> = line.split_whitespace().collect();
             // The line of a process that only waits for the lock has `->` as its second field.
             match fields[..] {
-                [_, "FLOCK", _, _, owner, file, ..] if file.rsplit(':').next() == Some(inode) => {
-                    owner.parse().ok()
-                }
+                [_, "FLOCK", _, _, owner, file, ..] if file == file_id => owner.parse().ok(),
                 _ => None,
             }
         })
@@ -123,6 +162,37 @@ impl ProcessDir {
     /// Returns the target of a symbolic link.
     pub(super) fn read_link(&self, entry: &str) -> Option<PathBuf> {
         fs::read_link(self.join(entry)).ok()
+    }
+
+    /// Returns whether the files of the process can be read. With `hidepid=1`, the directory exists
+    /// but cannot be entered.
+    fn is_readable(&self) -> bool {
+        fs::File::open(self.join("comm")).is_ok()
+    }
+
+    /// Returns whether the process is process 1 of its own PID namespace.
+    pub(super) fn is_namespace_init(&self) -> bool {
+        let status = self.read_text("status");
+        field(&status, "NSpid").and_then(|pids| pids.split_whitespace().last()) == Some("1")
+    }
+
+    /// Returns the `MAJOR:MINOR:INODE` by which /proc/locks identifies the file that is open as
+    /// `fd`.
+    ///
+    /// The device is taken from the mount table, because `stat` can block on a failed disk, and
+    /// reports another device on btrfs.
+    fn lock_table_id(&self, fd: u32) -> Option<String> {
+        let fdinfo = self.read_text(&format!("fdinfo/{fd}"));
+        let inode = field(&fdinfo, "ino")?;
+        let mount_id = field(&fdinfo, "mnt_id")?;
+        let mounts = self.read_text("mountinfo");
+        let mount = mounts
+            .lines()
+            .find(|line| line.split(' ').next() == Some(mount_id))?;
+        let (major, minor) = mount.split(' ').nth(2)?.split_once(':')?;
+        let major: u32 = major.parse().ok()?;
+        let minor: u32 = minor.parse().ok()?;
+        Some(format!("{major:02x}:{minor:02x}:{inode}"))
     }
 
     /// Returns the command name, which the kernel truncates to 15 bytes.
@@ -159,6 +229,13 @@ impl ProcessDir {
         }
         false
     }
+}
+
+/// Returns the value in the line `NAME: VALUE` of a file in /proc.
+fn field<'a>(content: &'a str, name: &str) -> Option<&'a str> {
+    content
+        .lines()
+        .find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.trim()))
 }
 
 /// Returns the inode in a line of /proc/net/tcp, if the line's socket listens on `port`.

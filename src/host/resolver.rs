@@ -12,11 +12,25 @@ use std::{io, process};
 use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
 
-use super::subprocess::read_file_with_timeout;
+use super::file_probe::{FileError, read_file_with_timeout};
 
 const DNS_PORT: u16 = 53;
 /// The size of the buffer for a DNS response, in bytes.
 const MAX_RESPONSE_LEN: usize = 4096;
+/// The number of name servers that are used. (resolv.conf(5))
+const MAX_NAME_SERVERS: usize = 3;
+
+/// The reason why a host name has no address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LookupError {
+    /// A name server responded with NXDOMAIN for the name, and for the name in every search domain.
+    NoSuchHost,
+    /// The host may exist. For example, the name servers are unreachable or report a failure.
+    Inconclusive,
+}
+
+/// The addresses of a host, of which there is at least one.
+type LookupResult = Result<Vec<IpAddr>, LookupError>;
 
 /// A caching resolver that is configured by `/etc/hosts` and `/etc/resolv.conf`.
 #[derive(Debug, Default)]
@@ -31,20 +45,23 @@ pub(crate) struct NameResolver {
     /// Timeout for each DNS query.
     timeout: Duration,
     /// The results of earlier lookups, including the failed ones.
-    cache: Mutex<BTreeMap<String, Option<IpAddr>>>,
+    cache: Mutex<BTreeMap<String, LookupResult>>,
 }
 
 impl NameResolver {
-    /// Returns the resolver of a process whose file system starts at `root`. A file that cannot be
-    /// read within `timeout` counts as empty.
+    /// Returns the resolver of a process whose file system starts at `root`. If its resolv.conf
+    /// exists but cannot be read within `timeout`, no name server is queried.
     pub(crate) fn from_root(root: &Path, timeout: Duration) -> NameResolver {
-        let hosts_file = read_file_with_timeout(&root.join("etc/hosts"), timeout);
-        let resolv_conf = read_file_with_timeout(&root.join("etc/resolv.conf"), timeout);
-        NameResolver::new(
-            hosts_file.unwrap_or_default(),
-            &resolv_conf.unwrap_or_default(),
-            timeout,
-        )
+        let hosts_file =
+            read_file_with_timeout(&root.join("etc/hosts"), timeout).unwrap_or_default();
+        match read_file_with_timeout(&root.join("etc/resolv.conf"), timeout) {
+            Ok(resolv_conf) => NameResolver::new(hosts_file, &resolv_conf, timeout),
+            Err(FileError::NotFound) => NameResolver::new(hosts_file, "", timeout),
+            Err(_) => NameResolver {
+                hosts_file,
+                ..NameResolver::default()
+            },
+        }
     }
 
     /// Builds a resolver from the content of its two files. Invalid lines are ignored.
@@ -54,6 +71,7 @@ impl NameResolver {
         let name_servers = config
             .get_nameservers_or_local()
             .into_iter()
+            .take(MAX_NAME_SERVERS)
             .map(|address| SocketAddr::new(address.into(), DNS_PORT))
             .collect();
         NameResolver {
@@ -66,47 +84,71 @@ impl NameResolver {
         }
     }
 
-    /// Returns the address of `host`, or `None` if it has none or the lookup times out.
+    /// Returns the first address of `host`, if it has one.
     pub(crate) fn resolve(&self, host: &str) -> Option<IpAddr> {
-        if let Ok(address) = host.trim_matches(['[', ']']).parse() {
-            return Some(address);
-        }
-        if let Some(cached) = self.lock_cache().get(host) {
-            return *cached;
-        }
-        let address = self
-            .find_in_hosts_file(host)
-            .or_else(|| self.find_in_dns(host));
-        self.lock_cache().insert(host.to_owned(), address);
-        address
+        self.lookup(host).ok()?.first().copied()
     }
 
-    fn lock_cache(&self) -> MutexGuard<'_, BTreeMap<String, Option<IpAddr>>> {
+    /// Returns all addresses of `host`, which are at least one. A caller must try each of them,
+    /// because a server may listen on only one.
+    pub(crate) fn lookup(&self, host: &str) -> LookupResult {
+        if let Ok(address) = host.trim_matches(['[', ']']).parse() {
+            return Ok(vec![address]);
+        }
+        if let Some(cached) = self.lock_cache().get(host) {
+            return cached.clone();
+        }
+        let listed = self.find_in_hosts_file(host);
+        let result = if !listed.is_empty() {
+            Ok(listed)
+        } else if host.eq_ignore_ascii_case("localhost") {
+            // A minimal image may have no hosts file. (RFC 6761, section 6.3)
+            Ok(vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()])
+        } else {
+            self.find_in_dns(host)
+        };
+        self.lock_cache().insert(host.to_owned(), result.clone());
+        result
+    }
+
+    fn lock_cache(&self) -> MutexGuard<'_, BTreeMap<String, LookupResult>> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the address in the first line of the hosts file that lists `host`.
-    fn find_in_hosts_file(&self, host: &str) -> Option<IpAddr> {
-        self.hosts_file.lines().find_map(|line| {
+    /// Returns the address in each line of the hosts file that lists `host`.
+    fn find_in_hosts_file(&self, host: &str) -> Vec<IpAddr> {
+        let host = host.trim_end_matches('.');
+        let addresses = self.hosts_file.lines().filter_map(|line| {
             let without_comment = line.split('#').next()?;
             let mut fields = without_comment.split_whitespace();
-            let address = fields.next()?.parse().ok()?;
+            let address: IpAddr = fields.next()?.parse().ok()?;
             fields
-                .any(|name| name.eq_ignore_ascii_case(host))
+                .any(|name| name.trim_end_matches('.').eq_ignore_ascii_case(host))
                 .then_some(address)
-        })
+        });
+        addresses.collect()
     }
 
-    /// Returns the address of the first candidate name that has one. IPv4 is preferred.
-    fn find_in_dns(&self, host: &str) -> Option<IpAddr> {
+    /// Returns the addresses of the first candidate name that has any, with IPv4 before IPv6.
+    fn find_in_dns(&self, host: &str) -> LookupResult {
+        let mut servers = self.name_servers.clone();
+        let mut error = LookupError::NoSuchHost;
         for name in self.candidate_names(host) {
-            for record_type in [TYPE::A, TYPE::AAAA] {
-                if let Some(address) = self.query_name_servers(&name, record_type) {
-                    return Some(address);
-                }
+            let ipv4 = self.query_name_servers(&mut servers, &name, TYPE::A);
+            if ipv4 == Answer::NoSuchName {
+                continue;
             }
+            let mut addresses = ipv4.into_addresses();
+            addresses.extend(
+                self.query_name_servers(&mut servers, &name, TYPE::AAAA)
+                    .into_addresses(),
+            );
+            if !addresses.is_empty() {
+                return Ok(addresses);
+            }
+            error = LookupError::Inconclusive;
         }
-        None
+        Err(error)
     }
 
     /// Returns `host` with and without each search domain, in the order of resolv.conf(5).
@@ -127,27 +169,55 @@ impl NameResolver {
         names
     }
 
-    /// Queries the name servers in order, until one of them says whether `name` has an address.
-    fn query_name_servers(&self, name: &str, record_type: TYPE) -> Option<IpAddr> {
-        for server in &self.name_servers {
-            if let Ok(address) = query_name_server(*server, name, record_type, self.timeout) {
-                return address;
+    /// Queries `servers` in order, until one of them answers. A server that does not respond is
+    /// removed, so that it delays a lookup by only one timeout.
+    fn query_name_servers(
+        &self,
+        servers: &mut Vec<SocketAddr>,
+        name: &str,
+        record_type: TYPE,
+    ) -> Answer {
+        for server in servers.clone() {
+            match query_name_server(server, name, record_type, self.timeout) {
+                Ok(Answer::Failure) => {}
+                Ok(answer) => return answer,
+                Err(_) => servers.retain(|other| *other != server),
             }
         }
-        None
+        Answer::Failure
     }
 }
 
-/// Returns the first address of type `record_type` that `server` has for `name`, if it has any.
+/// The result of one DNS query.
+#[derive(Debug, PartialEq, Eq)]
+enum Answer {
+    /// The name exists, and has these addresses of the requested type. There may be none.
+    Addresses(Vec<IpAddr>),
+    /// The response code is NXDOMAIN.
+    NoSuchName,
+    /// The query was not answered.
+    Failure,
+}
+
+impl Answer {
+    fn into_addresses(self) -> Vec<IpAddr> {
+        match self {
+            Answer::Addresses(addresses) => addresses,
+            Answer::NoSuchName | Answer::Failure => Vec::new(),
+        }
+    }
+}
+
+/// Queries `server` for the records of type `record_type` that `name` has.
 ///
 /// # Errors
-/// Fails if the server does not respond, or if its response is invalid or reports a failure.
+/// Fails if the server does not respond, or if its response is invalid.
 fn query_name_server(
     server: SocketAddr,
     name: &str,
     record_type: TYPE,
     timeout: Duration,
-) -> io::Result<Option<IpAddr>> {
+) -> io::Result<Answer> {
     let [_, _, id_high, id_low] = process::id().to_be_bytes();
     let mut query = Packet::new_query(u16::from_be_bytes([id_high, id_low]));
     query.set_flags(PacketFlag::RECURSION_DESIRED);
@@ -162,19 +232,24 @@ fn query_name_server(
     let query_bytes = query.build_bytes_vec().map_err(io::Error::other)?;
     let response_bytes = exchange_datagrams(server, &query_bytes, timeout)?;
     let response = Packet::parse(&response_bytes).map_err(io::Error::other)?;
-    let is_conclusive = matches!(response.rcode(), RCODE::NoError | RCODE::NameError);
-    if response.id() != query.id() || !is_conclusive {
+    if response.id() != query.id() || !response.has_flags(PacketFlag::RESPONSE) {
         return Err(io::Error::other("the name server did not answer the query"));
     }
 
-    Ok(response
-        .answers
-        .iter()
-        .find_map(|record| match (&record.rdata, record_type) {
-            (RData::A(data), TYPE::A) => Some(Ipv4Addr::from(data.address).into()),
-            (RData::AAAA(data), TYPE::AAAA) => Some(Ipv6Addr::from(data.address).into()),
-            _ => None,
-        }))
+    let addresses =
+        response
+            .answers
+            .iter()
+            .filter_map(|record| match (&record.rdata, record_type) {
+                (RData::A(data), TYPE::A) => Some(IpAddr::from(Ipv4Addr::from(data.address))),
+                (RData::AAAA(data), TYPE::AAAA) => Some(IpAddr::from(Ipv6Addr::from(data.address))),
+                _ => None,
+            });
+    Ok(match response.rcode() {
+        RCODE::NoError => Answer::Addresses(addresses.collect()),
+        RCODE::NameError => Answer::NoSuchName,
+        _ => Answer::Failure,
+    })
 }
 
 /// Sends one UDP datagram to `server`, and returns the first datagram that it sends back.
@@ -212,26 +287,39 @@ mod tests {
         b"\xc0\x0c\0\x05\0\x01\0\0\0\x01\0\x02\xc0\x0c",
         b"\x01a\0\0\x01\0\x01\0\0\0\x01\0\x04\x0a\0\0\x07",
     ];
+    /// A record with the address 10.0.0.8, and one with the address ::8.
+    const IPV4_AND_IPV6: [&[u8]; 2] = [
+        b"\xc0\x0c\0\x01\0\x01\0\0\0\x01\0\x04\x0a\0\0\x08",
+        b"\xc0\x0c\0\x1c\0\x01\0\0\0\x01\0\x10\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x08",
+    ];
 
-    /// Starts a name server that responds to one query for `n1.x` with `rcode` and `records`.
+    /// Starts a name server that responds to queries for `n1.x` with `rcode` and `records`, and to
+    /// all others with NXDOMAIN.
     fn start_name_server(rcode: RCODE, records: &'static [&'static [u8]]) -> SocketAddr {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         let address = socket.local_addr().unwrap();
         thread::spawn(move || {
             let mut buffer = [0; 512];
-            let (len, client) = socket.recv_from(&mut buffer).unwrap();
-            let mut response = buffer[..len].to_vec();
-            // The header has the response bit in byte 2, the response code in byte 3 and the number
-            // of answers in byte 7.
-            response[2] |= 0x80;
-            response[3] = rcode as u8;
-            if response.windows(6).any(|bytes| bytes == b"\x02n1\x01x\0") {
-                response[7] = u8::try_from(records.len()).unwrap();
-                response.extend(records.concat());
+            while let Ok((len, client)) = socket.recv_from(&mut buffer) {
+                let mut response = buffer[..len].to_vec();
+                // The header has the response bit in byte 2, the response code in byte 3 and the
+                // number of answers in byte 7.
+                response[2] |= 0x80;
+                response[3] = RCODE::NameError as u8;
+                if response.windows(6).any(|bytes| bytes == b"\x02n1\x01x\0") {
+                    response[3] = rcode as u8;
+                    response[7] = u8::try_from(records.len()).unwrap();
+                    response.extend(records.concat());
+                }
+                socket.send_to(&response, client).unwrap();
             }
-            socket.send_to(&response, client).unwrap();
         });
         address
+    }
+
+    fn addresses(texts: &[&str]) -> Vec<IpAddr> {
+        texts.iter().map(|text| text.parse().unwrap()).collect()
     }
 
     fn resolver_with(name_servers: Vec<SocketAddr>) -> NameResolver {
@@ -248,14 +336,18 @@ mod tests {
         fs::create_dir(root.path().join("etc")).unwrap();
         fs::write(
             root.path().join("etc/hosts"),
-            "# n1\n10.0.0.1 other N1 # n2\n",
+            "# n1\n::1 n1\n10.0.0.1 other N1 # n2\n",
         )
         .unwrap();
 
         let resolver = NameResolver::from_root(root.path(), TIMEOUT);
-        assert_eq!(resolver.find_in_hosts_file("n1"), "10.0.0.1".parse().ok());
-        assert_eq!(resolver.find_in_hosts_file("n2"), None);
-        assert_eq!(resolver.resolve("[::1]"), "::1".parse().ok());
+        assert_eq!(resolver.lookup("n1"), Ok(addresses(&["::1", "10.0.0.1"])));
+        assert_eq!(resolver.find_in_hosts_file("n2"), addresses(&[]));
+        assert_eq!(resolver.lookup("[::1]"), Ok(addresses(&["::1"])));
+        assert_eq!(
+            resolver.lookup("localhost"),
+            Ok(addresses(&["127.0.0.1", "::1"]))
+        );
     }
 
     #[test]
@@ -281,7 +373,7 @@ mod tests {
     #[test]
     fn address_behind_an_alias_is_found() {
         let resolver = resolver_with(vec![start_name_server(RCODE::NoError, &ALIAS_AND_ADDRESS)]);
-        assert_eq!(resolver.resolve("n1.x"), "10.0.0.7".parse().ok());
+        assert_eq!(resolver.lookup("n1.x"), Ok(addresses(&["10.0.0.7"])));
     }
 
     #[test]
@@ -291,7 +383,7 @@ mod tests {
             start_name_server(RCODE::NoError, &[b"\xc0"]),
             start_name_server(RCODE::NoError, &ALIAS_AND_ADDRESS),
         ]);
-        assert_eq!(resolver.resolve("n1.x"), "10.0.0.7".parse().ok());
+        assert_eq!(resolver.lookup("n1.x"), Ok(addresses(&["10.0.0.7"])));
     }
 
     #[test]
@@ -300,6 +392,42 @@ mod tests {
             start_name_server(RCODE::NameError, &[]),
             start_name_server(RCODE::NoError, &ALIAS_AND_ADDRESS),
         ]);
-        assert_eq!(resolver.query_name_servers("n1.x", TYPE::A), None);
+        assert_eq!(resolver.lookup("n1.x"), Err(LookupError::NoSuchHost));
+    }
+
+    #[test]
+    fn addresses_of_both_families_are_returned() {
+        let resolver = resolver_with(vec![start_name_server(RCODE::NoError, &IPV4_AND_IPV6)]);
+        assert_eq!(resolver.lookup("n1.x"), Ok(addresses(&["10.0.0.8", "::8"])));
+    }
+
+    #[test]
+    fn only_nxdomain_for_every_candidate_proves_that_a_host_does_not_exist() {
+        for (rcode, expected) in [
+            (RCODE::NameError, LookupError::NoSuchHost),
+            (RCODE::ServerFailure, LookupError::Inconclusive),
+            (RCODE::Refused, LookupError::Inconclusive),
+            (RCODE::NoError, LookupError::Inconclusive),
+        ] {
+            let resolver = NameResolver {
+                search_domains: vec!["x".to_owned(), "y".to_owned()],
+                ..resolver_with(vec![start_name_server(rcode, &[])])
+            };
+            assert_eq!(resolver.lookup("n1"), Err(expected), "{rcode:?}");
+        }
+    }
+
+    #[test]
+    fn unreachable_name_server_proves_nothing() {
+        let unresponsive = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let resolver = NameResolver {
+            timeout: Duration::from_millis(10),
+            ..resolver_with(vec![unresponsive.local_addr().unwrap()])
+        };
+        assert_eq!(resolver.lookup("n1.x"), Err(LookupError::Inconclusive));
+        assert_eq!(
+            resolver_with(Vec::new()).lookup("n1.x"),
+            Err(LookupError::Inconclusive)
+        );
     }
 }

@@ -5,14 +5,21 @@
 
 use std::ffi::OsStr;
 use std::io::{self, Read};
-use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::path::PathBuf;
+use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{env, thread};
 
 /// The most output that is read from a program, in bytes.
 const MAX_OUTPUT_LEN: u64 = 1 << 26;
+/// The pause between two checks of whether a program has exited.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// Whether the running program is this crate's executable, as opposed to a test binary or another
+/// program that links the library.
+static IS_OWN_EXECUTABLE: AtomicBool = AtomicBool::new(false);
 
 /// The reason why a program produced no output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +39,7 @@ pub(crate) fn run_with_timeout(
     args: &[&OsStr],
     timeout: Duration,
 ) -> Result<String, SubprocessError> {
+    let started = Instant::now();
     let mut child = spawn(program.as_ref(), args).map_err(|_| SubprocessError::Failed)?;
 
     let (sender, receiver) = mpsc::channel();
@@ -52,7 +60,9 @@ pub(crate) fn run_with_timeout(
         }
     };
 
-    let has_succeeded = child.wait().is_ok_and(|status| status.success());
+    // A program can close its output and still hang.
+    let has_succeeded =
+        wait_with_timeout(&mut child, timeout.saturating_sub(started.elapsed()))?.success();
     match output {
         Some(output) if has_succeeded || !output.is_empty() => {
             Ok(String::from_utf8_lossy(&output).into_owned())
@@ -61,12 +71,44 @@ pub(crate) fn run_with_timeout(
     }
 }
 
-/// Reads a text file in a subprocess, because the file may be on a disk that hangs.
-pub(super) fn read_file_with_timeout(
-    path: &Path,
+/// Runs this crate's executable with `args`, as [`run_with_timeout`] does.
+///
+/// Fails without starting anything if the running program is not that executable, because a test
+/// binary or another program would interpret the arguments in its own way.
+pub(crate) fn run_self_with_timeout(
+    args: &[&OsStr],
     timeout: Duration,
 ) -> Result<String, SubprocessError> {
-    run_with_timeout("cat", &[path.as_os_str()], timeout)
+    if !IS_OWN_EXECUTABLE.load(Ordering::Relaxed) {
+        return Err(SubprocessError::Failed);
+    }
+    // This link also works after an upgrade has replaced the file.
+    let executable = if cfg!(target_os = "linux") {
+        PathBuf::from("/proc/self/exe")
+    } else {
+        env::current_exe().map_err(|_| SubprocessError::Failed)?
+    };
+    run_with_timeout(executable, args, timeout)
+}
+
+/// Declares that the running program is this crate's executable.
+pub(super) fn allow_running_self() {
+    IS_OWN_EXECUTABLE.store(true, Ordering::Relaxed);
+}
+
+/// Waits for a program to exit, and kills it after the timeout.
+fn wait_with_timeout(child: &mut Child, timeout: Duration) -> Result<ExitStatus, SubprocessError> {
+    let started = Instant::now();
+    loop {
+        if let Some(status) = child.try_wait().map_err(|_| SubprocessError::Failed)? {
+            return Ok(status);
+        }
+        if started.elapsed() >= timeout {
+            _ = child.kill();
+            return Err(SubprocessError::TimedOut);
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
 }
 
 /// Starts a program with `PATH` as its only environment variable, because other variables could
@@ -110,8 +152,25 @@ mod tests {
     #[test]
     fn hanging_program_times_out() {
         assert_eq!(
-            run_script("sleep 1000", Duration::ZERO),
+            run_script("exec sleep 1000", Duration::ZERO),
             Err(SubprocessError::TimedOut)
+        );
+    }
+
+    #[test]
+    fn program_that_hangs_after_closing_its_output_times_out() {
+        assert_eq!(
+            run_script("exec sleep 1000 >&-", Duration::from_millis(500)),
+            Err(SubprocessError::TimedOut)
+        );
+    }
+
+    #[test]
+    fn test_binary_is_never_started_again() {
+        // With this argument, the test binary would succeed and print the names of its tests.
+        assert_eq!(
+            run_self_with_timeout(&[OsStr::new("--list")], LONG_TIMEOUT),
+            Err(SubprocessError::Failed)
         );
     }
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use clap::ValueEnum;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use jiff::SignedDuration;
-use nix::unistd::{Group, Uid, User as PasswdEntry};
 
 use crate::bolt::{MAX_PAGE_SIZE, MIN_PAGE_SIZE, is_page_size};
 use crate::durable::{Owner, parent};
+use crate::host::{UserAccount, find_group_id};
 use crate::text::trim_pasted;
 use crate::verify::User;
 
@@ -64,20 +64,22 @@ pub(crate) fn parse_user(text: &str) -> Result<User, String> {
     };
 
     let numeric_uid = user.parse().ok();
-    let lookup = match numeric_uid {
-        Some(uid) => PasswdEntry::from_uid(Uid::from_raw(uid)),
-        None => PasswdEntry::from_name(user),
-    };
-    let entry = lookup.map_err(|error| error.to_string())?;
-    let Some(uid) = numeric_uid.or(entry.as_ref().map(|entry| entry.uid.as_raw())) else {
+    if let (Some(uid), Some(group)) = (numeric_uid, group) {
+        return Ok(User {
+            uid,
+            gids: vec![parse_group(group)?],
+        });
+    }
+    let account = UserAccount::find(user).map_err(|error| error.to_string())?;
+    let Some(uid) = numeric_uid.or(account.as_ref().map(|account| account.uid)) else {
         return Err(format!(
             "the user {user:?} does not exist on this host. Pass the numeric user id instead"
         ));
     };
 
-    let gids = match (group, entry) {
+    let gids = match (group, account) {
         (Some(group), _) => vec![parse_group(group)?],
-        (None, Some(entry)) => group_ids(&entry),
+        (None, Some(account)) => account.group_ids().map_err(|error| error.to_string())?,
         (None, None) => vec![0],
     };
     Ok(User { uid, gids })
@@ -88,26 +90,12 @@ fn parse_group(text: &str) -> Result<u32, String> {
     if let Ok(gid) = text.parse() {
         return Ok(gid);
     }
-    match Group::from_name(text).map_err(|error| error.to_string())? {
-        Some(group) => Ok(group.gid.as_raw()),
+    match find_group_id(text).map_err(|error| error.to_string())? {
+        Some(gid) => Ok(gid),
         None => Err(format!(
             "the group {text:?} does not exist on this host. Pass the numeric group id instead"
         )),
     }
-}
-
-/// Returns the primary group of a user, followed by the supplementary groups.
-///
-/// Only the primary group is returned if the others cannot be listed, or on systems other than
-/// Linux.
-fn group_ids(user: &PasswdEntry) -> Vec<u32> {
-    #[cfg(target_os = "linux")]
-    if let Ok(name) = std::ffi::CString::new(user.name.as_str())
-        && let Ok(groups) = nix::unistd::getgrouplist(&name, user.gid)
-    {
-        return groups.into_iter().map(nix::unistd::Gid::as_raw).collect();
-    }
-    vec![user.gid.as_raw()]
 }
 
 /// Parses a bolt page size in bytes.
