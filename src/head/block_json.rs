@@ -8,11 +8,14 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::Error;
+use super::raw_transaction::fetch_raw_transaction;
 use super::transaction_json::TransactionList;
 use crate::payload::{
     Block, Envelope, EnvelopeError, Header, Version, Withdrawal, withdrawals_root,
 };
-use crate::rpc::{JsonError, decode_object, decode_part, decode_unredacted_error, keep_null};
+use crate::rpc::{
+    ExecutionClient, JsonError, decode_object, decode_part, decode_unredacted_error, keep_null,
+};
 
 /// A JSON object that has been parsed just far enough to identify it.
 struct JsonObject<'a> {
@@ -62,8 +65,69 @@ struct BlockBody {
     withdrawals: Option<Vec<Withdrawal>>,
 }
 
+/// A block that was decoded from JSON. Some of its transactions may still lack their encoding.
+pub(super) struct JsonBlock {
+    header: Header,
+    body: BlockBody,
+}
+
+impl JsonBlock {
+    /// Combines the parts of a block.
+    fn new(
+        mut header: Header,
+        body: BlockBody,
+        beacon_root: &RawValue,
+    ) -> Result<JsonBlock, Error> {
+        header.beacon_root = decode_part("parentBeaconBlockRoot", beacon_root.get().as_bytes())?;
+        Ok(JsonBlock { header, body })
+    }
+
+    /// Returns the envelope of the block. The transactions that could not be encoded are requested
+    /// from `client`, and are an error if there is no client.
+    pub(super) fn into_envelope(
+        mut self,
+        client: Option<&ExecutionClient<'_>>,
+    ) -> Result<Envelope, Error> {
+        let envelope = self.assemble()?;
+        let transactions = &mut self.body.transactions;
+        // A matching block hash proves all encodings, however the chain computes transaction
+        // hashes.
+        if transactions.unencoded.is_empty() || envelope.check_hash().is_ok() {
+            return Ok(envelope);
+        }
+
+        for transaction in &transactions.unencoded {
+            let Some(client) = client else {
+                return Err(Error::UnencodableTransaction {
+                    index: transaction.index,
+                    reason: transaction.cause.to_string(),
+                });
+            };
+            transactions.encoded[transaction.index] =
+                fetch_raw_transaction(client, self.header.hash, transaction)?;
+        }
+        self.assemble()
+    }
+
+    /// Assembles an envelope from the current encodings of the transactions.
+    fn assemble(&self) -> Result<Envelope, Error> {
+        let block = Block {
+            header: self.header.clone(),
+            transactions: self
+                .body
+                .transactions
+                .encoded
+                .iter()
+                .map(Vec::as_slice)
+                .collect(),
+            withdrawals: self.body.withdrawals.clone().unwrap_or_default(),
+        };
+        Ok(Envelope::new(&block)?)
+    }
+}
+
 /// Decodes any of the supported JSON documents, or a batch response that contains exactly one.
-pub(super) fn decode_envelope(json: &[u8]) -> Result<Envelope, Error> {
+pub(super) fn decode_document(json: &[u8]) -> Result<JsonBlock, Error> {
     // Only one array is unwrapped. serde_json does not limit the nesting depth of a `RawValue`.
     let json = match serde_json::from_slice::<[&RawValue; 1]>(json) {
         Ok([response]) => response.get().as_bytes(),
@@ -83,7 +147,7 @@ pub(super) fn decode_envelope(json: &[u8]) -> Result<Envelope, Error> {
 }
 
 /// Decodes the result of `engine_getPayload` or `eth_getBlockByNumber`.
-fn decode_result(result: &JsonObject<'_>) -> Result<Envelope, Error> {
+fn decode_result(result: &JsonObject<'_>) -> Result<JsonBlock, Error> {
     let keys = &result.keys;
     if let Some(payload) = keys.execution_payload {
         let payload = JsonObject::parse(payload.get().as_bytes())?;
@@ -96,7 +160,7 @@ fn decode_result(result: &JsonObject<'_>) -> Result<Envelope, Error> {
 }
 
 /// Decodes the result of `eth_getBlockByNumber`.
-fn decode_block(block: &JsonObject<'_>) -> Result<Envelope, Error> {
+fn decode_block(block: &JsonObject<'_>) -> Result<JsonBlock, Error> {
     let Some(beacon_root) = block.keys.parent_beacon_block_root else {
         return Err(before_ecotone_error(&block.keys));
     };
@@ -112,7 +176,7 @@ fn decode_block(block: &JsonObject<'_>) -> Result<Envelope, Error> {
     if header.withdrawals_root == Some(root_of_list) {
         header.withdrawals_root = None;
     }
-    build_envelope(header, body, beacon_root)
+    JsonBlock::new(header, body, beacon_root)
 }
 
 /// Decodes the `executionPayload` of `engine_getPayload`. It has a withdrawals root only since
@@ -120,7 +184,7 @@ fn decode_block(block: &JsonObject<'_>) -> Result<Envelope, Error> {
 fn decode_execution_payload(
     payload: &JsonObject<'_>,
     beacon_root: Option<&RawValue>,
-) -> Result<Envelope, Error> {
+) -> Result<JsonBlock, Error> {
     let Some(beacon_root) = beacon_root else {
         if payload.keys.blob_gas_used.is_none() {
             return Err(before_ecotone_error(&payload.keys));
@@ -129,27 +193,7 @@ fn decode_execution_payload(
     };
     let body = decode_part("executionPayload", payload.text)?;
     let header = decode_part("executionPayload", payload.text)?;
-    build_envelope(header, body, beacon_root)
-}
-
-/// Assembles an envelope from the parts of a block.
-fn build_envelope(
-    mut header: Header,
-    body: BlockBody,
-    beacon_root: &RawValue,
-) -> Result<Envelope, Error> {
-    header.beacon_root = decode_part("parentBeaconBlockRoot", beacon_root.get().as_bytes())?;
-    let block = Block {
-        header,
-        transactions: body
-            .transactions
-            .encoded
-            .iter()
-            .map(Vec::as_slice)
-            .collect(),
-        withdrawals: body.withdrawals.unwrap_or_default(),
-    };
-    Ok(Envelope::new(&block)?)
+    JsonBlock::new(header, body, beacon_root)
 }
 
 /// Returns the error for a block from before Ecotone, with the payload version of that block.

@@ -44,14 +44,14 @@ pub(super) fn decode_file(bytes: &[u8]) -> Result<Envelope, Error> {
 
 /// Decodes a block in JSON. If the file holds a JSON-RPC error, its message is truncated.
 fn decode_json(text: &str) -> Result<Envelope, Error> {
-    match block_json::decode_envelope(text.as_bytes()) {
+    match block_json::decode_document(text.as_bytes()) {
         Err(Error::Json(JsonError::Answer { code, message })) => {
             Err(Error::Json(JsonError::Answer {
                 code,
                 message: truncate_message(&message),
             }))
         }
-        result => result,
+        result => result?.into_envelope(None),
     }
 }
 

@@ -1,18 +1,22 @@
 //! Loads an unsafe head from a file, from standard input, or from an execution client.
 
+mod block_identity;
 mod block_json;
 mod compat;
 mod file_format;
+mod raw_transaction;
 mod transaction_json;
 
 use std::path::{Path, PathBuf};
 
+use block_identity::check_is_requested_block;
+pub(crate) use block_identity::fetch_head;
 #[allow(deprecated)]
 pub use compat::ExchangeError;
 use file_format::decode_file;
 
 use crate::durable::{ReadError, read_input};
-use crate::payload::{Envelope, EnvelopeError, HashMatch, Head};
+use crate::payload::{Envelope, EnvelopeError, Hash, HashMatch, Head};
 pub use crate::rpc::{BlockId, BlockIdError, Endpoint, JsonError, RpcError, TransportError};
 use crate::rpc::{ExecutionClient, MAX_RESPONSE_LEN};
 use crate::text::TextError;
@@ -54,6 +58,37 @@ pub enum Error {
     /// The block is not a valid payload envelope, or its hash is wrong.
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
+    /// The bytes of a transaction cannot be derived from the JSON in a file.
+    #[error("cannot encode transaction {index} of the block: {reason}")]
+    UnencodableTransaction {
+        /// The position of the transaction in the block.
+        index: usize,
+        /// The reason why the transaction cannot be encoded.
+        reason: String,
+    },
+    /// The bytes of a transaction cannot be derived from its JSON, and the execution client does
+    /// not return them.
+    #[error(
+        "cannot encode transaction {index} of the block, and cannot fetch the raw transaction: {error}"
+    )]
+    RawTransactionUnavailable {
+        /// The position of the transaction in the block.
+        index: usize,
+        /// The error of `eth_getRawTransactionByHash`.
+        error: Box<RpcError>,
+    },
+    /// The execution client returned bytes that are not those of the transaction.
+    #[error(
+        "transaction {index} of the block has the hash {claimed}, but the raw transaction from the execution client hashes to {computed}"
+    )]
+    RawTransactionHash {
+        /// The position of the transaction in the block.
+        index: usize,
+        /// The hash that the block states.
+        claimed: Hash,
+        /// The hash of the returned bytes.
+        computed: Hash,
+    },
 }
 
 /// An unsafe head, encoded as op-conductor stores it in its log.
@@ -67,7 +102,7 @@ pub struct UnsafeHead {
     pub hash: Option<HashMatch>,
 }
 
-/// Loads a block, and verifies its hash if `check_hash` is set. The source is read only once.
+/// Loads a block, and verifies its hash if `check_hash` is set. The block is read only once.
 pub fn load(source: &Source, check_hash: bool) -> Result<UnsafeHead, Error> {
     let envelope = match source {
         Source::File(path) => decode_file(&read_input(path, MAX_FILE_LEN)?)?,
@@ -89,21 +124,13 @@ pub fn load(source: &Source, check_hash: bool) -> Result<UnsafeHead, Error> {
 
 /// Requests a block from an execution client, and checks that the response has that block.
 fn fetch_block(endpoint: &Endpoint, requested: BlockId) -> Result<Envelope, Error> {
-    let response = ExecutionClient::new(endpoint).block_with_transactions(requested)?;
-    let envelope = match block_json::decode_envelope(&response.json) {
+    let client = ExecutionClient::new(endpoint);
+    let response = client.block_with_transactions(requested)?;
+    let envelope = match block_json::decode_document(&response.json) {
         Err(Error::Json(error)) => return Err(endpoint.redacted_response_error(error).into()),
-        result => result?,
+        result => result?.into_envelope(Some(&client))?,
     };
-
-    let head = envelope.head();
-    if !requested.matches(&head) {
-        return Err(Error::Rpc(RpcError::OtherBlock {
-            url: endpoint.to_string(),
-            asked: requested,
-            number: head.number,
-            hash: head.hash,
-        }));
-    }
+    check_is_requested_block(endpoint, requested, &envelope.head())?;
     Ok(envelope)
 }
 

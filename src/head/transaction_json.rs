@@ -4,7 +4,7 @@
 //! are zero or false. op-geth and op-erigon print `isSystemTx` only if it is true, and op-reth and
 //! Nethermind always print it. op-reth and Nethermind print a `mint` of zero, and op-erigon prints
 //! no `yParity`. Therefore a field with a default value is optional, `null` is the same as absent,
-//! and unknown fields are ignored. A wrong assumption would change the block hash, and be detected.
+//! and unknown fields are ignored. Each encoding is compared with the hash of its transaction.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 use crate::payload::rlp::{Encode, encode_list};
-use crate::payload::{Hash, Hex, MAX_TRANSACTIONS, Uint};
+use crate::payload::{Hash, Hex, MAX_TRANSACTIONS, Uint, keccak256};
 
 type Address = Hex<[u8; 20]>;
 type Bytes = Hex<Vec<u8>>;
@@ -35,6 +35,50 @@ pub(super) struct TransactionList {
     /// Whether the list has strings instead of objects. In an execution payload, the strings are
     /// encoded transactions. In a block, they are only hashes.
     pub(super) has_hex_strings: bool,
+    /// The transactions whose entries in `encoded` are empty or do not match their hashes.
+    pub(super) unencoded: Vec<UnencodedTransaction>,
+}
+
+impl TransactionList {
+    /// Encodes and appends one element of a JSON list. If the element has a hash, with which its
+    /// bytes can be requested, a failure is recorded in `unencoded` instead of being returned.
+    fn push(&mut self, json: &str) -> Result<(), TransactionError> {
+        self.has_hex_strings |= json.starts_with('"');
+        let result = encode_element(json);
+        let Ok(TransactionHash { hash }) = serde_json::from_str(json) else {
+            self.encoded.push(result?);
+            return Ok(());
+        };
+
+        let index = self.encoded.len();
+        let (encoded, cause) = match result {
+            Ok(encoded) if keccak256(&encoded) == hash.0 => (encoded, None),
+            Ok(encoded) => (encoded, Some(TransactionError::HashMismatch)),
+            Err(error) => (Vec::new(), Some(error)),
+        };
+        self.encoded.push(encoded);
+        if let Some(cause) = cause {
+            self.unencoded
+                .push(UnencodedTransaction { index, hash, cause });
+        }
+        Ok(())
+    }
+}
+
+/// A transaction whose consensus encoding could not be derived from its JSON.
+#[derive(Debug)]
+pub(super) struct UnencodedTransaction {
+    /// The position in the block.
+    pub(super) index: usize,
+    /// The hash that the JSON states.
+    pub(super) hash: Hash,
+    pub(super) cause: TransactionError,
+}
+
+/// The hash of a transaction, which is decoded separately because the other fields may be invalid.
+#[derive(Deserialize)]
+struct TransactionHash {
+    hash: Hash,
 }
 
 /// The fields of all transaction types. Each number has as many bits as Go's encoder accepts.
@@ -86,7 +130,7 @@ struct Authorization {
 
 /// The reason why an element of a transaction list cannot be encoded.
 #[derive(Debug, thiserror::Error)]
-enum TransactionError {
+pub(super) enum TransactionError {
     #[error("expected a transaction")]
     NotATransaction,
     #[error("not hexadecimal: {0}")]
@@ -97,10 +141,9 @@ enum TransactionError {
     MissingField(&'static str),
     #[error("isSystemTx: expected true or false")]
     InvalidSystemFlag,
-    #[error(
-        "type {0:#x} is not supported. To work around this, pass the block as an SSZ envelope or \
-         as a response of engine_getPayload, because both contain encoded transactions"
-    )]
+    #[error("the encoding does not match the transaction's hash")]
+    HashMismatch,
+    #[error("type {0:#x} is not supported")]
     UnsupportedType(u64),
 }
 
@@ -291,10 +334,8 @@ impl<'de> Visitor<'de> for TransactionListVisitor {
                     "expected at most {MAX_TRANSACTIONS} transactions"
                 )));
             }
-            let encoded = encode_element(element.get())
+            list.push(element.get())
                 .map_err(|error| A::Error::custom(format_args!("transaction {index}: {error}")))?;
-            list.encoded.push(encoded);
-            list.has_hex_strings |= element.get().starts_with('"');
         }
         Ok(list)
     }
@@ -328,6 +369,7 @@ mod tests {
         let list: TransactionList =
             serde_json::from_str(&block["transactions"].to_string()).unwrap();
         assert!(!list.has_hex_strings);
+        assert!(list.unencoded.is_empty(), "{:?}", list.unencoded);
 
         let encoded: Vec<String> = list
             .encoded

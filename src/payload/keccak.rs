@@ -16,7 +16,7 @@ pub(super) fn keccak256_each<'a>(
 }
 
 /// Returns the hash of one message.
-pub(super) fn keccak256(message: &[u8]) -> [u8; 32] {
+pub(crate) fn keccak256(message: &[u8]) -> [u8; 32] {
     let mut result = [0; 32];
     keccak256_each(std::iter::once(message), |_, hash| result = hash);
     result

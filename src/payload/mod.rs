@@ -39,3 +39,5 @@ pub use hex::Hash;
 pub(crate) use hex::Hex;
 pub use release::{RELEASES, Release, TestStatus, UnknownRelease};
 pub(crate) use uint::Uint;
+
+pub(crate) use self::keccak::keccak256;

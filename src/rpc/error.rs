@@ -152,6 +152,9 @@ pub enum JsonError {
          eth_getBlockByHash, or pass that response instead"
     )]
     NoBeaconRoot,
+    /// The result of a request for a raw transaction is empty.
+    #[error("the node does not have this transaction")]
+    NoTransaction,
 }
 
 impl RpcError {

@@ -88,6 +88,38 @@ fn client_one_block_behind_must_have_the_parent_of_the_head() {
 }
 
 #[test]
+fn comparison_needs_only_the_number_and_the_hash() {
+    let fixture = cluster_with_backup();
+    let state = fixture.state.to_str().unwrap();
+    let backup = fixture.backup.to_str().unwrap();
+    for (block, is_compatible) in CLIENT_BLOCKS {
+        let block: Value = serde_json::from_str(block).unwrap();
+        let url =
+            start_client_at(&json!({"number": block["number"], "hash": block["hash"]}).to_string());
+        for command in [
+            &["verify", state][..],
+            &["recover", "plan", state, "--head", "highest"],
+            &[
+                "restore",
+                "--backup-dir",
+                backup,
+                "--state-dir",
+                state,
+                "--force",
+                "--dry-run",
+            ],
+        ] {
+            let (code, stdout, stderr) = run(&[command, &["--execution-rpc", &url]].concat());
+            assert_eq!(
+                code,
+                i32::from(!is_compatible),
+                "{command:?}: {stdout}{stderr}"
+            );
+        }
+    }
+}
+
+#[test]
 fn restore_checks_the_client_before_it_changes_anything() {
     let fixture = cluster_with_backup();
     let before = read_file_tree(&fixture.state);

@@ -10,7 +10,9 @@ use anyhow::anyhow;
 use super::secret::{self, Secret};
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
-use crate::head::{BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, load};
+use crate::head::{
+    BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, fetch_head, load,
+};
 use crate::payload::{EnvelopeError, HashMatch, Head};
 
 const EXECUTION_RPC_FLAG: &str = "--execution-rpc";
@@ -89,14 +91,10 @@ impl HeadOptions {
         self.load_from(&source).map(Some)
     }
 
-    /// Fetches the latest block whatever `--block` selects, if an execution client was given.
-    pub(crate) fn fetch_latest(&self) -> Result<Option<UnsafeHead>, Failure> {
-        match self.endpoint()? {
-            Some(endpoint) => self
-                .load_from(&Source::Rpc(endpoint, BlockId::Latest))
-                .map(Some),
-            None => Ok(None),
-        }
+    /// Fetches the identity of the latest block whatever `--block` selects, if an execution client
+    /// was given.
+    pub(crate) fn fetch_latest(&self) -> Result<Option<Head>, Failure> {
+        self.endpoint()?.as_ref().map(fetch_latest_head).transpose()
     }
 
     /// Refuses a recent latest block if another block follows it, because op-conductor cannot start
@@ -115,9 +113,7 @@ impl HeadOptions {
 
         let block_seconds = estimate_block_seconds(&endpoint, head);
         std::thread::sleep(Duration::from_millis(block_seconds * 1_500));
-        let latest = self
-            .load_from(&Source::Rpc(endpoint, BlockId::Latest))?
-            .head;
+        let latest = fetch_latest_head(&endpoint)?;
         if latest.hash == head.hash {
             return Ok(());
         }
@@ -259,13 +255,16 @@ pub(crate) fn resolve_endpoint(
     })
 }
 
-/// Fetches the latest block of an execution client. The block is only compared, so its hash is not
-/// verified, and it may belong to an unsupported hard fork.
+/// Fetches the identity of the latest block of the execution client at `url`.
 fn fetch_latest_block(url: &Secret, headers: &[Secret]) -> Result<Head, Failure> {
-    let endpoint = resolve_endpoint(EXECUTION_RPC_FLAG, url, headers)?;
-    let block = load(&Source::Rpc(endpoint, BlockId::Latest), false)
-        .map_err(|error| Failure::new(error).context(EXECUTION_RPC_FLAG))?;
-    Ok(block.head)
+    fetch_latest_head(&resolve_endpoint(EXECUTION_RPC_FLAG, url, headers)?)
+}
+
+/// Fetches the identity of an execution client's latest block, which is all that a comparison
+/// needs.
+fn fetch_latest_head(endpoint: &Endpoint) -> Result<Head, Failure> {
+    fetch_head(endpoint, BlockId::Latest)
+        .map_err(|error| Failure::new(error).context(EXECUTION_RPC_FLAG))
 }
 
 /// Returns the source for the value of `--unsafe-head`.
@@ -288,12 +287,11 @@ fn file_source(path: &Path) -> Result<Source, Failure> {
 
 /// Estimates the block time from the timestamps of `head` and its parent.
 fn estimate_block_seconds(endpoint: &Endpoint, head: &Head) -> u64 {
-    let source = Source::Rpc(endpoint.clone(), BlockId::Hash(head.parent_hash));
     // The genesis block has no parent.
-    let Ok(parent) = load(&source, false) else {
+    let Ok(parent) = fetch_head(endpoint, BlockId::Hash(head.parent_hash)) else {
         return DEFAULT_BLOCK_SECONDS;
     };
-    match head.timestamp.saturating_sub(parent.head.timestamp) {
+    match head.timestamp.saturating_sub(parent.timestamp) {
         seconds @ 1..=MAX_BLOCK_SECONDS => seconds,
         // A longer gap means that the chain was halted between the two blocks.
         _ => DEFAULT_BLOCK_SECONDS,
@@ -305,6 +303,14 @@ fn hint_for_load_error(error: &Error) -> Option<&'static str> {
         Error::Envelope(EnvelopeError::Hash { .. }) => Some(
             "the block was modified, or belongs to a hard fork that this release does not \
              support. To accept the block anyway, add --no-hash-check",
+        ),
+        Error::UnencodableTransaction { .. } => Some(
+            "use --execution-rpc URL, which fetches the raw transaction, or pass the block as an SSZ \
+             envelope or as a response of engine_getPayload",
+        ),
+        Error::RawTransactionUnavailable { .. } | Error::RawTransactionHash { .. } => Some(
+            "use an execution client that serves eth_getRawTransactionByHash, or pass the block to \
+             --unsafe-head as an SSZ envelope or as a response of engine_getPayload",
         ),
         Error::Envelope(EnvelopeError::BeforeEcotone(_)) => {
             Some("run generate without an unsafe head, and follow the steps that it prints")

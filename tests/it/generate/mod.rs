@@ -5,4 +5,5 @@ mod flag_values;
 mod locking;
 mod members_file;
 mod output;
+mod raw_transactions;
 mod unsafe_head;

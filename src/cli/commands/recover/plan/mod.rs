@@ -209,26 +209,28 @@ impl Options {
 
     /// Returns the choice of unsafe head, and the execution client's latest block if one was given.
     fn choose_head(&self) -> Result<(HeadChoice, Option<ExecutionClient>), Failure> {
-        let latest = self.head_options.fetch_latest()?;
-        let client = latest
-            .as_ref()
-            .map(|latest| ExecutionClient { head: latest.head });
-        if let Some(block) = self.head {
-            return Ok((HeadChoice::Base(Some(block.into())), client));
-        }
-
         let source = self.head_options.describe_source();
         // The client is queried only once, because its latest block can change.
-        if let Some(latest) = latest
+        if self.head.is_none()
             && self.head_options.selects_latest_block()
+            && let Some(latest) = self.head_options.load()?
         {
+            let client = ExecutionClient { head: latest.head };
             return Ok((
                 HeadChoice::Client {
                     bytes: latest.bytes,
                     source,
                 },
-                client,
+                Some(client),
             ));
+        }
+
+        let client = self
+            .head_options
+            .fetch_latest()?
+            .map(|head| ExecutionClient { head });
+        if let Some(block) = self.head {
+            return Ok((HeadChoice::Base(Some(block.into())), client));
         }
         let choice = match self.head_options.load()? {
             Some(given) => HeadChoice::Given {
