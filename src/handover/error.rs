@@ -4,9 +4,17 @@ use std::fmt;
 
 use serde_json::json;
 
+use super::ManualCalls;
+use super::nodes::Conductor;
 use crate::payload::Hash;
-use crate::rpc::{RpcError, StartRejection, encode_request};
+use crate::raft::Configuration;
+use crate::rpc::{RpcError, StartRejection};
 use crate::text::one_line;
+
+/// The next step if an op-conductor of the old cluster is not listed.
+const OMITTED_MEMBER_HINT: &str = "list every op-conductor of the old cluster, because one that is not \
+    paused could start a second sequencer. If a server has failed, make sure that it cannot start \
+    again, remove it with conductor_removeServer on the old leader, and run `handover` without it";
 
 /// The failure that ended a handover after its preconditions had been checked.
 #[derive(Debug, thiserror::Error)]
@@ -118,7 +126,8 @@ pub enum Error {
     NotLeader { url: String, leader: String },
     /// An op-conductor does not follow the leader.
     OtherLeader { url: String, leader: String },
-    /// Only `given` op-conductors of a cluster are listed, which is less than its `quorum`.
+    /// Only `given` of the listed op-conductors of a cluster are known to be voters, which is less
+    /// than its `quorum`.
     NoQuorum { quorum: usize, given: usize },
     /// The old cluster has `all` members, but only `given` of their op-conductors are listed.
     NotAll { all: usize, given: usize },
@@ -160,11 +169,26 @@ pub enum Error {
     /// The new sequencer is active, but its op-conductors may still be paused, or those of the old
     /// sequencer may not be.
     Paused { url: String, cause: Box<Cause> },
+    /// Two leaders report the same members, so their clusters cannot be distinguished.
+    SameMembers { first: String, second: String },
+    /// An op-conductor was assigned to the old cluster, but the old op-node, at `from`, uses none.
+    NoOldCluster { from: String },
+    /// The handover paused the op-conductors at `urls`, and then failed with `error` before it
+    /// stopped or started a sequencer.
+    LeftPaused {
+        urls: Vec<String>,
+        error: Box<Error>,
+    },
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}\nhint: {}", self.message(), self.next_step())
+        write!(
+            f,
+            "{}\nhint: {}",
+            self.message(),
+            self.next_step(ManualCalls::default())
+        )
     }
 }
 
@@ -180,6 +204,9 @@ impl Error {
     /// Returns whether the handover was refused or undone cleanly. Otherwise a server could not be
     /// used, or the sequencers need the operator's attention.
     pub fn is_refusal(&self) -> bool {
+        if let Error::LeftPaused { error, .. } = self {
+            return error.is_refusal();
+        }
         !matches!(
             self,
             Error::Node { .. }
@@ -213,9 +240,21 @@ impl Error {
         matches!(self, Error::Kept { .. } | Error::Returned { .. })
     }
 
+    /// Records that the handover has paused `conductors`, if this error would otherwise claim that
+    /// nothing was changed.
+    pub(super) fn after_pausing(self, conductors: &[&Conductor]) -> Error {
+        if conductors.is_empty() || self.may_have_changed_servers() {
+            return self;
+        }
+        Error::LeftPaused {
+            urls: conductors.iter().map(ToString::to_string).collect(),
+            error: Box::new(self),
+        }
+    }
+
     /// Returns the operator's next step. The result is never `None`.
     pub fn hint(&self) -> Option<String> {
-        Some(self.next_step())
+        Some(self.next_step(ManualCalls::default()))
     }
 
     /// Returns what happened, without the hint.
@@ -241,6 +280,7 @@ impl Error {
                 | Error::Halted { .. }
                 | Error::Silent { .. }
                 | Error::Paused { .. }
+                | Error::LeftPaused { .. }
         )
     }
 
@@ -298,8 +338,8 @@ impl Error {
             }
             Error::NoQuorum { quorum, given } => {
                 format!(
-                    "the cluster needs {quorum} op-conductors to commit a block, but the command \
-                     lists only {given}"
+                    "the cluster needs {quorum} voters to commit a block, but the command lists only \
+                     {given} that can be identified as voters"
                 )
             }
             Error::NotAll { all, given } => {
@@ -358,14 +398,33 @@ impl Error {
             Error::Paused { url, cause } => {
                 format!("{url} is the active sequencer, but the handover is incomplete: {cause}")
             }
+            Error::SameMembers { first, second } => {
+                format!(
+                    "the op-conductors at {first} and {second} are both leaders, and report the same members"
+                )
+            }
+            Error::NoOldCluster { from } => {
+                format!("--old-conductor was given, but {from} does not use an op-conductor")
+            }
+            Error::LeftPaused { urls, error } => {
+                format!(
+                    "{}. The handover has left these op-conductors paused: {}",
+                    error.description(),
+                    urls.join(", ")
+                )
+            }
         }
     }
 
     /// Returns what the operator should do next. Every error has a next step.
-    fn next_step(&self) -> String {
+    pub(crate) fn next_step(&self, calls: ManualCalls<'_>) -> String {
         let step = match self {
             Error::Node { .. } => "check the URL, and check that op-node is running",
-            Error::Conductor { .. } => "check the URL, and check that op-conductor is running",
+            Error::Conductor { .. } => {
+                "check the URL, and check that op-conductor is running. If the server has failed, keep it \
+                 shut down and omit its URL. To leave a cluster with a failed server for another cluster, \
+                 first remove that server with conductor_removeServer"
+            }
             Error::NoMethod { hint, .. } => hint,
             Error::OtherProgram { .. } => "check the host and port of the URL",
             Error::OneNode { .. } => {
@@ -384,7 +443,7 @@ impl Error {
             Error::OtherChain { .. } => {
                 "check that both URLs belong to the chain that you want to hand over"
             }
-            Error::BothActive { from, to } => return stop_hint(&[from, to]),
+            Error::BothActive { from, to } => return stop_hint(&[from, to], calls),
             Error::OtherSequencer => "set --from to the op-node that is the active sequencer",
             Error::BothHaveConductor => {
                 "to transfer leadership within a cluster, call conductor_transferLeaderToServer on \
@@ -420,12 +479,11 @@ impl Error {
                  its log"
             }
             Error::NoQuorum { .. } => {
-                "pass each of the other running op-conductors with --follower URL"
+                "pass each of the other running op-conductors with --follower URL, including any \
+                 nonvoters, which do not count toward the quorum. Remove nonvoters that are down with \
+                 conductor_removeServer"
             }
-            Error::NotAll { .. } => {
-                "pass every op-conductor of the old cluster with --follower URL, because one that \
-                 is not paused could start a second sequencer"
-            }
+            Error::NotAll { .. } => OMITTED_MEMBER_HINT,
             Error::Unhealthy { .. } => {
                 "wait until conductor_sequencerHealthy returns true. The op-conductor log shows \
                  the cause, such as too few peers"
@@ -434,8 +492,8 @@ impl Error {
                 "restart op-conductor with --execution.rpc set to the URL of its execution client. \
                  Otherwise it can become the leader but cannot start its sequencer"
             }
-            // This variant does not record the kind of obstacle. `InitialState::start_hint` has the
-            // specific fix.
+            // This variant does not record the kind of obstacle. `InitialState::specific_hint` has
+            // the specific fix.
             Error::NoStart { .. } => {
                 "check that the new op-node runs with --sequencer.enabled, that it is in sync with \
                  the chain, and that its --conductor.rpc points to the leader's op-conductor"
@@ -448,7 +506,7 @@ impl Error {
                 url, other, block, ..
             } => {
                 let url = one_line(url);
-                let start = curl_command(other, "admin_startSequencer", Some(block));
+                let start = calls.command(other, "admin_startSequencer", &json!([block]));
                 return format!(
                     "if {url} responds again, run `handover` again to complete the handover. \
                      Otherwise, shut down that op-node first, because two active sequencers fork \
@@ -460,7 +518,7 @@ impl Error {
                  the handover"
             }
             Error::Halted { url, block, .. } => {
-                let start = curl_command(url, "admin_startSequencer", Some(block));
+                let start = calls.command(url, "admin_startSequencer", &json!([block]));
                 return format!(
                     "run `handover` again to resume the handover, or start the old sequencer \
                      manually:\n{start}"
@@ -471,6 +529,19 @@ impl Error {
                  active sequencer"
             }
             Error::Paused { .. } => "run the command again to complete the handover",
+            Error::SameMembers { .. } => {
+                "if two clusters use the same member names, pass every op-conductor of the old cluster \
+                 with --old-conductor instead of --follower. Otherwise, check that no op-conductor is \
+                 listed twice, and that conductor_overrideLeader is not set"
+            }
+            Error::NoOldCluster { .. } => "check --from, or omit --old-conductor",
+            Error::LeftPaused { error, .. } => {
+                return format!(
+                    "{}. Paused op-conductors do not fail over. If you abandon the handover, call \
+                     conductor_resume on those of the cluster that should produce blocks, and on no others",
+                    error.next_step(calls)
+                );
+            }
         };
         step.to_owned()
     }
@@ -496,10 +567,10 @@ pub(super) fn start_hint(rejection: Option<StartRejection>) -> &'static str {
 /// Returns the instructions for stopping one of two active sequencers.
 ///
 /// `candidates` has one URL if it is known which sequencer must stop, and otherwise both.
-pub(crate) fn stop_hint(candidates: &[&String]) -> String {
+pub(super) fn stop_hint(candidates: &[&String], calls: ManualCalls<'_>) -> String {
     let commands: Vec<String> = candidates
         .iter()
-        .map(|url| curl_command(url, "admin_stopSequencer", None))
+        .map(|url| calls.command(url, "admin_stopSequencer", &json!([])))
         .collect();
     let instruction = if candidates.len() == 1 {
         "Stop this sequencer"
@@ -514,16 +585,26 @@ pub(crate) fn stop_hint(candidates: &[&String]) -> String {
     )
 }
 
-/// Returns an indented `curl` command that calls `method`, with `block` as its parameter if it is
-/// given.
-fn curl_command(url: &str, method: &str, block: Option<&Hash>) -> String {
-    let params = match block {
-        Some(hash) => json!([hash]),
-        None => json!([]),
-    };
-    let request = encode_request(method, &params);
+/// Returns the instructions for an old cluster that is not listed completely, with the command that
+/// removes a failed server on the leader at `leader_url`.
+pub(super) fn omitted_member_hint(
+    leader_url: &str,
+    members: &Configuration,
+    calls: ManualCalls<'_>,
+) -> String {
+    let ids: Vec<String> = members
+        .servers
+        .iter()
+        .map(|server| one_line(&server.id))
+        .collect();
+    // With the configuration version 0, Raft applies the change to any version.
+    let remove = calls.command(
+        leader_url,
+        "conductor_removeServer",
+        &json!(["SERVER_ID", 0]),
+    );
     format!(
-        "  curl -sS -H 'content-type: application/json' -d '{request}' {}",
-        one_line(url)
+        "{OMITTED_MEMBER_HINT}. Replace SERVER_ID with the id of the failed server (one of {}):\n{remove}",
+        ids.join(", ")
     )
 }

@@ -68,6 +68,10 @@ pub(super) struct StartObstacle {
 #[derive(Debug)]
 pub(super) struct ConductorState {
     pub(super) url: String,
+    /// The `host:port` of its URL.
+    pub(super) rpc_address: String,
+    /// Whether the caller has assigned it to the old cluster.
+    pub(super) is_declared_old: bool,
     pub(super) is_leader: bool,
     /// The id of the server that this op-conductor considers the leader. It is empty if there is
     /// none.
@@ -115,7 +119,8 @@ impl InitialState {
 
     /// Returns the side whose cluster an op-conductor belongs to.
     ///
-    /// If both op-nodes have an op-conductor, the new cluster is that of the first op-conductor.
+    /// If both op-nodes have an op-conductor, the new cluster consists of those that report the
+    /// same members as the first op-conductor, and were not assigned to the old cluster.
     pub(super) fn side_of(&self, conductor: &ConductorState) -> Side {
         if !self.from.has_conductor {
             return Side::New;
@@ -127,7 +132,7 @@ impl InitialState {
             .conductors
             .first()
             .is_some_and(|first| first.members == conductor.members);
-        if is_in_first_cluster {
+        if is_in_first_cluster && !conductor.is_declared_old {
             Side::New
         } else {
             Side::Old
@@ -261,6 +266,8 @@ fn query_conductor(conductor: &Conductor) -> Result<ConductorState, RpcError> {
 
     Ok(ConductorState {
         url: conductor.to_string(),
+        rpc_address: conductor.endpoint().host_and_port(),
+        is_declared_old: conductor.is_declared_old,
         is_leader,
         leader_id,
         is_paused,

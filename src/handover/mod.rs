@@ -11,6 +11,7 @@ mod compat;
 mod error;
 mod execution;
 mod initial_state;
+mod manual_calls;
 pub mod nodes;
 mod preconditions;
 mod sequencing_status;
@@ -19,11 +20,11 @@ use std::time::Duration;
 
 #[allow(deprecated)]
 pub use compat::{Calls, Done, Limits, Now, look};
-pub(crate) use error::stop_hint;
 pub use error::{Cause, Error};
 pub(crate) use execution::execute;
 pub(crate) use initial_state::InitialState;
 use initial_state::Side;
+pub(crate) use manual_calls::ManualCalls;
 use nodes::{Block, Conductor, OpNode};
 use preconditions::RemainingWork;
 pub use sequencing_status::SequencingStatus;
@@ -41,8 +42,30 @@ pub struct Nodes {
     /// The running op-conductors, starting with that of the op-node that has one.
     ///
     /// If the two op-nodes belong to different clusters, the new op-node's op-conductor comes
-    /// first, followed by the others of its cluster and by all of the old cluster.
+    /// first, followed by the others of its cluster and all of the old cluster, in any order.
     pub conductors: Vec<Conductor>,
+}
+
+impl Nodes {
+    /// Labels the servers whose redacted URLs are the same, as they are behind a gateway, so that
+    /// messages identify each server. op-conductors are numbered in the order of their list.
+    pub(crate) fn label_ambiguous_servers(&mut self) {
+        let mut urls = vec![self.from.to_string(), self.to.to_string()];
+        urls.extend(self.conductors.iter().map(Conductor::to_string));
+
+        let mut labels = vec![
+            (&mut self.from.label, "--from".to_owned()),
+            (&mut self.to.label, "--to".to_owned()),
+        ];
+        for (conductor, number) in self.conductors.iter_mut().zip(1..) {
+            labels.push((&mut conductor.label, format!("op-conductor {number}")));
+        }
+        for ((label, text), url) in labels.into_iter().zip(&urls) {
+            if urls.iter().filter(|other| *other == url).count() > 1 {
+                *label = Some(text);
+            }
+        }
+    }
 }
 
 /// The timeouts of a handover.

@@ -10,6 +10,8 @@ use crate::rpc::{ConductorClient, ConductorControl, Endpoint, OpNodeClient, OpNo
 #[derive(Debug, Clone)]
 pub struct OpNode {
     pub(super) control: OpNodeControl,
+    /// The text that distinguishes this server from others with the same redacted URL.
+    pub(super) label: Option<String>,
 }
 
 impl OpNode {
@@ -19,6 +21,7 @@ impl OpNode {
     pub fn new(endpoint: Endpoint, timeout: Duration) -> OpNode {
         OpNode {
             control: OpNodeControl::new(endpoint, timeout),
+            label: None,
         }
     }
 
@@ -34,7 +37,7 @@ impl OpNode {
 
 impl fmt::Display for OpNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.endpoint().fmt(f)
+        write_server(f, self.endpoint(), self.label.as_deref())
     }
 }
 
@@ -42,6 +45,10 @@ impl fmt::Display for OpNode {
 #[derive(Debug, Clone)]
 pub struct Conductor {
     pub(super) control: ConductorControl,
+    /// The text that distinguishes this server from others with the same redacted URL.
+    pub(super) label: Option<String>,
+    /// Whether the caller has assigned this op-conductor to the old cluster.
+    pub(super) is_declared_old: bool,
 }
 
 impl Conductor {
@@ -50,6 +57,18 @@ impl Conductor {
     pub fn new(endpoint: Endpoint, timeout: Duration) -> Conductor {
         Conductor {
             control: ConductorControl::new(endpoint, timeout),
+            label: None,
+            is_declared_old: false,
+        }
+    }
+
+    /// Assigns this op-conductor to the old cluster. This is required if both clusters have the
+    /// same member ids and Raft addresses, because nothing else distinguishes them then.
+    #[must_use]
+    pub fn in_old_cluster(self) -> Conductor {
+        Conductor {
+            is_declared_old: true,
+            ..self
         }
     }
 
@@ -70,6 +89,18 @@ impl Conductor {
 
 impl fmt::Display for Conductor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.endpoint().fmt(f)
+        write_server(f, self.endpoint(), self.label.as_deref())
+    }
+}
+
+/// Writes the redacted URL of a server, followed by its label if it has one.
+fn write_server(
+    f: &mut fmt::Formatter<'_>,
+    endpoint: &Endpoint,
+    label: Option<&str>,
+) -> fmt::Result {
+    match label {
+        Some(label) => write!(f, "{endpoint} ({label})"),
+        None => write!(f, "{endpoint}"),
     }
 }

@@ -1,9 +1,10 @@
 //! Decides from the initial state whether a handover is safe, and how much of it remains to be
 //! done.
 
-use super::Error;
-use super::error::start_hint;
+use super::error::{omitted_member_hint, start_hint, stop_hint};
 use super::initial_state::{ConductorState, InitialState, OpNodeState, Side};
+use super::{Error, ManualCalls};
+use crate::raft::Server;
 use crate::rpc::StartRejection;
 
 /// The part of a handover that remains to be done.
@@ -27,8 +28,13 @@ impl InitialState {
         let must_stop_old = work == RemainingWork::StopAndStart;
         let must_start_new = work != RemainingWork::Confirm;
 
-        let old_cluster = self.cluster(Side::Old);
+        let mut old_cluster = self.cluster(Side::Old);
+        if self.to.has_conductor {
+            // Between two clusters, no flag names the old leader, so it may be listed anywhere.
+            old_cluster.sort_by_key(|conductor| !conductor.is_leader);
+        }
         let new_cluster = self.cluster(Side::New);
+        self.check_clusters_are_distinguishable(&new_cluster)?;
         check_single_leader(&old_cluster)?;
         check_single_leader(&new_cluster)?;
         self.check_conductors_match_op_nodes(&old_cluster, work)?;
@@ -50,6 +56,32 @@ impl InitialState {
             self.check_no_start_obstacle()?;
         }
         Ok(work)
+    }
+
+    /// Checks that each op-conductor can be assigned to one side. An op-conductor of the old
+    /// cluster that counted as new would be resumed, and could start a second sequencer.
+    fn check_clusters_are_distinguishable(
+        &self,
+        new_cluster: &[&ConductorState],
+    ) -> Result<(), Error> {
+        if new_cluster
+            .iter()
+            .any(|conductor| conductor.is_declared_old)
+        {
+            return Err(Error::NoOldCluster {
+                from: self.from.url.clone(),
+            });
+        }
+        let mut leaders = new_cluster.iter().filter(|conductor| conductor.is_leader);
+        if self.from.has_conductor
+            && let (Some(first), Some(second)) = (leaders.next(), leaders.next())
+        {
+            return Err(Error::SameMembers {
+                first: first.url.clone(),
+                second: second.url.clone(),
+            });
+        }
+        Ok(())
     }
 
     /// Checks that the new cluster has no active sequencer besides the old one. Its leader may
@@ -161,15 +193,28 @@ impl InitialState {
         work != RemainingWork::Confirm || !self.to.has_conductor
     }
 
-    /// Returns the fix for the reason why the new op-node rejects a start, if it does.
-    pub(crate) fn start_hint(&self) -> Option<&'static str> {
-        let obstacle = self.to.start_obstacle.as_ref()?;
-        Some(start_hint(obstacle.rejection))
+    /// Returns a next step that is more specific than that of `error` itself, if this state has
+    /// one.
+    pub(crate) fn specific_hint(&self, error: &Error, calls: ManualCalls<'_>) -> Option<String> {
+        match error {
+            Error::BothActive { .. } => Some(stop_hint(&[self.sequencer_to_stop()?], calls)),
+            Error::NoStart { .. } => {
+                Some(start_hint(self.to.start_obstacle.as_ref()?.rejection).to_owned())
+            }
+            Error::NotAll { .. } => {
+                let leader = self
+                    .cluster(Side::Old)
+                    .into_iter()
+                    .find(|conductor| conductor.is_leader)?;
+                Some(omitted_member_hint(&leader.url, &leader.members, calls))
+            }
+            _ => None,
+        }
     }
 
     /// Returns the URL of the one of two active sequencers that should be stopped, if that is
     /// known.
-    pub(crate) fn sequencer_to_stop(&self) -> Option<&String> {
+    fn sequencer_to_stop(&self) -> Option<&String> {
         if !self.to.is_active {
             // The second active sequencer is another member of the new cluster.
             return Some(&self.from.url);
@@ -257,11 +302,9 @@ fn check_cluster_can_commit(cluster: &[&ConductorState], work: RemainingWork) ->
     }
 
     let quorum = leader.members.quorum();
-    if cluster.len() < quorum {
-        return Err(Error::NoQuorum {
-            quorum,
-            given: cluster.len(),
-        });
+    let given = count_known_voters(leader, cluster);
+    if given < quorum {
+        return Err(Error::NoQuorum { quorum, given });
     }
 
     // After a halt, op-conductor reports its sequencer as unhealthy until there are new blocks.
@@ -274,6 +317,41 @@ fn check_cluster_can_commit(cluster: &[&ConductorState], work: RemainingWork) ->
         });
     }
     Ok(())
+}
+
+/// Returns the number of listed op-conductors that are known to be voters.
+///
+/// A follower does not report its own id. Every nonvoter of the cluster is therefore assumed to be
+/// among the listed op-conductors, unless the hosts in the URLs identify more voters.
+fn count_known_voters(leader: &ConductorState, cluster: &[&ConductorState]) -> usize {
+    let members = &leader.members;
+    let nonvoter_count = members.servers.len() - members.voters().count();
+    let identified_count = members
+        .voters()
+        .filter(|voter| voter.id == leader.leader_id || is_listed_follower(voter, cluster))
+        .count();
+    identified_count.max(cluster.len().saturating_sub(nonvoter_count))
+}
+
+/// Returns whether the URL of a follower names the host of `member`, and no other member is on that
+/// host.
+fn is_listed_follower(member: &Server, cluster: &[&ConductorState]) -> bool {
+    let host = host_of(&member.address);
+    cluster.iter().any(|conductor| {
+        let members_on_host = conductor
+            .members
+            .servers
+            .iter()
+            .filter(|other| host_of(&other.address) == host);
+        !conductor.is_leader
+            && host_of(&conductor.rpc_address) == host
+            && members_on_host.count() == 1
+    })
+}
+
+/// Returns the host of a `host:port` address.
+fn host_of(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
 /// Checks that an op-conductor is the leader. The error names the actual leader, if there is one.
@@ -298,7 +376,7 @@ mod tests {
 
     use super::*;
     use crate::payload::Hash;
-    use crate::raft::{Server, Suffrage};
+    use crate::raft::Suffrage;
     use crate::rpc::{Block, Chain};
 
     /// Returns a stopped op-node without an op-conductor. Its block and chain are arbitrary, but
@@ -331,6 +409,8 @@ mod tests {
         });
         ConductorState {
             url: id.to_owned(),
+            rpc_address: format!("{id}:8547"),
+            is_declared_old: false,
             is_leader: id == leader_id,
             leader_id: leader_id.to_owned(),
             is_paused: true,
@@ -478,6 +558,75 @@ mod tests {
         ));
     }
 
+    /// Returns the result for a new cluster of the voters "a", "b" and "c" and the nonvoter "n", of
+    /// which the `listed` are passed to the handover.
+    fn check_with_nonvoter(
+        listed: &[&str],
+        is_behind_gateway: bool,
+    ) -> Result<RemainingWork, Error> {
+        let mut state = migration_state();
+        state.conductors.clear();
+        for id in listed {
+            let mut listed_conductor = conductor(id, "b", &["a", "b", "c"]);
+            let nonvoter = Server {
+                suffrage: Suffrage::Nonvoter,
+                id: "n".to_owned(),
+                address: "n:1".to_owned(),
+            };
+            listed_conductor.members.servers.push(nonvoter.into());
+            if is_behind_gateway {
+                listed_conductor.rpc_address = "gateway:443".to_owned();
+            }
+            state.conductors.push(listed_conductor);
+        }
+        state.check_preconditions()
+    }
+
+    #[test]
+    fn nonvoter_does_not_count_toward_the_quorum() {
+        for is_behind_gateway in [false, true] {
+            let result = check_with_nonvoter(&["b", "n"], is_behind_gateway);
+            assert!(
+                matches!(
+                    result,
+                    Err(Error::NoQuorum {
+                        quorum: 2,
+                        given: 1
+                    })
+                ),
+                "{result:?}"
+            );
+            assert!(check_with_nonvoter(&["b", "n", "c"], is_behind_gateway).is_ok());
+        }
+    }
+
+    #[test]
+    fn nonvoter_may_be_omitted_only_if_the_urls_identify_the_voters() {
+        assert!(check_with_nonvoter(&["b", "c"], false).is_ok());
+        assert!(matches!(
+            check_with_nonvoter(&["b", "c"], true),
+            Err(Error::NoQuorum { .. })
+        ));
+    }
+
+    #[test]
+    fn old_leader_may_be_listed_after_its_followers() {
+        let mut state = migration_state();
+        state.from.has_conductor = true;
+        state.conductors.push(conductor("y", "x", &["x", "y"]));
+        state.conductors.push(conductor("x", "x", &["x", "y"]));
+        assert_eq!(
+            state.check_preconditions().unwrap(),
+            RemainingWork::StopAndStart
+        );
+    }
+
+    #[test]
+    fn conductor_of_an_old_cluster_is_refused_if_the_old_op_node_has_none() {
+        let error = error_after(|state| state.conductors[1].is_declared_old = true);
+        assert!(matches!(error, Error::NoOldCluster { .. }));
+    }
+
     #[test]
     fn unhealthy_conductor_is_refused() {
         let error = error_after(|state| state.conductors[1].is_healthy = false);
@@ -523,5 +672,13 @@ mod tests {
             state.check_preconditions(),
             Err(Error::NotAll { all: 2, given: 1 })
         ));
+        let hint = state
+            .specific_hint(&Error::NotAll { all: 2, given: 1 }, ManualCalls::default())
+            .unwrap();
+        let command = hint.lines().last().unwrap();
+        assert!(
+            command.contains("conductor_removeServer") && command.ends_with(" 'x'"),
+            "{hint}"
+        );
     }
 }

@@ -109,6 +109,16 @@ impl Endpoint {
         format!("{}:{}", self.url.host(), self.url.port())
     }
 
+    /// Returns whether the URL has parts that `Display` omits.
+    pub(crate) fn url_may_have_secret(&self) -> bool {
+        self.url.may_have_secret()
+    }
+
+    /// Returns the names of the user's headers, in lower case.
+    pub(crate) fn header_names(&self) -> Vec<&str> {
+        self.headers.iter().map(|(name, _)| name.as_str()).collect()
+    }
+
     /// Returns whether both URLs lead to the same server, however they spell its address. Behind a
     /// gateway, another path is another server.
     pub(crate) fn is_same_server(&self, other: &Endpoint) -> bool {
@@ -329,10 +339,9 @@ impl fmt::Display for Endpoint {
 
 impl fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let header_names: Vec<&str> = self.headers.iter().map(|(name, _)| name.as_str()).collect();
         f.debug_struct("Endpoint")
             .field("url", &self.url)
-            .field("headers", &header_names)
+            .field("headers", &self.header_names())
             .finish()
     }
 }

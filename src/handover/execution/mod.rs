@@ -82,7 +82,7 @@ impl<'a> Handover<'a> {
                 return Err(error);
             }
             // The operator must inspect the sequencers first, so op-conductor must not start one.
-            Err(error) => return Err(error),
+            Err(error) => return Err(error.after_pausing(&paused)),
         };
 
         // An op-conductor that was restarted in the meantime is no longer paused.

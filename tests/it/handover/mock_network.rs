@@ -22,7 +22,7 @@ pub(crate) struct MockNetwork {
     state: Arc<Mutex<NetworkState>>,
     /// The URLs of [`Role::Single`], [`Role::Leader`], [`Role::Conductor`] and [`Role::Follower`].
     pub(crate) urls: [String; 4],
-    old_conductor_url: Option<String>,
+    pub(super) old_conductor_url: Option<String>,
 }
 
 impl Drop for MockNetwork {

@@ -108,6 +108,9 @@ pub(super) struct NetworkState {
     /// Whether [`Role::OldConductor`] is paused, if it exists. Unless paused, it starts its
     /// sequencer.
     pub old_conductor_paused: Option<bool>,
+    /// Whether the cluster of [`Role::Conductor`] reports the same members as that of
+    /// [`Role::OldConductor`].
+    pub has_same_members: bool,
     /// Whether Raft has an unsafe head. If so, a leader that is not paused starts its sequencer.
     pub has_unsafe_head: bool,
     /// Whether [`Role::Follower`] is the leader, so that [`Role::Leader`] cannot publish blocks.
@@ -356,6 +359,9 @@ impl NetworkState {
                 self.is_follower_leader |= is_leader;
                 self.is_electing = is_leader;
                 Value::Null
+            }
+            "conductor_clusterMembership" if self.has_same_members => {
+                json!({"servers": [voter("x")], "version": 1})
             }
             "conductor_clusterMembership" => {
                 json!({"servers": [voter("a"), voter("b"), voter("c")], "version": 1})

@@ -5,11 +5,13 @@
 
 mod cli_output;
 mod fault_injection;
+mod gateway;
 mod mock_network;
 mod mock_server;
 mod mock_state;
 mod preconditions;
 mod rollback;
+mod two_clusters;
 
 use std::path::Path;
 use std::process::Output;

@@ -80,6 +80,29 @@ fn failed_precondition_is_refused_before_anything_changes() {
     );
 }
 
+#[test]
+fn refusal_after_pausing_names_the_paused_conductors() {
+    let network = MockNetwork::with(|state| {
+        state.active = [false; 2];
+        state.has_third_sequencer = true;
+        state.paused = [true, false];
+    });
+
+    let error = run_handover(&network, Role::Leader, LONG_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
+
+    assert_eq!(network.state().paused, [true; 2]);
+    assert!(
+        matches!(&error, Error::LeftPaused { urls, .. } if urls == &[network.url(Role::Follower)]),
+        "{error:?}"
+    );
+    let text = error.to_string();
+    assert!(
+        !text.contains("nothing was changed") && text.contains("conductor_resume"),
+        "{text}"
+    );
+    assert!(error.is_refusal());
+}
+
 /// Asserts that the command is refused with the hint of `expected` if the argument at
 /// `duplicate_arg` is any spelling of the URL at `original_arg`.
 fn assert_duplicate_is_refused(

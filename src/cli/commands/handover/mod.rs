@@ -16,7 +16,7 @@ use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::json::handover::HandoverOutput;
 use crate::cli::render::output::print_json;
 use crate::handover::nodes::{Conductor, OpNode};
-use crate::handover::{self, Error, InitialState, Nodes, SequencingStatus, Timeouts};
+use crate::handover::{self, Error, InitialState, ManualCalls, Nodes, SequencingStatus, Timeouts};
 
 /// The time that op-conductor gets to report a healthy sequencer. It checks every few seconds, and
 /// needs several blocks after a halt.
@@ -33,7 +33,9 @@ Examples:
   To roll back, swap --from and --to, and keep the other flags.
 
   To move to another cluster, pass the op-conductor of --to with --conductor,
-  and every other op-conductor of both clusters with --follower.
+  and every other op-conductor of both clusters with --follower. If both
+  clusters have the same member ids and Raft addresses, pass the op-conductors
+  of the old cluster with --old-conductor instead.
 
 The complete migration procedure is in docs/guides/migrate-to-ha.md.
 
@@ -75,6 +77,16 @@ pub(crate) struct Options {
         requires = "conductor"
     )]
     follower: Vec<Secret>,
+
+    /// RPC URL of an op-conductor of the old cluster, in place of --follower. Required if both
+    /// clusters have the same member ids and Raft addresses. Can be repeated
+    #[arg(
+        long,
+        value_name = "URL",
+        value_delimiter = ',',
+        requires = "conductor"
+    )]
+    old_conductor: Vec<Secret>,
 
     /// HTTP header to send to every op-node and op-conductor, as 'Name: value'. Can be repeated
     #[arg(long, value_name = "HEADER")]
@@ -164,11 +176,18 @@ impl Options {
             let endpoint = resolve_endpoint("--follower", url, &self.rpc_header)?;
             conductors.push(Conductor::new(endpoint, self.timeout));
         }
-        Ok(Nodes {
+        for url in &self.old_conductor {
+            let endpoint = resolve_endpoint("--old-conductor", url, &self.rpc_header)?;
+            conductors.push(Conductor::new(endpoint, self.timeout).in_old_cluster());
+        }
+
+        let mut nodes = Nodes {
             from,
             to,
             conductors,
-        })
+        };
+        nodes.label_ambiguous_servers();
+        Ok(nodes)
     }
 
     /// Ends the command with `failure`. The JSON output also lists the steps that were executed.
@@ -193,14 +212,9 @@ fn handover_failure(error: &Error, nodes: &Nodes, survey: Option<&InitialState>)
         let status = text::current_status(&SequencingStatus::query(nodes));
         message = message.followed_by(Message::from_rendered(status.trim_end()));
     }
-    let specific_hint = match error {
-        Error::BothActive { .. } => survey
-            .and_then(InitialState::sequencer_to_stop)
-            .map(|url| handover::stop_hint(&[url])),
-        Error::NoStart { .. } => survey.and_then(InitialState::start_hint).map(str::to_owned),
-        _ => None,
-    };
-    let hint = specific_hint.or(error.hint());
-    Failure::refused_if(error.is_refusal(), message)
-        .optional_hint(hint.as_deref().map(Message::from_rendered))
+    let calls = ManualCalls::new(nodes);
+    let hint = survey
+        .and_then(|survey| survey.specific_hint(error, calls))
+        .unwrap_or_else(|| error.next_step(calls));
+    Failure::refused_if(error.is_refusal(), message).hint(Message::from_rendered(&hint))
 }

@@ -80,7 +80,12 @@ fn remaining_steps(done: &HandoverOutcome, survey: &InitialState) -> Vec<NextSte
              chain if it restarts without --sequencer.stopped.",
         );
     }
-    if !done.is_cluster {
+    if done.is_cluster {
+        instructions.push(
+            "Remove --paused from the flags of the new cluster's op-conductors. Otherwise they are \
+             paused again after a restart, and do not start a sequencer.",
+        );
+    } else {
         instructions.push(
             "Remove --sequencer.stopped from the flags of the new op-node. Otherwise its next \
              restart halts the chain.",

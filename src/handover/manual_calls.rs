@@ -1,0 +1,127 @@
+//! The `curl` commands with which an operator makes an RPC call after a handover has failed.
+//!
+//! URLs and headers may contain secrets, so the commands read those from shell variables, and do
+//! not run until the operator has set the variables.
+
+use serde_json::Value;
+
+use super::Nodes;
+use crate::rpc::{Endpoint, encode_request};
+use crate::text::{REDACTED, one_line};
+
+/// Renders commands for the servers of a handover. By default the servers are unknown, and the
+/// commands have no headers.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ManualCalls<'a> {
+    nodes: Option<&'a Nodes>,
+}
+
+/// The server that a command calls.
+struct Target<'a> {
+    endpoint: Option<&'a Endpoint>,
+    /// The shell variable for the URL, if the URL cannot be shown.
+    variable: &'static str,
+    /// The words that tell the operator which URL belongs in the variable.
+    description: String,
+}
+
+impl<'a> ManualCalls<'a> {
+    pub(crate) fn new(nodes: &'a Nodes) -> ManualCalls<'a> {
+        ManualCalls { nodes: Some(nodes) }
+    }
+
+    /// Returns an indented command that calls `method` on the server that is displayed as `url`. A
+    /// line about each variable that the command needs comes first.
+    pub(super) fn command(&self, url: &str, method: &str, params: &Value) -> String {
+        let target = self.find_target(url);
+        let mut instructions = String::new();
+        let mut command = "  curl -sS -H 'content-type: application/json'".to_owned();
+
+        let header_names = target
+            .endpoint
+            .map(Endpoint::header_names)
+            .unwrap_or_default();
+        for (name, number) in header_names.into_iter().zip(1..) {
+            instructions += &format!(
+                "Set RPC_HEADER_{number} to the {name} header, in the form 'Name: value'.\n"
+            );
+            command += &format!(" -H \"${{RPC_HEADER_{number}:?}}\"");
+        }
+        command += &format!(" -d '{}' ", encode_request(method, params));
+
+        if url.contains(REDACTED) || target.endpoint.is_some_and(Endpoint::url_may_have_secret) {
+            instructions += &format!(
+                "Set {} to the complete URL {}.\n",
+                target.variable, target.description
+            );
+            command += &format!("\"${{{}:?}}\"", target.variable);
+        } else {
+            command += &format!("'{}'", one_line(url).replace('\'', r"'\''"));
+        }
+        instructions + &command
+    }
+
+    /// Returns the server that is displayed as `url`.
+    fn find_target(&self, url: &str) -> Target<'a> {
+        let mut endpoint = None;
+        if let Some(nodes) = self.nodes {
+            for (node, variable, flag) in [
+                (&nodes.from, "FROM_URL", "--from"),
+                (&nodes.to, "TO_URL", "--to"),
+            ] {
+                if node.to_string() == url {
+                    return Target {
+                        endpoint: Some(node.endpoint()),
+                        variable,
+                        description: format!("in {flag}"),
+                    };
+                }
+            }
+            let conductor = nodes
+                .conductors
+                .iter()
+                .find(|conductor| conductor.to_string() == url);
+            endpoint = conductor.map(|conductor| conductor.endpoint());
+        }
+        Target {
+            endpoint,
+            variable: "RPC_URL",
+            description: format!("of the server at {}", one_line(url)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::handover::nodes::OpNode;
+
+    fn op_node(url: &str) -> OpNode {
+        OpNode::new(Endpoint::new(url, []).unwrap(), Duration::from_secs(1))
+    }
+
+    #[test]
+    fn each_op_node_behind_one_gateway_has_its_own_variable() {
+        let mut nodes = Nodes {
+            from: op_node("https://gateway.example/a"),
+            to: op_node("https://gateway.example/b"),
+            conductors: Vec::new(),
+        };
+        nodes.label_ambiguous_servers();
+        for (node, argument) in [
+            (&nodes.from, "\"${FROM_URL:?}\""),
+            (&nodes.to, "\"${TO_URL:?}\""),
+        ] {
+            let command = ManualCalls::new(&nodes).command(
+                &node.to_string(),
+                "admin_stopSequencer",
+                &json!([]),
+            );
+            assert!(command.ends_with(argument), "{command}");
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Tests of a handover between two clusters that have the same member ids and Raft addresses.
+
+use std::process::Output;
+
+use super::mock_state::Role;
+use super::{MockNetwork, run_program};
+use crate::fixtures::command_line::{stderr_text, stdout_text};
+
+/// Runs a handover between two such clusters, and passes the old op-conductor with `flag`.
+fn hand_over_with(flag: &str) -> (MockNetwork, Output) {
+    let network = MockNetwork::with_two_clusters();
+    network.state().has_same_members = true;
+    let mut args = network.handover_args();
+    args.extend([
+        flag.to_owned(),
+        network.old_conductor_url.clone().unwrap(),
+        "--timeout=60s".to_owned(),
+    ]);
+    let output = run_program(&args);
+    (network, output)
+}
+
+#[test]
+fn clusters_with_the_same_members_are_refused_without_old_conductor() {
+    let (network, output) = hand_over_with("--follower");
+    let stderr = stderr_text(&output);
+    assert_eq!(output.status.code(), Some(1), "{stderr}");
+    assert!(stderr.contains("--old-conductor"), "{stderr}");
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+    assert_eq!(network.state().old_conductor_paused, Some(false));
+}
+
+#[test]
+fn old_conductor_distinguishes_clusters_with_the_same_members() {
+    let (network, output) = hand_over_with("--old-conductor");
+    assert_eq!(output.status.code(), Some(0), "{}", stderr_text(&output));
+    assert!(stdout_text(&output).contains("--paused"));
+    assert_eq!(network.active_sequencers(), [Role::Leader]);
+
+    let state = network.state();
+    assert_eq!(state.old_conductor_paused, Some(true));
+    assert_eq!(state.paused, [false; 2]);
+    assert!(!state.had_two_sequencers);
+}
