@@ -6,14 +6,15 @@
 //! server is the leader, because a quorum without it has every committed entry, and the leader
 //! replicates the log to it.
 
+use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::error::Error;
 use crate::cluster::{canonical_address, have_common_member};
-use crate::host::threads;
+use crate::host::{LookupError, NameResolver, threads};
 use crate::raft::Configuration;
-use crate::rpc::{ConductorClient, Endpoint, MembershipError};
+use crate::rpc::{ConductorClient, Endpoint, MembershipError, RpcError};
 use crate::state::Node;
 
 /// Timeout for each RPC call.
@@ -51,6 +52,28 @@ enum PeerError {
     Down { reason: String },
     /// The query failed, but a member of the cluster may be running.
     Unreachable { reason: String },
+}
+
+impl PeerError {
+    /// Classifies a failed request. `is_nxdomain` asks the name servers whether the host exists.
+    ///
+    /// Only a refused connection or a name server's own NXDOMAIN proves that no server runs at the
+    /// URL. The latter must count, because a pod that is not scheduled yet has no name.
+    fn from_request_error(error: &RpcError, is_nxdomain: impl FnOnce() -> bool) -> PeerError {
+        let reason = error.to_string();
+        if error.is_connection_refused() {
+            return PeerError::Down { reason };
+        }
+        if !error.is_unknown_host() {
+            return PeerError::Unreachable { reason };
+        }
+        if is_nxdomain() {
+            return PeerError::Down { reason };
+        }
+        PeerError::Unreachable {
+            reason: format!("{reason}, but no name server confirmed that the name does not exist"),
+        }
+    }
 }
 
 /// Evidence from the other servers of whether the cluster has been started, and of its leader.
@@ -330,12 +353,10 @@ fn query_peer(endpoint: &Endpoint) -> Result<PeerReport, PeerError> {
     let (leader_id, members) = threads::join(|| client.leader_id(), || client.members());
 
     let members = members.map_err(|error| match error {
-        MembershipError::Request(error) if error.proves_server_is_down() => PeerError::Down {
-            reason: error.to_string(),
-        },
-        MembershipError::Request(error) => PeerError::Unreachable {
-            reason: error.to_string(),
-        },
+        MembershipError::Request(error) => PeerError::from_request_error(&error, || {
+            let resolver = NameResolver::from_root(Path::new("/"), REQUEST_TIMEOUT);
+            resolver.lookup(endpoint.host()) == Err(LookupError::NoSuchHost)
+        }),
         MembershipError::NoConfiguration => PeerError::Down {
             reason: format!("{endpoint} is running, but has no cluster configuration"),
         },
@@ -366,6 +387,7 @@ mod tests {
     use super::ClusterHistory::{FirstStart, MayHaveRun};
     use super::*;
     use crate::raft::{Server, Suffrage};
+    use crate::rpc::TransportError;
 
     const PEER_URL: &str = "http://b:8547";
 
@@ -400,6 +422,15 @@ mod tests {
                 leader,
             }],
             ..PeerEvidence::default()
+        }
+    }
+
+    /// Returns the error of a request that failed with an I/O error.
+    fn failed_request(message: &str) -> RpcError {
+        RpcError::Exchange {
+            url: PEER_URL.to_owned(),
+            cause: TransportError::Http(std::io::Error::other(message).into()),
+            proxy: None,
         }
     }
 
@@ -506,6 +537,26 @@ mod tests {
                 "no complete response",
             );
         }
+    }
+
+    #[test]
+    fn unknown_host_is_down_only_if_a_name_server_confirms_it() {
+        let unknown_host = failed_request("Name or service not known");
+        assert!(matches!(
+            PeerError::from_request_error(&unknown_host, || true),
+            PeerError::Down { .. }
+        ));
+        assert!(matches!(
+            PeerError::from_request_error(&unknown_host, || false),
+            PeerError::Unreachable { .. }
+        ));
+
+        // Another source than DNS may know the host.
+        let other_failure = failed_request("No route to host");
+        assert!(matches!(
+            PeerError::from_request_error(&other_failure, || true),
+            PeerError::Unreachable { .. }
+        ));
     }
 
     #[test]

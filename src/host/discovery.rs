@@ -37,6 +37,16 @@ pub(crate) enum VisibilityGap {
     UnreadableService(String),
 }
 
+impl VisibilityGap {
+    /// Returns whether the gap hides systemd services, as opposed to processes.
+    pub(crate) fn concerns_services(&self) -> bool {
+        matches!(
+            self,
+            VisibilityGap::SystemdTimedOut | VisibilityGap::UnreadableService(_)
+        )
+    }
+}
+
 impl fmt::Display for VisibilityGap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

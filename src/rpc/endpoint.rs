@@ -104,6 +104,11 @@ impl Endpoint {
         }
     }
 
+    /// Returns the host name or the IP address in the URL.
+    pub(crate) fn host(&self) -> &str {
+        self.url.host()
+    }
+
     /// Returns `host:port`, with the default port of the scheme if the URL has none.
     pub(crate) fn host_and_port(&self) -> String {
         format!("{}:{}", self.url.host(), self.url.port())

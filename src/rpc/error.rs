@@ -175,20 +175,18 @@ impl RpcError {
             .is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused)
     }
 
-    /// Returns whether this error proves that no server runs at the URL, because the host refuses
-    /// the connection or its name does not exist.
+    /// Returns whether the system's resolver reported that the server's host name does not exist.
     ///
-    /// A response from a proxy, a firewall or another server proves nothing, and neither does a
-    /// failure of the network or of DNS.
-    pub(crate) fn proves_server_is_down(&self) -> bool {
+    /// This alone is no proof. glibc reports the error of the last source in nsswitch.conf, so a
+    /// source such as `myhostname` hides the failure of a name server.
+    pub(crate) fn is_unknown_host(&self) -> bool {
         let Some(error) = self.direct_io_error() else {
             return false;
         };
         let message = error.to_string();
-        self.is_connection_refused()
-            || UNKNOWN_HOST_MESSAGES
-                .iter()
-                .any(|unknown_host| message.ends_with(unknown_host))
+        UNKNOWN_HOST_MESSAGES
+            .iter()
+            .any(|unknown_host| message.ends_with(unknown_host))
     }
 
     /// Returns whether a gateway is temporarily overloaded (HTTP status 429 or 503).

@@ -469,7 +469,7 @@ fn https_goes_through_a_proxy_tunnel() {
         "{error}"
     );
     assert!(
-        !error.proves_server_is_down(),
+        !error.is_connection_refused() && !error.is_unknown_host(),
         "a proxy's response proves nothing"
     );
 }
@@ -481,7 +481,7 @@ fn is_proven_down(url: &str) -> bool {
         .with_timeout(Duration::from_millis(200));
     call_test_method(&endpoint)
         .unwrap_err()
-        .proves_server_is_down()
+        .is_connection_refused()
 }
 
 #[test]
@@ -511,7 +511,7 @@ fn direct_request_error(error: io::Error) -> RpcError {
 fn network_or_dns_failure_does_not_prove_that_a_server_is_down() {
     // The C library rejects this name without querying a name server.
     let unknown_host = ("a..b", 1).to_socket_addrs().unwrap_err();
-    assert!(direct_request_error(unknown_host).proves_server_is_down());
+    assert!(direct_request_error(unknown_host).is_unknown_host());
 
     for reason in [
         "Temporary failure in name resolution",
@@ -519,10 +519,7 @@ fn network_or_dns_failure_does_not_prove_that_a_server_is_down() {
         "System error",
     ] {
         let error = io::Error::other(format!("failed to lookup address information: {reason}"));
-        assert!(
-            !direct_request_error(error).proves_server_is_down(),
-            "{reason}"
-        );
+        assert!(!direct_request_error(error).is_unknown_host(), "{reason}");
     }
     for errno in [
         Errno::HOSTUNREACH,
@@ -531,8 +528,9 @@ fn network_or_dns_failure_does_not_prove_that_a_server_is_down() {
         Errno::MFILE,
         Errno::ADDRNOTAVAIL,
     ] {
+        let error = direct_request_error(errno.into());
         assert!(
-            !direct_request_error(errno.into()).proves_server_is_down(),
+            !error.is_connection_refused() && !error.is_unknown_host(),
             "{errno}"
         );
     }

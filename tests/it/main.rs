@@ -37,6 +37,7 @@ mod handover;
 mod hostile_input;
 mod info;
 mod layers;
+mod local_host;
 mod log;
 mod output_escaping;
 mod pages;

@@ -22,6 +22,7 @@ mod bolt_transactions;
 mod bulk_writer;
 mod ci_script;
 mod cluster_histories;
+#[cfg(target_os = "linux")]
 mod cluster_status;
 mod conductor_sequencing;
 mod curl_proxy_rules;

@@ -10,7 +10,7 @@ use anyhow::anyhow;
 use super::argv::Argv;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::text::shell_quote_path;
-use crate::host::Processes;
+use crate::host::{Discovery, Processes, VisibilityGap};
 use crate::state::{CheckLevel, Node, ServerDirs};
 
 const READ_ONLY_SUBCOMMANDS: [&str; 4] = ["info", "verify", "log", "snapshot"];
@@ -30,7 +30,8 @@ pub(crate) struct DefaultDirectory {
 /// used if this host has no op-conductor.
 ///
 /// # Errors
-/// Fails if this host has several op-conductors.
+/// Fails if this host has several op-conductors, or if none was found but a systemd service could
+/// not be inspected.
 pub(crate) fn add_if_missing(
     argv: &mut Argv<'_>,
     processes: &Processes,
@@ -43,9 +44,10 @@ pub(crate) fn add_if_missing(
         return Ok(None);
     }
 
-    let conductors = processes.conductors();
+    let Discovery { conductors, gaps } = processes.discover();
     let default = if conductors.is_empty() {
-        DefaultDirectory::from_fallback(fallback)
+        check_services_were_inspected(&gaps)?;
+        DefaultDirectory::from_fallback(fallback, gaps.first())
     } else if argv.subcommand_name() == Some("verify") {
         // Without a directory, `verify` queries the running op-conductors.
         None
@@ -63,6 +65,17 @@ pub(crate) fn add_if_missing(
     Ok(default)
 }
 
+/// Fails if a systemd service that runs op-conductor may have been overlooked.
+fn check_services_were_inspected(gaps: &[VisibilityGap]) -> Result<(), Failure> {
+    let Some(gap) = gaps.iter().find(|gap| gap.concerns_services()) else {
+        return Ok(());
+    };
+    Err(Failure::new(anyhow!(
+        "no state directory was given, and the search for op-conductor is incomplete: {gap}"
+    ))
+    .hint("pass the state directory explicitly"))
+}
+
 fn is_read_only(argv: &Argv<'_>) -> bool {
     argv.subcommand_name()
         .is_some_and(|name| READ_ONLY_SUBCOMMANDS.contains(&name))
@@ -70,17 +83,18 @@ fn is_read_only(argv: &Argv<'_>) -> bool {
 }
 
 impl DefaultDirectory {
-    /// Chooses `path` if it contains Raft state.
-    fn from_fallback(path: &Path) -> Option<DefaultDirectory> {
+    /// Chooses `path` if it contains Raft state. `gap` may have hidden an op-conductor.
+    fn from_fallback(path: &Path, gap: Option<&VisibilityGap>) -> Option<DefaultDirectory> {
         let servers = ServerDirs::find(path).ok()?;
         // State that cannot be read may have been used.
         let may_be_outdated = servers.dirs().iter().any(|dir| {
             Node::load(dir, CheckLevel::Content).map_or(true, |node| node.has_been_used())
         });
+        let caveat = gap.map(|gap| format!(" ({gap})")).unwrap_or_default();
         Some(DefaultDirectory {
             path: path.to_owned(),
             note: format!(
-                "note: no op-conductor was found on this host, so this command reads {}",
+                "note: no op-conductor was found on this host{caveat}, so this command reads {}",
                 path.display()
             ),
             may_be_outdated,

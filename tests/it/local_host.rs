@@ -1,0 +1,177 @@
+//! Tests how the built program inspects its host: systemd units, hidden processes, user accounts
+//! and name resolution. Each test runs in new namespaces, so it sees no process, mount or network
+//! of the machine.
+
+use std::process::Command;
+
+use crate::common::command::format_output;
+use crate::common::temp_dir;
+
+/// Prepares a working directory with the generated state of server `a` in `state`.
+///
+/// `run` runs the program with only the directory `bin` on its `PATH`, and prints its exit status.
+/// `program NAME SCRIPT` adds a shell script to that directory.
+const SETUP: &str = r#"
+    set -eu
+    exec 2>&1
+    BINARY=$0
+    chmod 755 . && mkdir bin
+    run() { env -i PATH="$PWD/bin" "$BINARY" "$@" && echo "status 0" || echo "status $?"; }
+    program() { printf '#!/bin/sh\n%s\n' "$2" >"bin/$1" && chmod +x "bin/$1"; }
+    CLUSTER="--nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader a"
+    "$BINARY" generate --quiet $CLUSTER --output-dir state
+"#;
+
+/// Starts a process of another user that looks like an op-conductor, and waits until it runs.
+const START_CONDUCTOR_OF_OTHER_USER: &str = r#"
+    cp "$(command -v sleep)" op-conductor
+    setpriv --reuid 4711 --regid 4711 --clear-groups ./op-conductor 600 &
+    until grep -q op-conductor "/proc/$!/comm"; do sleep 0.01; done
+"#;
+
+/// Runs a shell script after [`SETUP`], and returns its output on one line. All processes that the
+/// script starts end with it.
+fn run_on_new_host(script: &str) -> String {
+    let dir = temp_dir();
+    let output = Command::new("unshare")
+        .args([
+            "--mount",
+            "--net",
+            "--pid",
+            "--fork",
+            "--mount-proc",
+            "sh",
+            "-c",
+        ])
+        .arg(format!("{SETUP}{script}"))
+        .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .current_dir(dir.path())
+        .output()
+        .unwrap();
+    let transcript = format_output(&output);
+    assert!(output.status.success(), "{transcript}");
+    transcript.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[track_caller]
+fn assert_contains(output: &str, expected: &[&str]) {
+    for text in expected {
+        assert!(output.contains(text), "expected {text:?} in: {output}");
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn unit_is_read_by_the_rules_of_systemd_without_other_programs() {
+    let output = run_on_new_host(
+        r#"
+        echo "OP_CONDUCTOR_RAFT_SERVER_ID='b'" >first.env
+        echo "OP_CONDUCTOR_RAFT_STORAGE_DIR='state'" >second.env
+        program systemctl "echo 'Id=op-conductor.service
+LoadState=loaded
+ExecStart={ argv[]=op-conductor ; }
+Environment=OP_CONDUCTOR_RAFT_SERVER_ID=c
+EnvironmentFiles=$PWD/first.env (ignore_errors=no)
+EnvironmentFiles=$PWD/second.env (ignore_errors=no)
+WorkingDirectory=$PWD'"
+        run info
+        "#,
+    );
+    assert_contains(
+        &output,
+        &["local op-conductor in /", "/state/b", "status 0"],
+    );
+}
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn hanging_systemctl_does_not_mean_that_there_is_no_service() {
+    let output = run_on_new_host(
+        r#"
+        mv state raft-state
+        program systemctl "exec $(command -v sleep) 600"
+        run info
+        "#,
+    );
+    assert_contains(&output, &["systemctl timed out", "status 2"]);
+}
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn environment_file_that_blocks_does_not_hang_the_command() {
+    let output = run_on_new_host(
+        r#"
+        mkfifo blocks.env
+        program systemctl "echo 'Id=op-conductor.service
+LoadState=loaded
+ExecStart={ argv[]=op-conductor ; }
+EnvironmentFiles=$PWD/blocks.env (ignore_errors=no)'"
+        run info
+        "#,
+    );
+    assert_contains(&output, &["cannot read an environment file", "status 2"]);
+}
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn root_without_cap_sys_ptrace_says_that_open_files_are_hidden() {
+    let generate = r#""$BINARY" generate $CLUSTER --output-dir state --force"#;
+    let privileged = run_on_new_host(&format!("{START_CONDUCTOR_OF_OTHER_USER}{generate}"));
+    assert!(!privileged.contains("cannot inspect"), "{privileged}");
+
+    let restricted = run_on_new_host(&format!(
+        "{START_CONDUCTOR_OF_OTHER_USER} setpriv --bounding-set -sys_ptrace {generate}"
+    ));
+    assert_contains(&restricted, &["cannot inspect op-conductor process"]);
+}
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn hidepid_is_reported_by_a_command_that_replaces_state() {
+    for level in [1, 2] {
+        let output = run_on_new_host(&format!(
+            r#"
+            mount -o remount,hidepid={level} /proc
+            cp "$BINARY" tool && install -d -o 4712 own
+            setpriv --reuid 4712 --regid 4712 --clear-groups ./tool generate $CLUSTER --output-dir own
+            "#
+        ));
+        assert_contains(&output, &["cannot inspect the processes of other users"]);
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn users_are_found_in_etc_and_through_getent_but_not_through_nss() {
+    let output = run_on_new_host(
+        r#"
+        echo 'local:x:4711:4711::/:' >passwd && mount --bind passwd /etc/passwd
+        echo 'passwd: none' >nsswitch.conf && mount --bind nsswitch.conf /etc/nsswitch.conf
+        run verify state/a --preflight --user local
+        program getent '[ "$*" = "passwd ldap" ] && echo ldap:x:4712:4712::/:'
+        run verify state/a --preflight --user ldap
+        run verify state/a --preflight --user missing
+        "#,
+    );
+    assert_contains(
+        &output,
+        &["4711", "4712", "the user \"missing\" does not exist"],
+    );
+}
+
+/// With this nsswitch.conf, as with one that ends in `myhostname`, the C library reports that the
+/// name does not exist although no name server has responded.
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn first_start_is_refused_while_the_name_server_is_unreachable() {
+    let output = run_on_new_host(
+        r#"
+        echo 'hosts: dns files' >nsswitch.conf && mount --bind nsswitch.conf /etc/nsswitch.conf
+        echo 'nameserver 127.0.0.1' >resolv.conf && mount --bind resolv.conf /etc/resolv.conf
+        mkdir new
+        run generate $CLUSTER --output-dir new --only a --if-absent --first-start --peer-rpc http://b.invalid:8547
+        test ! -e new/a
+        "#,
+    );
+    assert_contains(&output, &["no name server confirmed", "status 1"]);
+}
