@@ -107,7 +107,7 @@ impl BlockProduction {
 pub(crate) struct UnsafeHead {
     pub number: u64,
     pub hash: Hash,
-    /// The age of the block's timestamp, which is negative before genesis.
+    /// The age of the block's timestamp, by the clock of the server that reported it.
     pub age_seconds: i64,
 }
 

@@ -4,7 +4,11 @@
 //! was watched for longer than one block takes, and than an election.
 
 #[allow(dead_code)]
+mod classify;
+#[allow(dead_code)]
 pub(crate) mod cluster_status;
+#[allow(dead_code)]
+mod cluster_view;
 mod member;
 #[allow(dead_code)]
 pub(crate) mod next_step;
@@ -23,7 +27,13 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+#[allow(unused_imports)]
+pub(crate) use classify::classify;
+#[allow(unused_imports)]
+pub(crate) use cluster_status::{ClusterStatus, State};
 pub(crate) use member::{Listed, Member};
+#[allow(unused_imports)]
+pub(crate) use next_step::choose_next_step;
 pub(crate) use probe::ProbeError;
 use probe::{is_port_open, query};
 use serde_json::Value;

@@ -4,6 +4,12 @@
 //! step depends on an earlier one, because the operator runs `status` again after each. Steps name
 //! servers by id. Their addresses and local processes are in `Observations::all_servers`.
 
+mod choice;
+mod sequencing;
+mod server_repair;
+
+pub(crate) use choice::choose_next_step;
+
 use crate::payload::Hash;
 
 /// The recommended step.

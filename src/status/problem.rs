@@ -8,7 +8,8 @@ mod message;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Problem {
     pub cause: Cause,
-    /// The ids of the affected servers. The list is empty if the problem concerns the cluster.
+    /// The ids of the affected servers, or the address of a server whose id is not certain. The
+    /// list is empty if the problem concerns the cluster.
     pub servers: Vec<String>,
 }
 
@@ -16,6 +17,11 @@ impl Problem {
     /// Returns the stable id of the problem in JSON and Prometheus output.
     pub(crate) fn id(&self) -> &'static str {
         self.cause.id()
+    }
+
+    /// Returns whether the problem names this server.
+    pub(crate) fn affects(&self, name: &str) -> bool {
+        self.servers.iter().any(|server| server == name)
     }
 }
 

@@ -1,0 +1,258 @@
+//! Classifies the observations of a cluster.
+//!
+//! Health must be proven. A cluster is healthy only if the chain is seen to advance, there is one
+//! leader, every voter is up, and no other condition is seen to fail.
+
+mod cluster_problems;
+mod log_problems;
+mod problem_list;
+mod server_problems;
+
+use problem_list::ProblemList;
+
+use super::cluster_status::{
+    BlockProduction, Check, ClusterStatus, ConductorState, Membership, NotChecked, Quorum, Role,
+    ServerStatus, State, UnsafeHead,
+};
+use super::cluster_view::ClusterView;
+use super::observation::{ChainProgress, Observations, ServerObservation};
+use super::problem::{Cause, Problem};
+
+/// Returns the state of a cluster, its problems, and the conditions that could not be checked.
+pub(crate) fn classify(observations: &Observations) -> ClusterStatus {
+    let view = ClusterView::new(observations);
+    let production = block_production(&view);
+
+    let mut problems = ProblemList::default();
+    server_problems::find(&view, production, &mut problems);
+    log_problems::find(&view, production, &mut problems);
+    cluster_problems::find(&view, production, &mut problems);
+    let problems = problems.into_sorted(&view);
+
+    let state = state(&view, production, &problems);
+    let servers: Vec<_> = observations
+        .servers
+        .iter()
+        .map(|server| server_status(&view, server, &problems))
+        .collect();
+    ClusterStatus {
+        state,
+        production,
+        leader: view.leader.map(|leader| leader.id.clone()),
+        head: unsafe_head(observations),
+        quorum: quorum(&view, state, &servers, &problems),
+        not_checked: not_checked(&view),
+        servers,
+        problems,
+    }
+}
+
+/// Returns whether the chain advances, and who produces its blocks.
+fn block_production(view: &ClusterView<'_>) -> BlockProduction {
+    match view.observations.chain.progress {
+        ChainProgress::Advancing if is_sequencer_external(view) => BlockProduction::External,
+        ChainProgress::Advancing => BlockProduction::Producing,
+        ChainProgress::BeforeGenesis { starts_in_seconds } => BlockProduction::BeforeGenesis {
+            seconds_left: u64::try_from(starts_in_seconds).unwrap_or(0),
+        },
+        ChainProgress::Stalled if is_halt_proven(view) => BlockProduction::Halted,
+        ChainProgress::Stalled
+        | ChainProgress::Syncing
+        | ChainProgress::Undecided
+        | ChainProgress::Unknown => BlockProduction::Unknown,
+    }
+}
+
+/// Returns whether this cluster cannot be the source of the new blocks.
+fn is_sequencer_external(view: &ClusterView<'_>) -> bool {
+    if view.has_active_sequencer() || view.servers().any(ServerObservation::has_override) {
+        return false;
+    }
+    view.is_leader_sequencing() == Some(false) || view.is_quorum_down()
+}
+
+/// Returns whether the stalled op-nodes represent the chain. Otherwise, servers that cannot be seen
+/// may be producing blocks that do not arrive here.
+fn is_halt_proven(view: &ClusterView<'_>) -> bool {
+    if let Some(leader) = view.leader {
+        return leader.op_node.status().is_some()
+            || leader.has_failed_backend()
+            || leader.is_healthy() == Some(false);
+    }
+    let unseen_voters = view
+        .voters()
+        .filter(|server| server.response().is_none() && !view.is_down(server))
+        .count();
+    unseen_voters < view.quorum()
+}
+
+fn state(view: &ClusterView<'_>, production: BlockProduction, problems: &[Problem]) -> State {
+    if problems
+        .iter()
+        .any(|problem| problem.cause == Cause::MultipleSequencers)
+    {
+        return State::SplitBrain;
+    }
+    match production {
+        BlockProduction::Halted => State::Halted,
+        BlockProduction::Unknown => State::Unknown,
+        BlockProduction::External if problems.is_empty() => State::Standby,
+        BlockProduction::External => State::Degraded,
+        BlockProduction::Producing | BlockProduction::BeforeGenesis { .. } => {
+            state_while_producing(view, problems)
+        }
+    }
+}
+
+fn state_while_producing(view: &ClusterView<'_>, problems: &[Problem]) -> State {
+    if problems
+        .iter()
+        .any(|problem| problem.cause != Cause::ServerUnreachable)
+    {
+        return State::Degraded;
+    }
+    // A leader needs a quorum to produce blocks. If fewer voters are in sight, the fault may well
+    // lie with this host's view, as behind a forwarded port.
+    if view.leader.is_none() || !view.is_quorum_up() {
+        return State::Unknown;
+    }
+    if problems.is_empty() {
+        State::Healthy
+    } else {
+        State::Degraded
+    }
+}
+
+fn unsafe_head(observations: &Observations) -> Option<UnsafeHead> {
+    let head = observations.highest_op_node()?.unsafe_head;
+    Some(UnsafeHead {
+        number: head.number,
+        hash: head.hash,
+        age_seconds: observations.chain.head_age_seconds.unwrap_or(0),
+    })
+}
+
+fn server_status(
+    view: &ClusterView<'_>,
+    server: &ServerObservation,
+    problems: &[Problem],
+) -> ServerStatus {
+    let membership = match &server.member {
+        Some(_) if server.is_voter() => Membership::Voter,
+        Some(_) => Membership::Nonvoter,
+        None => Membership::NotAMember,
+    };
+    let conductor = view.conductor_state(server);
+    let fails_condition = problems.iter().any(|problem| {
+        problem.cause != Cause::MembershipMismatch && problem.affects(server.label())
+    });
+    ServerStatus {
+        id: server.id.clone(),
+        address: server.member.as_ref().map(|member| member.address.clone()),
+        is_local: server.local.is_some(),
+        membership,
+        role: role(view, server),
+        conductor,
+        is_paused: server.is_paused(),
+        is_healthy: server.is_healthy(),
+        is_sequencing: server.is_sequencing(),
+        is_ready: conductor == ConductorState::Active
+            && server.is_healthy() == Some(true)
+            && !fails_condition,
+    }
+}
+
+fn role(view: &ClusterView<'_>, server: &ServerObservation) -> Role {
+    match server.response() {
+        Some(response) if response.has_override => Role::Overridden,
+        Some(response) if response.is_leader => Role::Leader,
+        Some(response) if response.leader_id.is_some() => Role::Follower,
+        Some(_) => Role::NoLeader,
+        None if view.is_leader(server) => Role::Leader,
+        None => Role::Unknown,
+    }
+}
+
+fn quorum(
+    view: &ClusterView<'_>,
+    state: State,
+    servers: &[ServerStatus],
+    problems: &[Problem],
+) -> Option<Quorum> {
+    if !view.is_membership_known() {
+        return None;
+    }
+    let required = view.quorum();
+    let ready = servers
+        .iter()
+        .filter(|server| server.membership == Membership::Voter && server.is_ready)
+        .count();
+
+    // No successor can start its sequencer unless Raft has the chain's head.
+    let is_failover_blocked = problems.iter().any(|problem| {
+        matches!(
+            problem.cause,
+            Cause::RaftBypassed { .. }
+                | Cause::NoUnsafeHead
+                | Cause::RaftOnOtherBranch { .. }
+                | Cause::LogBehindChain { .. }
+        )
+    });
+    let fault_tolerance = match state {
+        State::Unknown => None,
+        State::Halted | State::SplitBrain => Some(0),
+        _ if is_failover_blocked => Some(0),
+        _ if view
+            .voters()
+            .any(|server| is_conductor_unchecked(view, server)) =>
+        {
+            None
+        }
+        _ => Some(ready.saturating_sub(required)),
+    };
+    Some(Quorum {
+        voters: view.voters().count(),
+        ready,
+        required,
+        fault_tolerance,
+    })
+}
+
+/// Returns whether a server is up, but did not tell whether it is paused and whether it is healthy.
+fn is_conductor_unchecked(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    view.conductor_state(server).is_up() == Some(true)
+        && (server.is_paused().is_none() || server.is_healthy().is_none())
+}
+
+fn not_checked(view: &ClusterView<'_>) -> Vec<NotChecked> {
+    let mut unchecked_conductors = Vec::new();
+    let mut unchecked_op_nodes = Vec::new();
+    for server in view.voters() {
+        if is_conductor_unchecked(view, server) {
+            unchecked_conductors.push(server.id.clone());
+        }
+        if server.is_sequencing().is_none() {
+            unchecked_op_nodes.push(server.id.clone());
+        }
+    }
+
+    let mut not_checked = Vec::new();
+    for (check, servers) in [
+        (Check::ConductorState, unchecked_conductors),
+        (Check::Sequencing, unchecked_op_nodes),
+    ] {
+        if !servers.is_empty() {
+            not_checked.push(NotChecked { check, servers });
+        }
+    }
+    if !view
+        .servers()
+        .any(|server| log_problems::current_log(view, server).is_some())
+    {
+        not_checked.push(NotChecked {
+            check: Check::RaftLog,
+            servers: Vec::new(),
+        });
+    }
+    not_checked
+}

@@ -1,0 +1,239 @@
+//! The conclusions from the observations that both the classification and the next step rely on.
+
+use super::cluster_status::ConductorState;
+use super::observation::{
+    Backend, ChainProgress, ConductorObservation, Identity, NoResponse, Observations, PortState,
+    ServerObservation,
+};
+use crate::host::StartupStage;
+use crate::raft::Suffrage;
+
+/// The observations of a cluster, together with its leader.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ClusterView<'a> {
+    pub observations: &'a Observations,
+    /// The leader, or `None` if there is none, there are several, or it is not known.
+    pub leader: Option<&'a ServerObservation>,
+}
+
+impl<'a> ClusterView<'a> {
+    /// Determines the leader of the observed cluster.
+    pub(super) fn new(observations: &'a Observations) -> ClusterView<'a> {
+        let mut view = ClusterView {
+            observations,
+            leader: None,
+        };
+        view.leader = match view.self_declared_leaders().as_slice() {
+            [] => view.leader_named_by_followers(),
+            [leader] => Some(*leader),
+            _ => None,
+        };
+        view
+    }
+
+    /// Returns the servers that respond as the Raft leader.
+    pub(super) fn self_declared_leaders(&self) -> Vec<&'a ServerObservation> {
+        let servers = self.observations.servers.iter();
+        servers
+            .filter(|server| server.response().is_some_and(|response| response.is_leader))
+            .collect()
+    }
+
+    /// Returns the leader that the responding servers agree on, if it cannot speak for itself.
+    fn leader_named_by_followers(&self) -> Option<&'a ServerObservation> {
+        let mut named = self
+            .servers()
+            .filter_map(|server| {
+                self.observations
+                    .server(server.response()?.leader_id.as_deref()?)
+            })
+            .filter(|server| self.may_be_leader(server));
+        let first = named.next()?;
+        named.all(|other| other.id == first.id).then_some(first)
+    }
+
+    /// Returns whether a server that does not claim leadership may still be the leader. Followers
+    /// keep naming a dead leader until they have elected another one.
+    fn may_be_leader(&self, server: &ServerObservation) -> bool {
+        match server.response() {
+            Some(response) => response.has_override,
+            None => !self.is_down(server),
+        }
+    }
+
+    /// Returns all servers, including those that could not be matched to a member.
+    pub(super) fn servers(&self) -> impl Iterator<Item = &'a ServerObservation> + use<'a> {
+        self.observations.all_servers()
+    }
+
+    /// Returns the voters of the membership.
+    pub(super) fn voters(&self) -> impl Iterator<Item = &'a ServerObservation> + use<'a> {
+        self.observations
+            .servers
+            .iter()
+            .filter(|server| server.is_voter())
+    }
+
+    /// Returns the number of votes that a leader needs.
+    pub(super) fn quorum(&self) -> usize {
+        self.voters().count() / 2 + 1
+    }
+
+    /// Returns whether any server reported the members, or had them in its files.
+    pub(super) fn is_membership_known(&self) -> bool {
+        self.servers().any(|server| server.member.is_some())
+    }
+
+    /// Returns whether too many voters are proven to be down for the others to elect a leader.
+    pub(super) fn is_quorum_down(&self) -> bool {
+        self.is_membership_known()
+            && self.voters().filter(|server| !self.is_down(server)).count() < self.quorum()
+    }
+
+    /// Returns whether a quorum of the voters is seen to be up.
+    pub(super) fn is_quorum_up(&self) -> bool {
+        self.voters()
+            .filter(|server| self.conductor_state(server).is_up() == Some(true))
+            .count()
+            >= self.quorum()
+    }
+
+    /// Returns whether `server` is the leader.
+    pub(super) fn is_leader(&self, server: &ServerObservation) -> bool {
+        self.leader.is_some_and(|leader| leader.id == server.id)
+    }
+
+    /// Returns the leader if it confirms its role itself, so that it accepts a leader's calls.
+    pub(super) fn responding_leader(&self) -> Option<&'a ServerObservation> {
+        self.leader
+            .filter(|leader| leader.response().is_some_and(|response| response.is_leader))
+    }
+
+    /// Returns whether the leader's op-node is sequencing, or `None` if that was not seen.
+    pub(super) fn is_leader_sequencing(&self) -> Option<bool> {
+        self.leader?.is_sequencing()
+    }
+
+    /// Returns whether any op-node is seen to sequence.
+    pub(super) fn has_active_sequencer(&self) -> bool {
+        self.servers()
+            .any(|server| server.is_sequencing() == Some(true))
+    }
+
+    /// Returns whether the op-nodes that were seen have stopped receiving blocks.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.observations.chain.progress == ChainProgress::Stalled
+    }
+
+    /// Returns the number of the highest unsafe head that was seen.
+    pub(super) fn highest_block(&self) -> Option<u64> {
+        Some(self.observations.highest_op_node()?.unsafe_head.number)
+    }
+
+    /// Returns how far a server's op-node is behind the highest head, if its head was seen.
+    pub(super) fn blocks_behind(&self, server: &ServerObservation) -> Option<u64> {
+        Some(
+            self.highest_block()?
+                .saturating_sub(server.op_node.status()?.unsafe_head.number),
+        )
+    }
+
+    /// Returns whether a server is proven not to serve Raft. A timeout never proves that.
+    pub(super) fn is_down(&self, server: &ServerObservation) -> bool {
+        self.conductor_state(server).is_up() == Some(false)
+    }
+
+    /// Returns the state of a server's op-conductor.
+    pub(super) fn conductor_state(&self, server: &ServerObservation) -> ConductorState {
+        if let Some(response) = server.response() {
+            return match (response.is_stopped, response.is_paused) {
+                (Some(true), _) => ConductorState::Stopped,
+                (_, Some(true)) => ConductorState::Paused,
+                _ => ConductorState::Active,
+            };
+        }
+        match (
+            server.local.as_ref().map(|local| local.stage),
+            server.raft_port,
+        ) {
+            (Some(StartupStage::NotListening), _) => ConductorState::Stopped,
+            (
+                Some(
+                    StartupStage::Stopped
+                    | StartupStage::Starting
+                    | StartupStage::WaitingForLock(_),
+                ),
+                _,
+            )
+            | (_, PortState::Refused) => ConductorState::Down,
+            (None, PortState::Open) if self.is_rpc_private(server) => ConductorState::RaftPortOpen,
+            _ => ConductorState::Unreachable,
+        }
+    }
+
+    /// Returns whether a server's RPC is out of reach by design. A timeout alone does not show
+    /// that, because the kernel keeps accepting Raft connections for a frozen process.
+    fn is_rpc_private(&self, server: &ServerObservation) -> bool {
+        let is_local_rpc_private = self
+            .servers()
+            .filter_map(|other| other.local.as_ref())
+            .any(|local| local.is_rpc_private);
+        server.rpc.is_derived
+            && (server.conductor == Err(NoResponse::Refused) || is_local_rpc_private)
+    }
+}
+
+impl ServerObservation {
+    /// Returns the name by which problems refer to this server. If its id is only assumed, that is
+    /// its address.
+    pub(super) fn label(&self) -> &str {
+        match self.identity {
+            Identity::Confirmed => &self.id,
+            Identity::Assumed => &self.rpc.display,
+        }
+    }
+
+    /// Returns the responses of op-conductor, if there are any.
+    pub(super) fn response(&self) -> Option<&ConductorObservation> {
+        self.conductor.as_ref().ok()
+    }
+
+    /// Returns whether the membership lists this server as a voter.
+    pub(super) fn is_voter(&self) -> bool {
+        self.member
+            .as_ref()
+            .is_some_and(|member| member.suffrage == Suffrage::Voter)
+    }
+
+    /// Returns whether op-conductor reports a leader override.
+    pub(super) fn has_override(&self) -> bool {
+        self.response()
+            .is_some_and(|response| response.has_override)
+    }
+
+    /// Returns the result of `conductor_paused`.
+    pub(super) fn is_paused(&self) -> Option<bool> {
+        self.response()?.is_paused
+    }
+
+    /// Returns the result of `conductor_sequencerHealthy`.
+    pub(super) fn is_healthy(&self) -> Option<bool> {
+        self.response()?.is_healthy
+    }
+
+    /// Returns the result of `admin_sequencerActive`.
+    pub(super) fn is_sequencing(&self) -> Option<bool> {
+        self.op_node.status()?.is_sequencing
+    }
+
+    /// Returns whether a query to the op-node or the execution client failed.
+    pub(super) fn has_failed_backend(&self) -> bool {
+        matches!(self.op_node, Backend::Failed(_))
+            || matches!(self.execution_client, Backend::Failed(_))
+    }
+}
+
+/// Returns the ids of `servers`.
+pub(super) fn server_ids(servers: &[&ServerObservation]) -> Vec<String> {
+    servers.iter().map(|server| server.id.clone()).collect()
+}
