@@ -39,6 +39,7 @@ mod info;
 mod layers;
 mod local_host;
 mod log;
+mod monitoring;
 mod output_escaping;
 mod pages;
 mod random_operations;

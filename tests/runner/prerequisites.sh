@@ -23,12 +23,16 @@ can_install_packages() {
     is_root && has_program apt-get
 }
 
-install_packages() {
-    echo "Installing $*"
+update_package_lists() {
     if [ -z "$APT_IS_UPDATED" ]; then
         apt-get update -qq
         APT_IS_UPDATED=1
     fi
+}
+
+install_packages() {
+    echo "Installing $*"
+    update_package_lists
     DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null
 }
 
@@ -61,6 +65,22 @@ need_fuse() {
     [ -e /dev/fuse ] || missing "/dev/fuse" "load the kernel module fuse, or give the container this device"
 }
 
+# Up to Debian 12, promtool is a part of the package prometheus, whose installation starts a server. The package is
+# therefore only unpacked, into the scratch directory of this run.
+need_promtool() {
+    local package=promtool dir=$SCRATCH/promtool
+    if ! has_program promtool && can_install_packages; then
+        update_package_lists
+        apt-get download --print-uris "$package" >/dev/null 2>&1 || package=prometheus
+        echo "Unpacking promtool from the package $package"
+        mkdir "$dir"
+        (cd "$dir" && apt-get download -qq -o APT::Sandbox::User=root "$package")
+        dpkg-deb --extract "$dir"/*.deb "$dir"
+        PATH=$PATH:$dir/usr/bin
+    fi
+    has_program promtool || missing "promtool" "install it and put it on the PATH"
+}
+
 need_round_trip_prerequisites() {
     need_rust
     need_go
@@ -90,4 +110,8 @@ need_extended_prerequisites() {
     need tmux
     need supervisord supervisor
     need faketime
+    # Network partitions.
+    need iptables
+    # The alert rules and the metrics.
+    need_promtool
 }

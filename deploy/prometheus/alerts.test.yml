@@ -1,0 +1,134 @@
+# Tests of alerts.yml. Run them with `promtool test rules alerts.test.yml`.
+rule_files:
+  - alerts.yml
+evaluation_interval: 1m
+
+tests:
+  - name: a healthy cluster with a recent backup raises no alert
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_cluster_state{instance="a",cluster="main",state="healthy"}', values: 1x120 }
+      - { series: 'op_conductor_init_cluster_state{instance="a",cluster="main",state="degraded"}', values: 0x120 }
+      - { series: 'op_conductor_init_cluster_state{instance="a",cluster="main",state="halted"}', values: 0x120 }
+      - { series: 'op_conductor_init_cluster_state{instance="a",cluster="main",state="split_brain"}', values: 0x120 }
+      - { series: 'op_conductor_init_cluster_state{instance="a",cluster="main",state="unknown"}', values: 0x120 }
+      - { series: 'op_conductor_init_fault_tolerance{instance="a",cluster="main"}', values: 1x120 }
+      - { series: 'op_conductor_init_status_timestamp_seconds{instance="a",cluster="main"}', values: 0+60x120 }
+      - { series: 'op_conductor_init_backups{instance="a",directory="/backups"}', values: 1x120 }
+      - { series: 'op_conductor_init_latest_backup_timestamp_seconds{instance="a",directory="/backups",server="s1"}', values: 0x120 }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 2h, exp_samples: [] }
+
+  - name: a halt and a split brain fire at once, and an unknown state after a delay
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_cluster_state{cluster="main",state="halted"}', values: 0 1 0 0 0 0 }
+      - { series: 'op_conductor_init_cluster_state{cluster="main",state="split_brain"}', values: 0 0 1 0 0 0 }
+      - { series: 'op_conductor_init_cluster_state{cluster="main",state="unknown"}', values: 0 0 0 1 1 1 }
+    alert_rule_test:
+      - alertname: OpConductorChainHalted
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { cluster: main, state: halted, severity: critical }
+            exp_annotations: { summary: The chain of main is halted. }
+      - { alertname: OpConductorChainHalted, eval_time: 2m, exp_alerts: [] }
+      - alertname: OpConductorSplitBrain
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { cluster: main, state: split_brain, severity: critical }
+            exp_annotations: { summary: More than one sequencer of main is active. }
+      - { alertname: OpConductorStateUnknown, eval_time: 4m, exp_alerts: [] }
+      - alertname: OpConductorStateUnknown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { cluster: main, state: unknown, severity: critical }
+            exp_annotations: { summary: The state of main is unknown. The chain may be halted. }
+
+  - name: a fault tolerance of 0 fires, except during a short restart and on a standby site
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_fault_tolerance{cluster="main"}', values: 0x20 }
+      - { series: 'op_conductor_init_cluster_state{cluster="main",state="standby"}', values: 0x20 }
+      - { series: 'op_conductor_init_cluster_state{cluster="main",state="degraded"}', values: 1x20 }
+      - { series: 'op_conductor_init_fault_tolerance{cluster="restarted"}', values: 1 1 0 0 0 0 1x14 }
+      - { series: 'op_conductor_init_fault_tolerance{cluster="spare"}', values: 0x20 }
+      - { series: 'op_conductor_init_cluster_state{cluster="spare",state="standby"}', values: 1x20 }
+    alert_rule_test:
+      - alertname: OpConductorNoFaultTolerance
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { cluster: main, severity: warning }
+            exp_annotations: { summary: One more failure in main can halt the chain. }
+      - { alertname: OpConductorDegraded, eval_time: 14m, exp_alerts: [] }
+      - alertname: OpConductorDegraded
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { cluster: main, state: degraded, severity: warning }
+            exp_annotations: { summary: "The cluster main is producing blocks, but has a problem." }
+
+  - name: a file that is no longer updated is stale
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_status_timestamp_seconds{cluster="main"}', values: 0 60 120x10 }
+    alert_rule_test:
+      - { alertname: OpConductorStatusStale, eval_time: 7m, exp_alerts: [] }
+      - alertname: OpConductorStatusStale
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { cluster: main, severity: warning }
+            exp_annotations: { summary: The status of main has not been updated for more than 5 minutes. }
+
+  - name: one host stops reporting while another continues
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_status_timestamp_seconds{instance="a",cluster="main"}', values: 0+60x70 }
+      - { series: 'op_conductor_init_status_timestamp_seconds{instance="b",cluster="main"}', values: 0 60 stale }
+      - { series: 'op_conductor_init_backups{instance="a",directory="/backups"}', values: 1x70 }
+      - { series: 'op_conductor_init_backups{instance="b",directory="/backups"}', values: 1 1 stale }
+    alert_rule_test:
+      - alertname: OpConductorStatusMissing
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { instance: b, severity: warning }
+            exp_annotations: { summary: The metrics of `op-conductor-init status` are missing. }
+      - alertname: OpConductorBackupMetricsMissing
+        eval_time: 62m
+        exp_alerts:
+          - exp_labels: { instance: b, severity: warning }
+            exp_annotations: { summary: The metrics of `op-conductor-init backups list` are missing. }
+
+  - name: no host has ever reported
+    interval: 1m
+    input_series:
+      - { series: 'up{instance="a"}', values: 1x60 }
+    alert_rule_test:
+      - alertname: OpConductorStatusMissing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: The metrics of `op-conductor-init status` are missing. }
+      - alertname: OpConductorBackupMetricsMissing
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: The metrics of `op-conductor-init backups list` are missing. }
+
+  - name: the backups of one server stop, and another directory is empty
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_backups{directory="/backups"}', values: 2x1570 }
+      - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="s1"}', values: 0x1440 86400x130 }
+      - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="s2"}', values: 0x1570 }
+      - { series: 'op_conductor_init_backups{directory="/empty"}', values: 0x1570 }
+    alert_rule_test:
+      - { alertname: OpConductorBackupTooOld, eval_time: 26h, exp_alerts: [] }
+      - alertname: OpConductorBackupTooOld
+        eval_time: 26h1m
+        exp_alerts:
+          - exp_labels: { directory: /backups, server: s2, severity: warning }
+            exp_annotations: { summary: The latest backup of s2 in /backups is older than 26 hours. }
+      - alertname: OpConductorBackupMissing
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { directory: /empty, severity: warning }
+            exp_annotations: { summary: There is no usable backup in /empty. }

@@ -1,0 +1,97 @@
+# Alert rules for the metrics of `status` and `backups list`. See docs/guides/monitoring.md.
+#
+# The durations assume that `status` runs every minute, and that a backup is created every day.
+groups:
+  - name: op-conductor-cluster
+    rules:
+      # `status` has already waited for longer than a failover, so the first two alerts have no delay.
+      - alert: OpConductorChainHalted
+        expr: op_conductor_init_cluster_state{state="halted"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: The chain of {{ $labels.cluster }} is halted.
+
+      - alert: OpConductorSplitBrain
+        expr: op_conductor_init_cluster_state{state="split_brain"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: More than one sequencer of {{ $labels.cluster }} is active.
+
+      # The state can be unknown during a halt, for example if most servers are unreachable.
+      - alert: OpConductorStateUnknown
+        expr: op_conductor_init_cluster_state{state="unknown"} == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: The state of {{ $labels.cluster }} is unknown. The chain may be halted.
+
+      # All servers of a standby site are paused on purpose.
+      - alert: OpConductorNoFaultTolerance
+        expr: |
+          op_conductor_init_fault_tolerance == 0
+            unless ignoring (state) op_conductor_init_cluster_state{state="standby"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: One more failure in {{ $labels.cluster }} can halt the chain.
+
+      - alert: OpConductorDegraded
+        expr: op_conductor_init_cluster_state{state="degraded"} == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster {{ $labels.cluster }} is producing blocks, but has a problem.
+
+      # node_exporter keeps serving the last file if the job that writes it has stopped.
+      - alert: OpConductorStatusStale
+        expr: time() - op_conductor_init_status_timestamp_seconds > 5 * 60
+        labels:
+          severity: warning
+        annotations:
+          summary: The status of {{ $labels.cluster }} has not been updated for more than 5 minutes.
+
+      # The first term finds a host that stopped reporting. The second one fires if no host reports.
+      - alert: OpConductorStatusMissing
+        expr: |
+          group by (instance) (last_over_time(op_conductor_init_status_timestamp_seconds[1d]))
+            unless on (instance) op_conductor_init_status_timestamp_seconds
+          or absent(last_over_time(op_conductor_init_status_timestamp_seconds[1d]))
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The metrics of `op-conductor-init status` are missing.
+
+  - name: op-conductor-backups
+    rules:
+      # This alert also fires if the metrics are stale, because the reported backup keeps aging.
+      - alert: OpConductorBackupTooOld
+        expr: time() - op_conductor_init_latest_backup_timestamp_seconds > 26 * 60 * 60
+        labels:
+          severity: warning
+        annotations:
+          summary: The latest backup of {{ $labels.server }} in {{ $labels.directory }} is older than 26 hours.
+
+      - alert: OpConductorBackupMissing
+        expr: op_conductor_init_backups unless ignoring (server) op_conductor_init_latest_backup_timestamp_seconds
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: There is no usable backup in {{ $labels.directory }}.
+
+      - alert: OpConductorBackupMetricsMissing
+        expr: |
+          group by (instance) (last_over_time(op_conductor_init_backups[1d]))
+            unless on (instance) op_conductor_init_backups
+          or absent(last_over_time(op_conductor_init_backups[1d]))
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The metrics of `op-conductor-init backups list` are missing.

@@ -1,0 +1,75 @@
+//! The alert rules in deploy/prometheus, and the metrics of `backups list`.
+//!
+//! `tests/oracle/cluster_status` checks the metrics of `status` on a running cluster.
+
+use std::fs;
+use std::path::Path;
+
+use crate::backup::back_up;
+use crate::common::promtool::{assert_metrics_serve_alert_group, assert_promtool_succeeds};
+use crate::common::state::{create_test_cluster, run};
+use crate::common::temp_dir;
+
+fn backup_metrics(backups: &Path) -> String {
+    let (code, stdout, stderr) = run(&[
+        "backups",
+        "list",
+        backups.to_str().unwrap(),
+        "--format",
+        "prometheus",
+    ]);
+    assert_eq!(code, 0, "{stderr}");
+    stdout
+}
+
+#[test]
+#[ignore = "extended: needs promtool"]
+fn alert_rules_pass_their_tests() {
+    assert_promtool_succeeds(&["test", "rules", "deploy/prometheus/alerts.test.yml"], "");
+}
+
+#[test]
+#[ignore = "extended: needs promtool"]
+fn backup_metrics_are_valid_for_any_directory_name() {
+    let dir = temp_dir();
+    let state = create_test_cluster(dir.path());
+    let backups = dir.path().join("a\"b\\c\n\u{1b}##[d]");
+    fs::rename(
+        back_up(&state, &dir.path().join("backups"), &[])
+            .parent()
+            .unwrap(),
+        &backups,
+    )
+    .unwrap();
+
+    assert_metrics_serve_alert_group(&backup_metrics(&backups), "op-conductor-backups");
+}
+
+#[test]
+fn backup_metrics_count_the_backups_and_name_their_servers() {
+    let dir = temp_dir();
+    let state = create_test_cluster(dir.path());
+    let backups = dir.path().join("backups");
+    let count_series = format!(
+        "op_conductor_init_backups{{directory=\"{}\"}}",
+        backups.display()
+    );
+
+    fs::create_dir(&backups).unwrap();
+    let metrics = backup_metrics(&backups);
+    assert!(
+        metrics.ends_with(&format!("{count_series} 0\n")),
+        "{metrics}"
+    );
+
+    back_up(&state.join("b"), &backups, &["--archive"]);
+    let metrics = backup_metrics(&backups);
+    assert!(
+        metrics.contains(&format!("{count_series} 1\n")),
+        "{metrics}"
+    );
+    assert!(
+        metrics.contains("server=\"b\"") && !metrics.contains("server=\"a\""),
+        "{metrics}"
+    );
+}
