@@ -1,36 +1,27 @@
-//! A devnet with three op-conductors that `verify` discovers as local processes, and an operator
-//! who follows its recommendations.
+//! A devnet with three op-conductors that `status` discovers as local processes, and the means to
+//! inject faults into it.
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::TcpStream;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 use std::process::Command;
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::devnet::{Devnet, SERVERS, TIMEOUT, rpc, wait_for, wait_until};
+use crate::devnet::{Devnet, SERVERS, rpc, wait_for, wait_until};
 
 /// The binary under test.
 pub(super) const BINARY: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 
-/// The headline of the diagnosis if the chain is producing blocks.
-pub(super) const PRODUCING: &str = "The chain goes on: ";
-/// The headline of the diagnosis if the chain is halted.
-pub(super) const HALTED: &str = "THE CHAIN STANDS STILL";
-/// The part of the diagnosis that reports a fault tolerance of 1.
-const FAULT_TOLERANT: &str = "One more server may fail.";
-
-/// The maximum number of commands that the repair of a halted chain may need.
-const MAX_REPAIR_COMMANDS: usize = 20;
+pub(super) const CONDUCTOR_PORT: u16 = 8547;
+pub(super) const RAFT_PORT: u16 = 50_050;
 
 /// A stand-in for `systemctl`. For `show` it prints the file `unit` in its own directory, and it
-/// appends all other invocations to the file `started`.
+/// appends all other invocations to the file `invocations`.
 const FAKE_SYSTEMCTL: &str =
-    "#!/bin/sh\ncd \"${0%/*}\"\ncase $1 in show) cat unit;; *) echo \"$@\" >>started;; esac\n";
+    "#!/bin/sh\ncd \"${0%/*}\"\ncase $1 in show) cat unit;; *) echo \"$@\" >>invocations;; esac\n";
 
 /// The result of one invocation of the binary.
 pub(super) struct BinaryOutput {
@@ -39,13 +30,39 @@ pub(super) struct BinaryOutput {
     pub(super) text: String,
 }
 
-/// The report of `verify` for the op-conductor with the most severe problem.
-struct Diagnosis {
-    exit_code: i32,
-    /// The human-readable text.
-    text: String,
-    /// The recommended next step, or null.
-    step: Value,
+/// A firewall rule that drops the packets to some ports of a server, until this value is dropped.
+pub(super) struct Partition {
+    rule: String,
+}
+
+impl Partition {
+    fn run_iptables(&self, operation: &str) -> bool {
+        let status = Command::new("iptables")
+            .arg(operation)
+            .args(self.rule.split(' '))
+            .status();
+        status.is_ok_and(|status| status.success())
+    }
+
+    /// Drops all packets to these ports of `host`, in the network namespace of the test.
+    pub(super) fn new(host: &str, ports: &[u16]) -> Partition {
+        let ports: Vec<String> = ports.iter().map(u16::to_string).collect();
+        let partition = Partition {
+            rule: format!(
+                "INPUT -d {host} -p tcp -m multiport --dports {} -j DROP",
+                ports.join(",")
+            ),
+        };
+        assert!(partition.run_iptables("-A"), "iptables failed");
+        partition
+    }
+}
+
+impl Drop for Partition {
+    fn drop(&mut self) {
+        // If this fails, the cluster does not become healthy again, and the test fails.
+        self.run_iptables("-D");
+    }
 }
 
 /// The three servers `s0` to `s2`. The methods identify a server by its IP address.
@@ -115,6 +132,19 @@ impl LocalCluster {
         self.devnet.start_program(host, "op-node", &flags);
     }
 
+    /// Stops the op-nodes on `hosts`, starts them, and waits until each has found its unsafe head.
+    pub(super) fn restart_nodes(&mut self, hosts: &[String]) {
+        for host in hosts {
+            self.devnet.stop_program(host, "op-node");
+        }
+        for host in hosts {
+            self.start_node(host);
+        }
+        for host in hosts {
+            wait_until("op-node to find its head", || unsafe_head_number(host) != 0);
+        }
+    }
+
     /// Starts the op-conductor on `host`, and waits until it responds.
     pub(super) fn start_conductor(&mut self, host: &str) {
         // op-conductor exits if its op-node does not respond yet.
@@ -182,12 +212,38 @@ impl LocalCluster {
         hosts.try_into().unwrap()
     }
 
+    /// Makes the server on `target` the leader.
+    pub(super) fn transfer_leadership(&self, target: &str) {
+        let params = json!([self.server_id(target), format!("{target}:{RAFT_PORT}")]);
+        wait_until("the leadership transfer", || {
+            let leader = self.leader();
+            if leader != target {
+                rpc::call_with(
+                    &rpc::conductor_url(&leader),
+                    "conductor_transferLeaderToServer",
+                    &params,
+                );
+            }
+            leader == target
+        });
+    }
+
+    pub(super) fn server_id(&self, host: &str) -> &str {
+        self.conductor_flags[host][0]
+            .strip_prefix("--raft.server.id=")
+            .unwrap()
+    }
+
     /// Returns the Raft directory of the server on `host`.
     pub(super) fn server_dir(&self, host: &str) -> PathBuf {
-        let server_id = self.conductor_flags[host][0]
-            .strip_prefix("--raft.server.id=")
-            .unwrap();
-        self.devnet.path().join("raft-state").join(server_id)
+        self.devnet
+            .path()
+            .join("raft-state")
+            .join(self.server_id(host))
+    }
+
+    pub(super) fn uptime(&self) -> Duration {
+        self.start_time.elapsed()
     }
 
     /// Returns a command that runs in the devnet's directory. Its only environment variable is a
@@ -206,8 +262,32 @@ impl LocalCluster {
         command
     }
 
+    /// Returns a command that runs the binary with `args`.
+    pub(super) fn binary(&self, args: &[&str]) -> Command {
+        let mut command = self.command(BINARY);
+        command.args(args);
+        command
+    }
+
+    /// Returns a command that runs the binary as on the host of one server.
+    ///
+    /// In a private mount namespace, empty directories cover the other op-conductors in /proc.
+    pub(super) fn binary_on_host(&self, host: &str) -> Command {
+        let mut script = String::new();
+        for other in self.conductor_flags.keys().filter(|other| *other != host) {
+            if let Some(pid) = self.devnet.process_id(other, "op-conductor") {
+                script += &format!("mount -t tmpfs empty /proc/{pid}; ");
+            }
+        }
+        script += "exec \"$@\"";
+
+        let mut command = self.command("unshare");
+        command.args(["--mount", "sh", "-ec", &script, "sh", BINARY]);
+        command
+    }
+
     pub(super) fn run_binary(&self, args: &[&str]) -> BinaryOutput {
-        let output = self.command(BINARY).args(args).output().unwrap();
+        let output = self.binary(args).output().unwrap();
         BinaryOutput {
             exit_code: output.status.code().unwrap(),
             text: String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
@@ -222,113 +302,9 @@ impl LocalCluster {
     ) -> String {
         wait_for(&format!("the expected output of {args:?}"), || {
             let output = self.run_binary(args);
+            println!("---- {args:?}\n{}", output.text);
             is_expected(&output).then_some(output.text)
         })
-    }
-
-    /// Runs a recommended shell command, which must succeed.
-    pub(super) fn run_shell(&self, command: &str) {
-        let output = self.command("sh").args(["-uc", command]).output().unwrap();
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        println!("$ {command}\n{text}");
-        // A step may recommend `verify` to get more details, and that fails if it finds a problem.
-        assert!(
-            output.status.success() || command.contains("-init verify"),
-            "{text}"
-        );
-    }
-
-    /// Runs `verify` without arguments, and asserts that the diagnosis fits in 15 lines of 80
-    /// characters.
-    fn diagnose(&self) -> Diagnosis {
-        let BinaryOutput {
-            exit_code,
-            text: json,
-        } = self.run_binary(&["verify", "--format", "json"]);
-        let report: Value = serde_json::from_str(&json).unwrap();
-        let most_severe = &report["live"][0];
-        let text = most_severe["text"]
-            .as_str()
-            .unwrap_or_else(|| panic!("verify found no op-conductor\n{}", self.devnet.log_tails()));
-        println!(
-            "---- {} s, exit status {exit_code}\n{text}",
-            self.start_time.elapsed().as_secs()
-        );
-
-        assert!(text.lines().count() <= 15);
-        assert!(text.lines().all(|line| line.chars().count() <= 80));
-        Diagnosis {
-            exit_code,
-            text: text.to_owned(),
-            step: most_severe["step"].clone(),
-        }
-    }
-
-    /// Repeats the diagnosis until it has this exit code and contains all `phrases`. Returns the
-    /// recommended step.
-    ///
-    /// A single attempt is not enough, because on a busy host `verify` may report a slow server.
-    pub(super) fn wait_for_diagnosis(&self, exit_code: i32, phrases: &[&str]) -> Value {
-        wait_for(&format!("{phrases:?}"), || {
-            let diagnosis = self.diagnose();
-            let single_line = diagnosis
-                .text
-                .split_whitespace()
-                .collect::<Vec<_>>()
-                .join(" ");
-            sleep(Duration::from_millis(200));
-            let is_expected = diagnosis.exit_code == exit_code
-                && phrases.iter().all(|phrase| single_line.contains(phrase));
-            is_expected.then_some(diagnosis.step)
-        })
-    }
-
-    /// Follows the recommended steps until the chain is producing blocks with a fault tolerance of
-    /// 1.
-    pub(super) fn repair(&mut self) {
-        // A chain that was halted needs extra time to catch up.
-        let deadline = Instant::now() + 3 * TIMEOUT;
-        let mut command_count = 0;
-        loop {
-            let Diagnosis {
-                exit_code,
-                text,
-                step,
-            } = self.diagnose();
-            if exit_code == 0 && text.contains(FAULT_TOLERANT) {
-                assert!(text.starts_with(PRODUCING), "{text}");
-                return;
-            }
-
-            // No scenario loses a disk.
-            let step_applies = step["only_if"]["condition"] != "their disks are lost";
-            if step_applies && step_command(&step).is_some() {
-                command_count += 1;
-                self.run_shell(&printed_command(&text));
-            }
-            self.start_requested_conductors(step["text"].as_str().unwrap_or_default());
-
-            assert!(
-                command_count <= MAX_REPAIR_COMMANDS && Instant::now() < deadline,
-                "the repair does not end\n{}",
-                self.devnet.log_tails()
-            );
-            sleep(Duration::from_millis(300));
-        }
-    }
-
-    /// Starts all stopped op-conductors if `step_text` says so, or if a command has used
-    /// `systemctl` to start one.
-    fn start_requested_conductors(&mut self, step_text: &str) {
-        let systemctl_was_called = fs::remove_file(self.devnet.path().join("bin/started")).is_ok();
-        // The phrase matches both "Start" and "start".
-        let is_requested = systemctl_was_called || step_text.contains("tart op-conductor");
-        for host in self.hosts() {
-            let is_down = TcpStream::connect((host.as_str(), 8547)).is_err();
-            if is_down && is_requested {
-                self.start_conductor(&host);
-            }
-        }
     }
 }
 
@@ -348,40 +324,6 @@ fn conductor_flags(devnet: &Devnet, server: usize) -> Vec<String> {
          --raft.snapshot-threshold=8192"
     );
     flags.split_whitespace().map(str::to_owned).collect()
-}
-
-/// Returns the shell command of a step in the JSON output, whether or not it has a condition.
-pub(super) fn step_command(step: &Value) -> Option<&str> {
-    step["command"]
-        .as_str()
-        .or(step["only_if"]["command"].as_str())
-}
-
-/// Returns the command that a reader would copy from the text of a diagnosis. It starts at the
-/// first indented line of the last paragraph.
-fn printed_command(diagnosis: &str) -> String {
-    let last_paragraph = diagnosis.rsplit("\n\n").next().unwrap();
-    let lines: Vec<&str> = last_paragraph
-        .lines()
-        .skip_while(|line| !line.starts_with("  "))
-        .take_while(|line| !line.starts_with("Then look again"))
-        .collect();
-    lines.join("\n")
-}
-
-/// Repeats a `verify` command until it reports a healthy cluster. None of the attempts may report a
-/// halted chain or a foreign sequencer.
-pub(super) fn assert_no_false_alarm(verify: &mut Command) {
-    wait_until("a healthy diagnosis", || {
-        let output = verify.output().unwrap();
-        let text = String::from_utf8(output.stdout).unwrap();
-        println!("---- {verify:?}\n{text}");
-        assert!(
-            !text.contains(HALTED) && !text.contains("but not by this cluster"),
-            "{text}"
-        );
-        output.status.success() && text.contains(PRODUCING) && text.contains(FAULT_TOLERANT)
-    });
 }
 
 /// Waits until the op-conductor on `host` responds.
@@ -407,4 +349,14 @@ pub(super) fn unsafe_head(host: &str) -> Value {
         rpc::call(&rpc::node_url(host), "optimism_syncStatus")
     });
     status["unsafe_l2"].take()
+}
+
+pub(super) fn unsafe_head_number(host: &str) -> u64 {
+    unsafe_head(host)["number"].as_u64().unwrap()
+}
+
+/// Waits until the op-node on `host` has received `count` more blocks.
+pub(super) fn wait_for_blocks(host: &str, count: u64) {
+    let target = unsafe_head_number(host) + count;
+    wait_until("new blocks", || unsafe_head_number(host) >= target);
 }

@@ -1,49 +1,87 @@
-//! Tests `verify` without arguments on a host that runs three real servers. The test checks the
-//! diagnosis in many scenarios, and runs the recommended commands unchanged.
+//! Tests `status` on three servers that run the real op-conductor, op-node and op-geth.
+//!
+//! Each scenario injects a fault, checks the report, and then pastes the printed commands until the
+//! cluster is healthy again. The scenarios of one test share a cluster. To run only some, set
+//! `STATUS_SCENARIOS` to parts of their descriptions, separated by commas.
 
 mod cluster;
-mod scenarios;
+mod environments;
+mod incidents;
+mod operator;
+mod report;
+mod server_faults;
+mod two_clusters;
 
 use std::process::Command;
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::thread::sleep;
-use std::time::Duration;
 
-use nix::sched::{CloneFlags, unshare};
-
-use self::cluster::{
-    BINARY, HALTED, LocalCluster, PRODUCING, assert_no_false_alarm, pause_conductor,
-};
-use self::scenarios::SCENARIOS;
+use self::cluster::LocalCluster;
+use self::report::Viewpoint;
 use crate::common::CLUSTER_SLOTS;
 
-/// The full name of the test below, by which it runs itself again.
-const TEST_NAME: &str =
-    "cluster_status::diagnosis_is_correct_and_recommended_commands_repair_cluster";
+/// The hosts of the two followers at the start of a scenario.
+type Followers = [String; 2];
 
-/// `verify` discovers all op-conductors on the host. The test therefore runs itself again as the
-/// first process of a new PID namespace, which contains only its own op-conductors.
+/// A description, and a function that changes a healthy cluster and checks the report.
+type Scenario = (&'static str, fn(&mut LocalCluster, &Followers));
+
 #[tokio::test(flavor = "multi_thread")]
-async fn diagnosis_is_correct_and_recommended_commands_repair_cluster() {
+async fn incidents_are_diagnosed_and_printed_commands_lose_no_block() {
+    run_in_namespace(
+        "incidents_are_diagnosed_and_printed_commands_lose_no_block",
+        || {
+            let mut cluster = start_healthy_cluster();
+            run_scenarios(&mut cluster, incidents::SCENARIOS);
+
+            // A server that has forked may never rejoin the chain, so this scenario is the last
+            // one.
+            if is_selected("two sequencers") {
+                incidents::two_sequencers(&mut cluster);
+            }
+        },
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn server_faults_are_diagnosed_and_printed_commands_repair_them() {
+    run_in_namespace(
+        "server_faults_are_diagnosed_and_printed_commands_repair_them",
+        || {
+            run_scenarios(&mut start_healthy_cluster(), server_faults::SCENARIOS);
+        },
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unusual_environments_cause_no_false_alarm() {
+    run_in_namespace("unusual_environments_cause_no_false_alarm", || {
+        let mut cluster = start_healthy_cluster();
+        run_scenarios(&mut cluster, environments::SCENARIOS);
+        if is_selected("two clusters") {
+            two_clusters::check_cluster_in_other_network_namespace(&mut cluster);
+        }
+    })
+    .await;
+}
+
+/// Runs the test `name` again as the first process of new PID and network namespaces, where it
+/// calls `body`.
+///
+/// `status` discovers all op-conductors on the host, so it must see only those of this test. The
+/// network namespace contains the ports and the firewall rules of the test.
+async fn run_in_namespace(name: &str, body: fn()) {
     if std::process::id() == 1 {
-        return tokio::task::block_in_place(run_scenarios);
+        return tokio::task::block_in_place(body);
     }
 
     // The test depends on timing, so it takes all slots.
     let _slots = CLUSTER_SLOTS.acquire_many(4).await.unwrap();
     let mut command = Command::new("unshare");
-    command.args(["--pid", "--fork", "--kill-child", "--mount-proc"]);
-    // Execution clients listen on all addresses. A separate network namespace keeps their ports
-    // apart from those of other runs.
-    command.args([
-        "--net",
-        "sh",
-        "-c",
-        "ip link set lo up && exec \"$@\"",
-        "sh",
-    ]);
+    command.args(["--pid", "--fork", "--kill-child", "--mount-proc", "--net"]);
+    command.args(["sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
     command.arg(std::env::current_exe().unwrap());
-    command.args(["--exact", "--nocapture", TEST_NAME]);
+    command.args(["--exact", "--nocapture", &format!("cluster_status::{name}")]);
 
     let output = tokio::task::spawn_blocking(move || command.output())
         .await
@@ -57,77 +95,29 @@ async fn diagnosis_is_correct_and_recommended_commands_repair_cluster() {
     );
 }
 
-fn run_scenarios() {
-    // The generated state has no unsafe head, so the new cluster already needs a repair.
+/// Starts a cluster whose state has no unsafe head, and starts its sequencer with the printed
+/// commands.
+fn start_healthy_cluster() -> LocalCluster {
     let mut cluster = LocalCluster::start(1);
-    cluster.wait_for_diagnosis(1, &[HALTED, "Raft has no block yet"]);
+    cluster.wait_for_state(Viewpoint::AllServers, "halted", &["no_unsafe_head"]);
     cluster.repair();
-
-    for (description, scenario) in SCENARIOS {
-        println!("==== {description}");
-        let followers = cluster.followers();
-        scenario(&mut cluster, &followers);
-        cluster.repair();
-        cluster.set_systemd_unit("");
-    }
-
-    check_cluster_in_other_network_namespace(&cluster);
+    cluster
 }
 
-/// Checks that `verify` distinguishes `first_cluster` from a second one that has the same server
-/// ids and addresses, but runs in another network namespace.
-fn check_cluster_in_other_network_namespace(first_cluster: &LocalCluster) {
-    let (paused_sender, paused_receiver) = channel();
-    let (checked_sender, checked_receiver) = channel();
-    let second_cluster =
-        std::thread::spawn(move || run_second_cluster(&paused_sender, &checked_receiver));
-
-    // The command must enter the other namespace, because it would otherwise reach the first
-    // cluster.
-    paused_receiver.recv().unwrap();
-    let step =
-        first_cluster.wait_for_diagnosis(1, &[PRODUCING, "PAUSED", "It is in another network"]);
-    assert!(
-        step["command"]
-            .as_str()
-            .unwrap()
-            .starts_with("nsenter -n -t "),
-        "{step}"
-    );
-
-    checked_sender.send(()).unwrap();
-    second_cluster.join().unwrap();
+/// Runs the scenarios in order, and repairs the cluster after each one.
+fn run_scenarios(cluster: &mut LocalCluster, scenarios: &[Scenario]) {
+    for (description, scenario) in scenarios {
+        if is_selected(description) {
+            println!("==== {description}");
+            let followers = cluster.followers();
+            scenario(cluster, &followers);
+            cluster.repair();
+            cluster.set_systemd_unit("");
+        }
+    }
 }
 
-/// Runs a cluster with a block time of 6 s in a new network namespace.
-///
-/// The function pauses a follower and signals `paused`. It repairs the cluster after it receives
-/// `checked`.
-fn run_second_cluster(paused: &Sender<()>, checked: &Receiver<()>) {
-    // The namespace applies to this thread, and to all threads and processes that it starts.
-    unshare(CloneFlags::CLONE_NEWNET).unwrap();
-    assert!(
-        Command::new("ip")
-            .args(["link", "set", "lo", "up"])
-            .status()
-            .unwrap()
-            .success()
-    );
-    let mut cluster = LocalCluster::start(6);
-    cluster.repair();
-
-    // The long time between blocks must not cause a false alarm.
-    for _ in 0..8 {
-        assert_no_false_alarm(cluster.command(BINARY).arg("verify"));
-        sleep(Duration::from_millis(700));
-    }
-
-    // The output must list both clusters.
-    let text = cluster.run_binary(&["verify"]).text;
-    assert_eq!(text.matches("raft-state/s0:\n").count(), 2, "{text}");
-
-    pause_conductor(&cluster.followers()[0]);
-    paused.send(()).unwrap();
-    checked.recv().unwrap();
-    cluster.repair();
+fn is_selected(description: &str) -> bool {
+    let selection = std::env::var("STATUS_SCENARIOS").unwrap_or_default();
+    selection.split(',').any(|part| description.contains(part))
 }

@@ -311,6 +311,12 @@ impl Devnet {
             .clone()
     }
 
+    /// Returns the process id of a program, or `None` if it was not started or was stopped.
+    pub(crate) fn process_id(&self, host: &str, program: &str) -> Option<u32> {
+        let process = self.processes.get(&(host.to_owned(), program.to_owned()))?;
+        Some(process.child.id())
+    }
+
     pub(crate) fn send_signal(&self, host: &str, program: &str, signal: Signal) {
         let process = &self.processes[&(host.to_owned(), program.to_owned())];
         kill_process(Pid::from_child(&process.child), signal).unwrap();
