@@ -1,0 +1,205 @@
+#!/usr/bin/env bash
+# The scenarios of the systemd test. They share one cluster and run in order. run.sh starts this script in new namespaces.
+set -euo pipefail
+
+if [ $$ != 1 ]; then
+    echo "error: start this test with tests/systemd/run.sh" >&2
+    exit 2
+fi
+
+source tests/runner/steps.sh
+source tests/runner/assertions.sh
+source tests/systemd/hosts.sh
+
+STATE_DIR=/var/lib/op-conductor
+BACKUP_DIR=/var/lib/op-conductor-backups
+
+# follow_guide HOST HEADING: runs the commands in a section of the guide.
+follow_guide() {
+    local commands
+    commands=$(code_blocks docs/guides/systemd.md "$2" sh)
+    on_host "$1" sh -ec "$commands"
+}
+
+# rpc HOST METHOD [PARAMS]: calls the op-conductor of a host, and prints the result. Fails if the response is an error.
+rpc() {
+    local request
+    request=$(jq -nc --arg method "$2" --argjson params "${3:-[]}" '{jsonrpc: "2.0", id: 1, $method, $params}')
+    on_host "$1" curl -sS --max-time 20 -H content-type:application/json -d "$request" http://localhost:8547 |
+        jq -c 'if .error then error(.error.message) else .result end'
+}
+
+# follows_initial_leader HOST
+follows_initial_leader() {
+    [ "$(rpc "$1" conductor_leaderWithID | jq -r .id)" = sequencer-1 ]
+}
+
+# is_retrying HOST: succeeds if op-conductor.service has failed, and systemd waits to start it again.
+is_retrying() {
+    [ "$(on_host "$1" systemctl show --value --property=SubState op-conductor)" = auto-restart ]
+}
+
+member_ids() {
+    rpc 1 conductor_clusterMembership | jq -r '[.servers[].id] | sort | join(" ")'
+}
+
+# list_backups HOST: prints the names of the backups, the oldest first.
+list_backups() {
+    on_host "$1" ls "$BACKUP_DIR"
+}
+
+# has_backup HOST
+has_backup() {
+    list_backups "$1" | grep '^raft-backup-'
+}
+
+# has_no_state HOST
+has_no_state() {
+    on_host "$1" test ! -e "$STATE_DIR/sequencer-$1/raft-log.db"
+}
+
+first_start_needs_the_marker() {
+    local host
+    for host in "${HOSTS[@]}"; do
+        follow_guide "$host" "Install the units"
+    done
+    expect_status 1 on_host 3 systemctl start op-conductor
+    has_no_state 3
+    on_host 3 systemctl stop op-conductor
+}
+
+initial_leader_wins_although_it_starts_last() {
+    local host
+    for host in 3 2 1; do
+        follow_guide "$host" "Start the cluster"
+    done
+    for host in "${HOSTS[@]}"; do
+        wait_until follows_initial_leader "$host"
+        on_host "$host" test ! -e /etc/op-conductor/first-start
+        on_host "$host" systemctl --quiet is-enabled op-conductor
+    done
+    wait_until follow_guide 1 "Check the cluster"
+}
+
+backup_service_copies_a_running_server() {
+    follow_guide 1 "Schedule backups"
+    on_host 1 systemctl --quiet is-active op-conductor-backup.timer
+    on_host 1 op-conductor-init backups verify "$BACKUP_DIR/$(list_backups 1)"
+}
+
+backup_service_keeps_the_latest_14_backups() {
+    local oldest
+    oldest=$(list_backups 1)
+    for _ in $(seq 14); do
+        # This resets systemd's limit of five starts in ten seconds.
+        on_host 1 systemctl reset-failed
+        on_host 1 systemctl start op-conductor-backup
+    done
+    expect_equal 14 "$(list_backups 1 | wc -l)"
+    on_host 1 test ! -e "$BACKUP_DIR/$oldest"
+}
+
+timer_makes_up_for_a_missed_backup() {
+    # systemd reads the time of the last run from this file. Only the random delay of the timer is removed.
+    on_host 2 mkdir -p /var/lib/systemd/timers /etc/systemd/system/op-conductor-backup.timer.d
+    on_host 2 touch --date='2 days ago' /var/lib/systemd/timers/stamp-op-conductor-backup.timer
+    printf '[Timer]\nRandomizedDelaySec=0\nAccuracySec=1s\n' |
+        on_host 2 tee /etc/systemd/system/op-conductor-backup.timer.d/test.conf >/dev/null
+    on_host 2 systemctl daemon-reload
+    on_host 2 systemctl start op-conductor-backup.timer
+    wait_until has_backup 2
+}
+
+server_with_an_empty_disk_rejoins() {
+    on_host 2 systemctl stop op-conductor
+    on_host 2 rm -r "$STATE_DIR/sequencer-2"
+    on_host 2 systemctl start op-conductor
+    wait_until follows_initial_leader 2
+}
+
+corrupt_server_is_neither_started_nor_backed_up() {
+    local backups
+    on_host 3 systemctl start op-conductor-backup
+    backups=$(list_backups 3)
+
+    on_host 3 systemctl stop op-conductor
+    on_host 3 truncate --size=9000 "$STATE_DIR/sequencer-3/raft-log.db"
+    expect_status 1 on_host 3 systemctl start op-conductor
+    wait_until is_retrying 3
+
+    expect_status 1 on_host 3 systemctl start op-conductor-backup
+    on_host 3 systemctl --quiet is-failed op-conductor-backup
+    expect_equal "$backups" "$(list_backups 3)"
+}
+
+# follow_step HOST STEP: carries out one step from the JSON output of `verify`.
+follow_step() {
+    local command method
+    command=$(jq -r '.command // empty' <<<"$2")
+    method=$(jq -r '.rpc.method // empty' <<<"$2")
+    if [ -n "$command" ]; then
+        on_host "$1" sh -ec "$command"
+    elif [ -n "$method" ]; then
+        # The leader refuses to add a server until its port is open.
+        wait_until rpc 1 "$method" "$(jq -c .rpc.params <<<"$2")"
+    fi
+}
+
+printed_steps_repair_a_corrupt_server() {
+    local report steps step
+    expect_status 1 follow_guide 3 "Repair corrupt state"
+    report=$(expect_status 1 on_host 3 op-conductor-init verify "$STATE_DIR" --format json)
+    # The other servers are running, so the steps under that condition apply.
+    mapfile -t steps < <(jq -c '.what_to_do.steps[] | . + .only_if
+        | select(.condition_id | IN(null, "servers_available"))' <<<"$report")
+
+    for step in "${steps[@]}"; do
+        follow_step 3 "$step"
+        if [ "$(jq -r .action <<<"$step")" = clear_for_rejoin ]; then
+            # The directory is now empty, so systemd must not be able to start the server as a voter.
+            expect_equal inactive "$(on_host 3 systemctl show --value --property=ActiveState op-conductor)"
+            expect_equal "sequencer-1 sequencer-2" "$(member_ids)"
+        fi
+    done
+
+    wait_until follows_initial_leader 3
+    expect_equal "sequencer-1 sequencer-2 sequencer-3" "$(member_ids)"
+    wait_until follow_guide 3 "Check the cluster"
+    # The directory that was moved aside does not disturb later backups.
+    on_host 3 systemctl start op-conductor-backup
+}
+
+status_names_a_unit_that_keeps_failing() {
+    local output
+    on_host 3 sed -i '/_HEALTHCHECK_INTERVAL=/s/=.*/=invalid/' /etc/op-conductor/op-conductor.env
+    on_host 3 systemctl restart op-conductor
+    wait_until is_retrying 3
+    output=$(expect_status 1 on_host 3 op-conductor-init status)
+    expect_contains "journalctl -u op-conductor" "$output"
+}
+
+trap 'stop_hosts; clean_up' EXIT
+# The first process of a PID namespace ignores the signals for which it has no handler.
+trap 'exit 130' INT TERM
+start_hosts
+
+for scenario in \
+    first_start_needs_the_marker \
+    initial_leader_wins_although_it_starts_last \
+    backup_service_copies_a_running_server \
+    backup_service_keeps_the_latest_14_backups \
+    timer_makes_up_for_a_missed_backup \
+    server_with_an_empty_disk_rejoins \
+    corrupt_server_is_neither_started_nor_backed_up \
+    printed_steps_repair_a_corrupt_server \
+    status_names_a_unit_that_keeps_failing; do
+    test_step "$scenario"
+done
+
+if [ "$FAILED_COUNT" != 0 ]; then
+    for host in "${HOSTS[@]}"; do
+        echo "==> The last log lines of seq-$host"
+        on_host "$host" journalctl --unit='op-conductor*' --lines=20 --no-pager
+    done
+fi
+finish_tests systemd
