@@ -14,6 +14,18 @@ test:
 test-extended:
     ./tests/run.sh --extended
 
+# Run the units in deploy/systemd under real systemd (as root; see tests/systemd/README.md).
+test-systemd:
+    tests/systemd/run.sh
+
+# Test the packages that `just dist` has built (as root; see tests/package/README.md).
+test-package DIST="dist":
+    tests/package/run.sh {{quote(DIST)}}
+
+# Install the program from git and from the crate, and run the README's quick start. Accepts flags of `cargo install`.
+test-install *FLAGS:
+    tests/package/install.sh {{FLAGS}}
+
 # Run all checks and all tests, as CI does (as root).
 ci:
     .ci/run
