@@ -9,6 +9,9 @@ cd "$(dirname "$0")"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
+# With an attestation, Docker 29 pushes each image as a list, which `docker manifest create` refuses.
+export BUILDX_NO_DEFAULT_ATTESTATIONS=1
+
 # As push does, to try it out.
 case $repository in localhost:* | 127.0.0.1:*) plain=--insecure ;; *) plain= ;; esac
 images=() ci_images=()

@@ -6,12 +6,14 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 name=op-conductor-init
-version=$(sed -n '/^version = /{s/.*"\(.*\)"/\1/p;q}' Cargo.toml)
+version=$(sed -n '/^version = /{s/.*"\(.*\)"/\1/p;q;}' Cargo.toml)
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH CARGO_TERM_COLOR=never TZ=UTC LC_ALL=C
 host=$(rustc -vV | sed -n 's/^host: //p')
 build=target/dist
 tar=$(command -v gtar || echo tar)
+# Older releases of macOS have only shasum.
+command -v sha256sum >/dev/null || sha256sum() { shasum -a 256 "$@"; }
 
 missing() {
     echo "release/dist.sh needs $1: $2" >&2
@@ -68,7 +70,7 @@ rm -rf "$build/extras"
 # The program of this machine writes the man pages.
 extras "$(release/compile.sh)" "$build/extras"
 for target in "$@"; do package "$target"; done
-cargo cyclonedx --quiet --format json --features gate --override-filename "$name-$version.cdx"
+cargo cyclonedx --quiet --format json --features gate --target all --override-filename "$name-$version.cdx"
 # References have the path of this machine.
 sed "s#path+file://$PWD#path+file:///$name#g" "$name-$version.cdx.json" >"dist/$name-$version.cdx.json"
 rm "$name-$version.cdx.json"

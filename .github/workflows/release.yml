@@ -34,12 +34,31 @@ jobs:
         run: |
           # shellcheck disable=SC2086 # a list of words
           release/dist.sh $TARGETS
+      - uses: actions/setup-go@v6
+        if: runner.os == 'Linux'
+        with:
+          go-version: stable
+          cache-dependency-path: oracle/**/go.sum
+      - name: Test the packages
+        if: runner.os == 'Linux'
+        run: |
+          oracle/build.sh op-conductor:v0.9.4 stub
+          sudo env "PATH=$PATH" ORACLE_BIN=oracle/bin tests/package/run.sh dist
       - uses: actions/upload-artifact@v6
         with:
           name: packages-${{ runner.os }}
           path: dist
+  install:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          # Cargo cannot fetch from a shallow clone.
+          fetch-depth: 0
+      - name: Test the installation with Cargo
+        run: tests/package/install.sh
   release:
-    needs: packages
+    needs: [packages, install]
     runs-on: ubuntu-latest
     permissions:
       contents: write
@@ -53,7 +72,8 @@ jobs:
       - name: One list of checksums
         run: |
           mkdir dist
-          cp packages/*/* dist
+          # Each artifact has its own SHA256SUMS and bill of materials, and one cp refuses to write the same file twice.
+          for artifact in packages/*; do cp "$artifact"/* dist; done
           rm dist/SHA256SUMS
           cd dist && sha256sum -- * >SHA256SUMS
       - name: Publish the image
