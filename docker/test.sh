@@ -15,10 +15,36 @@ tool() {
 compose() {
     if docker compose version >/dev/null 2>&1; then
         docker compose --project-name op-conductor-init-test --file compose.yaml "$@"
-    elif command -v docker-compose >/dev/null; then
-        docker-compose --project-name op-conductor-init-test --file compose.yaml "$@"
     else
-        echo "test.sh needs docker compose, or docker-compose (apt-get install docker-compose)" >&2
+        docker-compose --project-name op-conductor-init-test --file compose.yaml "$@"
+    fi
+}
+
+# Prints one line for each prerequisite that is missing.
+list_missing_prerequisites() {
+    command -v cargo >/dev/null || echo "Rust: install it with rustup (https://rustup.rs)"
+    command -v cc >/dev/null || echo "a C compiler: on Debian, install gcc and libc6-dev"
+    command -v go >/dev/null || echo "Go: install it from https://go.dev/dl"
+    if ! command -v docker >/dev/null; then
+        echo "Docker: install it and start its daemon"
+    elif ! docker version >/dev/null 2>&1; then
+        echo "a Docker daemon that this user can access: start it, or set DOCKER_HOST"
+    fi
+    if [ "${STACK:-stub}" != real ] && ! docker compose version >/dev/null 2>&1 && ! command -v docker-compose >/dev/null; then
+        echo "Docker Compose: install the plugin, or docker-compose"
+    fi
+}
+
+check_prerequisites() {
+    local missing
+    if [ "$(uname -s)" != Linux ]; then
+        echo "error: docker/test.sh needs Linux, because it builds programs for this host and runs them in Linux containers" >&2
+        echo "hint: on macOS, run it in a Linux virtual machine that has Rust, a C compiler, Go, Docker and Docker Compose" >&2
+        exit 2
+    fi
+    missing=$(list_missing_prerequisites)
+    if [ -n "$missing" ]; then
+        printf 'error: docker/test.sh needs the following, and has built nothing:\n%s\n' "$missing" >&2
         exit 2
     fi
 }
@@ -59,6 +85,7 @@ boot() {
 
 case ${1:-} in
 test)
+    check_prerequisites
     if [ "${STACK:-stub}" = real ]; then
         ./build.sh
         generate

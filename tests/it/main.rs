@@ -23,6 +23,7 @@ mod ci_integration;
 mod cli;
 mod compact;
 mod corrupt_log;
+mod docker_script;
 mod docs_commands;
 mod docs_guarantees;
 mod docs_links;

@@ -1,0 +1,100 @@
+//! `docker/test.sh test` checks its prerequisites before it builds anything.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::common::temp_dir;
+
+/// The commands of a simulated build tool. They report the call and fail, which ends the script.
+const BUILD_TOOL: &str = "echo BUILD STARTED >&2; exit 1";
+
+/// A simulated host, which consists of the programs on its `PATH`.
+struct Host(TempDir);
+
+impl Host {
+    /// Creates a Linux host that has all prerequisites.
+    fn complete() -> Host {
+        let host = Host(temp_dir());
+        symlink("/bin/bash", host.0.path().join("bash")).unwrap();
+        symlink("/usr/bin/dirname", host.0.path().join("dirname")).unwrap();
+        host.install("uname", "echo Linux");
+        host.install("docker", "exit 0");
+        for program in ["cargo", "rustc", "cc", "go"] {
+            host.install(program, BUILD_TOOL);
+        }
+        host
+    }
+
+    fn install(&self, program: &str, commands: &str) {
+        let path = self.0.path().join(program);
+        fs::write(&path, format!("#!/bin/sh\n{commands}\n")).unwrap();
+        fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+    }
+
+    fn uninstall(&self, program: &str) {
+        fs::remove_file(self.0.path().join(program)).unwrap();
+    }
+
+    /// Runs the script, and returns its exit status and its standard error.
+    fn run_script(&self) -> (Option<i32>, String) {
+        let output = Command::new("docker/test.sh")
+            .arg("test")
+            .env_clear()
+            .env("PATH", self.0.path())
+            .output()
+            .unwrap();
+        (
+            output.status.code(),
+            String::from_utf8(output.stderr).unwrap(),
+        )
+    }
+
+    /// Asserts that the script stops before a build, with a message that contains all `needles`.
+    fn assert_refuses(&self, needles: &[&str]) {
+        let (code, stderr) = self.run_script();
+        assert_eq!(code, Some(2), "{stderr}");
+        assert!(!stderr.contains("BUILD STARTED"), "{stderr}");
+        for needle in needles {
+            assert!(stderr.contains(needle), "no {needle} in: {stderr}");
+        }
+    }
+}
+
+#[test]
+fn build_starts_if_nothing_is_missing() {
+    let (_, stderr) = Host::complete().run_script();
+    assert!(stderr.contains("BUILD STARTED"), "{stderr}");
+}
+
+#[test]
+fn all_missing_programs_are_named_at_once() {
+    let host = Host::complete();
+    for program in ["cargo", "cc", "go", "docker"] {
+        host.uninstall(program);
+    }
+    host.assert_refuses(&["Rust:", "C compiler:", "Go:", "Docker:"]);
+}
+
+#[test]
+fn stopped_docker_daemon_is_named() {
+    let host = Host::complete();
+    host.install("docker", r#"[ "$1" = compose ]"#);
+    host.assert_refuses(&["Docker daemon"]);
+}
+
+#[test]
+fn missing_compose_is_named_before_the_build() {
+    let host = Host::complete();
+    host.install("docker", r#"[ "$1" != compose ]"#);
+    host.assert_refuses(&["Docker Compose"]);
+}
+
+#[test]
+fn macos_is_told_to_use_linux() {
+    let host = Host::complete();
+    host.install("uname", "echo Darwin");
+    host.assert_refuses(&["macOS", "Linux virtual machine"]);
+}
