@@ -169,6 +169,15 @@ printed_steps_repair_a_corrupt_server() {
     on_host 3 systemctl start op-conductor-backup
 }
 
+verify_names_the_unit_of_a_running_server() {
+    local report
+    # op-conductor has the database open, so it keeps running while the file is elsewhere.
+    on_host 2 mv "$STATE_DIR/sequencer-2/raft-stable.db" /var/lib/raft-stable.db
+    report=$(expect_status 1 on_host 2 op-conductor-init verify "$STATE_DIR" --format json)
+    on_host 2 mv /var/lib/raft-stable.db "$STATE_DIR/sequencer-2"
+    expect_contains "systemctl stop op-conductor" "$(jq .what_to_do <<<"$report")"
+}
+
 status_names_a_unit_that_keeps_failing() {
     local output
     on_host 3 sed -i '/_HEALTHCHECK_INTERVAL=/s/=.*/=invalid/' /etc/op-conductor/op-conductor.env
@@ -192,6 +201,7 @@ for scenario in \
     server_with_an_empty_disk_rejoins \
     corrupt_server_is_neither_started_nor_backed_up \
     printed_steps_repair_a_corrupt_server \
+    verify_names_the_unit_of_a_running_server \
     status_names_a_unit_that_keeps_failing; do
     test_step "$scenario"
 done

@@ -18,7 +18,7 @@ use crate::cli::render::github::CiFormat;
 use crate::cli::render::output::print;
 use crate::cli::render::output_file::check_distinct_reports;
 use crate::cli::render::progress::ProgressBar;
-use crate::host::{ConductorProcess, Processes, StoreUser};
+use crate::host::{ConductorProcess, Processes, StoreUser, Supervisor};
 use crate::remediation::{Diagnosis, Invocation, plan_repair};
 use crate::report::{Finding, FindingId};
 use crate::verify::{HostEnvironment, HostProblem, Report, User, VolumeForecast, verify_all};
@@ -185,10 +185,15 @@ fn check_host(
 
 /// Returns the known systemd services of the `conductors`, by server id.
 fn services_by_server(conductors: &[ConductorProcess]) -> BTreeMap<String, String> {
-    conductors
-        .iter()
-        .filter_map(|conductor| Some((conductor.id.clone(), conductor.service.clone()?)))
-        .collect()
+    let mut services = BTreeMap::new();
+    for conductor in conductors {
+        if let Some(service) = &conductor.service {
+            services.insert(conductor.id.clone(), service.clone());
+        } else if let Supervisor::SystemdUnit(service) = conductor.supervisor() {
+            services.insert(conductor.id.clone(), service);
+        }
+    }
+    services
 }
 
 /// Returns the user that an op-conductor runs as, if it is known and exists on this host.

@@ -81,9 +81,9 @@ fn add_text(id: &str, address: &MemberAddress, purpose: AddPurpose) -> String {
     let id = one_line(id);
     let mut text = match purpose {
         AddPurpose::NewMember => format!("On the leader, add {id} to the cluster."),
-        AddPurpose::Rejoin => format!(
-            "On the leader, add server {id} to the cluster. Wait until that server has caught up."
-        ),
+        AddPurpose::Rejoin => {
+            format!("On the leader, add server {id}, and wait until that server has caught up.")
+        }
         AddPurpose::ChangeAddress => format!("On the leader, change the address of {id}."),
     };
     if !matches!(address, MemberAddress::Known(_)) {
