@@ -149,19 +149,20 @@ fn lost_state(cluster: &mut LocalCluster, [follower, other]: &Followers) {
 
     cluster.stop_conductor_service(follower);
     let report = cluster.wait_for_lost_server(Viewpoint::Server(follower), follower, "no_state");
-    let command = report.command();
-    let positions = [
-        "conductor_removeServer",
-        "systemctl start",
-        "conductor_addServerAsVoter",
-    ]
-    .map(|part| command.find(part));
-    assert!(
-        positions[0].is_some() && positions.is_sorted(),
-        "{}",
-        report.text
-    );
-    cluster.paste(command);
+    assert_eq!(report.step["action"], "rejoin_servers");
+    report.assert_changes_nothing();
+
+    // The step lists these actions, and refers to the runbook for their commands.
+    let leader_url = rpc::conductor_url(&cluster.leader());
+    let id = cluster.server_id(follower).to_owned();
+    wait_for("the removal", || {
+        rpc::call_with(&leader_url, "conductor_removeServer", &json!([id, 0]))
+    });
+    cluster.start_conductor(follower);
+    let params = json!([id, format!("{follower}:{RAFT_PORT}"), 0]);
+    wait_for("the addition", || {
+        rpc::call_with(&leader_url, "conductor_addServerAsVoter", &params)
+    });
 }
 
 /// Paused servers cannot take over. Resuming them needs a confirmation only if no sequencer is
