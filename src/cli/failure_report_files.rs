@@ -15,7 +15,7 @@ use super::render::output_file::{is_same_file, is_stream, try_write_report, warn
 use super::render::{html, junit};
 
 /// The subcommands that write reports.
-const REPORTING_SUBCOMMANDS: [&str; 2] = ["verify", "gate"];
+const REPORTING_SUBCOMMANDS: [&str; 3] = ["verify", "status", "gate"];
 /// Every report has the name of the program within this many bytes of its start.
 const HEADER_LEN: u64 = 1024;
 

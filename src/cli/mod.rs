@@ -37,7 +37,7 @@ use clap::{CommandFactory, FromArgMatches, Parser};
 use commands::gate;
 use commands::{
     backup, backups, compact, completions, explain, generate, handover, info, log, man, pages,
-    recover, restore, salvage, snapshot, verify,
+    recover, restore, salvage, snapshot, status, verify,
 };
 use failure::{Failure, Verdict};
 use render::output::{self, notice};
@@ -84,8 +84,8 @@ struct Cli {
 enum Subcommand {
     Generate(Box<generate::Options>),
     Info(info::Options),
-    #[command(visible_alias = "status")]
     Verify(Box<verify::Options>),
+    Status(Box<status::Options>),
     Explain(explain::Options),
     Log(Box<log::Options>),
     Pages(pages::Options),
@@ -111,8 +111,8 @@ enum Subcommand {
 }
 
 impl Subcommand {
-    /// Runs the subcommand.
-    fn run(self) -> Result<Verdict, Failure> {
+    /// Runs the subcommand, which was parsed from `argv`.
+    fn run(self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
         if self.replaces_state()
             && let Some(reason) = Processes::local().visibility_warning()
         {
@@ -124,7 +124,8 @@ impl Subcommand {
         match self {
             Subcommand::Generate(options) => options.run().map(|()| Verdict::Passed),
             Subcommand::Info(options) => options.run(),
-            Subcommand::Verify(options) => options.run(),
+            Subcommand::Verify(options) => options.run(argv),
+            Subcommand::Status(options) => options.run(argv),
             Subcommand::Explain(options) => options.run(),
             Subcommand::Log(options) => options.run(),
             Subcommand::Pages(options) => options.run(),
@@ -207,7 +208,7 @@ fn run(args: &[OsString]) -> ExitCode {
         notice(warning);
     }
 
-    let mut result = cli.subcommand.run();
+    let mut result = cli.subcommand.run(&argv);
     if let Some(default_dir) = &default_dir {
         result = result.and_then(|verdict| default_dir.check_verdict(verdict));
     }

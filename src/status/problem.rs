@@ -2,6 +2,8 @@
 
 mod message;
 
+pub(crate) use message::Age;
+
 /// A failed condition. Servers that fail it with the same evidence share one problem.
 ///
 /// The `Display` form is a clause without a full stop, in which server ids are escaped.

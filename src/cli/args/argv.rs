@@ -136,6 +136,14 @@ impl<'a> Argv<'a> {
         self.tokens_of(arg).next().is_some()
     }
 
+    /// Returns whether the long `flag` is on the command line itself, and not only in an
+    /// environment variable or a config file.
+    pub(crate) fn is_typed(&self, flag: &str) -> bool {
+        self.tokens
+            .iter()
+            .any(|token| token.is_flag(flag) && token.origin.is_none())
+    }
+
     /// Returns whether a boolean flag is given, and not as `--flag=false`.
     pub(crate) fn is_enabled(&self, arg: &Arg) -> bool {
         self.tokens_of(arg).any(|token| {

@@ -13,7 +13,7 @@ use crate::cli::render::text::shell_quote_path;
 use crate::host::{Discovery, Processes, VisibilityGap};
 use crate::state::{CheckLevel, Node, ServerDirs};
 
-const READ_ONLY_SUBCOMMANDS: [&str; 4] = ["info", "verify", "log", "snapshot"];
+const READ_ONLY_SUBCOMMANDS: [&str; 5] = ["info", "verify", "status", "log", "snapshot"];
 /// The subcommands of `log` that modify state.
 const WRITING_LOG_SUBCOMMANDS: [&str; 2] = ["import", "cut"];
 
@@ -40,7 +40,7 @@ pub(crate) fn add_if_missing(
     let Some(flag) = argv.flag("--state-dir") else {
         return Ok(None);
     };
-    if argv.has(flag) || !is_read_only(argv) {
+    if argv.has(flag) || !is_read_only(argv) || requires_running_cluster(argv) {
         return Ok(None);
     }
 
@@ -48,8 +48,8 @@ pub(crate) fn add_if_missing(
     let default = if conductors.is_empty() {
         check_services_were_inspected(&gaps)?;
         DefaultDirectory::from_fallback(fallback, gaps.first())
-    } else if argv.subcommand_name() == Some("verify") {
-        // Without a directory, `verify` queries the running op-conductors.
+    } else if matches!(argv.subcommand_name(), Some("verify" | "status")) {
+        // Without a directory, these subcommands query the running op-conductors.
         None
     } else {
         let dirs: Vec<PathBuf> = conductors
@@ -80,6 +80,15 @@ fn is_read_only(argv: &Argv<'_>) -> bool {
     argv.subcommand_name()
         .is_some_and(|name| READ_ONLY_SUBCOMMANDS.contains(&name))
         && !WRITING_LOG_SUBCOMMANDS.contains(&argv.invoked_command().get_name())
+}
+
+/// Returns whether the flags ask for something that state files cannot provide.
+fn requires_running_cluster(argv: &Argv<'_>) -> bool {
+    let wants_gauges = argv
+        .values_of("--format")
+        .iter()
+        .any(|format| format == "prometheus");
+    wants_gauges || !argv.values_of("--members").is_empty()
 }
 
 impl DefaultDirectory {
@@ -211,7 +220,14 @@ mod tests {
     #[test]
     fn only_read_only_subcommands_have_a_default() {
         let host = TestHost::with_generated_state();
-        for typed in ["info", "verify", "log 5", "log stats", "snapshot list"] {
+        for typed in [
+            "info",
+            "verify",
+            "status",
+            "log 5",
+            "log stats",
+            "snapshot list",
+        ] {
             assert_eq!(
                 host.default_for(typed),
                 Some((host.fallback_flag(), 0)),
@@ -226,6 +242,8 @@ mod tests {
             "log import",
             "recover apply",
             "info --state-dir=a",
+            "status --members=config.toml",
+            "status --format=prometheus",
         ] {
             assert_eq!(host.default_for(typed), None, "{typed}");
         }

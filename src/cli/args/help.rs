@@ -14,7 +14,7 @@ Set up:
   generate     Generate the initial Raft state of a new cluster
   handover     Move sequencing to another op-node without halting the chain
 Troubleshoot:
-  status       Show the health of a running cluster (alias of verify)
+  status       Show the health of a running cluster
   verify       Check Raft state for problems, and show how to fix them
   explain      Explain an error code, a log message or a symptom
   recover      Recover from a lost quorum, or change addresses or unsafe head
@@ -233,8 +233,8 @@ fn show_positional_directories(mut command: Command, parent_path: &str) -> Comma
 
 /// Returns whether `--state-dir` is optional, and no declared path would precede a bare directory.
 fn has_optional_directory(command: &Command) -> bool {
-    let is_optional = command
-        .get_arguments()
-        .any(|arg| arg.get_long() == Some("state-dir") && !arg.is_required_set());
+    let is_optional = command.get_arguments().any(|arg| {
+        arg.get_long() == Some("state-dir") && !arg.is_required_set() && !arg.is_hide_set()
+    });
     is_optional && !command.get_positionals().any(takes_path)
 }

@@ -27,6 +27,7 @@ pub(crate) mod op_cdtr;
 mod path_url;
 mod positional_directories;
 pub(crate) mod redact;
+pub(crate) mod rpc_targets;
 pub(crate) mod secret;
 pub(crate) mod shared;
 mod special_flags;

@@ -11,9 +11,9 @@ use clap::Arg;
 
 use super::argv::{Argv, takes_path};
 use super::path_url::url_to_local_path;
+use super::rpc_targets::is_http_url;
 use super::secret::takes_secret;
 use crate::cli::failure::Failure;
-use crate::status::RpcAddress;
 use crate::text::{find_placeholder, is_invisible, redact_url, split_list, trim_pasted};
 
 /// The subcommands that refer to existing members, whose ids may look like placeholders.
@@ -58,15 +58,10 @@ struct Normalizer {
 
 impl Normalizer {
     fn new(argv: &Argv<'_>) -> Normalizer {
-        let state_dir_count = argv
-            .tokens
-            .iter()
-            .filter(|token| token.arg.is_some_and(is_state_dir))
-            .count();
         Normalizer {
             allows_placeholders: SUBCOMMANDS_WITH_EXISTING_IDS
                 .contains(&argv.invoked_command().get_name()),
-            state_dir_may_be_url: argv.subcommand_name() == Some("verify") && state_dir_count == 1,
+            state_dir_may_be_url: matches!(argv.subcommand_name(), Some("verify" | "status")),
         }
     }
 
@@ -172,20 +167,21 @@ fn path_exists(path: &str) -> bool {
     Path::new(path).symlink_metadata().is_ok()
 }
 
-/// Normalizes the argument of `verify`, which is a path or the URL of an op-conductor.
+/// Normalizes an argument of `verify` or `status`, which is a path or the URL of an op-conductor.
+/// The subcommand validates the rest of an HTTP URL, so that its error can name that URL.
 fn normalize_path_or_rpc_url(text: &str) -> Result<String, String> {
     let url = trim_pasted(text);
     if !url.contains("://") || url.to_ascii_lowercase().starts_with("file:") {
         return normalize_path(text);
     }
     refuse_placeholder(url)?;
-    match RpcAddress::from_url(url) {
-        Some(_) => Ok(url.to_owned()),
-        None => Err(
-            "expected a directory, or a URL of the form http://host:port or https://host"
-                .to_owned(),
-        ),
+    if !is_http_url(url) {
+        return Err(format!(
+            "expected a directory, or a URL of the form http://host:port or https://host, found {}",
+            redact_url(url)
+        ));
     }
+    Ok(url.to_owned())
 }
 
 /// Normalizes a path. A path that exists is left unchanged, unless it is also a URL.

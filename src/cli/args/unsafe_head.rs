@@ -200,9 +200,9 @@ pub(crate) struct ClientListOptions {
     #[arg(long, value_name = "URL")]
     execution_rpc: Vec<Secret>,
 
-    /// HTTP header for every --execution-rpc. Pass 'Name: value', or @FILE with one header per
-    /// line. Repeatable
-    #[arg(long, value_name = "HEADER", requires = "execution_rpc")]
+    /// HTTP header for every --execution-rpc, or for the op-conductor URLs. Pass 'Name: value', or
+    /// @FILE with one header per line. Repeatable
+    #[arg(long, value_name = "HEADER")]
     rpc_header: Vec<Secret>,
 }
 
@@ -210,6 +210,11 @@ impl ClientListOptions {
     /// Returns whether at least one execution client was given.
     pub(crate) fn is_given(&self) -> bool {
         !self.execution_rpc.is_empty()
+    }
+
+    /// Returns the values of `--rpc-header`.
+    pub(crate) fn headers(&self) -> &[Secret] {
+        &self.rpc_header
     }
 
     /// Fetches the latest block of each client, paired with the id of its server if one was given.

@@ -16,6 +16,7 @@ pub(crate) mod man;
 pub(crate) mod pages;
 pub(crate) mod recover;
 pub(crate) mod restore;
+mod running_cluster;
 pub(crate) mod salvage;
 pub(crate) mod snapshot;
 pub(crate) mod status;

@@ -11,6 +11,16 @@ const RESET: &str = "\x1b[0m";
 /// The labels that begin a diagnostic, with their colors.
 const SEVERITIES: [(&str, &str); 3] = [("error", RED), ("warning", YELLOW), ("note", CYAN)];
 
+/// The words that begin the output of `status`, with their colors.
+const CLUSTER_STATES: [(&str, &str); 6] = [
+    ("HEALTHY", GREEN),
+    ("DEGRADED", YELLOW),
+    ("HALTED", RED),
+    ("SPLIT BRAIN", RED),
+    ("STANDBY", YELLOW),
+    ("UNKNOWN", YELLOW),
+];
+
 /// Returns whether the environment allows color. See <https://no-color.org>.
 pub(crate) fn is_allowed() -> bool {
     let is_disabled = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
@@ -50,6 +60,7 @@ fn label_color(label: &str) -> Option<&'static str> {
         .map_or(label, |(severity, _id)| severity);
     SEVERITIES
         .into_iter()
+        .chain(CLUSTER_STATES)
         .find(|(name, _)| *name == severity)
         .map(|(_, color)| color)
 }

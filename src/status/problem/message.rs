@@ -157,7 +157,7 @@ impl fmt::Display for Problem {
 }
 
 /// A number of seconds, which is displayed in the largest unit that keeps it precise enough.
-struct Age(u64);
+pub(crate) struct Age(pub(crate) u64);
 
 impl fmt::Display for Age {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

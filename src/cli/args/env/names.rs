@@ -28,6 +28,9 @@ pub(super) const GO_TOOL_FLAGS: [&str; 7] = [
 /// disable the check permanently.
 pub(super) const SAFETY_OVERRIDE_FLAGS: [&str; 2] = ["ALLOW", "NO_HASH_CHECK"];
 
+/// The flags of `status` that `verify` does not have.
+const STATUS_ONLY_FLAGS: [&str; 2] = ["MEMBERS", "NETWORK"];
+
 /// The names by which the environment can set a flag.
 pub(super) struct FlagNames<'a> {
     pub(super) arg: &'a Arg,
@@ -57,6 +60,11 @@ impl<'a> FlagNames<'a> {
         let mut config_keys = Vec::new();
         for depth in (min_depth..=path.len()).rev() {
             config_keys.push([&path[..depth], &[&key]].concat().join("."));
+        }
+        // `status` was an alias of `verify` up to release 0.5.0, so the names of `verify` apply
+        // too.
+        if path == ["status"] && !STATUS_ONLY_FLAGS.contains(&name.as_str()) {
+            config_keys.insert(1, format!("verify.{key}"));
         }
         Some(FlagNames {
             arg,
@@ -135,7 +143,7 @@ fn legacy_env_var(path: &[&str], flag: &str) -> Option<String> {
             "RPC_HEADER",
         ],
         ["info"] => &["ENTRIES"],
-        ["verify"] => &["FOR", "FAIL_ON"],
+        ["verify" | "status"] => &["FOR", "FAIL_ON"],
         ["backup"] => &["ARCHIVE"],
         _ => &[],
     };

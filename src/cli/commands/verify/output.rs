@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 
+use super::html;
+use super::options::CheckOptions;
 use super::summary::{Headline, LiveState};
 use super::text::{TextReport, join_sections, set_quiet_report};
-use super::{Options, html};
-use crate::cli::commands::status::{self, Answer};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::actions::RenderedPlan;
+use crate::cli::render::cluster_status::{self, ClusterReport};
 use crate::cli::render::github::{self, CiFormat};
 use crate::cli::render::output::{print, print_json, print_workflow_commands};
 use crate::cli::render::output_file::write_report;
@@ -15,6 +16,7 @@ use crate::cli::render::verbosity::Verbosity;
 use crate::cli::render::{json, junit};
 use crate::host::StoreUser;
 use crate::remediation::Diagnosis;
+use crate::status::cluster_status::{BlockProduction, ClusterStatus, State};
 use crate::verify::{Report, VolumeForecast};
 
 /// Everything that a check of state files has found and concluded.
@@ -33,7 +35,7 @@ pub(super) struct StateCheckOutcome {
     /// The volumes, if `--preflight` was given.
     pub volumes: Option<Vec<VolumeForecast>>,
     /// The status of the running clusters that use the checked directories.
-    pub clusters: Vec<Answer>,
+    pub clusters: Vec<ClusterReport>,
     /// Whether the steps for the running clusters are shown instead of those for the files.
     pub has_live_priority: bool,
 }
@@ -54,15 +56,25 @@ impl StateCheckOutcome {
 
     /// Returns the worst state that the running clusters report.
     fn live_state(&self) -> LiveState {
-        let is_halted = self
+        let statuses: Vec<&ClusterStatus> = self
             .clusters
             .iter()
-            .filter_map(|cluster| cluster.live.as_ref())
-            .any(|live| live.goes_on == Some(false));
-        if is_halted {
+            .filter_map(ClusterReport::status)
+            .collect();
+        if statuses
+            .iter()
+            .any(|status| status.production == BlockProduction::Halted)
+        {
             LiveState::Halted
-        } else if self.has_live_priority {
+        } else if self.has_live_priority
+            || self
+                .clusters
+                .iter()
+                .any(|cluster| cluster.verdict() == Verdict::Failed)
+        {
             LiveState::NeedsAttention
+        } else if statuses.iter().any(|status| status.state == State::Unknown) {
+            LiveState::Unknown
         } else {
             LiveState::NoKnownProblem
         }
@@ -83,8 +95,12 @@ impl StateCheckOutcome {
     }
 
     /// Renders the section on the running clusters, which is empty if there are none.
-    fn clusters_text(&self) -> String {
-        let text = status::text(&self.clusters, self.has_live_priority);
+    fn clusters_text(&self, verbosity: Verbosity) -> String {
+        let text = if self.has_live_priority {
+            cluster_status::render_text(&self.clusters, verbosity)
+        } else {
+            cluster_status::render_text_without_steps(&self.clusters, verbosity)
+        };
         if text.is_empty() {
             text
         } else {
@@ -94,7 +110,11 @@ impl StateCheckOutcome {
 }
 
 /// Writes the JUnit and HTML reports that were requested, and then prints the result.
-pub(super) fn write_outcome(options: &Options, outcome: &StateCheckOutcome) -> Result<(), Failure> {
+pub(super) fn write_outcome(
+    options: &CheckOptions,
+    format: CiFormat,
+    outcome: &StateCheckOutcome,
+) -> Result<(), Failure> {
     let report = &outcome.report;
     if let Some(file) = &options.junit {
         junit::write(
@@ -114,7 +134,7 @@ pub(super) fn write_outcome(options: &Options, outcome: &StateCheckOutcome) -> R
         let next_steps = outcome.plan.to_text(Verbosity::Normal);
         let full_report = join_sections([
             outcome.files_text(&headline, Verbosity::Verbose),
-            outcome.clusters_text(),
+            outcome.clusters_text(Verbosity::Verbose),
         ]);
         write_report(
             "--html",
@@ -122,35 +142,29 @@ pub(super) fn write_outcome(options: &Options, outcome: &StateCheckOutcome) -> R
             &html::render_page(&headline, report, &next_steps, &full_report),
         )?;
     }
-    print_outcome(options, outcome, &headline)
+    print_outcome(format, options.verbosity(), outcome, &headline)
 }
 
 /// Prints the result in the format of `--format`.
 fn print_outcome(
-    options: &Options,
+    format: CiFormat,
+    verbosity: Verbosity,
     outcome: &StateCheckOutcome,
     headline: &Headline,
 ) -> Result<(), Failure> {
-    match options.format.get() {
-        CiFormat::Text => {
-            let verbosity = if options.verbose {
-                Verbosity::Verbose
-            } else {
-                Verbosity::Normal
-            };
-            print(&join_sections([
-                outcome.files_text(headline, verbosity),
-                outcome.plan.to_text(verbosity),
-                outcome.clusters_text(),
-            ]))
-        }
+    match format {
+        CiFormat::Text => print(&join_sections([
+            outcome.files_text(headline, verbosity),
+            outcome.plan.to_text(verbosity),
+            outcome.clusters_text(verbosity),
+        ])),
         CiFormat::Json => print_json(&json::verify_output(
             &outcome.displayed_path(),
             &outcome.report,
             outcome.volumes.as_deref(),
             outcome.ignored_count,
             &outcome.plan,
-            &status::json(&outcome.clusters),
+            &cluster_status::to_json(&outcome.clusters),
             outcome.verdict,
         )),
         CiFormat::Github => {

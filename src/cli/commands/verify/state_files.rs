@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::Options;
 use super::execution_clients::{clients_at_read_time, query_clients, refuse_unknown_servers};
 use super::input_errors::{read_failure, refuse_duplicate_servers};
+use super::options::CheckOptions;
 use super::output::{StateCheckOutcome, write_outcome};
-use super::running_cluster::query_clusters;
-use crate::cli::args::expected::ExpectedCluster;
 use crate::cli::args::state_source::StateSource;
 use crate::cli::args::values;
-use crate::cli::commands::status::{self, Answer};
+use crate::cli::commands::running_cluster::query_local_clusters;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::actions::RenderedPlan;
+use crate::cli::render::cluster_status::{self, ClusterReport};
 use crate::cli::render::github::CiFormat;
 use crate::cli::render::output::print;
 use crate::cli::render::output_file::check_distinct_reports;
 use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::verbosity::Verbosity;
 use crate::host::{ConductorProcess, Processes, StoreUser, Supervisor};
 use crate::remediation::{Diagnosis, Invocation, plan_repair};
-use crate::report::{Finding, FindingId};
+use crate::report::{Finding, FindingId, Severity};
 use crate::verify::{HostEnvironment, HostProblem, Report, User, VolumeForecast, verify_all};
 
 /// The results of all checks of the state files, before any running cluster is queried.
@@ -46,22 +46,19 @@ struct HostFacts {
 
 /// Checks the state in `dirs`, which the local `conductors` use, and writes all requested output.
 pub(super) fn check(
-    options: &Options,
+    options: &CheckOptions,
+    format: CiFormat,
     dirs: &[PathBuf],
     mut conductors: Vec<ConductorProcess>,
     processes: &Processes,
 ) -> Result<Verdict, Failure> {
     check_distinct_reports(options.junit.as_deref(), options.html.as_deref())?;
-    let expected = options
-        .expect
-        .as_deref()
-        .map(ExpectedCluster::read)
-        .transpose()?;
+    let expected = options.read_expected()?;
     let clients_before = query_clients(&options.clients)?;
     // An unpacked backup is deleted when its source is dropped, so the sources live until the end.
     let sources = open_sources(options, dirs)?;
 
-    let mut report = read_state(options, &sources, &conductors, processes)?;
+    let mut report = read_state(options, format, &sources, &conductors, processes)?;
     if let Some(expected) = &expected {
         report.add(expected.compare(&report)?);
     }
@@ -88,12 +85,12 @@ pub(super) fn check(
         has_clients: !clients.is_empty(),
     };
     let outcome = conclude(options, state, &sources, &conductors, processes);
-    write_outcome(options, &outcome)?;
+    write_outcome(options, format, &outcome)?;
     Ok(outcome.verdict)
 }
 
 /// Opens the directories, and unpacks those that are backups.
-fn open_sources(options: &Options, dirs: &[PathBuf]) -> Result<Vec<StateSource>, Failure> {
+fn open_sources(options: &CheckOptions, dirs: &[PathBuf]) -> Result<Vec<StateSource>, Failure> {
     let sources = dirs
         .iter()
         .map(|dir| StateSource::open_unpacking_archive(dir))
@@ -114,7 +111,8 @@ fn open_sources(options: &Options, dirs: &[PathBuf]) -> Result<Vec<StateSource>,
 ///
 /// If the state cannot be read, the text output still shows the status of the running `conductors`.
 fn read_state(
-    options: &Options,
+    options: &CheckOptions,
+    format: CiFormat,
     sources: &[StateSource],
     conductors: &[ConductorProcess],
     processes: &Processes,
@@ -127,7 +125,7 @@ fn read_state(
         }
         Err(error) => {
             let mut running = Vec::new();
-            if options.format.get() == CiFormat::Text {
+            if format == CiFormat::Text {
                 running.extend(
                     conductors
                         .iter()
@@ -135,7 +133,8 @@ fn read_state(
                         .cloned(),
                 );
             }
-            print(&status::text(&query_clusters(&running, processes), true))?;
+            let clusters = query_local_clusters(&running, processes);
+            print(&cluster_status::render_text(&clusters, Verbosity::Normal))?;
             Err(read_failure(error))
         }
     }
@@ -146,7 +145,7 @@ fn read_state(
 /// Without `--preflight`, an obstacle is an error only if it affects one of the `conductors`,
 /// because the directories may be copies.
 fn check_host(
-    options: &Options,
+    options: &CheckOptions,
     report: &mut Report,
     sources: &[StateSource],
     conductors: &[ConductorProcess],
@@ -219,7 +218,7 @@ fn is_affected(conductor: &ConductorProcess, objection: &HostProblem) -> bool {
 
 /// Queries the clusters of the `conductors`, plans the repair, and decides the verdict.
 fn conclude(
-    options: &Options,
+    options: &CheckOptions,
     state: CheckedState,
     sources: &[StateSource],
     conductors: &[ConductorProcess],
@@ -229,7 +228,7 @@ fn conclude(
         .iter()
         .map(|source| source.display_path.clone())
         .collect();
-    let clusters = query_clusters(conductors, processes);
+    let clusters = query_local_clusters(conductors, processes);
     let has_live_priority = running_cluster_takes_priority(&state.report, conductors, &clusters);
 
     // The repair is planned before `--ignore` is applied, because a hidden finding is still true.
@@ -270,23 +269,23 @@ fn conclude(
 fn running_cluster_takes_priority(
     report: &Report,
     conductors: &[ConductorProcess],
-    clusters: &[Answer],
+    clusters: &[ClusterReport],
 ) -> bool {
     let has_deleted_databases = conductors
         .iter()
         .any(|conductor| conductor.deleted_stores().next().is_some());
     let needs_action = clusters
         .iter()
-        .any(|cluster| cluster.verdict == Verdict::Failed);
+        .any(|cluster| cluster.verdict() == Verdict::Failed);
     has_deleted_databases || (needs_action && report.counts().errors == 0)
 }
 
 /// Plans and renders the steps for the state files, using a leader that one of `clusters` reports.
 fn plan_state_repair(
-    options: &Options,
+    options: &CheckOptions,
     state: &CheckedState,
     state_dirs: &[PathBuf],
-    clusters: &[Answer],
+    clusters: &[ClusterReport],
 ) -> RenderedPlan {
     let invocation = Invocation {
         state_dirs,
@@ -295,15 +294,25 @@ fn plan_state_repair(
         has_clients: state.has_clients,
         leader_rpc: clusters
             .iter()
-            .find_map(|cluster| cluster.live.as_ref()?.leader_apart(&state.report)),
+            .find_map(|cluster| usable_leader_rpc(cluster, &state.report)),
         services: state.host.services.clone(),
     };
     let plan = plan_repair(&state.report, &state.diagnosis, &invocation);
     RenderedPlan::new(&plan, &options.repeat_command(state_dirs))
 }
 
+/// Returns the RPC address of the leader of `cluster`, unless `report` has an error for that
+/// server.
+fn usable_leader_rpc(cluster: &ClusterReport, report: &Report) -> Option<String> {
+    let (id, rpc) = cluster.leader_rpc()?;
+    let has_error = report.findings.iter().any(|finding| {
+        finding.severity == Severity::Error && finding.place.node.as_deref() == Some(id)
+    });
+    (!has_error).then(|| rpc.to_owned())
+}
+
 /// Removes the findings that `--ignore` names, and returns their number.
-fn remove_ignored_findings(options: &Options, report: &mut Report) -> usize {
+fn remove_ignored_findings(options: &CheckOptions, report: &mut Report) -> usize {
     let total_count = report.findings.len();
     report.findings.retain(|finding| {
         options

@@ -19,6 +19,8 @@ use crate::verify::{Advice, Report, Sequence};
 pub(super) enum LiveState {
     /// No op-conductor is running, or none reports a problem.
     NoKnownProblem,
+    /// The cluster was queried, but may be halted.
+    Unknown,
     NeedsAttention,
     Halted,
 }
@@ -28,6 +30,7 @@ impl LiveState {
     fn problem(self) -> Option<&'static str> {
         match self {
             LiveState::NoKnownProblem => None,
+            LiveState::Unknown => Some("the status of the running cluster is unknown"),
             LiveState::NeedsAttention => Some("the running cluster needs attention"),
             LiveState::Halted => Some("the chain is halted"),
         }

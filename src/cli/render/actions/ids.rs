@@ -91,6 +91,13 @@ pub(crate) enum ActionId {
     ResumeConductors,
     StartSequencer,
     TransferLeadership,
+    StopSequencers,
+    ClearLeaderOverride,
+    RestartConductor,
+    WaitForCatchUp,
+    CompareUnsafeHeads,
+    CheckRaftConnectivity,
+    FollowRunbook,
 }
 
 /// The `only_if.condition_id` key of a step.

@@ -90,9 +90,6 @@ pub(crate) struct RenderedStep {
     /// Whether only `--verbose` and the JSON output show the step.
     #[serde(skip)]
     pub(super) is_optional: bool,
-    /// Whether the step's command sends RPC calls, and so must run in the cluster's network.
-    #[serde(skip)]
-    pub sends_rpc: bool,
 }
 
 /// An operation that is safe only if its condition is true.
@@ -131,7 +128,6 @@ impl RenderedStep {
         RenderedStep {
             action,
             text: instruction.text,
-            sends_rpc: instruction.operation.rpc.is_some(),
             operation: instruction.operation,
             only_if: None,
             is_optional: false,
@@ -154,12 +150,6 @@ impl RenderedStep {
                 });
             }
         }
-        self
-    }
-
-    /// Puts `prefix` in front of the text.
-    pub(crate) fn with_prefix(mut self, prefix: &str) -> RenderedStep {
-        self.text.insert_str(0, prefix);
         self
     }
 

@@ -12,6 +12,7 @@ use crate::payload::{Hash, Head, Release, Version};
 use crate::raft::Index;
 use crate::report::Finding;
 use crate::state::Node;
+use crate::status::cluster_status::{ClusterStatus, State};
 use crate::verify::{
     Counts, FaultTolerance, Lead, Report, Sequence, ServerStart, StartupForecast,
     UnreachableMember, VolumeForecast, VotesNeeded,
@@ -65,6 +66,31 @@ pub(crate) fn verify_output<'a, Steps: Serialize, Status: Serialize>(
         findings: &report.findings,
         what_to_do,
         live,
+    }
+}
+
+impl<'a, Steps, Status> VerifyOutput<'a, Steps, Status> {
+    /// Replaces the forecast with a summary of a running cluster. Without state files, the forecast
+    /// would report that no leader can be elected, even for a healthy cluster.
+    pub(crate) fn with_running_outlook(mut self, status: &'a ClusterStatus) -> Self {
+        let outlook = &mut self.outlook;
+        outlook.good = status.state == State::Healthy;
+        if status.leader.is_some() {
+            outlook.lead = ElectionJson::with_leaders("one", status.leader.as_slice());
+        }
+        if let Some(head) = status.head {
+            outlook.sequence.how = "on_block";
+            outlook.sequence.block = Some(BlockId {
+                number: head.number,
+                hash: head.hash,
+            });
+        }
+        if let Some(quorum) = status.quorum {
+            outlook.one_lost.spare = quorum.fault_tolerance.unwrap_or(0);
+            outlook.one_lost.quorum = quorum.required;
+            outlook.one_lost.voters = quorum.voters;
+        }
+        self
     }
 }
 

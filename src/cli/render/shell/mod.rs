@@ -6,14 +6,11 @@ mod rpc_calls;
 use std::path::Path;
 
 pub(crate) use fold::fold_command;
-#[allow(unused_imports)]
 pub(crate) use rpc_calls::{
-    curl_command, direct_curl_command, direct_replay_blocks_command, leader_call_command,
-    replay_blocks_command,
+    direct_curl_command, direct_replay_blocks_command, leader_call_command, replay_blocks_command,
 };
 
 use super::output_file::{unused_name, unused_plan_name};
-pub(crate) use super::text::MAX_COLUMNS;
 use super::text::shell_quote_path;
 use crate::durable::parent;
 use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};

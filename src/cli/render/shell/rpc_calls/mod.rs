@@ -23,14 +23,19 @@ const REQUIRE_RESULT: &str = r#"awk '1; /"result":/ {ok=1} END {exit !ok}'"#;
 
 /// Returns a command that sends one RPC call to each of `addresses`, and stops at the first
 /// failure.
-pub(crate) fn curl_command(addresses: &[String], method: &str, params: &[Value]) -> String {
+fn curl_command(addresses: &[String], method: &str, params: &[Value]) -> String {
     call_each(CURL, addresses, method, params)
 }
 
-/// Returns the same command as [`curl_command`], except that it bypasses any proxy.
-#[allow(dead_code)]
-pub(crate) fn direct_curl_command(addresses: &[String], method: &str, params: &[Value]) -> String {
-    call_each(DIRECT_CURL, addresses, method, params)
+/// Returns the same command as [`curl_command`], except that it bypasses any proxy. If `netns_pid`
+/// is given, curl runs in the network namespace of that process.
+pub(crate) fn direct_curl_command(
+    netns_pid: Option<u32>,
+    addresses: &[String],
+    method: &str,
+    params: &[Value],
+) -> String {
+    call_each(&direct_curl(netns_pid), addresses, method, params)
 }
 
 /// Returns a command that sends an RPC call to the leader, which is one of `candidates`.
@@ -53,6 +58,14 @@ pub(crate) fn leader_call_command(candidates: &[String], method: &str, params: &
     };
     let call = checked_call(CURL, "\"$c\"", method, params);
     format!("({header}\ndo {call} && exit; done; false)")
+}
+
+/// Returns the curl invocation that ignores proxies, in the network namespace of `netns_pid`.
+fn direct_curl(netns_pid: Option<u32>) -> String {
+    match netns_pid {
+        Some(pid) => format!("nsenter -n -t {pid} {DIRECT_CURL}"),
+        None => DIRECT_CURL.to_owned(),
+    }
 }
 
 /// Returns a command that uses `curl` to call each of `addresses`, until one call fails.
@@ -114,14 +127,14 @@ pub(crate) fn replay_blocks_command(quoted_dir: &str, first_block: u64, node: &s
     replay_blocks(CURL, quoted_dir, first_block, node)
 }
 
-/// Returns the same command as [`replay_blocks_command`], except that it bypasses any proxy.
-#[allow(dead_code)]
+/// Returns the same command as [`replay_blocks_command`], with curl as in [`direct_curl_command`].
 pub(crate) fn direct_replay_blocks_command(
+    netns_pid: Option<u32>,
     quoted_dir: &str,
     first_block: u64,
     node: &str,
 ) -> String {
-    replay_blocks(DIRECT_CURL, quoted_dir, first_block, node)
+    replay_blocks(&direct_curl(netns_pid), quoted_dir, first_block, node)
 }
 
 /// Returns a command that uses `curl` to replay blocks.

@@ -155,13 +155,18 @@ fn leader_call_among_very_many_servers_runs_only_with_their_addresses() {
 fn direct_command_bypasses_proxies() {
     let addresses = pod_addresses(2);
     assert!(
-        curl_arguments(&direct_curl_command(&addresses, "conductor_pause", &[]))
-            .contains("\n--noproxy\n*\n")
+        curl_arguments(&direct_curl_command(
+            None,
+            &addresses,
+            "conductor_pause",
+            &[]
+        ))
+        .contains("\n--noproxy\n*\n")
     );
     assert!(
         !curl_arguments(&curl_command(&addresses, "conductor_pause", &[])).contains("--noproxy")
     );
-    assert!(direct_replay_blocks_command("state", 1, "node:1").contains(" --noproxy '*' "));
+    assert!(direct_replay_blocks_command(None, "state", 1, "node:1").contains(" --noproxy '*' "));
 }
 
 #[test]

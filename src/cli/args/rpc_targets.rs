@@ -1,0 +1,135 @@
+//! Resolves the op-conductor URLs of `status` and `verify`, which are given as arguments or in a
+//! members file.
+
+use std::borrow::Cow;
+use std::path::{Path, PathBuf};
+
+use anyhow::anyhow;
+
+use super::input_file::error_context;
+use super::members_file;
+use super::secret::{self, Secret};
+use crate::cli::failure::Failure;
+use crate::rpc::RpcError;
+use crate::status::observe::{Target, TargetError};
+use crate::text::redact_url;
+
+const HEADER_FLAG: &str = "--rpc-header";
+const MEMBERS_FLAG: &str = "--members";
+
+/// The op-conductors of one cluster that the operator named.
+pub(crate) struct RpcTargets {
+    /// The name of the cluster in the output: its network, or else its first URL without secrets.
+    pub(crate) name: String,
+    pub(crate) targets: Vec<Target>,
+}
+
+/// Returns whether `text` has the scheme of an RPC URL. The rest is not validated.
+pub(super) fn is_http_url(text: &str) -> bool {
+    text.split_once("://").is_some_and(|(scheme, _)| {
+        scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https")
+    })
+}
+
+/// Returns the `arguments` as URLs, or `None` if none of them is a URL.
+///
+/// # Errors
+/// Fails if they are a mixture of URLs and directories.
+pub(crate) fn as_urls(arguments: &[PathBuf]) -> Result<Option<Vec<&str>>, Failure> {
+    let urls: Vec<&str> = arguments
+        .iter()
+        .filter_map(|argument| argument.to_str())
+        .filter(|text| is_http_url(text))
+        .collect();
+    if urls.is_empty() {
+        return Ok(None);
+    }
+    if urls.len() < arguments.len() {
+        let error = anyhow!("URLs and state directories cannot be checked together");
+        return Err(Failure::new(error).hint("start every URL with http:// or https://, and check directories with a separate `verify`"));
+    }
+    Ok(Some(urls))
+}
+
+/// Validates the `urls` of the command line, and the `headers` that are sent to them.
+pub(crate) fn from_urls(urls: &[&str], headers: &[Secret]) -> Result<RpcTargets, Failure> {
+    let header_lines = resolve_headers(headers)?;
+    let headers: Vec<&str> = header_lines.iter().map(Cow::as_ref).collect();
+
+    let mut targets: Vec<Target> = Vec::new();
+    for url in urls {
+        let target = Target::from_url(url, &headers).map_err(|error| url_failure(url, error))?;
+        // A repeated URL would count as a second server that responds.
+        if targets
+            .iter()
+            .any(|earlier| earlier.address() == target.address())
+        {
+            return Err(Failure::new(anyhow!(
+                "{}: this URL is given twice",
+                redact_url(url)
+            )));
+        }
+        targets.push(target);
+    }
+    Ok(RpcTargets {
+        name: first_address(&targets),
+        targets,
+    })
+}
+
+/// Reads the URLs of one `network` from the `config.toml` of op-conductor-ops.
+pub(crate) fn from_members_file(
+    path: &Path,
+    network: Option<&str>,
+    headers: &[Secret],
+) -> Result<RpcTargets, Failure> {
+    let header_lines = resolve_headers(headers)?;
+    let headers: Vec<&str> = header_lines.iter().map(Cow::as_ref).collect();
+
+    let file = members_file::read(MEMBERS_FLAG, path)?;
+    let list = file
+        .list_of_network(network)
+        .map_err(|error| members_file::to_failure(MEMBERS_FLAG, path, error))?;
+    let targets = Target::from_members_file(&file, list, &headers)
+        .map_err(|error| members_failure(path, error))?;
+    let name = list
+        .network
+        .clone()
+        .unwrap_or_else(|| first_address(&targets));
+    Ok(RpcTargets { name, targets })
+}
+
+/// Returns one line per header, with each `@FILE` replaced by its content.
+fn resolve_headers(headers: &[Secret]) -> Result<Vec<Cow<'_, str>>, Failure> {
+    let mut lines = Vec::new();
+    for header in headers {
+        lines.extend(secret::resolve_all(HEADER_FLAG, header.expose())?);
+    }
+    Ok(lines)
+}
+
+fn first_address(targets: &[Target]) -> String {
+    targets
+        .first()
+        .map(|target| target.address().to_string())
+        .unwrap_or_default()
+}
+
+/// Returns the failure for an invalid `url`, or for an invalid header.
+fn url_failure(url: &str, error: RpcError) -> Failure {
+    match error {
+        RpcError::Header { .. } => Failure::new(error).context(HEADER_FLAG),
+        _ => Failure::new(error).context(redact_url(url)),
+    }
+}
+
+/// Returns the failure for a members file whose URLs cannot be used, or for an invalid header.
+fn members_failure(path: &Path, error: TargetError) -> Failure {
+    match error {
+        TargetError::InvalidUrl { cause, .. } if matches!(*cause, RpcError::Header { .. }) => Failure::new(*cause).context(HEADER_FLAG),
+        TargetError::InvalidUrl { .. } => Failure::new(error).context(error_context(MEMBERS_FLAG, path)),
+        TargetError::MissingUrl { .. } => Failure::new(error).context(error_context(MEMBERS_FLAG, path)).hint(
+            "give the config.toml of op-conductor-ops. To compare the membership with another kind of file, use --expect",
+        ),
+    }
+}

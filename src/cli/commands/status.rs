@@ -1,0 +1,152 @@
+//! The `status` command, which shows the health of a running cluster.
+
+use std::path::PathBuf;
+
+use anyhow::anyhow;
+use clap::Arg;
+
+use super::running_cluster::{Format, Targets};
+use super::verify::{CheckOptions, check_state_files};
+use crate::cli::args::argv::Argv;
+use crate::cli::args::expected::ExpectedCluster;
+use crate::cli::args::rpc_targets;
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::github::CiFormat;
+
+const HELP: &str = "\
+Examples:
+  On a sequencer's host:
+    op-conductor-init status
+  From another host, with the URL of one or of every op-conductor:
+    op-conductor-init status http://seq-1:8547 http://seq-2:8547
+  With the op-node URLs too, for monitoring:
+    op-conductor-init status --members config.toml --format prometheus
+
+Without a URL, `status` queries the op-conductors of this host and the other
+members of their clusters. With one URL, it expects the other members on the
+same RPC port. If ports are forwarded, give the URL of every server. For https,
+SSL_CERT_FILE names the trusted certificates. Proxy variables are not used.
+
+`status` sends only read-only requests, and runs none of the commands that it
+prints. In the table, * marks a server on this host, and ? is a value that is
+not known from here.
+
+With a state directory instead of URLs, `status` does the same as `verify`, and
+accepts all of its flags. The environment variables of `verify` also apply.
+
+Exit status:
+  0  HEALTHY: blocks are produced, there is one leader, every voter is up, and
+     no other check has failed
+  1  DEGRADED: blocks are produced, but a check has failed
+     HALTED: no new block for longer than a block time and a failover
+     SPLIT BRAIN: more than one sequencer is active
+     STANDBY: all conductors are paused, and another sequencer is active
+  2  UNKNOWN: too little is visible from here, or the arguments are invalid";
+
+/// Show the health of a running cluster, and the next step if there is a problem
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = HELP,
+    override_usage = "op-conductor-init status [OPTIONS] [URL]...",
+    mut_args = adapt_shared_flag
+)]
+pub(crate) struct Options {
+    /// RPC URL of an op-conductor, or a state directory. Repeatable
+    #[arg(long, value_name = "URL", hide = true)]
+    state_dir: Vec<PathBuf>,
+
+    /// The config.toml of op-conductor-ops. Each sequencer's conductor_rpc_url and node_rpc_url
+    /// are queried, which shows every op-node's unsafe head and whether it is sequencing
+    #[arg(long, value_name = "FILE", conflicts_with = "state_dir")]
+    members: Option<PathBuf>,
+
+    /// Network to check, if the file of --members has several
+    #[arg(
+        long,
+        value_name = "NAME",
+        requires = "members",
+        conflicts_with = "state_dir"
+    )]
+    network: Option<String>,
+
+    /// Output format
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = Format::Text)]
+    format: Format,
+
+    #[command(flatten)]
+    checks: CheckOptions,
+}
+
+/// Describes a flag of `verify` in terms of a running cluster, or hides it if it applies only to
+/// state files.
+fn adapt_shared_flag(arg: Arg) -> Arg {
+    let help = match arg.get_long() {
+        Some("for" | "preflight" | "user" | "execution-rpc" | "ignore" | "fail-on") => {
+            return arg.hide(true);
+        }
+        Some("expect") => {
+            "Compare the running membership with this file. It can be cluster.json, the config.toml of op-conductor-ops, Raft's peers.json, or a response of conductor_clusterMembership"
+        }
+        Some("rpc-header") => {
+            "HTTP header for the given URLs and those of --members. Pass 'Name: value', or @FILE with one header per line. Repeatable"
+        }
+        Some("verbose") => "Also show the Raft addresses and all problems",
+        Some("junit") => "Also write the result to this file, as JUnit XML",
+        Some("html") => "Also write the result to this file, as HTML",
+        _ => return arg,
+    };
+    arg.help(help).long_help(None)
+}
+
+impl Options {
+    /// Checks the cluster at the given URLs or, without any, the clusters of this host.
+    pub(crate) fn run(&self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
+        let targets = self.targets()?;
+        let is_local = matches!(targets, Targets::Local);
+        if is_local && (!self.state_dir.is_empty() || self.checks.state_file_flag().is_some()) {
+            return self.check_state_files();
+        }
+
+        let expected = self.checks.read_expected()?;
+        if is_local {
+            // Only the state files show whether a recovery plan has been applied.
+            if matches!(expected, Some(ExpectedCluster::Plan(_))) {
+                return self.check_state_files();
+            }
+            self.checks.refuse_unused_headers()?;
+        }
+        self.checks
+            .for_running_cluster(argv, expected, self.format)?
+            .run(targets)
+    }
+
+    /// Returns the op-conductors that the arguments name.
+    fn targets(&self) -> Result<Targets, Failure> {
+        let headers = self.checks.rpc_headers();
+        if let Some(path) = &self.members {
+            return rpc_targets::from_members_file(path, self.network.as_deref(), headers)
+                .map(Targets::Remote);
+        }
+        match rpc_targets::as_urls(&self.state_dir)? {
+            Some(urls) => rpc_targets::from_urls(&urls, headers).map(Targets::Remote),
+            None => Ok(Targets::Local),
+        }
+    }
+
+    /// Checks state files, as `verify` does.
+    fn check_state_files(&self) -> Result<Verdict, Failure> {
+        let format = match self.format {
+            Format::Text => CiFormat::Text,
+            Format::Json => CiFormat::Json,
+            Format::Github => CiFormat::Github,
+            Format::Prometheus => {
+                let error = anyhow!(
+                    "--format prometheus applies only to a running cluster, and not to state files"
+                );
+                return Err(Failure::new(error)
+                    .hint("run `status` without a directory, or give the op-conductor URLs"));
+            }
+        };
+        check_state_files(&self.checks, &self.state_dir, format)
+    }
+}

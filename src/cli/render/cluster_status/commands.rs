@@ -1,0 +1,129 @@
+//! The shell commands of the next step. Each function returns `None` if a fact is missing without
+//! which its command would not work as pasted.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::cli::render::shell::{direct_curl_command, direct_replay_blocks_command};
+use crate::cli::render::text::{shell_quote, shell_quote_path};
+use crate::status::observation::{
+    LocalServer, Observations, RestartMethod, ServerObservation, Vantage,
+};
+
+/// The program of a server that receives an RPC call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Receiver {
+    Conductor,
+    OpNode,
+}
+
+/// An RPC call to one program on each of several servers.
+pub(super) struct Call<'a> {
+    pub(super) receiver: Receiver,
+    pub(super) servers: &'a [String],
+    pub(super) method: &'static str,
+    pub(super) params: Vec<Value>,
+}
+
+/// Returns the command that sends `call` to all of its servers. It never omits a server.
+pub(super) fn send(call: &Call<'_>, observations: &Observations) -> Option<String> {
+    let mut urls = Vec::new();
+    for id in call.servers {
+        urls.push(command_url(find_server(observations, id)?, call.receiver)?);
+    }
+    Some(direct_curl_command(
+        netns_pid(observations),
+        &urls,
+        call.method,
+        &call.params,
+    ))
+}
+
+/// Returns the command that posts blocks from the log of the local server `id` to its op-node.
+pub(super) fn replay_blocks(
+    id: &str,
+    first_block: u64,
+    observations: &Observations,
+) -> Option<String> {
+    let server = find_server(observations, id)?;
+    let dir = server.local.as_ref()?.dir.as_deref()?;
+    let url = command_url(server, Receiver::OpNode)?;
+    Some(direct_replay_blocks_command(
+        netns_pid(observations),
+        &shell_quote_path(dir),
+        first_block,
+        &url,
+    ))
+}
+
+/// Returns the command that copies the deleted databases of a running op-conductor back, and then
+/// ends that process and restarts it, if its supervisor is known.
+///
+/// A process that can still write would acknowledge entries and votes that the copies lack. `kill`
+/// reports success even if the signal is ignored, so the state of every thread is checked. The
+/// commands are chained, because after any failure the process still has the only databases and
+/// must not be killed.
+pub(super) fn restore_deleted_databases(server: &LocalServer) -> Option<String> {
+    let pid = server.pid?;
+    let dir = shell_quote_path(server.dir.as_deref()?);
+    let deleted = server.deleted_databases.as_ref()?;
+
+    let mut lines = vec![
+        format!("kill -STOP {pid} && sleep 1"),
+        format!(r#"awk '/^State:/ && $2 != "T" {{print; exit 1}}' /proc/{pid}/task/*/status"#),
+    ];
+    if let Some((uid, gid)) = deleted.missing_dir_owner {
+        lines.push(format!("install -d -o {uid} -g {gid} {dir}"));
+    }
+    for file in &deleted.files {
+        lines.push(format!(
+            "cp -p /proc/{pid}/fd/{} {}",
+            file.fd,
+            shell_quote_path(&file.path)
+        ));
+    }
+    lines.push(format!("sync -f {dir} && kill -KILL {pid}"));
+    // `start` does nothing while the supervisor still counts the killed process as running.
+    lines.extend(supervisor_command(&server.restart_method, "restart"));
+    Some(lines.join(" &&\n"))
+}
+
+/// Returns the command that makes systemd or Docker `start` or `restart` an op-conductor.
+pub(super) fn supervisor_command(method: &RestartMethod, subcommand: &str) -> Option<String> {
+    match method {
+        RestartMethod::Unit(unit) => Some(format!("systemctl {subcommand} {}", shell_quote(unit))),
+        RestartMethod::Container(id) => Some(format!("docker {subcommand} {}", shell_quote(id))),
+        RestartMethod::Pod | RestartMethod::Unknown => None,
+    }
+}
+
+/// Returns the invocation of a subcommand of this program on `dir`.
+pub(super) fn on_directory(subcommand: &str, dir: &Path) -> String {
+    format!("op-conductor-init {subcommand} {}", shell_quote_path(dir))
+}
+
+/// Returns the facts about the server `id`, if it is on this host.
+pub(super) fn find_local<'a>(observations: &'a Observations, id: &str) -> Option<&'a LocalServer> {
+    find_server(observations, id)?.local.as_ref()
+}
+
+fn find_server<'a>(observations: &'a Observations, id: &str) -> Option<&'a ServerObservation> {
+    observations.all_servers().find(|server| server.id == id)
+}
+
+fn command_url(server: &ServerObservation, receiver: Receiver) -> Option<String> {
+    match receiver {
+        Receiver::Conductor => server.rpc.command_url.clone(),
+        Receiver::OpNode => server.op_node_rpc.as_ref()?.command_url.clone(),
+    }
+}
+
+/// Returns a process in the cluster's network namespace, if the operator's shell is in another one.
+/// There, the same addresses may belong to another chain.
+fn netns_pid(observations: &Observations) -> Option<u32> {
+    match observations.vantage {
+        Vantage::MemberNamespace { pid } => Some(pid),
+        Vantage::Remote | Vantage::MemberHost => None,
+    }
+}

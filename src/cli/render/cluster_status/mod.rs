@@ -1,0 +1,153 @@
+//! Renders the status of running clusters as text, JSON, Prometheus gauges and CI reports.
+
+mod ci_reports;
+mod commands;
+mod json;
+mod prometheus;
+mod steps;
+#[cfg(test)]
+mod tests;
+mod text;
+
+pub(crate) use ci_reports::{print_for_github, write_report_files};
+pub(crate) use json::to_json;
+pub(crate) use prometheus::render_gauges;
+pub(crate) use text::{render_text, render_text_without_steps};
+
+use super::actions::RenderedStep;
+use super::text::shell_quote_path;
+use crate::cli::failure::Verdict;
+use crate::host::VisibilityGap;
+use crate::status::cluster_status::{ClusterStatus, State};
+use crate::status::observation::Observations;
+use crate::status::observe::LocalCluster;
+use crate::status::{choose_next_step, classify};
+
+/// Everything that the output says about one cluster.
+#[derive(Debug)]
+pub(crate) struct ClusterReport {
+    /// The state directory of a local server, the network of a members file, or the first URL.
+    name: String,
+    outcome: Outcome,
+    step: Option<RenderedStep>,
+}
+
+/// The result of checking one cluster.
+#[derive(Debug)]
+enum Outcome {
+    Checked {
+        status: Box<ClusterStatus>,
+        observations: Box<Observations>,
+    },
+    /// The cluster could not be queried. The reason is a clause without a full stop.
+    Unchecked { reason: String },
+}
+
+impl ClusterReport {
+    /// Creates the report for a cluster that was observed.
+    pub(crate) fn new(name: String, observations: Observations) -> ClusterReport {
+        let status = classify(&observations);
+        let step = choose_next_step(&observations, &status)
+            .map(|step| steps::render(&step, &status, &observations));
+        ClusterReport {
+            name,
+            outcome: Outcome::Checked {
+                status: Box::new(status),
+                observations: Box::new(observations),
+            },
+            step,
+        }
+    }
+
+    /// Creates the report for a cluster that could not be queried.
+    pub(crate) fn unchecked(
+        name: String,
+        reason: String,
+        step: Option<RenderedStep>,
+    ) -> ClusterReport {
+        ClusterReport {
+            name,
+            outcome: Outcome::Unchecked { reason },
+            step,
+        }
+    }
+
+    /// Creates the report for a cluster that has an op-conductor on this host.
+    pub(crate) fn from_local(cluster: LocalCluster) -> ClusterReport {
+        let name = match (&cluster.dir, cluster.pid) {
+            (Some(dir), _) => shell_quote_path(dir),
+            (None, Some(pid)) => format!("op-conductor {pid}"),
+            (None, None) => "op-conductor".to_owned(),
+        };
+        match cluster.observations {
+            Ok(observations) => ClusterReport::new(name, observations),
+            Err(reason) => {
+                let step =
+                    steps::for_unobserved_cluster(reason, cluster.dir.as_deref(), cluster.pid);
+                ClusterReport::unchecked(name, reason.to_string(), Some(step))
+            }
+        }
+    }
+
+    /// Creates the report for a host on which no op-conductor was found. `gap` may have hidden one.
+    pub(crate) fn for_host_without_conductor(gap: Option<&VisibilityGap>) -> ClusterReport {
+        let mut reason = "no op-conductor was found on this host".to_owned();
+        if let Some(gap) = gap {
+            reason += &format!(", but `status` {gap}");
+        }
+        let step = match gap {
+            None | Some(VisibilityGap::SystemdTimedOut) => steps::name_a_target(),
+            Some(_) => steps::run_as_root(),
+        };
+        ClusterReport::unchecked("localhost".to_owned(), reason, Some(step))
+    }
+
+    /// Returns the status, or `None` if the cluster could not be queried.
+    pub(crate) fn status(&self) -> Option<&ClusterStatus> {
+        match &self.outcome {
+            Outcome::Checked { status, .. } => Some(status),
+            Outcome::Unchecked { .. } => None,
+        }
+    }
+
+    /// Returns the id of the leader and its RPC address for printed commands, if the leader
+    /// responds.
+    pub(crate) fn leader_rpc(&self) -> Option<(&str, &str)> {
+        let Outcome::Checked {
+            status,
+            observations,
+        } = &self.outcome
+        else {
+            return None;
+        };
+        let leader = observations
+            .server(status.leader.as_deref()?)
+            .filter(|leader| leader.conductor.is_ok())?;
+        Some((&leader.id, leader.rpc.command_url.as_deref()?))
+    }
+
+    /// Returns the verdict, which sets the exit status.
+    pub(crate) fn verdict(&self) -> Verdict {
+        match self.state() {
+            State::Healthy => Verdict::Passed,
+            State::Degraded | State::Halted | State::SplitBrain | State::Standby => Verdict::Failed,
+            State::Unknown => Verdict::Inconclusive,
+        }
+    }
+
+    /// Returns a rank that is higher for a cluster that needs attention sooner.
+    pub(crate) fn urgency(&self) -> u8 {
+        match self.state() {
+            State::Healthy => 0,
+            State::Unknown => 1,
+            State::Standby => 2,
+            State::Degraded => 3,
+            State::Halted => 4,
+            State::SplitBrain => 5,
+        }
+    }
+
+    fn state(&self) -> State {
+        self.status().map_or(State::Unknown, |status| status.state)
+    }
+}

@@ -1,0 +1,156 @@
+//! The status of running clusters as Prometheus gauges. A value that is not known has no series.
+
+use jiff::Timestamp;
+
+use super::ClusterReport;
+use crate::cli::render::prometheus::Gauge;
+use crate::status::cluster_status::{ClusterStatus, Role, ServerStatus, State};
+
+/// Renders all gauges. `now` is the time of the check.
+pub(crate) fn render_gauges(reports: &[ClusterReport], now: Timestamp) -> String {
+    let gauges = [
+        state_gauge(reports),
+        cluster_gauge(
+            reports,
+            "fault_tolerance",
+            "Number of voters that can fail without halting the chain.",
+            ClusterStatus::fault_tolerance,
+        ),
+        cluster_gauge(
+            reports,
+            "voters",
+            "Number of voters in the membership.",
+            |status| Some(status.quorum?.voters),
+        ),
+        cluster_gauge(
+            reports,
+            "voters_ready",
+            "Number of voters that respond and fail no check.",
+            |status| Some(status.quorum?.ready),
+        ),
+        cluster_gauge(
+            reports,
+            "unsafe_head_number",
+            "Number of the highest unsafe head.",
+            |status| Some(status.head?.number),
+        ),
+        cluster_gauge(
+            reports,
+            "unsafe_head_age_seconds",
+            "Age of the highest unsafe head.",
+            |status| Some(status.head?.age_seconds),
+        ),
+        server_gauge(
+            reports,
+            "server_up",
+            "Whether op-conductor is up. An unreachable server has no series.",
+            |server| server.conductor.is_up(),
+        ),
+        server_gauge(
+            reports,
+            "server_leader",
+            "Whether the server is known to be the Raft leader.",
+            |server| Some(server.role == Role::Leader),
+        ),
+        problem_gauge(reports),
+        timestamp_gauge(reports, now),
+    ];
+    gauges.iter().map(ToString::to_string).collect()
+}
+
+fn state_gauge(reports: &[ClusterReport]) -> Gauge {
+    let mut gauge = Gauge::new(
+        "cluster_state",
+        "State of the cluster: 1 for the current state, and 0 for the others.",
+    );
+    for report in reports {
+        for state in State::ALL {
+            gauge.set(
+                &[("cluster", &report.name), ("state", state.id())],
+                u8::from(state == report.state()),
+            );
+        }
+    }
+    gauge
+}
+
+/// Returns a gauge with one series for each cluster for which `value` is known.
+fn cluster_gauge<T: std::fmt::Display>(
+    reports: &[ClusterReport],
+    name: &'static str,
+    help: &'static str,
+    value: impl Fn(&ClusterStatus) -> Option<T>,
+) -> Gauge {
+    let mut gauge = Gauge::new(name, help);
+    for (cluster, status) in statuses(reports) {
+        if let Some(value) = value(status) {
+            gauge.set(&[("cluster", cluster)], value);
+        }
+    }
+    gauge
+}
+
+/// Returns a gauge with one series for each server for which `value` is known.
+fn server_gauge(
+    reports: &[ClusterReport],
+    name: &'static str,
+    help: &'static str,
+    value: impl Fn(&ServerStatus) -> Option<bool>,
+) -> Gauge {
+    let mut gauge = Gauge::new(name, help);
+    for (cluster, status) in statuses(reports) {
+        for server in &status.servers {
+            if let Some(value) = value(server) {
+                gauge.set(
+                    &[("cluster", cluster), ("server", &server.id)],
+                    u8::from(value),
+                );
+            }
+        }
+    }
+    gauge
+}
+
+fn problem_gauge(reports: &[ClusterReport]) -> Gauge {
+    let mut gauge = Gauge::new(
+        "problem",
+        "A check that has failed. The server is empty if it concerns the whole cluster.",
+    );
+    for (cluster, status) in statuses(reports) {
+        for problem in &status.problems {
+            let mut servers: Vec<&str> = problem.servers.iter().map(String::as_str).collect();
+            if servers.is_empty() {
+                servers.push("");
+            }
+            for server in servers {
+                gauge.set(
+                    &[
+                        ("cluster", cluster),
+                        ("id", problem.id()),
+                        ("server", server),
+                    ],
+                    1,
+                );
+            }
+        }
+    }
+    gauge
+}
+
+fn timestamp_gauge(reports: &[ClusterReport], now: Timestamp) -> Gauge {
+    let mut gauge = Gauge::new(
+        "status_timestamp_seconds",
+        "Time of the check, in seconds since the Unix epoch.",
+    );
+    for report in reports {
+        gauge.set(&[("cluster", &report.name)], now.as_second());
+    }
+    gauge
+}
+
+/// Returns the name and the status of each cluster that could be queried.
+fn statuses(reports: &[ClusterReport]) -> impl Iterator<Item = (&str, &ClusterStatus)> {
+    reports
+        .iter()
+        .filter_map(|report| Some((report.name.as_str(), report.status()?)))
+}

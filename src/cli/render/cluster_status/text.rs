@@ -1,0 +1,334 @@
+//! The status of running clusters as text: a headline, a table of the servers, the remaining
+//! problems, the quorum and the next step.
+
+use super::steps::lowercase_initial;
+use super::{ClusterReport, Outcome};
+use crate::cli::render::actions::RenderedStep;
+use crate::cli::render::server_lists::{ids_with_verb, join_with_and};
+use crate::cli::render::text::{narrow_table, paragraph, pluralize, wrap};
+use crate::cli::render::verbosity::Verbosity;
+use crate::status::cluster_status::{
+    BlockProduction, Check, ClusterStatus, ConductorState, Membership, NotChecked, Quorum, Role,
+    ServerStatus, State,
+};
+use crate::status::observation::{Identity, Observations, ServerObservation};
+use crate::status::problem::{Age, Cause, Problem};
+
+/// The number of problems that are listed below the table without `--verbose`.
+const MAX_LISTED_PROBLEMS: usize = 2;
+/// The cell for a value that is not known from here.
+const UNKNOWN: &str = "?";
+
+/// Renders each cluster with its next step.
+pub(crate) fn render_text(reports: &[ClusterReport], verbosity: Verbosity) -> String {
+    let mut sections = Vec::new();
+    for report in reports {
+        sections.extend(status_sections(report, reports.len(), verbosity));
+        sections.extend(report.step.as_ref().map(step_section));
+    }
+    sections.join("\n")
+}
+
+/// Renders the clusters that could be queried, for output that has next steps of its own.
+pub(crate) fn render_text_without_steps(reports: &[ClusterReport], verbosity: Verbosity) -> String {
+    let mut sections = Vec::new();
+    for report in reports.iter().filter(|report| report.status().is_some()) {
+        sections.extend(status_sections(report, reports.len(), verbosity));
+    }
+    sections.join("\n")
+}
+
+/// Returns the sections that precede the next step. A cluster is named only if there are several.
+fn status_sections(
+    report: &ClusterReport,
+    cluster_count: usize,
+    verbosity: Verbosity,
+) -> Vec<String> {
+    let word = state_word(report.state());
+    let name_line = if cluster_count > 1 {
+        wrap("Cluster: ", 2, &report.name)
+    } else {
+        String::new()
+    };
+    let (status, observations) = match &report.outcome {
+        Outcome::Checked {
+            status,
+            observations,
+        } => (status, observations),
+        Outcome::Unchecked { reason } => {
+            return vec![paragraph(&format!("{word}: {reason}")) + &name_line];
+        }
+    };
+
+    let (summary, other_problems) = summarize(status);
+    let mut details = problem_lines(&other_problems, verbosity)
+        + &connection_lines(status, observations, verbosity);
+    details.extend(status.quorum.map(quorum_line));
+    // During an incident, the problems matter more than the limits of the check.
+    if status.problems.is_empty() || verbosity == Verbosity::Verbose {
+        details += &not_checked_line(&status.not_checked);
+    }
+
+    let mut sections = vec![
+        paragraph(&format!("{word}: {summary}")) + &name_line,
+        server_table(&status.servers, verbosity),
+        details,
+    ];
+    sections.retain(|section| !section.is_empty());
+    sections
+}
+
+fn state_word(state: State) -> &'static str {
+    match state {
+        State::Healthy => "HEALTHY",
+        State::Degraded => "DEGRADED",
+        State::Halted => "HALTED",
+        State::SplitBrain => "SPLIT BRAIN",
+        State::Standby => "STANDBY",
+        State::Unknown => "UNKNOWN",
+    }
+}
+
+/// Returns the headline after its first word, and the problems that the headline does not name.
+fn summarize(status: &ClusterStatus) -> (String, Vec<&Problem>) {
+    let (halts, mut problems): (Vec<&Problem>, Vec<&Problem>) = status
+        .problems
+        .iter()
+        .partition(|problem| matches!(problem.cause, Cause::ChainHalted { .. }));
+    let production = halts
+        .first()
+        .map_or_else(|| describe_production(status), ToString::to_string);
+    if problems.is_empty() {
+        return (production + &head_suffix(status, &halts), problems);
+    }
+
+    let first = problems.remove(0);
+    let summary = match (status.state, status.production) {
+        (State::SplitBrain, _) => {
+            problems.extend(halts);
+            first.to_string()
+        }
+        (_, BlockProduction::Producing | BlockProduction::BeforeGenesis { .. }) => {
+            format!("{production}, but {first}")
+        }
+        (_, BlockProduction::External) if first.cause == Cause::ExternalSequencer => {
+            first.to_string()
+        }
+        _ => format!("{production}, and {first}"),
+    };
+    (summary, problems)
+}
+
+fn describe_production(status: &ClusterStatus) -> String {
+    match status.production {
+        BlockProduction::Producing => "producing blocks".to_owned(),
+        BlockProduction::External => {
+            "a sequencer outside this cluster is producing blocks".to_owned()
+        }
+        BlockProduction::BeforeGenesis { seconds_left } => {
+            format!("waiting for genesis, which is in {}", Age(seconds_left))
+        }
+        BlockProduction::Halted => "no new blocks".to_owned(),
+        BlockProduction::Unknown => "block production cannot be confirmed from here".to_owned(),
+    }
+}
+
+/// Returns the number and the age of the unsafe head, unless one of the `halts` already has them.
+fn head_suffix(status: &ClusterStatus, halts: &[&Problem]) -> String {
+    let is_before_genesis = matches!(status.production, BlockProduction::BeforeGenesis { .. });
+    match status.head {
+        Some(head) if halts.is_empty() && !is_before_genesis => {
+            let age = Age(u64::try_from(head.age_seconds).unwrap_or(0));
+            format!(" (unsafe head {}, {age} old)", head.number)
+        }
+        _ => String::new(),
+    }
+}
+
+fn server_table(servers: &[ServerStatus], verbosity: Verbosity) -> String {
+    if servers.is_empty() {
+        return String::new();
+    }
+    let mut header = vec!["SERVER", "ROLE", "CONDUCTOR", "HEALTHY", "SEQUENCING"];
+    if verbosity == Verbosity::Verbose {
+        header.push("ADDRESS");
+    }
+
+    let has_local_server = servers.iter().any(|server| server.is_local);
+    let mut rows = Vec::new();
+    for server in servers {
+        let marker = match (server.is_local, has_local_server) {
+            (true, _) => "* ",
+            (false, true) => "  ",
+            (false, false) => "",
+        };
+        let mut row = vec![
+            format!("{marker}{}", server.id),
+            role_cell(server),
+            conductor_cell(server.conductor).to_owned(),
+            flag_cell(server.is_healthy).to_owned(),
+            flag_cell(server.is_sequencing).to_owned(),
+        ];
+        if verbosity == Verbosity::Verbose {
+            row.push(server.address.as_deref().unwrap_or("-").to_owned());
+        }
+        rows.push(row);
+    }
+    narrow_table(&header, rows)
+}
+
+fn role_cell(server: &ServerStatus) -> String {
+    let role = match server.role {
+        Role::Leader => "leader",
+        Role::Follower => "follower",
+        Role::NoLeader => "no leader",
+        Role::Overridden => "overridden",
+        Role::Unknown => UNKNOWN,
+    };
+    match (server.membership, server.role) {
+        (Membership::Voter, _) => role.to_owned(),
+        (Membership::Nonvoter, Role::Follower | Role::Unknown) => "nonvoter".to_owned(),
+        (Membership::Nonvoter, _) => format!("nonvoter, {role}"),
+        (Membership::NotAMember, _) => "not a member".to_owned(),
+    }
+}
+
+fn conductor_cell(state: ConductorState) -> &'static str {
+    match state {
+        ConductorState::Active => "active",
+        ConductorState::Paused => "paused",
+        ConductorState::Stopped => "stopped",
+        ConductorState::RaftPortOpen => "Raft port open",
+        ConductorState::Down => "down",
+        ConductorState::Unreachable => "unreachable",
+    }
+}
+
+fn flag_cell(flag: Option<bool>) -> &'static str {
+    match flag {
+        Some(true) => "yes",
+        Some(false) => "no",
+        None => UNKNOWN,
+    }
+}
+
+/// Renders a line for each of the first `problems`, and counts the others.
+fn problem_lines(problems: &[&Problem], verbosity: Verbosity) -> String {
+    // The line that counts one omitted problem would be no shorter than that problem.
+    let shows_all = verbosity == Verbosity::Verbose || problems.len() <= MAX_LISTED_PROBLEMS + 1;
+    let shown_count = if shows_all {
+        problems.len()
+    } else {
+        MAX_LISTED_PROBLEMS
+    };
+
+    let mut text = String::new();
+    for problem in &problems[..shown_count] {
+        text += &wrap("Also: ", 2, &problem.to_string());
+    }
+    if !shows_all {
+        let omitted = pluralize(
+            (problems.len() - shown_count) as u64,
+            "more problem",
+            "more problems",
+        );
+        text += &format!("Add --verbose to see {omitted}.\n");
+    }
+    text
+}
+
+/// Renders the addresses that gave no response, and the URLs whose server is not certain.
+fn connection_lines(
+    status: &ClusterStatus,
+    observations: &Observations,
+    verbosity: Verbosity,
+) -> String {
+    let mut text = String::new();
+    for server in observations.all_servers() {
+        let conductor = status.server(&server.id).map(|server| server.conductor);
+        let is_unreachable = matches!(conductor, None | Some(ConductorState::Unreachable));
+        if let Err(reason) = &server.conductor
+            && (is_unreachable || verbosity == Verbosity::Verbose)
+        {
+            text += &wrap(
+                "",
+                2,
+                &format!("No response from {}: {reason}", describe_endpoint(server)),
+            );
+        }
+    }
+
+    let assumed: Vec<String> = observations
+        .servers
+        .iter()
+        .filter(|server| server.identity == Identity::Assumed)
+        .map(describe_endpoint)
+        .collect();
+    if !assumed.is_empty() && (!status.problems.is_empty() || verbosity == Verbosity::Verbose) {
+        text += &wrap(
+            "",
+            2,
+            &format!(
+                "Assumed from the order of the URLs: {}",
+                join_with_and(&assumed)
+            ),
+        );
+    }
+    for server in observations
+        .unidentified
+        .iter()
+        .filter(|server| server.conductor.is_ok())
+    {
+        text += &wrap(
+            "",
+            2,
+            &format!(
+                "{} responds, but cannot be matched to a member.",
+                server.rpc.display
+            ),
+        );
+    }
+    text
+}
+
+/// Names a server together with the address at which it was queried.
+fn describe_endpoint(server: &ServerObservation) -> String {
+    if server.id == server.rpc.display {
+        server.id.clone()
+    } else {
+        format!("{} at {}", server.id, server.rpc.display)
+    }
+}
+
+fn quorum_line(quorum: Quorum) -> String {
+    let voters = pluralize(quorum.voters as u64, "voter", "voters");
+    let tolerance = quorum
+        .fault_tolerance
+        .map_or_else(|| "unknown".to_owned(), |count| count.to_string());
+    format!(
+        "Quorum: {} of {voters} ready, {} required. Fault tolerance: {tolerance}\n",
+        quorum.ready, quorum.required
+    )
+}
+
+fn not_checked_line(not_checked: &[NotChecked]) -> String {
+    if not_checked.is_empty() {
+        return String::new();
+    }
+    let checks: Vec<String> = not_checked.iter().map(describe_check).collect();
+    wrap("Not checked: ", 2, &checks.join("; "))
+}
+
+fn describe_check(not_checked: &NotChecked) -> String {
+    let servers = &not_checked.servers;
+    match not_checked.check {
+        Check::ConductorState => format!("the state of op-conductor on {}", join_with_and(servers)),
+        Check::Sequencing => format!("whether {} sequencing", ids_with_verb(servers, "is", "are")),
+        Check::RaftLog => "whether blocks are committed to Raft".to_owned(),
+    }
+}
+
+/// Renders a step, whose text starts with a capitalized verb, and its command.
+fn step_section(step: &RenderedStep) -> String {
+    wrap("Next step: ", 0, &lowercase_initial(&step.text)) + &step.command_lines(2)
+}
