@@ -6,14 +6,21 @@ metadata:
 spec:
   schedule: 17 3 * * *
   concurrencyPolicy: Forbid
-  # Delete finished jobs, because their pods prevent the deletion of the server's PersistentVolumeClaim.
-  successfulJobsHistoryLimit: 0
+  # Keep the last job, so that its log can be read. The pod of a finished job prevents the deletion of the server's
+  # PersistentVolumeClaim, so delete the jobs by their label before you replace that volume.
+  successfulJobsHistoryLimit: 1
+  failedJobsHistoryLimit: 1
   jobTemplate:
+    metadata:
+      labels: { app.kubernetes.io/name: op-conductor-backup }
     spec:
       backoffLimit: 3
       template:
+        metadata:
+          labels: { app.kubernetes.io/name: op-conductor-backup }
         spec:
           restartPolicy: Never
+          automountServiceAccountToken: false
           securityContext:
             runAsNonRoot: true
             runAsUser: 1000
@@ -30,23 +37,30 @@ spec:
           initContainers:
             - name: backup
               image: op-conductor-init
-              securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+              securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+              resources: { requests: { cpu: 100m, memory: 128Mi } }
               args: [backup, --archive, --state-dir=/data/op-conductor-0, --backup-dir=/backups]
               volumeMounts:
                 - { name: data, mountPath: /data, readOnly: true }
                 - { name: backups, mountPath: /backups }
+                - { name: tmp, mountPath: /tmp }
           containers:
             - name: prune
               image: op-conductor-init
-              securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+              securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+              resources: { requests: { cpu: 100m, memory: 128Mi } }
               args: [backups, prune, --keep=14, /backups]
               volumeMounts:
                 - { name: backups, mountPath: /backups }
+                - { name: tmp, mountPath: /tmp }
           volumes:
             - name: data
               persistentVolumeClaim: { claimName: data-op-conductor-0 }
             - name: backups
               persistentVolumeClaim: { claimName: op-conductor-backups }
+            # Archives are unpacked here to be verified.
+            - name: tmp
+              emptyDir: {}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim

@@ -7,7 +7,8 @@ kind: Job
 metadata:
   name: op-conductor-first-start
 spec:
-  backoffLimit: 2
+  # The retries take about 15 minutes. If all of them fail, see "Retry a failed first start" in docs/guides/kubernetes.md.
+  backoffLimit: 8
   template:
     spec:
       serviceAccountName: op-conductor-first-start
@@ -16,7 +17,8 @@ spec:
       containers:
         - name: begin
           image: kubectl
-          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+          resources: { requests: { cpu: 50m, memory: 64Mi } }
           args: [create, configmap, op-conductor-first-start, --from-literal=first-start=true]
 ---
 apiVersion: batch/v1
@@ -33,12 +35,14 @@ spec:
       initContainers:
         - name: wait
           image: kubectl
-          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+          resources: { requests: { cpu: 50m, memory: 64Mi } }
           args: [wait, "--for=jsonpath={.status.readyReplicas}=3", statefulset/op-conductor, --timeout=1h]
       containers:
         - name: end
           image: kubectl
-          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+          resources: { requests: { cpu: 50m, memory: 64Mi } }
           args: [patch, configmap, op-conductor-first-start, '--patch={"data":{"first-start":"false"}}']
 ---
 apiVersion: v1

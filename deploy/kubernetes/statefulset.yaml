@@ -5,7 +5,7 @@ metadata:
 spec:
   serviceName: op-conductor
   replicas: 3
-  # Start all pods in parallel, so that an init container that waits for a leader does not block the other pods.
+  # Start all pods in parallel, because no pod becomes ready before a quorum of the pods is running.
   podManagementPolicy: Parallel
   # To roll out a new template, delete the pods one at a time, as docs/guides/kubernetes.md describes. RollingUpdate is not safe
   # with parallel pod management: some Kubernetes releases do not wait minReadySeconds between pods, and some delete all unready
@@ -18,7 +18,8 @@ spec:
     spec:
       # op-conductor would mistake the environment variables that Kubernetes sets for services for its own settings.
       enableServiceLinks: false
-      # Both containers must run as the same user, because only the owner of the databases can read them.
+      automountServiceAccountToken: false
+      # The init container and op-conductor must run as the same user, because only the owner of the databases can read them.
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
@@ -37,7 +38,8 @@ spec:
         # This container runs at every start of the pod. It never changes existing state.
         - name: state
           image: op-conductor-init
-          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+          resources: { requests: { cpu: 100m, memory: 128Mi } }
           args: [generate, --if-absent, --only=$(POD_NAME), --output-dir=/data]
           envFrom:
             - configMapRef: { name: op-conductor-cluster }
@@ -53,7 +55,9 @@ spec:
       containers:
         - name: op-conductor
           image: op-conductor
-          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+          # There are no limits, because a throttled or killed leader delays blocks. Adapt the requests to your block size.
+          resources: { requests: { cpu: 250m, memory: 512Mi } }
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -83,6 +87,26 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: chain, mountPath: /chain, readOnly: true }
+        # This container makes the pod ready only while its server knows a leader, so that the disruption budget holds back the
+        # next eviction until a restarted server has rejoined. The probe needs a container of its own, because not every image of
+        # op-conductor has a shell and an HTTP client.
+        - name: readiness
+          image: busybox
+          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+          resources: { requests: { cpu: 10m, memory: 16Mi } }
+          command: [sh, -c, "trap exit TERM; while true; do sleep 3600 & wait; done"]
+          readinessProbe:
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 2
+            exec:
+              command:
+                - sh
+                - -c
+                - >-
+                  wget -q -O - -Y off --header 'Content-Type: application/json'
+                  --post-data '{"jsonrpc":"2.0","id":1,"method":"conductor_leaderWithID"}' http://127.0.0.1:8547
+                  | grep -q '"addr":"[^"]*:[0-9]'
       volumes:
         # Contains rollup.json, and head.json for the first start. docs/guides/kubernetes.md explains how to create them.
         - name: chain

@@ -211,6 +211,12 @@ impl PodCluster {
         for mount in &config.mounts {
             args.extend(["--volume".to_owned(), self.docker_name(mount)]);
         }
+        for path in config.empty_dirs {
+            args.extend(["--tmpfs".to_owned(), path]);
+        }
+        if config.is_root_read_only {
+            args.push("--read-only".to_owned());
+        }
         args.extend(docker_flags.iter().map(ToString::to_string));
         args.push(image.to_owned());
         args.extend(config.args);

@@ -18,6 +18,9 @@ pub(super) struct ContainerConfig {
     pub(super) env: Vec<(String, String)>,
     /// The mounts in Docker's syntax, `VOLUME:PATH` or `VOLUME:PATH:ro`.
     pub(super) mounts: Vec<String>,
+    /// The paths at which `emptyDir` volumes are mounted.
+    pub(super) empty_dirs: Vec<String>,
+    pub(super) is_root_read_only: bool,
     /// The user and group in the form `UID:GID`.
     pub(super) user: String,
     pub(super) fs_group: String,
@@ -73,17 +76,31 @@ impl PodDefinition<'_> {
     fn resolve_container(&self, container: &Value) -> ContainerConfig {
         let env = self.resolve_env(container);
         let security = &self.spec["securityContext"];
+        let (empty_dirs, mounts): (Vec<_>, Vec<_>) =
+            array_items(container, "volumeMounts").partition(|mount| self.is_empty_dir(mount));
         ContainerConfig {
             args: array_items(container, "args")
                 .map(|arg| expand_env_references(&expect_string(arg), &env))
                 .collect(),
-            mounts: array_items(container, "volumeMounts")
+            mounts: mounts
+                .iter()
                 .map(|mount| self.resolve_mount(mount))
                 .collect(),
+            empty_dirs: empty_dirs
+                .iter()
+                .map(|mount| expect_string(&mount["mountPath"]))
+                .collect(),
+            is_root_read_only: container["securityContext"]["readOnlyRootFilesystem"] == true,
             user: format!("{}:{}", security["runAsUser"], security["runAsGroup"]),
             fs_group: security["fsGroup"].to_string(),
             env,
         }
+    }
+
+    /// Returns whether an element of `volumeMounts` refers to an `emptyDir` volume.
+    fn is_empty_dir(&self, mount: &Value) -> bool {
+        array_items(self.spec, "volumes")
+            .any(|volume| volume["name"] == mount["name"] && volume["emptyDir"].is_object())
     }
 
     /// Converts an element of `volumeMounts` to Docker's syntax.

@@ -85,6 +85,10 @@ fn invalid_manifests_are_rejected() {
 fn copy_manifests_with_edit(edit: &InvalidEdit) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
     for entry in fs::read_dir(MANIFESTS_DIR).unwrap().map(Result::unwrap) {
+        // The subdirectories are not part of the default kustomization.
+        if entry.path().is_dir() {
+            continue;
+        }
         let mut yaml = fs::read_to_string(entry.path()).unwrap();
         if entry.file_name() == edit.file {
             assert!(

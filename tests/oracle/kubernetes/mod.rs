@@ -2,7 +2,7 @@
 //!
 //! The oracle's `manifests` program validates the manifests with Kubernetes' own Go types. Docker
 //! runs the containers with the arguments, environment, user and volumes that the manifests
-//! specify.
+//! specify. tests/kubernetes tests the readiness probe and the guide on a real cluster.
 
 mod cluster;
 mod docker;

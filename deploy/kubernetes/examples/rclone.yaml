@@ -1,0 +1,44 @@
+# Copies the backups to the rclone remote `offsite` every night, half an hour after backup.yaml has made one.
+# The Secret op-conductor-rclone must contain an rclone.conf that defines this remote.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: op-conductor-rclone
+spec:
+  schedule: 47 3 * * *
+  concurrencyPolicy: Forbid
+  successfulJobsHistoryLimit: 1
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      template:
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 1000
+            runAsGroup: 1000
+            seccompProfile: { type: RuntimeDefault }
+          containers:
+            - name: rclone
+              image: rclone/rclone:1.73.3
+              securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+              resources: { requests: { cpu: 50m, memory: 128Mi } }
+              # Unlike `sync`, `copy` never deletes a remote file, so the copies survive the loss of the claim.
+              args:
+                - copy
+                - /backups
+                # For an object store, the first part of the path is the name of the bucket.
+                - offsite:op-conductor-backups
+                - --include=/raft-backup-*.tar.zst
+                - --config=/config/rclone.conf
+                - --verbose
+              volumeMounts:
+                - { name: backups, mountPath: /backups, readOnly: true }
+                - { name: config, mountPath: /config, readOnly: true }
+          volumes:
+            - name: backups
+              persistentVolumeClaim: { claimName: op-conductor-backups }
+            - name: config
+              secret: { secretName: op-conductor-rclone }
