@@ -30,6 +30,12 @@ test-install *FLAGS:
 ci:
     .ci/run
 
+# Run deploy/kubernetes on real Kubernetes, or only some scenarios (as root; see tests/kubernetes/README.md).
+test-kubernetes *SCENARIOS:
+    cargo build --locked
+    oracle/build.sh op-conductor:v0.9.4 op-node op-geth
+    PROGRAM="${PROGRAM:-${CARGO_TARGET_DIR:-target}/debug/op-conductor-init}" tests/kubernetes/run.py {{SCENARIOS}}
+
 # Build the tool, generate the state of an example cluster, and verify it.
 test-run:
     #!/usr/bin/env bash

@@ -1,0 +1,39 @@
+# The deployment tests start real Kubernetes and real systemd, which takes too long for every pull request.
+name: nightly
+on:
+  schedule:
+    - cron: "23 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  deployment:
+    strategy:
+      fail-fast: false
+      matrix:
+        recipe: [test-kubernetes, test-systemd]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache-dependency-path: oracle/**/go.sum
+      - uses: Swatinem/rust-cache@v2
+      - uses: taiki-e/install-action@v2
+        with:
+          tool: just
+      - if: matrix.recipe == 'test-kubernetes'
+        uses: mamba-org/setup-micromamba@v2
+      - run: sudo apt-get update
+      # The tests need root for namespaces and mounts.
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" just ${{ matrix.recipe }}
+      - name: Give the build directories back to the runner, which caches them
+        if: always()
+        run: sudo chown -R "$(id -u):$(id -g)" . "$HOME"
+      - if: failure() && matrix.recipe == 'test-kubernetes'
+        uses: actions/upload-artifact@v6
+        with:
+          name: kubernetes-logs
+          path: target/kubernetes/state/logs

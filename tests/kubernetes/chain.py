@@ -1,0 +1,169 @@
+"""The chain under the cluster: an L1, and three pairs of op-node and op-geth. All keys are public test keys.
+
+The execution clients are named op-reth, because the manifests use that name.
+"""
+
+import itertools
+import json
+import string
+import threading
+import time
+from typing import Any
+
+import images
+import paths
+from kube import Unavailable, create, expect, kubectl, pod_address, rpc, rpc_at, wait_until
+
+PORT = 8545
+OP_NODES = [f"op-node-{index}" for index in range(3)]
+CLIENTS = [f"op-reth-{index}" for index in range(3)]
+GENESIS_TEMPLATES = paths.REPOSITORY / "oracle/stack"
+ROLLUP_CONFIG = paths.STATE / "rollup.json"
+
+GETH = (
+    "op-geth --datadir=/data --state.scheme=hash --gcmode=archive --cache=32 --history.logs.disable --ipcdisable"
+    " --nodiscover --nat=none --http --http.addr=0.0.0.0 --http.vhosts='*' --http.api=eth,net,web3,debug,admin,miner"
+)
+INIT_GETH = "op-geth init --datadir=/data --state.scheme=hash"
+L1_SCRIPT = f"{INIT_GETH} /config/l1.json; exec {GETH} --dev --dev.period=4 --maxpeers=0 --networkid=900"
+CLIENT_SCRIPT = (
+    f"{INIT_GETH} /config/l2.json; exec {GETH} --syncmode=full --networkid=901"
+    " --authrpc.addr=0.0.0.0 --authrpc.vhosts='*' --authrpc.jwtsecret=/config/jwt"
+)
+# The flags for op-conductor are absent, because the guide must add them.
+OP_NODE_SCRIPT = (
+    "exec op-node --l1=http://l1-0.l1:8545 --l1.trustrpc --l1.rpckind=standard --l1.beacon.ignore"
+    " --l1.http-poll-interval=2s --l2=http://op-reth-${HOSTNAME##*-}.op-reth:8551 --l2.jwt-secret=/config/jwt"
+    " --rollup.config=/config/rollup.json --rollup.l1-chain-config=/config/l1.json"
+    " --rpc.addr=0.0.0.0 --rpc.port=8545 --rpc.enable-admin"
+    " --sequencer.enabled --sequencer.stopped --sequencer.l1-confs=0 --verifier.l1-confs=0"
+    " --p2p.no-discovery --p2p.peerstore.path=memory --p2p.discovery.path=memory"
+    " --p2p.sequencer.key=ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80"
+    # Without a boot node, op-node would look up the names of the public ones.
+    " --p2p.bootnodes=enode://25c99a6354c683cfcadd25d33495571c2f392afaf8313bae5bdc17cb22bbc06d"
+    "c30b0b824ba84054b775c010f2388b2f2b2a59ff5e160282de82ecf5491999bf@127.0.0.1:9"
+)
+
+
+def start_clients() -> None:
+    """Starts the L1 and the execution clients, and writes the rollup configuration."""
+    genesis_time = int(time.time())
+    files = {"jwt": "01" * 32}
+    for name in ["l1.json", "l2.json"]:
+        files[name] = (GENESIS_TEMPLATES / name).read_text().replace("TIME", hex(genesis_time))
+    create_config_map("genesis", files)
+    create_stateful_set("l1", 1, L1_SCRIPT, "genesis")
+    create_stateful_set("op-reth", 3, CLIENT_SCRIPT, "genesis")
+    wait_until("the execution clients respond", lambda: all(block(pod, "0x0") for pod in ["l1-0", *CLIENTS]))
+
+    # A follower fetches the blocks that it has missed from the other execution clients.
+    for client, peer in itertools.combinations(CLIENTS, 2):
+        identity = rpc(peer, PORT, "admin_nodeInfo")["enode"].split("@")[0]
+        rpc(client, PORT, "admin_addPeer", f"{identity}@{pod_address(peer)}:30303")
+
+    rollup = json.loads((GENESIS_TEMPLATES / "rollup.json").read_text())
+    rollup["genesis"]["l1"]["hash"] = block("l1-0", "0x0")["hash"]
+    rollup["genesis"]["l2"]["hash"] = block(CLIENTS[0], "0x0")["hash"]
+    rollup["genesis"]["l2_time"] = genesis_time
+    ROLLUP_CONFIG.write_text(json.dumps(rollup))
+    create_config_map("rollup", files | {"rollup.json": ROLLUP_CONFIG.read_text()})
+
+
+def create_config_map(name: str, files: dict[str, str]) -> None:
+    create(json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": files}))
+
+
+def create_stateful_set(name: str, replicas: int, script: str, config_map: str) -> None:
+    template = string.Template((paths.FIXTURES / "stack.yaml").read_text())
+    values = {"name": name, "replicas": replicas, "script": json.dumps(script), "config_map": config_map}
+    create(template.substitute(values, image=images.STACK_IMAGE))
+
+
+def start_single_sequencer() -> None:
+    """Replaces the op-nodes with ones that know no op-conductor, and makes op-node-0 the sequencer."""
+    if not ROLLUP_CONFIG.exists():
+        start_clients()
+    kubectl("delete", "statefulset,service", "op-node", "--ignore-not-found", "--cascade=foreground")
+    create_stateful_set("op-node", 3, OP_NODE_SCRIPT, "rollup")
+    connect_op_nodes()
+    wait_until("op-node-0 starts sequencing", start_first_sequencer)
+    wait_for_blocks()
+
+
+def start_first_sequencer() -> bool:
+    if not rpc(OP_NODES[0], PORT, "admin_sequencerActive"):
+        rpc(OP_NODES[0], PORT, "admin_startSequencer", block(CLIENTS[0], "latest")["hash"])
+    return True
+
+
+def connect_op_nodes() -> None:
+    """Waits for the op-nodes, and makes them peers. Static peers would take minutes to find a restarted pod."""
+    wait_until("the op-nodes are peers", try_connect_op_nodes)
+
+
+def try_connect_op_nodes() -> bool:
+    for node, peer in itertools.combinations(OP_NODES, 2):
+        identity = rpc(peer, PORT, "opp2p_self")["peerID"]
+        rpc(node, PORT, "opp2p_connectPeer", f"/ip4/{pod_address(peer)}/tcp/9222/p2p/{identity}")
+    return True
+
+
+def block(pod: str, number: str) -> Any:
+    return rpc(pod, PORT, "eth_getBlockByNumber", number, False)
+
+
+def latest_blocks() -> list[Any]:
+    return [block(client, "latest") for client in CLIENTS]
+
+
+def wait_for_blocks() -> None:
+    """Waits until every execution client has a block whose timestamp is later than this call."""
+    now = time.time()
+    wait_until(
+        "all execution clients receive new blocks",
+        lambda: all(int(latest["timestamp"], 16) > now for latest in latest_blocks()),
+    )
+
+
+def expect_blocks_kept(earlier_blocks: list[Any]) -> None:
+    """Checks that the chain continues, and that no execution client has replaced one of these blocks."""
+    wait_for_blocks()
+    for client, earlier in itertools.product(CLIENTS, earlier_blocks):
+        is_kept = block(client, earlier["number"])["hash"] == earlier["hash"]
+        expect(is_kept, f"{client} still has block {int(earlier['number'], 16)}")
+
+
+class GapMonitor:
+    """Measures the longest time without a new block on any execution client, for the duration of a `with` block."""
+
+    def __init__(self) -> None:
+        self.longest_seconds = 0.0
+        self._addresses = [pod_address(client) for client in CLIENTS]
+        self._stop = threading.Event()
+        self._thread = threading.Thread(target=self._watch)
+
+    def __enter__(self) -> "GapMonitor":
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stop.set()
+        self._thread.join()
+
+    def _watch(self) -> None:
+        highest = 0
+        last_block_time = time.monotonic()
+        while not self._stop.wait(0.2):
+            height = max(self._height(address) for address in self._addresses)
+            now = time.monotonic()
+            self.longest_seconds = max(self.longest_seconds, now - last_block_time)
+            if height > highest:
+                highest = height
+                last_block_time = now
+
+    @staticmethod
+    def _height(address: str) -> int:
+        try:
+            return int(rpc_at(address, PORT, "eth_blockNumber"), 16)
+        except Unavailable:
+            return 0

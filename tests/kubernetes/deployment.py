@@ -1,0 +1,117 @@
+"""Queries the op-conductor pods, and establishes the states in which the scenarios begin."""
+
+import shutil
+from pathlib import Path
+
+import chain
+import guide
+import paths
+from kube import Unavailable, expect, get_pod, is_ready, kubectl, rpc, wait_until
+
+PORT = 8547
+PODS = [f"op-conductor-{index}" for index in range(3)]
+SELECTOR = "app.kubernetes.io/name=op-conductor"
+MANIFESTS = paths.WORKSTATION / "deploy/kubernetes"
+# This file exists while the cluster runs the shipped manifests, and no scenario has failed on it.
+REUSE_MARKER = paths.WORKSTATION / ".cluster-is-reusable"
+
+
+def knows_leader(pod: str) -> bool:
+    try:
+        return bool(rpc(pod, PORT, "conductor_leaderWithID")["id"])
+    except Unavailable:
+        return False
+
+
+def leader() -> str:
+    name: str = rpc(PODS[0], PORT, "conductor_leaderWithID")["id"]
+    expect(name in PODS, "there is a leader")
+    return name
+
+
+def members() -> list[str]:
+    return sorted(server["id"] for server in rpc(leader(), PORT, "conductor_clusterMembership")["servers"])
+
+
+def is_marker_set() -> bool:
+    return kubectl("get", "configmap", "op-conductor-first-start", "--output=jsonpath={.data.first-start}") != "false"
+
+
+def pod_uid(pod: str) -> str | None:
+    """Returns the id of the current instance of a pod, unless that instance is being deleted."""
+    try:
+        metadata = get_pod(pod)["metadata"]
+    except Unavailable:
+        return None
+    return None if "deletionTimestamp" in metadata else str(metadata["uid"])
+
+
+def volume_dir(claim: str) -> Path:
+    return paths.VOLUMES / kubectl("get", "pvc", claim, "--output=jsonpath={.spec.volumeName}")
+
+
+def is_healthy() -> bool:
+    are_pods_healthy = all(is_ready(pod) and rpc(pod, PORT, "conductor_sequencerHealthy") for pod in PODS)
+    return are_pods_healthy and all(knows_leader(pod) for pod in PODS)
+
+
+def wait_until_healthy() -> None:
+    wait_until("all servers are ready and healthy", is_healthy)
+    chain.wait_for_blocks()
+
+
+def make_follower(pod: str) -> None:
+    if leader() == pod:
+        rpc(pod, PORT, "conductor_transferLeader")
+        wait_until("another server is the leader", lambda: knows_leader(PODS[0]) and leader() != pod)
+        wait_until_healthy()
+
+
+def edit_manifest(name: str, original: str, replacement: str) -> None:
+    text = (MANIFESTS / name).read_text()
+    expect(original in text, f"{name} contains '{original}'")
+    (MANIFESTS / name).write_text(text.replace(original, replacement))
+
+
+def reset_workstation() -> None:
+    if paths.WORKSTATION.exists():
+        shutil.rmtree(paths.WORKSTATION)
+    shutil.copytree(paths.REPOSITORY / "deploy/kubernetes", MANIFESTS)
+
+
+def discard_cluster() -> None:
+    """Prevents the reuse of the cluster, but leaves it in place for inspection."""
+    REUSE_MARKER.unlink(missing_ok=True)
+
+
+def require_single_sequencer() -> None:
+    """Deletes any earlier cluster, and leaves a chain on which op-node-0 sequences without op-conductor."""
+    reset_workstation()
+    guide.run("Delete the cluster")
+    chain.start_single_sequencer()
+    shutil.copy(chain.ROLLUP_CONFIG, paths.WORKSTATION)
+
+
+def require_cluster() -> None:
+    """Leaves a healthy cluster that runs the shipped manifests. The cluster of the previous scenario is reused."""
+    if REUSE_MARKER.exists():
+        wait_until_healthy()
+        return
+    require_single_sequencer()
+    prepare_first_start()
+    guide.run("Start the cluster", "kubectl apply")
+    complete_first_start()
+
+
+def prepare_first_start() -> None:
+    guide.run("Start the cluster", "admin_stopSequencer")
+    guide.run("Start the cluster", "op-node-patch.yaml")
+    chain.connect_op_nodes()
+
+
+def complete_first_start() -> None:
+    guide.run("Start the cluster", "status")
+    guide.run("Start the cluster", "first-start.yaml")
+    expect(not is_marker_set(), "the first-start marker is cleared")
+    wait_until_healthy()
+    REUSE_MARKER.touch()

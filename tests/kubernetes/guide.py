@@ -1,0 +1,72 @@
+"""Extracts the command blocks from docs/guides/kubernetes.md, and runs them unchanged."""
+
+import os
+import re
+import subprocess
+import textwrap
+from dataclasses import dataclass
+
+import paths
+from kube import Failure, expect
+
+TIMEOUT_SECONDS = 600
+
+
+@dataclass(frozen=True)
+class Block:
+    """A fenced `sh` block, and the heading of its section."""
+
+    section: str
+    commands: str
+
+
+def parse_blocks(document: str) -> list[Block]:
+    blocks = []
+    section = ""
+    for match in re.finditer(r"^#+ ([^\n]+)$|^ *```sh\n(.*?)^ *```$", document, re.MULTILINE | re.DOTALL):
+        if match[1]:
+            section = match[1]
+        else:
+            blocks.append(Block(section, textwrap.dedent(match[2])))
+    return blocks
+
+
+BLOCKS = parse_blocks((paths.REPOSITORY / "docs/guides/kubernetes.md").read_text())
+executed: set[Block] = set()
+
+
+def run(section: str, containing: str = "", *, exit_status: int = 0, **variables: str) -> str:
+    """Runs the only block of a section that contains a text, and returns its output.
+
+    The block stops at the first command that fails. `variables` are those that the guide asks the reader to set.
+    """
+    matches = [block for block in BLOCKS if block.section == section and containing in block.commands]
+    expect(len(matches) == 1, f"one block in '{section}' contains '{containing}', but {len(matches)} do")
+    executed.add(matches[0])
+    return run_commands(matches[0].commands, exit_status, variables)
+
+
+def run_commands(commands: str, exit_status: int, variables: dict[str, str]) -> str:
+    with open(paths.LOGS / "guide.log", "a+") as transcript:
+        transcript.write(f"\n{textwrap.indent(commands, '$ ')}")
+        transcript.flush()
+        start = transcript.tell()
+        # On a timeout, `timeout` signals all processes of the block.
+        result = subprocess.run(
+            ["timeout", str(TIMEOUT_SECONDS), "bash", "-e", "-o", "pipefail", "-c", commands],
+            cwd=paths.WORKSTATION,
+            env=os.environ | variables,
+            stdin=subprocess.DEVNULL,
+            stdout=transcript,
+            stderr=transcript,
+            check=False,
+        )
+        transcript.seek(start)
+        output = transcript.read()
+    if result.returncode != exit_status:
+        raise Failure(f"exit status {result.returncode} instead of {exit_status}:\n{commands}\n{output[-4000:]}")
+    return output
+
+
+def unexecuted_blocks() -> list[Block]:
+    return [block for block in BLOCKS if block not in executed]

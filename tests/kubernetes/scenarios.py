@@ -1,0 +1,295 @@
+"""The scenarios. Each one establishes its own starting state, so that it can also run alone."""
+
+import json
+import shutil
+import string
+import subprocess
+import time
+from collections.abc import Callable
+
+import chain
+import deployment
+import guide
+import images
+import paths
+from deployment import PODS, PORT
+from kube import TIMEOUT_SECONDS, create, expect, has_failed_init_container, is_ready, kubectl, pod_address, rpc, wait_until
+
+RECOVERY = "Recover from a lost quorum or a backup"
+
+
+def existing_stateful_set() -> None:
+    """The init container can be added to a cluster that op-conductor bootstrapped itself."""
+    deployment.require_single_sequencer()
+    deployment.prepare_first_start()
+    bootstrap_without_init_container()
+    blocks = chain.latest_blocks()
+
+    guide.run("Add the init container to an existing StatefulSet")
+    for pod in PODS:
+        expect("already has Raft state" in kubectl("logs", pod, "-c", "state"), f"{pod} keeps its state")
+    chain.expect_blocks_kept(blocks)
+
+
+def bootstrap_without_init_container() -> None:
+    template = string.Template((paths.FIXTURES / "existing-statefulset.yaml").read_text())
+    create(template.safe_substitute(image=images.kustomized_image("op-conductor")))
+    wait_until("op-conductor-0 is the leader", lambda: rpc(PODS[0], PORT, "conductor_leader"))
+    kubectl("set", "env", "statefulset/op-conductor", "OP_CONDUCTOR_RAFT_BOOTSTRAP=false", "OP_CONDUCTOR_PAUSED=false")
+    wait_until("op-node-0 starts sequencing", chain.start_first_sequencer)
+    chain.wait_for_blocks()
+
+    kubectl("scale", "statefulset/op-conductor", "--replicas=3")
+    wait_until("the new servers respond", lambda: all(rpc(pod, PORT, "conductor_active") for pod in PODS[1:]))
+    for pod in PODS[1:]:
+        # A nonvoter does not affect the quorum while the leader cannot resolve its name yet.
+        rpc(PODS[0], PORT, "conductor_addServerAsNonvoter", pod, f"{pod}.op-conductor:50050", 0)
+    wait_until("the new servers have joined", lambda: all(deployment.knows_leader(pod) for pod in PODS))
+    for pod in PODS[1:]:
+        rpc(PODS[0], PORT, "conductor_addServerAsVoter", pod, f"{pod}.op-conductor:50050", 0)
+    rpc(PODS[0], PORT, "conductor_resume")
+    deployment.wait_until_healthy()
+
+
+def migrate() -> None:
+    """A live sequencer hands over to a new cluster, and then joins it."""
+    section = "Migrate a live sequencer"
+    deployment.require_single_sequencer()
+    guide.run(section, "op-node-patch.yaml")
+    chain.connect_op_nodes()
+    chain.wait_for_blocks()
+    blocks = chain.latest_blocks()
+
+    with chain.GapMonitor() as monitor:
+        guide.run(section, "kubectl create configmap")
+        guide.run(section, "handover")
+        expect(rpc("op-node-1", chain.PORT, "admin_sequencerActive"), "op-node-1 is the active sequencer")
+        guide.run(section, "kubectl delete pod op-node-0")
+        chain.connect_op_nodes()
+        deployment.complete_first_start()
+    print(f"  longest gap between blocks during the migration: {monitor.longest_seconds:.1f} s")
+
+    guide.run("Roll out a new image")
+    expect(not any(rpc(pod, PORT, "conductor_paused") for pod in PODS), "no restarted op-conductor is paused")
+    chain.expect_blocks_kept(blocks)
+
+
+def retry_first_start() -> None:
+    """A first start whose job cannot set the marker succeeds when it is retried."""
+    deployment.require_single_sequencer()
+    deployment.prepare_first_start()
+    working_image = "newName: {}, newTag: {}".format(*images.kustomized_image("kubectl").split(":"))
+    image_without_kubectl = "newName: {}, newTag: {}".format(*images.kustomized_image("busybox").split(":"))
+    deployment.edit_manifest("kustomization.yaml", working_image, image_without_kubectl)
+    guide.run("Start the cluster", "kubectl apply")
+    wait_until("the init containers fail", lambda: all(has_failed_init_container(pod) for pod in PODS))
+
+    deployment.edit_manifest("kustomization.yaml", image_without_kubectl, working_image)
+    guide.run("Retry a failed first start")
+    deployment.complete_first_start()
+
+
+def first_start() -> None:
+    """The initial leader wins the first election, and continues the chain from the saved unsafe head."""
+    deployment.require_single_sequencer()
+    deployment.prepare_first_start()
+    head = json.loads((paths.WORKSTATION / "head.json").read_text())["result"]
+    guide.run("Start the cluster", "kubectl apply")
+    deployment.complete_first_start()
+
+    first_elections = {pod: first_election_won(pod) for pod in PODS}
+    expect(first_elections[PODS[0]] == min(first_elections.values()), f"op-conductor-0 won first: {first_elections}")
+    chain.expect_blocks_kept([head])
+
+
+def first_election_won(pod: str) -> str:
+    """Returns the time at which a server first won an election, or a text that sorts after every time."""
+    log = kubectl("logs", pod, "-c", "op-conductor", "--timestamps")
+    return min((line.split()[0] for line in log.splitlines() if "election won" in line), default="never")
+
+
+def diagnose() -> None:
+    """`status` and `verify` work from a workstation, and report the failures of the program and of the script."""
+    deployment.require_cluster()
+    expect(guide.run("Check the cluster").startswith("HEALTHY"), "status reports a healthy cluster")
+    expect("op-conductor-1" in guide.run("Check the volume of a pod"), "verify finds the state of a running server")
+
+    follower = next(pod for pod in PODS if pod != deployment.leader())
+    rpc(follower, PORT, "conductor_pause")
+    expect(guide.run("Check the cluster", exit_status=1).startswith("DEGRADED"), "status reports the paused server")
+    rpc(follower, PORT, "conductor_resume")
+
+    guide.run_commands("deploy/kubernetes/tools/run.sh --claim misspelled verify /data\n", 2, {})
+    guide.run_commands("deploy/kubernetes/tools/rpc.sh op-conductor-0:8547 conductor_misspelled\n", 1, {})
+    guide.run_commands("deploy/kubernetes/tools/rpc.sh misspelled:8547 conductor_leader\n", 2, {})
+    expect(not kubectl("get", "pods", "-l", "app.kubernetes.io/name=op-conductor-init"), "run.sh deletes its pods")
+
+
+def drain() -> None:
+    """In each of three drains, no pod is evicted before the previous one has rejoined."""
+    deployment.require_cluster()
+    blocks = chain.latest_blocks()
+    gaps = []
+    for _ in range(3):
+        with chain.GapMonitor() as monitor:
+            drain_all_servers()
+            deployment.wait_until_healthy()
+        gaps.append(monitor.longest_seconds)
+    print(f"  longest gap between blocks during three drains: {max(gaps):.1f} s ({', '.join(f'{gap:.1f}' for gap in gaps)})")
+    chain.expect_blocks_kept(blocks)
+
+
+def drain_all_servers() -> None:
+    """Evicts all three pods with `kubectl drain`, which requests each eviction until the disruption budget allows it."""
+    old_uids = {pod: deployment.pod_uid(pod) for pod in PODS}
+    rejoined: set[str] = set()
+    command = ["kubectl", "drain", "node", f"--pod-selector={deployment.SELECTOR}", f"--timeout={TIMEOUT_SECONDS}s"]
+    with open(paths.LOGS / "drain.log", "a") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
+        # There is no other node, so the evicted pods must be able to return to this one.
+        wait_until("the node is cordoned", lambda: kubectl("get", "node/node", "-o", "jsonpath={.spec.unschedulable}"))
+        kubectl("uncordon", "node")
+
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while len(rejoined) < len(PODS):
+            expect(time.monotonic() < deadline, f"all pods are evicted and rejoin, but only {sorted(rejoined)} did")
+            uids = {pod: deployment.pod_uid(pod) for pod in PODS}
+            absent = [pod for pod in PODS if uids[pod] != old_uids[pod] and pod not in rejoined]
+            rejoined.update(pod for pod in absent if uids[pod] and deployment.knows_leader(pod))
+            expect(len(set(absent) - rejoined) <= 1, f"only one server is absent at a time, but {absent} are")
+            time.sleep(0.2)
+    expect(process.returncode == 0, "kubectl drain succeeds")
+
+
+def restart_all() -> None:
+    """Readiness requires a leader, but that does not prevent a restart of all pods at once."""
+    deployment.require_cluster()
+    blocks = chain.latest_blocks()
+    kubectl("delete", "pod", *PODS)
+    deployment.wait_until_healthy()
+    chain.expect_blocks_kept(blocks)
+
+
+def corrupt_volume() -> None:
+    """`verify` reads the volume of a stuck pod. The server is not ready on a new volume until it is added again."""
+    pod = "op-conductor-1"
+    deployment.require_cluster()
+    deployment.make_follower(pod)
+    leader = deployment.leader()
+    # The running server keeps the replaced file open, so only its next start reads the new content.
+    database = deployment.volume_dir(f"data-{pod}") / pod / "raft-log.db"
+    database.unlink()
+    database.write_bytes(b"corrupt" * 4096)
+    kubectl("delete", "pod", pod)
+    wait_until("the init container fails", lambda: has_failed_init_container(pod))
+    expect("BOLT-" in guide.run("Check the volume of a pod", exit_status=1), "verify reports the corrupt database")
+
+    guide.run("Replace a failed node or volume", POD=pod, LEADER=leader)
+    wait_until("the new server responds", lambda: rpc(pod, PORT, "conductor_active"))
+    expect(not is_ready(pod), "a server that is not a member is not ready")
+    guide.run("Add a server", POD=pod, LEADER=leader)
+    deployment.wait_until_healthy()
+    expect(deployment.members() == PODS, "all servers are members")
+
+
+def scale() -> None:
+    """A fourth server can be added and removed. It uses the op-node of another server, so it stays paused."""
+    pod = "op-conductor-3"
+    deployment.require_cluster()
+    leader = deployment.leader()
+    set_env = ["set", "env", "statefulset/op-conductor", "--containers=op-conductor"]
+    urls = ["OP_CONDUCTOR_NODE_RPC=http://op-node-2.op-node:8545", "OP_CONDUCTOR_EXECUTION_RPC=http://op-reth-2.op-reth:8545"]
+    kubectl(*set_env, "OP_CONDUCTOR_PAUSED=true", *urls)
+    kubectl("scale", "statefulset/op-conductor", "--replicas=4")
+    guide.run("Add a server", POD=pod, LEADER=leader)
+    expect(deployment.members() == [*PODS, pod], "the new server is a member")
+
+    guide.run("Remove a server", POD=pod, LEADER=deployment.leader())
+    kubectl("apply", "-k", str(deployment.MANIFESTS))
+    kubectl(*set_env, "OP_CONDUCTOR_PAUSED-")
+    kubectl("delete", "pvc", f"data-{pod}")
+    expect(deployment.members() == PODS, "the new server is removed")
+
+
+def backup() -> None:
+    """The log of a finished backup job can be read, and rclone copies the backup to a remote."""
+    deployment.require_cluster()
+    guide.run("Backups", "kubectl create job")
+    archive = max(deployment.volume_dir("op-conductor-backups").glob("raft-backup-*.tar.zst"))
+    output = guide.run("Backups", "kubectl logs")
+    expect(f"/backups/{archive.name}" in output, "the log of the job names the backup")
+
+    create(string.Template((paths.FIXTURES / "webdav.yaml").read_text()).substitute(image=images.rclone_image()))
+    wait_until("the remote is ready", lambda: is_ready("webdav"))
+    url = f"http://{pod_address('webdav')}:8080"
+    (paths.WORKSTATION / "rclone.conf").write_text(f"[offsite]\ntype = webdav\nurl = {url}\n")
+    guide.run("Copy the backups off the cluster")
+    copy = subprocess.check_output(["curl", "--silent", "--fail", f"{url}/op-conductor-backups/{archive.name}"])
+    expect(copy == archive.read_bytes(), "the remote has the backup")
+    kubectl("delete", "pod/webdav", "secret/op-conductor-rclone", "job/op-conductor-rclone-now")
+
+
+def network_policy() -> None:
+    """The API server accepts the example. The network plugin of this cluster does not enforce it."""
+    deployment.require_cluster()
+    guide.run("Restrict network access")
+    kubectl("delete", "networkpolicy", "op-conductor")
+
+
+def lost_quorum() -> None:
+    """The cluster is recovered from the only surviving volume."""
+    deployment.require_cluster()
+    lose_volumes(PODS[1:])
+    expect(guide.run("Check the cluster", exit_status=1).startswith("HALTED"), "status reports the halted chain")
+    recover("recover collect")
+
+
+def lost_all_volumes() -> None:
+    """The cluster is recovered from a backup that is older than the chain."""
+    deployment.require_cluster()
+    guide.run("Backups", "kubectl create job")
+    chain.wait_for_blocks()
+    lose_volumes(PODS)
+    recover("--claim op-conductor-backups")
+
+
+def lose_volumes(pods: list[str]) -> None:
+    """Empties the volumes of these pods while no server is running, so that no server can rejoin in between."""
+    kubectl("scale", "statefulset/op-conductor", "--replicas=0")
+    kubectl("wait", "--for=delete", "pod", "-l", deployment.SELECTOR, f"--timeout={TIMEOUT_SECONDS}s")
+    for pod in pods:
+        shutil.rmtree(deployment.volume_dir(f"data-{pod}") / pod)
+    kubectl("scale", "statefulset/op-conductor", "--replicas=3")
+    wait_until("the pods without state are stuck", lambda: all(has_failed_init_container(pod) for pod in pods))
+    for pod in pods:
+        guide.run(RECOVERY, "kubectl delete pvc", POD=pod)
+
+
+def recover(plan_command: str) -> None:
+    for file in paths.WORKSTATION.glob("*.json"):
+        file.unlink()
+    output = guide.run(RECOVERY, "--replicas=0")
+    expect(output.count('"result":false') == 3, "no sequencer is active")
+    blocks = chain.latest_blocks()
+    guide.run(RECOVERY, plan_command)
+    guide.run(RECOVERY, "recover apply")
+    guide.run(RECOVERY, "--replicas=3")
+    deployment.wait_until_healthy()
+    chain.expect_blocks_kept(blocks)
+
+
+# The scenarios that replace the cluster come first, so that the others can share one cluster.
+SCENARIOS: dict[str, Callable[[], None]] = {
+    "existing-statefulset": existing_stateful_set,
+    "migrate": migrate,
+    "retry-first-start": retry_first_start,
+    "first-start": first_start,
+    "diagnose": diagnose,
+    "drain": drain,
+    "restart-all": restart_all,
+    "corrupt-volume": corrupt_volume,
+    "scale": scale,
+    "backup": backup,
+    "network-policy": network_policy,
+    "lost-quorum": lost_quorum,
+    "lost-all-volumes": lost_all_volumes,
+}
