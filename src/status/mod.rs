@@ -19,6 +19,8 @@ pub(crate) mod observe;
 mod probe;
 #[allow(dead_code)]
 pub(crate) mod problem;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
