@@ -163,7 +163,9 @@ impl Subcommand {
 #[must_use]
 pub fn main() -> ExitCode {
     let args: Vec<OsString> = std::env::args_os().collect();
-    if let Some(exit_code) = run_hidden_subcommand(&args) {
+    if let Some(exit_code) =
+        run_hidden_subcommand(&args).or_else(|| crate::status::observe::run_state_probe(&args))
+    {
         return exit_code;
     }
     resource_limits::raise_open_file_limit();

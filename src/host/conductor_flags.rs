@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 /// The flags that are retained, each with op-conductor's default value. All other flags are
 /// discarded, because they may hold secrets. (op-conductor/flags/flags.go, op-service/rpc/cli.go)
-const RETAINED_FLAGS: [(&str, &str); 9] = [
+const RETAINED_FLAGS: [(&str, &str); 11] = [
     ("raft.server.id", ""),
     ("raft.storage.dir", ""),
     ("rpc.addr", "0.0.0.0"),
@@ -14,6 +14,8 @@ const RETAINED_FLAGS: [(&str, &str); 9] = [
     ("rollup.config", ""),
     ("healthcheck.unsafe-interval", "0"),
     ("healthcheck.min-peer-count", "0"),
+    ("healthcheck.safe-enabled", "false"),
+    ("healthcheck.safe-interval", "1200"),
 ];
 
 /// The flags that take no separate value. (op-conductor/flags/flags.go, op-service/*/cli.go)
@@ -79,6 +81,14 @@ impl ConductorFlags {
             .map(String::as_str)
             .filter(|value| !value.is_empty())
     }
+
+    /// Returns whether a switch has a value that Go's `strconv.ParseBool` reads as true.
+    pub(crate) fn is_enabled(&self, flag: &str) -> bool {
+        matches!(
+            self.get(flag),
+            Some("1" | "t" | "T" | "true" | "TRUE" | "True")
+        )
+    }
 }
 
 /// Returns whether the first word of a command line names another tool of the op-conductor family.
@@ -101,6 +111,7 @@ fn parse_args<'a>(args: impl IntoIterator<Item = &'a str>) -> BTreeMap<&'a str, 
             break;
         }
         if SWITCHES.contains(&flag) {
+            values.insert(flag, "true");
             continue;
         }
         if let Some((name, value)) = flag.split_once('=') {

@@ -3,13 +3,13 @@
 //! Such a leader has every committed entry and replicates it, so the right repair is to re-add the
 //! server. Replacing its state would make it lose votes and entries while it remains a voter.
 
-use std::net::UdpSocket;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::host::Processes;
-use crate::raft::{Server, Suffrage};
-use crate::status::{Limits, Listed, Live, Local};
+use crate::host::{ConductorProcess, Processes};
+use crate::raft::Server;
+use crate::status::observation::{Observations, PortState, ServerObservation};
+use crate::status::observe::{Timeouts, observe_leader};
 
 /// A leader on another host, in the cluster of a local server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,71 +30,106 @@ pub(crate) fn find_other_leader(
     dirs: &[&Path],
     fallback_members: &[Arc<Server>],
 ) -> Option<OtherLeader> {
-    let limits = Limits::default();
-    let mut servers = local_servers_using(dirs, limits);
-    for server in &mut servers {
-        fill_in_missing_members(server, fallback_members);
-    }
-    servers.retain(|server| is_hosted_here(server, limits));
-    let local_id = servers.first()?.process.id.clone();
+    let conductors = local_conductors_using(dirs);
+    let fallback_members: Vec<Server> = fallback_members
+        .iter()
+        .map(|member| Server::clone(member))
+        .collect();
+    let observations = observe_leader(&conductors, &fallback_members, Timeouts::default())?;
 
-    let cluster = Live::of_machine(servers, limits);
-    let leader_id = cluster.leader.as_deref()?;
-    let is_other_chain = cluster.is_foreign;
-    let is_leader_local = cluster.at(leader_id).is_some();
-    if is_other_chain || is_leader_local {
+    let local = observations
+        .servers
+        .iter()
+        .find(|server| server.local.is_some())?;
+    let leader = find_leader(&observations)?;
+    if leader.local.is_some() {
         return None;
     }
-    let leader = cluster
-        .members
-        .iter()
-        .find(|member| member.id() == leader_id)?;
     Some(OtherLeader {
-        local_id,
-        leader_id: leader_id.to_owned(),
-        leader_rpc: leader.rpc.to_string(),
+        local_id: local.id.clone(),
+        leader_id: leader.id.clone(),
+        leader_rpc: leader.rpc.display.clone(),
     })
 }
 
-/// Gives a server the `fallback_members`, if its own state lists no members.
-fn fill_in_missing_members(server: &mut Local, fallback_members: &[Arc<Server>]) {
-    let members = &mut server.servers;
-    if members.is_empty() {
-        members.extend(fallback_members.iter().map(|member| listed_member(member)));
+/// Returns the op-conductors in this network namespace that use one of `dirs`.
+fn local_conductors_using(dirs: &[&Path]) -> Vec<ConductorProcess> {
+    let processes = Processes::local();
+    let mut conductors = processes.conductors();
+    conductors.retain(|conductor| {
+        conductor.netns_id == processes.own_netns_id()
+            && dirs.iter().any(|dir| conductor.uses_directory(dir))
+    });
+    conductors
+}
+
+/// Returns the only member that responds as the leader or, if none does, the member that most
+/// servers name. Followers keep naming a leader that is down until they have elected another.
+fn find_leader(observations: &Observations) -> Option<&ServerObservation> {
+    let members = observations
+        .servers
+        .iter()
+        .filter(|server| server.member.is_some());
+    let leaders: Vec<_> = members
+        .clone()
+        .filter(|server| {
+            server
+                .conductor
+                .as_ref()
+                .is_ok_and(|conductor| conductor.is_leader)
+        })
+        .collect();
+    match leaders.as_slice() {
+        [leader] => Some(leader),
+        [] => members
+            .filter(|server| {
+                server.raft_port != PortState::Refused && count_naming(observations, &server.id) > 0
+            })
+            .max_by_key(|server| count_naming(observations, &server.id)),
+        _ => None,
     }
 }
 
-/// Returns the op-conductors in this network namespace that use one of `dirs`.
-fn local_servers_using(dirs: &[&Path], limits: Limits) -> Vec<Local> {
-    let processes = Processes::local();
-    processes
-        .conductors()
-        .into_iter()
-        .filter(|conductor| {
-            conductor.netns_id == processes.own_netns_id()
-                && dirs.iter().any(|dir| conductor.uses_directory(dir))
-        })
-        .map(|conductor| Local::new(conductor, limits))
-        .collect()
-}
-
-/// Returns whether the server is running on this host, or has a Raft address of this host.
-fn is_hosted_here(server: &Local, limits: Limits) -> bool {
-    let conductor = &server.process;
-    let own_entry = server
+/// Returns how many servers name `id` as their leader.
+fn count_naming(observations: &Observations, id: &str) -> usize {
+    let responses = observations
         .servers
         .iter()
-        .find(|member| member.id == conductor.id);
-    let ip = own_entry.and_then(|member| Live::address(conductor, member, limits));
-    let is_running = conductor.pid.is_some();
-    // Only an address of this host can be bound. Port 0 means any free port.
-    is_running || ip.is_some_and(|ip| UdpSocket::bind((ip, 0)).is_ok())
+        .filter_map(|server| server.conductor.as_ref().ok());
+    responses
+        .filter(|conductor| conductor.leader_id.as_deref() == Some(id))
+        .count()
 }
 
-fn listed_member(server: &Server) -> Listed {
-    Listed {
-        id: server.id.clone(),
-        address: server.address.clone(),
-        is_voter: server.suffrage == Suffrage::Voter,
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::Suffrage;
+    use crate::status::observation::{ConductorObservation, RpcEndpoint};
+
+    fn member(id: &str) -> ServerObservation {
+        let member = Server {
+            suffrage: Suffrage::Voter,
+            id: id.to_owned(),
+            address: format!("{id}:50050"),
+        };
+        ServerObservation::new(id, Some(member), RpcEndpoint::default())
+    }
+
+    #[test]
+    fn named_leader_counts_unless_it_is_down() {
+        let mut follower = member("n1");
+        follower.conductor = Ok(ConductorObservation {
+            leader_id: Some("n2".to_owned()),
+            ..ConductorObservation::default()
+        });
+        let mut observations = Observations {
+            servers: vec![follower, member("n2"), member("n3")],
+            ..Observations::default()
+        };
+        assert_eq!(find_leader(&observations).unwrap().id, "n2");
+
+        observations.servers[1].raft_port = PortState::Refused;
+        assert_eq!(find_leader(&observations), None);
     }
 }

@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | [`ExecutionClient`] | reads blocks | no |
 //! | [`ConductorClient`], [`OpNodeClient`] | query one op-conductor or op-node | no |
-//! | [`StatusClient`] | sends fixed batches of queries, without a proxy | no |
+//! | [`StatusClient`] | sends batches of queries, without a proxy | no |
 //! | [`ConductorControl`], [`OpNodeControl`] | pause op-conductors, stop and start sequencers | yes |
 //!
 //! The exception is `gate`, which sends arbitrary requests to the containers that it has started.
@@ -15,6 +15,7 @@
 //! URLs and headers often hold secrets. They never appear in an error or in `Debug` output, and
 //! redirects are not followed, so that they reach no other server.
 
+mod address;
 mod block_id;
 mod conductor;
 #[cfg(feature = "gate")]
@@ -22,6 +23,7 @@ mod container_http;
 mod endpoint;
 mod error;
 mod execution_client;
+pub(crate) mod fixed_batches;
 mod identify_program;
 mod jsonrpc;
 mod op_node;
@@ -36,6 +38,7 @@ mod tls;
 mod transport;
 mod url;
 
+pub(crate) use address::RpcAddress;
 pub use block_id::{BlockId, BlockIdError};
 pub(crate) use conductor::{ConductorClient, ConductorControl, MembershipError};
 #[cfg(feature = "gate")]
@@ -51,4 +54,5 @@ pub(crate) use jsonrpc::{
 };
 pub use op_node::{Block, Chain};
 pub(crate) use op_node::{OpNodeClient, OpNodeControl, PeerInfo, StartRejection};
-pub(crate) use status_client::{Batch, BatchError, BatchResponse, RpcAddress, StatusClient};
+pub(crate) use status_client::{BatchError, BatchResponse, CallError, Query, StatusClient};
+pub(crate) use system_resolver::resolve_with_system;

@@ -1,239 +1,168 @@
 //! The read-only client with which `status` queries op-conductors and op-nodes.
 //!
-//! It can send only the fixed batches of [`Batch`]. It uses no proxy and lets the caller resolve
-//! host names, so that it reaches the same servers as the local op-conductor does.
+//! It can send only the calls of [`Query`]. It uses no proxy and lets the caller resolve host
+//! names, so that it reaches the same servers as the local op-conductor does.
 
 use std::collections::BTreeMap;
-use std::fmt;
+use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use ureq::Body;
-use ureq::http::{HeaderName, HeaderValue, Response};
+use ureq::http::Response;
+use ureq::unversioned::transport::DefaultConnector;
+use ureq::{Agent, Body};
 
-use super::endpoint::parse_headers;
-use super::error::RpcError;
+use super::address::RpcAddress;
+use super::error::truncate_message;
 use super::jsonrpc::request_object;
+use super::system_resolver::FixedResolver;
 use super::tls::TrustStore;
-use super::transport::{base_config, new_agent};
-use super::url::RpcUrl;
+use super::transport::base_config;
 
 /// A follower's error for a proxied call. (op-conductor/rpc/execution_proxy.go)
 const NOT_LEADER_MESSAGE: &str = "refusing to proxy request to non-leader sequencer";
-/// The most bytes that are read of a response.
-const MAX_RESPONSE_LEN: u64 = 1 << 20;
+/// The most bytes that are read of a response. A block's list of transaction hashes is the largest.
+const MAX_RESPONSE_LEN: u64 = 8 << 20;
 
-/// A list of read-only calls that are sent in one HTTP request.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Batch {
-    /// The calls that op-conductor answers immediately, from its memory.
-    Conductor,
-    /// The calls that op-conductor forwards to its op-node and its execution client.
-    ///
-    /// op-conductor checks for leadership only after forwarding, so a follower's rejection proves
-    /// that both respond. This is a separate batch because one call that hangs delays its entire
-    /// batch.
-    Proxied,
-    /// The calls that are sent directly to an op-node.
-    OpNode,
+/// A read-only call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Query {
+    Leader,
+    LeaderWithId,
+    LeaderOverridden,
+    ClusterMembership,
+    Paused,
+    Stopped,
+    SequencerHealthy,
+    SyncStatus,
+    RollupConfig,
+    SequencerActive,
+    ConductorEnabled,
+    PeerStats,
+    OutputAtBlock(u64),
+    /// The latest block is the only one that a pruned execution client is sure to have.
+    LatestBlock,
+    Block(u64),
 }
 
-impl Batch {
-    /// Returns the methods of this batch. The position of each is its JSON-RPC id.
-    pub(crate) const fn methods(self) -> &'static [&'static str] {
+impl Query {
+    fn method(self) -> &'static str {
         match self {
-            Batch::Conductor => &[
-                "conductor_leaderWithID",
-                "conductor_leader",
-                "conductor_clusterMembership",
-                "conductor_paused",
-                "conductor_stopped",
-                "conductor_sequencerHealthy",
-                "conductor_leaderOverridden",
-            ],
-            Batch::Proxied => &[
-                "optimism_syncStatus",
-                "optimism_rollupConfig",
-                "admin_sequencerActive",
-                "eth_getBlockByNumber",
-            ],
-            Batch::OpNode => &[
-                "optimism_syncStatus",
-                "optimism_rollupConfig",
-                "admin_sequencerActive",
-                "opp2p_peerStats",
-            ],
+            Query::Leader => "conductor_leader",
+            Query::LeaderWithId => "conductor_leaderWithID",
+            Query::LeaderOverridden => "conductor_leaderOverridden",
+            Query::ClusterMembership => "conductor_clusterMembership",
+            Query::Paused => "conductor_paused",
+            Query::Stopped => "conductor_stopped",
+            Query::SequencerHealthy => "conductor_sequencerHealthy",
+            Query::SyncStatus => "optimism_syncStatus",
+            Query::RollupConfig => "optimism_rollupConfig",
+            Query::SequencerActive => "admin_sequencerActive",
+            Query::ConductorEnabled => "admin_conductorEnabled",
+            Query::PeerStats => "opp2p_peerStats",
+            Query::OutputAtBlock(_) => "optimism_outputAtBlock",
+            Query::LatestBlock | Query::Block(_) => "eth_getBlockByNumber",
         }
     }
 
-    /// Returns the body of the HTTP request.
-    fn encode(self) -> String {
-        let mut calls = Vec::new();
-        for (id, method) in self.methods().iter().enumerate() {
-            let params = if *method == "eth_getBlockByNumber" {
-                json!(["0x0", false])
-            } else {
-                json!([])
-            };
-            calls.push(request_object(id, method, &params));
+    fn params(self) -> Value {
+        match self {
+            Query::OutputAtBlock(number) => json!([format!("{number:#x}")]),
+            Query::LatestBlock => json!(["latest", false]),
+            Query::Block(number) => json!([format!("{number:#x}"), false]),
+            _ => json!([]),
         }
-        Value::Array(calls).to_string()
     }
 }
 
 /// The reason why a batch got no response.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BatchError {
-    /// The host name could not be resolved.
-    UnresolvedHost,
-    Timeout,
-    /// The request failed in another way, or the response is not a JSON-RPC batch.
-    Failed,
-}
-
-/// The address of an RPC server: either a URL, or a host and a port that serve plain HTTP.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct RpcAddress {
-    pub host: String,
-    pub port: u16,
-    url: Option<RpcUrl>,
-    /// The user's headers. They are marked as sensitive, so `Debug` omits their values.
-    headers: Vec<(HeaderName, HeaderValue)>,
+pub(crate) enum BatchError {
+    UnresolvedHost,
+    Refused,
+    Timeout,
+    /// The TLS handshake failed for the given reason.
+    Tls(String),
+    ConnectionFailed,
+    /// The HTTP status is not 200. The body is dropped, because it may repeat a secret.
+    HttpStatus(u16),
+    /// The response is not a JSON-RPC batch.
+    InvalidResponse,
 }
 
-impl RpcAddress {
-    /// Returns the address of a server that speaks plain HTTP at the root path.
-    pub(crate) fn new(host: &str, port: u16) -> RpcAddress {
-        RpcAddress {
-            host: host.to_owned(),
-            port,
-            url: None,
-            headers: Vec::new(),
-        }
-    }
-
-    /// Parses a URL by the same rules as [`Endpoint::new`](super::Endpoint::new).
-    pub(crate) fn from_url(url: &str) -> Option<RpcAddress> {
-        RpcAddress::parse(url, &[]).ok()
-    }
-
-    /// Validates a URL, and the headers of the form `Name: value` that are sent to it.
-    pub(crate) fn parse(url: &str, headers: &[&str]) -> Result<RpcAddress, RpcError> {
-        let url = RpcUrl::parse(url)?;
-        let mut headers = parse_headers(headers.iter().copied())?;
-        for (_, value) in &mut headers {
-            value.set_sensitive(true);
-        }
-        Ok(RpcAddress {
-            host: url.host().to_owned(),
-            port: url.port(),
-            url: Some(url),
-            headers,
-        })
-    }
-
-    /// Returns the address as an argument for a suggested command, or `None` if it may hold a
-    /// secret.
-    pub(crate) fn to_command_argument(&self) -> Option<String> {
-        if self.url.as_ref().is_some_and(RpcUrl::may_have_secret) {
-            return None;
-        }
-        Some(self.to_string())
-    }
-
-    fn is_https(&self) -> bool {
-        self.url.as_ref().is_some_and(RpcUrl::is_https)
-    }
-
-    fn host_and_port(&self) -> String {
-        format!("{}:{}", self.host, self.port)
-    }
-
-    /// Returns the complete URL for a request. For plain HTTP, it has the address that `resolve`
-    /// returns in place of the host. HTTPS keeps the host name, which the certificate must match.
-    fn request_url(&self, resolve: impl FnOnce(&str) -> Option<IpAddr>) -> Option<String> {
-        let user_info = self.url.as_ref().and_then(RpcUrl::user_info);
-        let credentials = user_info
-            .map(|user_info| format!("{user_info}@"))
-            .unwrap_or_default();
-        let path = self.url.as_ref().map_or("/", RpcUrl::path_and_query);
-        if self.is_https() {
-            return Some(format!(
-                "https://{credentials}{}{path}",
-                self.host_and_port()
-            ));
-        }
-        let socket_address = SocketAddr::new(resolve(&self.host)?, self.port);
-        Some(format!("http://{credentials}{socket_address}{path}"))
-    }
+/// The reason why one call of a batch has no result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CallError {
+    /// A follower refuses to pass on the result of a proxied call. op-conductor checks for
+    /// leadership only after forwarding the call, so this proves that the backend responded.
+    NotLeader,
+    UnknownMethod,
+    Other,
 }
 
-impl fmt::Display for RpcAddress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.url {
-            Some(url) if url.may_have_secret() => write!(f, "{url}"),
-            Some(url) if url.is_https() => write!(f, "https://{}", self.host_and_port()),
-            _ => f.write_str(&self.host_and_port()),
-        }
-    }
-}
-
-/// The results and errors of a batch, by method name.
+/// The results and errors of a batch.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct BatchResponse {
-    results: BTreeMap<&'static str, Value>,
-    error_messages: BTreeMap<&'static str, String>,
+    calls: BTreeMap<Query, Result<Value, CallError>>,
     /// The server's time from the `Date` header, in seconds since the Unix epoch.
     pub clock: Option<i64>,
 }
 
 impl BatchResponse {
-    /// Returns the result of `method`, unless it is missing or `null`.
-    pub(crate) fn get(&self, method: &str) -> Option<&Value> {
-        self.results.get(method).filter(|result| !result.is_null())
+    /// Returns the result of `query`, unless it is missing or does not have the type `T`.
+    pub(crate) fn result<T: DeserializeOwned>(&self, query: Query) -> Option<T> {
+        T::deserialize(self.calls.get(&query)?.as_ref().ok()?).ok()
     }
 
-    /// Returns the result of `method`, if it is a boolean.
-    pub(crate) fn get_bool(&self, method: &str) -> Option<bool> {
-        self.get(method)?.as_bool()
+    /// Returns the error of `query`, if the server returned one.
+    pub(crate) fn error(&self, query: Query) -> Option<CallError> {
+        self.calls.get(&query)?.as_ref().err().copied()
     }
 
-    /// Returns the id of the server that the op-conductor considers the leader.
-    pub(crate) fn leader_id(&self) -> Option<&str> {
-        self.get("conductor_leaderWithID")?.get("id")?.as_str()
-    }
-
-    /// Returns whether op-conductor proxies `method`, but could not get a result from its backend.
-    pub(crate) fn has_backend_error(&self, method: &str) -> bool {
-        self.error_messages.get(method).is_some_and(|message| {
-            message != NOT_LEADER_MESSAGE && !message.contains("does not exist")
-        })
-    }
-
-    /// Adds the results and the time of `other`, which replace those of this response.
-    pub(crate) fn merge(&mut self, other: &BatchResponse) {
-        self.results.extend(other.results.clone());
-        self.clock = other.clock.or(self.clock);
-    }
-
-    /// Decodes the response to `batch`. Returns `None` if it is not a list, or has an unknown id.
-    fn decode(batch: Batch, body: &[u8]) -> Option<BatchResponse> {
+    /// Decodes the response to `queries`. Returns `None` if it is not a list, or has an unknown id.
+    fn decode(queries: &[Query], body: &[u8]) -> Option<BatchResponse> {
         let mut decoded = BatchResponse::default();
-        for response in serde_json::from_slice::<Vec<Value>>(body).ok()? {
+        for mut response in serde_json::from_slice::<Vec<Value>>(body).ok()? {
             let id = usize::try_from(response.get("id")?.as_u64()?).ok()?;
-            let method = batch.methods().get(id)?;
+            let query = *queries.get(id)?;
             if let Some(message) = response.pointer("/error/message").and_then(Value::as_str) {
-                decoded.error_messages.insert(method, message.to_owned());
-            } else if let Some(result) = response.get("result") {
-                decoded.results.insert(method, result.clone());
+                decoded
+                    .calls
+                    .insert(query, Err(CallError::from_message(message)));
+            } else if let Some(result) = response.get_mut("result") {
+                decoded.calls.insert(query, Ok(result.take()));
             }
         }
         Some(decoded)
     }
+
+    /// Returns a response with these calls.
+    #[cfg(test)]
+    pub(crate) fn from_calls(
+        calls: impl IntoIterator<Item = (Query, Result<Value, CallError>)>,
+    ) -> BatchResponse {
+        BatchResponse {
+            calls: calls.into_iter().collect(),
+            clock: None,
+        }
+    }
 }
 
-/// A client that can send nothing but a [`Batch`]. Failed requests are not repeated.
+impl CallError {
+    fn from_message(message: &str) -> CallError {
+        if message == NOT_LEADER_MESSAGE {
+            CallError::NotLeader
+        } else if message.contains("does not exist") {
+            CallError::UnknownMethod
+        } else {
+            CallError::Other
+        }
+    }
+}
+
+/// A client that can send nothing but batches of [`Query`]. Failed requests are not repeated.
 #[derive(Debug)]
 pub(crate) struct StatusClient {
     timeout: Duration,
@@ -249,45 +178,81 @@ impl StatusClient {
         }
     }
 
-    /// Sends `batch` to `address` over a new connection. `resolve` returns the address of a host
-    /// name.
+    /// Sends `queries` to `address` in one request. `ips` are the addresses of its host, which are
+    /// tried in order until one accepts the connection.
     pub(crate) fn query(
         &self,
         address: &RpcAddress,
-        batch: Batch,
-        resolve: impl FnOnce(&str) -> Option<IpAddr>,
+        ips: &[IpAddr],
+        queries: &[Query],
     ) -> Result<BatchResponse, BatchError> {
-        let url = address
-            .request_url(resolve)
-            .ok_or(BatchError::UnresolvedHost)?;
-        let mut config = base_config(self.timeout);
-        if address.is_https() {
-            config = config.tls_config(self.trust_store.load_tls_config());
+        if ips.is_empty() {
+            return Err(BatchError::UnresolvedHost);
         }
-
-        let mut response = new_agent(config.build())
-            .post(url)
-            .header("host", address.host_and_port())
-            .header("content-type", "application/json")
-            .send(batch.encode())?;
+        let mut request = self
+            .agent(address, ips)
+            .post(address.request_url())
+            .header("content-type", "application/json");
+        for (name, value) in &address.headers {
+            request = request.header(name, value);
+        }
+        let mut response = request
+            .send(encode_batch(queries))
+            .map_err(|error| request_error(&error, address))?;
+        if response.status() != 200 {
+            return Err(BatchError::HttpStatus(response.status().as_u16()));
+        }
         let body = response
             .body_mut()
             .with_config()
             .limit(MAX_RESPONSE_LEN)
-            .read_to_vec()?;
+            .read_to_vec()
+            .map_err(|error| request_error(&error, address))?;
 
-        let mut decoded = BatchResponse::decode(batch, &body).ok_or(BatchError::Failed)?;
+        let mut decoded =
+            BatchResponse::decode(queries, &body).ok_or(BatchError::InvalidResponse)?;
         decoded.clock = server_time(&response);
         Ok(decoded)
     }
+
+    fn agent(&self, address: &RpcAddress, ips: &[IpAddr]) -> Agent {
+        let mut config = base_config(self.timeout);
+        if address.is_https() {
+            config = config.tls_config(self.trust_store.load_tls_config());
+        }
+        let resolver = FixedResolver(
+            ips.iter()
+                .map(|ip| SocketAddr::new(*ip, address.port))
+                .collect(),
+        );
+        Agent::with_parts(config.build(), DefaultConnector::new(), resolver)
+    }
 }
 
-impl From<ureq::Error> for BatchError {
-    fn from(error: ureq::Error) -> BatchError {
-        match error {
-            ureq::Error::Timeout(_) => BatchError::Timeout,
-            _ => BatchError::Failed,
-        }
+/// Returns the body of a request. The position of each query is its JSON-RPC id.
+fn encode_batch(queries: &[Query]) -> String {
+    let calls = queries
+        .iter()
+        .enumerate()
+        .map(|(id, query)| request_object(id, query.method(), &query.params()));
+    Value::Array(calls.collect()).to_string()
+}
+
+fn request_error(error: &ureq::Error, address: &RpcAddress) -> BatchError {
+    match error {
+        ureq::Error::Timeout(_) => BatchError::Timeout,
+        ureq::Error::Rustls(cause) => BatchError::Tls(truncate_message(&cause.to_string())),
+        ureq::Error::Io(cause) => match cause.kind() {
+            ErrorKind::ConnectionRefused => BatchError::Refused,
+            ErrorKind::TimedOut => BatchError::Timeout,
+            // rustls reports a failed handshake as an I/O error of this kind.
+            ErrorKind::InvalidData if address.is_https() => {
+                BatchError::Tls(truncate_message(&cause.to_string()))
+            }
+            _ => BatchError::ConnectionFailed,
+        },
+        ureq::Error::Protocol(_) | ureq::Error::BodyExceedsLimit(_) => BatchError::InvalidResponse,
+        _ => BatchError::ConnectionFailed,
     }
 }
 
@@ -305,11 +270,11 @@ fn server_time(response: &Response<Body>) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rpc::Endpoint;
 
     #[test]
     fn batches_contain_only_read_only_methods() {
         let read_only_methods = [
+            "admin_conductorEnabled",
             "admin_sequencerActive",
             "conductor_clusterMembership",
             "conductor_leader",
@@ -320,58 +285,62 @@ mod tests {
             "conductor_stopped",
             "eth_getBlockByNumber",
             "opp2p_peerStats",
+            "optimism_outputAtBlock",
             "optimism_rollupConfig",
             "optimism_syncStatus",
         ];
-        for batch in [Batch::Conductor, Batch::Proxied, Batch::OpNode] {
-            for method in batch.methods() {
-                assert!(read_only_methods.contains(method), "{method}");
-            }
+        let queries = [
+            Query::Leader,
+            Query::LeaderWithId,
+            Query::LeaderOverridden,
+            Query::ClusterMembership,
+            Query::Paused,
+            Query::Stopped,
+            Query::SequencerHealthy,
+            Query::SyncStatus,
+            Query::RollupConfig,
+            Query::SequencerActive,
+            Query::PeerStats,
+            Query::OutputAtBlock(1),
+            Query::ConductorEnabled,
+            Query::LatestBlock,
+            Query::Block(1),
+        ];
+        let calls: Vec<Value> = serde_json::from_str(&encode_batch(&queries)).unwrap();
+        assert_eq!(calls.len(), queries.len());
+        for call in calls {
+            assert!(
+                read_only_methods.contains(&call["method"].as_str().unwrap()),
+                "{call}"
+            );
         }
     }
 
     #[test]
-    fn url_without_secrets_is_shown_with_its_port() {
-        for (url, expected) in [
-            ("http://n1:9545", "n1:9545"),
-            ("https://n1", "https://n1:443"),
-        ] {
-            let address = RpcAddress::from_url(url).unwrap();
-            assert_eq!(address.to_string(), expected);
-            assert_eq!(address.to_command_argument().unwrap(), expected);
-        }
-    }
-
-    #[test]
-    fn url_is_redacted_like_that_of_an_endpoint() {
-        for (url, expected) in [
-            ("http://me:key@n1", "http://n1"),
-            ("http://n1/key", "http://n1/..."),
-            ("http://n1?key", "http://n1/..."),
-            ("http://n1:1/?a=key", "http://n1:1/..."),
-            ("http://me:12/key@n1", "http://..."),
-        ] {
-            let address = RpcAddress::from_url(url).unwrap();
-            assert_eq!(address.to_string(), expected);
-            assert_eq!(Endpoint::new(url, []).unwrap().to_string(), expected);
-            assert_eq!(address.to_command_argument(), None);
-            assert!(!format!("{address:?}").contains("key"), "{address:?}");
-        }
-    }
-
-    #[test]
-    fn url_is_validated_like_that_of_an_endpoint() {
-        for url in [
-            "ws://n1",
-            "n1:8547",
-            "http://n1:85470",
-            "http://n1:0",
-            "http://n1:",
-            "http://:8547",
-            "http://me:p%40ss@n1",
-        ] {
-            assert_eq!(RpcAddress::from_url(url), None, "{url}");
-            assert!(Endpoint::new(url, []).is_err(), "{url}");
-        }
+    fn errors_of_a_batch_are_told_apart() {
+        let queries = [
+            Query::SyncStatus,
+            Query::PeerStats,
+            Query::LatestBlock,
+            Query::Paused,
+        ];
+        let body = json!([
+            {"id": 3, "result": true},
+            {"id": 0, "error": {"message": NOT_LEADER_MESSAGE}},
+            {"id": 1, "error": {"message": "the method opp2p_peerStats does not exist/is not available"}},
+            {"id": 2, "error": {"message": "connection refused"}},
+        ]);
+        let response = BatchResponse::decode(&queries, body.to_string().as_bytes()).unwrap();
+        assert_eq!(
+            queries.map(|query| response.error(query)),
+            [
+                Some(CallError::NotLeader),
+                Some(CallError::UnknownMethod),
+                Some(CallError::Other),
+                None
+            ]
+        );
+        assert_eq!(response.result(Query::Paused), Some(true));
+        assert_eq!(response.result::<u64>(Query::Paused), None);
     }
 }

@@ -3,15 +3,16 @@
 //! ureq's own resolver starts a thread for every request that has a timeout, even for an IP
 //! address, and panics if it cannot.
 
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 use std::{io, thread};
 
-use ureq::Error;
 use ureq::config::Config;
 use ureq::http::Uri;
 use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::NextTimeout;
+use ureq::{Error, Timeout};
 
 use super::url::port_or_default;
 
@@ -37,7 +38,7 @@ impl Resolver for SystemResolver {
         );
         let resolved = match host_and_port.parse() {
             Ok(address) => vec![address],
-            Err(_) => lookup_host_with_timeout(&host_and_port, timeout)?,
+            Err(_) => lookup_host_with_timeout(&host_and_port, *timeout.after, timeout.reason)?,
         };
         if resolved.is_empty() {
             return Err(Error::HostNotFound);
@@ -50,18 +51,44 @@ impl Resolver for SystemResolver {
     }
 }
 
+/// Resolves every name to addresses that the caller has already looked up.
+#[derive(Debug)]
+pub(super) struct FixedResolver(pub(super) Vec<SocketAddr>);
+
+impl Resolver for FixedResolver {
+    fn resolve(&self, _: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, Error> {
+        let mut addresses = self.empty();
+        for address in self.0.iter().take(MAX_ADDRESSES) {
+            addresses.push(*address);
+        }
+        Ok(addresses)
+    }
+}
+
+/// Returns the addresses of `host` according to the system's resolver. The list is empty if the
+/// lookup fails or times out.
+pub(crate) fn resolve_with_system(host: &str, timeout: Duration) -> Vec<IpAddr> {
+    if let Ok(ip) = host.trim_matches(['[', ']']).parse() {
+        return vec![ip];
+    }
+    let addresses = lookup_host_with_timeout(&format!("{host}:0"), timeout, Timeout::Resolve)
+        .unwrap_or_default();
+    addresses.iter().map(SocketAddr::ip).collect()
+}
+
 /// Looks up the addresses on another thread, because the system's resolver cannot be interrupted.
 fn lookup_host_with_timeout(
     host_and_port: &str,
-    timeout: NextTimeout,
+    timeout: Duration,
+    reason: Timeout,
 ) -> Result<Vec<SocketAddr>, Error> {
     let (sender, receiver) = mpsc::channel();
     let name = host_and_port.to_owned();
     // If the thread cannot be started, the sender is dropped and the channel disconnects at once.
     _ = thread::Builder::new().spawn(move || sender.send(lookup_host(&name)));
-    match receiver.recv_timeout(*timeout.after) {
+    match receiver.recv_timeout(timeout) {
         Ok(resolved) => Ok(resolved?),
-        Err(RecvTimeoutError::Timeout) => Err(Error::Timeout(timeout.reason)),
+        Err(RecvTimeoutError::Timeout) => Err(Error::Timeout(reason)),
         Err(RecvTimeoutError::Disconnected) => Ok(lookup_host(host_and_port)?),
     }
 }

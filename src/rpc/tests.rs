@@ -1,7 +1,7 @@
 //! Tests of the clients against local mock servers.
 
 use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, TcpListener, TcpStream, ToSocketAddrs};
+use std::net::{Ipv4Addr, Ipv6Addr, TcpListener, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::thread::{JoinHandle, sleep, spawn};
 use std::time::Duration;
@@ -631,28 +631,31 @@ fn membership_in_an_unknown_format_is_an_error() {
     }
 }
 
-/// Returns a response to [`Batch::Conductor`] in which `conductor_leader` is true.
+/// Returns a response to a batch whose only result is true.
 fn leader_batch_response() -> String {
-    http_response("200 OK", r#"[{"jsonrpc":"2.0","id":1,"result":true}]"#)
+    http_response("200 OK", r#"[{"jsonrpc":"2.0","id":0,"result":true}]"#)
 }
 
 #[test]
 fn status_client_connects_to_the_address_that_the_caller_resolves() {
     let server = MockServer::responding(leader_batch_response());
-    let address = RpcAddress::from_url(&server.url.replace("127.0.0.1", "n1.invalid")).unwrap();
+    let address = RpcAddress::parse(
+        &server.url.replace("127.0.0.1", "n1.invalid"),
+        &["X-Key: 7"],
+    )
+    .unwrap();
     let client = StatusClient::new(LONG_TIMEOUT);
     assert_eq!(
-        client.query(&address, Batch::Conductor, |_| None),
+        client.query(&address, &[], &[Query::Leader]),
         Err(BatchError::UnresolvedHost)
     );
 
-    let response = client
-        .query(&address, Batch::Conductor, |_| {
-            Some(Ipv4Addr::LOCALHOST.into())
-        })
-        .unwrap();
-    assert_eq!(response.get_bool("conductor_leader"), Some(true));
+    // The server listens only on the second address.
+    let ips = [Ipv6Addr::LOCALHOST.into(), Ipv4Addr::LOCALHOST.into()];
+    let response = client.query(&address, &ips, &[Query::Leader]).unwrap();
+    assert_eq!(response.result(Query::Leader), Some(true));
     let request = server.into_request();
+    assert!(request.contains("x-key: 7\r\n"), "{request}");
     assert!(
         request.contains(&format!("host: n1.invalid:{}\r\n", address.port)),
         "{request}"
@@ -694,12 +697,14 @@ fn status_client_trusts_the_certificates_in_ssl_cert_file() {
     let mut client = StatusClient::new(LONG_TIMEOUT);
 
     client.trust_store.cert_file = Some(format!("{TLS_DIR}/missing.pem").into());
-    assert_eq!(
-        client.query(&address, Batch::Conductor, |_| None),
-        Err(BatchError::Failed)
+    let ips = [Ipv4Addr::LOCALHOST.into()];
+    let error = client.query(&address, &ips, &[Query::Leader]).unwrap_err();
+    assert!(
+        matches!(&error, BatchError::Tls(reason) if reason.contains("UnknownIssuer")),
+        "{error:?}"
     );
 
     client.trust_store.cert_file = Some(format!("{TLS_DIR}/ca.pem").into());
-    let response = client.query(&address, Batch::Conductor, |_| None).unwrap();
-    assert_eq!(response.get_bool("conductor_leader"), Some(true));
+    let response = client.query(&address, &ips, &[Query::Leader]).unwrap();
+    assert_eq!(response.result(Query::Leader), Some(true));
 }

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::probe::ProbeError;
-use crate::rpc::{BatchResponse, RpcAddress};
+use crate::rpc::RpcAddress;
+use crate::rpc::fixed_batches::BatchResponse;
 
 /// A server as a configuration of raft names it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

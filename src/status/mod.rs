@@ -45,7 +45,7 @@ use crate::host::{
 };
 use crate::report::Severity;
 pub(crate) use crate::rpc::RpcAddress;
-use crate::rpc::{Batch, BatchResponse};
+use crate::rpc::fixed_batches::{Batch, BatchResponse};
 use crate::verify::Report;
 
 /// The methods of each batch that a status check sends.

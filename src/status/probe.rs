@@ -6,7 +6,8 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use crate::host::NameResolver;
-use crate::rpc::{Batch, BatchError, BatchResponse, RpcAddress, StatusClient};
+use crate::rpc::RpcAddress;
+use crate::rpc::fixed_batches::{Batch, BatchError, BatchResponse, StatusClient};
 
 /// The reason why a server's response is missing. It proves nothing about the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

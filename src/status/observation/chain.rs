@@ -44,7 +44,8 @@ pub(crate) enum ChainProgress {
     /// Newer blocks appear, but they are old and no active sequencer was seen. An op-node may be
     /// syncing a halted chain.
     Syncing,
-    /// No newer block has appeared yet, but the chain was not watched for long enough to tell.
+    /// No newer block has appeared, or no head is visible at the moment, but the chain was not
+    /// watched for long enough to tell.
     Undecided,
     /// No newer block appeared for longer than a block time and a failover.
     Stalled,

@@ -1,0 +1,287 @@
+//! Gathers the facts about one op-conductor on the local host.
+
+use std::os::unix::fs::{MetadataExt, symlink};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::Timeouts;
+use super::network::Network;
+use super::raft_log::LogExtent;
+use super::state_probe::{Request, Response, TimedOut};
+use super::target::Target;
+use crate::durable::temp_dir;
+use crate::host::{
+    ConductorProcess, FileError, StartupStage, Supervisor, UnitActivity, free_space_with_timeout,
+};
+use crate::raft::{SNAPSHOTS_DIR, Server};
+use crate::rpc::RpcAddress;
+use crate::status::observation::{
+    BlockRef, ConductorObservation, DeletedDatabase, DeletedDatabases, DeletedState,
+    HealthCheckSettings, LocalServer, NoResponse, RestartMethod, StateCondition, UnitState,
+};
+
+/// A volume with less free space than this counts as full.
+const MIN_FREE_BYTES: u64 = 1 << 20;
+
+/// A local op-conductor, with what has been learned about it.
+#[derive(Debug, Clone)]
+pub(super) struct LocalConductor {
+    pub(super) process: ConductorProcess,
+    /// The members according to its response or else its files.
+    pub(super) members: Vec<Server>,
+    pub(super) facts: LocalServer,
+}
+
+impl LocalConductor {
+    /// Inspects the process and its volume, and finds the members of its cluster.
+    pub(super) fn inspect(process: &ConductorProcess, timeouts: Timeouts) -> LocalConductor {
+        let mut local = LocalConductor {
+            process: process.clone(),
+            members: Vec::new(),
+            facts: process_facts(process),
+        };
+        if matches!(
+            process.stage,
+            StartupStage::Listening | StartupStage::PermissionDenied
+        ) {
+            let network = Network::from_root(&process.root, timeouts.first_request);
+            if let Ok(response) = network.query_conductor(&process.rpc, timeouts.request) {
+                local.members = response.members;
+            }
+        }
+        local.inspect_volume(timeouts.files);
+        if local.members.is_empty() {
+            local.members = local.probe(&Request::Members, timeouts.files).members;
+        }
+        local
+    }
+
+    /// Looks for deleted databases, and verifies the state unless op-conductor is working on it.
+    pub(super) fn check_state(&mut self, timeouts: Timeouts) {
+        self.facts.deleted_databases = self.find_deleted_databases(timeouts.files);
+        let has_deleted_databases = self.facts.deleted_databases.is_some();
+        let is_working = matches!(
+            self.process.stage,
+            StartupStage::Listening | StartupStage::PermissionDenied
+        );
+        if !has_deleted_databases && (!is_working || self.members.is_empty()) {
+            let request = Request::Verify {
+                user: self.process.user.clone(),
+            };
+            // Verifying a large state may exceed the timeout on a working volume.
+            let response = self
+                .responsive_dir()
+                .and_then(|dir| request.run_with_timeout(dir, timeouts.files).ok());
+            if let Some(condition) = response.and_then(|response| response.condition) {
+                self.facts.state = condition;
+            }
+        }
+    }
+
+    /// Finds out what restarts the process, which may query systemd.
+    pub(super) fn find_restart_method(&mut self) {
+        if self.facts.restart_method == RestartMethod::Unknown {
+            self.facts.restart_method = match self.process.supervisor() {
+                Supervisor::SystemdUnit(name) => RestartMethod::Unit(name),
+                Supervisor::DockerContainer(id) => RestartMethod::Container(id),
+                Supervisor::KubernetesPod => RestartMethod::Pod,
+                Supervisor::Unknown => RestartMethod::Unknown,
+            };
+        }
+    }
+
+    /// Returns the addresses of this op-conductor and its op-node.
+    pub(super) fn target(&self) -> Target {
+        Target {
+            id: Some(self.process.id.clone()),
+            conductor: self.process.rpc.clone(),
+            op_node: self
+                .process
+                .flags
+                .get("node.rpc")
+                .and_then(RpcAddress::from_url),
+        }
+    }
+
+    /// Returns whether the server runs on this host, or has a Raft address of this host. Otherwise
+    /// its directory may be a copy.
+    pub(super) fn is_hosted_here(&self, network: &Network) -> bool {
+        let own_entry = self
+            .members
+            .iter()
+            .find(|member| member.id == self.process.id);
+        self.process.pid.is_some()
+            || own_entry.is_some_and(|member| network.is_local_address(member))
+    }
+
+    /// Returns the facts for a sample in which op-conductor gave `response`, and reads the log to
+    /// compare it with `head`.
+    pub(super) fn observe(
+        &mut self,
+        response: &Result<ConductorObservation, NoResponse>,
+        head: Option<BlockRef>,
+        extent: LogExtent,
+        timeout: Duration,
+    ) -> LocalServer {
+        if response.is_ok()
+            && matches!(
+                self.facts.stage,
+                StartupStage::Starting | StartupStage::NotListening
+            )
+        {
+            self.facts.stage = StartupStage::Listening;
+        }
+        // The log of a stopped server lacks the entries that were committed since.
+        if self.process.pid.is_none() || self.facts.deleted_databases.is_some() {
+            return self.facts.clone();
+        }
+        let request = Request::Log { head, extent };
+        match extent {
+            LogExtent::Tail => self.facts.log = self.probe(&request, timeout).log,
+            // A long log may exceed the timeout on a working volume. The tail then remains.
+            LogExtent::Complete => {
+                let response = self
+                    .responsive_dir()
+                    .and_then(|dir| request.run_with_timeout(dir, timeout).ok());
+                self.facts.log = response
+                    .and_then(|response| response.log)
+                    .or(self.facts.log);
+            }
+        }
+        if self.facts.log.is_some() && self.facts.state == StateCondition::Unknown {
+            self.facts.state = StateCondition::Present;
+        }
+        self.facts.clone()
+    }
+
+    fn inspect_volume(&mut self, timeout: Duration) {
+        let Some(dir) = &self.process.dir else {
+            return;
+        };
+        match free_space_with_timeout(dir, timeout) {
+            Ok(free_bytes) => self.facts.is_disk_full = free_bytes < MIN_FREE_BYTES,
+            Err(FileError::TimedOut) => self.facts.state = StateCondition::Unresponsive,
+            Err(_) => {}
+        }
+    }
+
+    /// Runs `request` on the server's directory. After a timeout, the volume is not accessed again.
+    fn probe(&mut self, request: &Request, timeout: Duration) -> Response {
+        let Some(dir) = self.responsive_dir() else {
+            return Response::default();
+        };
+        request
+            .run_with_timeout(dir, timeout)
+            .unwrap_or_else(|TimedOut| {
+                self.facts.state = StateCondition::Unresponsive;
+                Response::default()
+            })
+    }
+
+    fn responsive_dir(&self) -> Option<&Path> {
+        if self.facts.state == StateCondition::Unresponsive {
+            return None;
+        }
+        self.process.dir.as_deref()
+    }
+
+    fn find_deleted_databases(&self, timeout: Duration) -> Option<DeletedDatabases> {
+        let pid = self.process.pid?;
+        let dir = self.responsive_dir()?;
+        let files: Vec<DeletedDatabase> = self
+            .process
+            .deleted_stores()
+            .map(|store| DeletedDatabase {
+                fd: store.fd,
+                path: store.path.clone(),
+            })
+            .collect();
+        let first_file = descriptor_path(pid, files.first()?.fd);
+        let owner = first_file
+            .metadata()
+            .ok()
+            .map(|metadata| (metadata.uid(), metadata.gid()));
+        let state = match self.has_complete_history(pid, dir, timeout) {
+            Some(true) => DeletedState::CanStart,
+            Some(false) => DeletedState::SnapshotLost,
+            None => DeletedState::Unreadable,
+        };
+        Some(DeletedDatabases {
+            files,
+            missing_dir_owner: if dir.is_dir() { None } else { owner },
+            state,
+        })
+    }
+
+    /// Checks the open databases of the process, through a temporary directory of links to them.
+    fn has_complete_history(&self, pid: u32, dir: &Path, timeout: Duration) -> Option<bool> {
+        let links = temp_dir("status").ok()?;
+        symlink(dir.join(SNAPSHOTS_DIR), links.path().join(SNAPSHOTS_DIR)).ok()?;
+        for store in &self.process.stores {
+            symlink(
+                descriptor_path(pid, store.fd),
+                links.path().join(store.path.file_name()?),
+            )
+            .ok()?;
+        }
+        Request::History
+            .run_with_timeout(links.path(), timeout)
+            .ok()?
+            .has_complete_history
+    }
+}
+
+fn descriptor_path(pid: u32, fd: u32) -> PathBuf {
+    PathBuf::from(format!("/proc/{pid}/fd/{fd}"))
+}
+
+/// Returns the facts that need no further I/O.
+fn process_facts(process: &ConductorProcess) -> LocalServer {
+    let unit_state = match process.unit_state.map(|state| state.activity) {
+        Some(UnitActivity::Inactive) => UnitState::Inactive,
+        Some(UnitActivity::Restarting) => UnitState::Restarting,
+        Some(UnitActivity::Failed) => UnitState::Failed,
+        _ => UnitState::Unknown,
+    };
+    LocalServer {
+        pid: process.pid,
+        dir: process.dir.clone(),
+        restart_method: process
+            .service
+            .clone()
+            .map_or(RestartMethod::Unknown, RestartMethod::Unit),
+        unit_state,
+        is_process_one: process.is_own_namespace_init(),
+        is_rpc_private: process.flags.get("rpc.addr").is_some_and(is_loopback),
+        health_check: health_check_settings(process),
+        ..LocalServer::new(process.stage)
+    }
+}
+
+fn is_loopback(host: &str) -> bool {
+    host == "localhost"
+        || host
+            .parse::<std::net::IpAddr>()
+            .is_ok_and(|ip| ip.is_loopback())
+}
+
+fn health_check_settings(process: &ConductorProcess) -> HealthCheckSettings {
+    let flags = &process.flags;
+    let safe_interval = flags
+        .get("healthcheck.safe-interval")
+        .and_then(|value| value.parse().ok());
+    HealthCheckSettings {
+        unsafe_interval_seconds: flags
+            .get("healthcheck.unsafe-interval")
+            .and_then(|value| value.parse().ok())
+            .filter(|seconds| *seconds > 0),
+        safe_interval_seconds: if flags.is_enabled("healthcheck.safe-enabled") {
+            safe_interval
+        } else {
+            None
+        },
+        min_peer_count: flags
+            .get("healthcheck.min-peer-count")
+            .and_then(|value| value.parse().ok()),
+    }
+}

@@ -1,0 +1,138 @@
+//! Resolves host names, sends requests and probes ports.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::net::{IpAddr, SocketAddr, TcpStream, UdpSocket};
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use super::responses::{CONDUCTOR_QUERIES, decode_conductor};
+use crate::host::NameResolver;
+use crate::raft::Server;
+use crate::rpc::{BatchResponse, Query, RpcAddress, StatusClient, resolve_with_system};
+use crate::status::observation::{ConductorObservation, NoResponse, PortState};
+
+/// The network as the user or a local op-conductor sees it.
+#[derive(Debug)]
+pub(super) enum Network {
+    /// Names are resolved by the system's resolver.
+    System {
+        timeout: Duration,
+        cache: Mutex<BTreeMap<String, Vec<IpAddr>>>,
+    },
+    /// Names are resolved as a local op-conductor resolves them.
+    Conductor(NameResolver),
+}
+
+impl Network {
+    pub(super) fn from_system(timeout: Duration) -> Network {
+        Network::System {
+            timeout,
+            cache: Mutex::default(),
+        }
+    }
+
+    /// Returns the network of an op-conductor whose file system starts at `root`.
+    pub(super) fn from_root(root: &Path, timeout: Duration) -> Network {
+        Network::Conductor(NameResolver::from_root(root, timeout))
+    }
+
+    /// Returns the addresses of `host`, or none if the lookup fails. Each name is looked up once.
+    pub(super) fn resolve(&self, host: &str) -> Vec<IpAddr> {
+        match self {
+            Network::Conductor(resolver) => resolver.lookup(host).unwrap_or_default(),
+            Network::System { timeout, cache } => {
+                if let Some(cached) = lock(cache).get(host) {
+                    return cached.clone();
+                }
+                let ips = resolve_with_system(host, *timeout);
+                lock(cache).insert(host.to_owned(), ips.clone());
+                ips
+            }
+        }
+    }
+
+    /// Returns whether two host names are equal or have an address in common.
+    pub(super) fn is_same_host(&self, left: &str, right: &str) -> bool {
+        if left == right {
+            return true;
+        }
+        let left_ips = self.resolve(left);
+        self.resolve(right).iter().any(|ip| left_ips.contains(ip))
+    }
+
+    /// Returns whether the Raft address of `member` belongs to the local host.
+    pub(super) fn is_local_address(&self, member: &Server) -> bool {
+        // Only an address of this host can be bound. Port 0 means any free port.
+        raft_host_and_port(member).is_some_and(|(host, _)| {
+            self.resolve(host)
+                .into_iter()
+                .any(|ip| UdpSocket::bind((ip, 0)).is_ok())
+        })
+    }
+
+    pub(super) fn query(
+        &self,
+        address: &RpcAddress,
+        queries: &[Query],
+        timeout: Duration,
+    ) -> Result<BatchResponse, NoResponse> {
+        Ok(StatusClient::new(timeout).query(address, &self.resolve(&address.host), queries)?)
+    }
+
+    pub(super) fn query_conductor(
+        &self,
+        address: &RpcAddress,
+        timeout: Duration,
+    ) -> Result<ConductorObservation, NoResponse> {
+        decode_conductor(&self.query(address, &CONDUCTOR_QUERIES, timeout)?)
+    }
+
+    /// Connects to the Raft port of `member`. The port is refused only if every address refuses.
+    ///
+    /// op-conductor makes the same check before it adds a server, and the server logs nothing about
+    /// it. (op-conductor/consensus/raft.go checkTCPPortOpen)
+    pub(super) fn probe_raft_port(&self, member: &Server, timeout: Duration) -> PortState {
+        let Some((host, port)) = raft_host_and_port(member) else {
+            return PortState::Unknown;
+        };
+        let ips = self.resolve(host);
+        let mut refused_count = 0;
+        for ip in &ips {
+            match TcpStream::connect_timeout(&SocketAddr::new(*ip, port), timeout) {
+                Ok(_) => return PortState::Open,
+                Err(error) if error.kind() == ErrorKind::ConnectionRefused => refused_count += 1,
+                Err(_) => {}
+            }
+        }
+        if !ips.is_empty() && refused_count == ips.len() {
+            PortState::Refused
+        } else {
+            PortState::Unknown
+        }
+    }
+
+    /// Returns `address` for a printed command, with its host name resolved. IPv4 is preferred,
+    /// because op-conductor listens on `0.0.0.0` by default.
+    pub(super) fn resolved_command_url(&self, address: &RpcAddress) -> Option<String> {
+        match self
+            .resolve(&address.host)
+            .into_iter()
+            .min_by_key(IpAddr::is_ipv6)
+        {
+            Some(ip) => address.to_resolved_command_argument(ip),
+            None => address.to_command_argument(),
+        }
+    }
+}
+
+/// Splits the Raft address of a member.
+pub(super) fn raft_host_and_port(member: &Server) -> Option<(&str, u16)> {
+    let (host, port) = member.address.rsplit_once(':')?;
+    Some((host, port.parse().ok()?))
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,99 @@
+//! Observes a cluster through the URLs that the user names.
+
+use super::Timeouts;
+use super::network::Network;
+use super::roster::Roster;
+use super::sampler::Sampler;
+use super::target::Target;
+use super::watch::watch_status;
+use crate::status::observation::{NoResponse, Observations, Vantage};
+
+/// None of the op-conductors that the user named responds. The fields describe the first one.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("cannot query op-conductor at {address}: {reason}")]
+pub(crate) struct NoTargetResponds {
+    pub address: String,
+    pub reason: NoResponse,
+}
+
+/// Observes the cluster of the op-conductors that the user named.
+pub(crate) fn observe_targets(
+    targets: &[Target],
+    timeouts: Timeouts,
+) -> Result<Observations, NoTargetResponds> {
+    let network = Network::from_system(timeouts.remote_request);
+    let roster = Roster::new(Vec::new(), distinct_targets(targets, &network));
+    let mut sampler = Sampler::new(&network, roster, Vec::new(), Vantage::Remote, timeouts);
+
+    let first_sample = sampler.sample();
+    let has_response = first_sample
+        .all_servers()
+        .any(|server| server.conductor.is_ok() || server.op_node.status().is_some());
+    if !has_response {
+        let first = first_sample.all_servers().next();
+        return Err(NoTargetResponds {
+            address: first
+                .map(|server| server.rpc.display.clone())
+                .unwrap_or_default(),
+            reason: first
+                .and_then(|server| server.conductor.clone().err())
+                .unwrap_or(NoResponse::NotQueried),
+        });
+    }
+    Ok(watch_status(&mut sampler, first_sample))
+}
+
+/// Removes each URL that leads to the same server as an earlier one, because it would otherwise
+/// count as a further member that is up. A gateway can route by host name, so a name is compared
+/// only with an equal name or with an IP address.
+fn distinct_targets(targets: &[Target], network: &Network) -> Vec<Target> {
+    let mut distinct: Vec<Target> = Vec::new();
+    for target in targets {
+        let address = &target.conductor;
+        let is_repeated = distinct.iter().map(Target::address).any(|earlier| {
+            let is_comparable = earlier.host == address.host
+                || is_ip_address(&earlier.host)
+                || is_ip_address(&address.host);
+            is_comparable
+                && earlier.has_same_port_and_path(address)
+                && network.is_same_host(&earlier.host, &address.host)
+        });
+        if !is_repeated {
+            distinct.push(target.clone());
+        }
+    }
+    distinct
+}
+
+fn is_ip_address(host: &str) -> bool {
+    host.trim_matches(['[', ']'])
+        .parse::<std::net::IpAddr>()
+        .is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn repeated_url_counts_once() {
+        let urls = [
+            "http://127.0.0.1:1",
+            "http://127.0.0.1:1/",
+            "http://127.0.0.1:2",
+            "http://127.0.0.1:1/n2",
+        ];
+        let targets = urls.map(|url| Target::from_url(url, &[]).unwrap());
+        let distinct = distinct_targets(&targets, &Network::from_system(Duration::ZERO));
+        let addresses: Vec<String> = distinct
+            .iter()
+            .map(|target| target.address().to_string())
+            .collect();
+        assert_eq!(
+            addresses,
+            ["127.0.0.1:1", "127.0.0.1:2", "http://127.0.0.1:1/..."]
+        );
+    }
+}

@@ -1,0 +1,327 @@
+//! Decodes the responses of op-conductor and op-node into observations.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::Value;
+
+use crate::payload::Hash;
+use crate::raft::{Server, Suffrage};
+use crate::rpc::{BatchError, BatchResponse, CallError, Query};
+use crate::status::observation::{
+    Backend, BlockRef, ConductorObservation, NoResponse, OpNodeObservation, ProxyState,
+};
+
+/// The calls that op-conductor answers immediately, from its memory.
+pub(super) const CONDUCTOR_QUERIES: [Query; 7] = [
+    Query::LeaderWithId,
+    Query::Leader,
+    Query::ClusterMembership,
+    Query::Paused,
+    Query::Stopped,
+    Query::SequencerHealthy,
+    Query::LeaderOverridden,
+];
+/// The calls that the leader forwards to its op-node and its execution client. They are a separate
+/// batch, because one call that hangs delays its entire batch.
+pub(super) const LEADER_PROXY_QUERIES: [Query; 4] = [
+    Query::SyncStatus,
+    Query::RollupConfig,
+    Query::SequencerActive,
+    Query::LatestBlock,
+];
+/// The calls that show whether a follower reaches its backends. It logs a warning for each.
+pub(super) const FOLLOWER_PROXY_QUERIES: [Query; 2] = [Query::SyncStatus, Query::LatestBlock];
+/// The calls that are sent directly to an op-node.
+pub(super) const OP_NODE_QUERIES: [Query; 5] = [
+    Query::ConductorEnabled,
+    Query::SyncStatus,
+    Query::RollupConfig,
+    Query::SequencerActive,
+    Query::PeerStats,
+];
+
+/// The leader id that op-conductor reports under an override. (op-conductor/conductor/service.go
+/// LeaderWithID)
+const OVERRIDDEN_LEADER_ID: &str = "N/A (Leader overridden)";
+/// Larger block times are ignored, because they would prolong the watch without bound.
+const MAX_BLOCK_TIME: Duration = Duration::from_secs(60);
+
+#[derive(Deserialize)]
+struct LeaderInfo {
+    id: String,
+}
+
+#[derive(Deserialize)]
+struct Membership {
+    /// Go encodes an empty list as `null`.
+    servers: Option<Vec<MemberInfo>>,
+}
+
+#[derive(Deserialize)]
+struct MemberInfo {
+    id: String,
+    addr: String,
+    suffrage: u8,
+}
+
+/// The result of `optimism_syncStatus`. The optional blocks are decoded separately, so that an
+/// invalid one does not hide the unsafe head.
+#[derive(Deserialize)]
+struct SyncStatus {
+    unsafe_l2: BlockRef,
+    #[serde(default)]
+    safe_l2: Value,
+    #[serde(default)]
+    head_l1: Value,
+}
+
+#[derive(Deserialize)]
+struct PeerStats {
+    connected: u64,
+}
+
+/// The part of the result of `optimism_rollupConfig` that `status` uses.
+#[derive(Debug, Clone, Copy, Default, Deserialize)]
+pub(super) struct RollupConfig {
+    block_time: Option<u64>,
+    max_sequencer_drift: Option<u64>,
+    genesis: Option<Genesis>,
+}
+
+#[derive(Debug, Clone, Copy, Deserialize)]
+struct Genesis {
+    l2: BlockHash,
+}
+
+/// Any result that has the hash of a block.
+#[derive(Debug, Clone, Copy, Deserialize)]
+pub(super) struct BlockHash {
+    pub(super) hash: Hash,
+}
+
+/// The result of `optimism_outputAtBlock`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct OutputAtBlock {
+    pub(super) block_ref: BlockHash,
+}
+
+impl RollupConfig {
+    pub(super) fn block_time(&self) -> Option<Duration> {
+        self.block_time
+            .map(Duration::from_secs)
+            .filter(|time| *time <= MAX_BLOCK_TIME)
+    }
+
+    pub(super) fn max_sequencer_drift(&self) -> Option<Duration> {
+        self.max_sequencer_drift.map(Duration::from_secs)
+    }
+
+    pub(super) fn genesis_hash(&self) -> Option<Hash> {
+        Some(self.genesis?.l2.hash)
+    }
+}
+
+impl From<BatchError> for NoResponse {
+    fn from(error: BatchError) -> NoResponse {
+        match error {
+            BatchError::UnresolvedHost => NoResponse::UnresolvedHost,
+            BatchError::Refused => NoResponse::Refused,
+            BatchError::Timeout => NoResponse::Timeout,
+            BatchError::Tls(reason) => NoResponse::Tls(reason),
+            BatchError::ConnectionFailed => NoResponse::ConnectionFailed,
+            BatchError::HttpStatus(status) => NoResponse::HttpStatus(status),
+            BatchError::InvalidResponse => NoResponse::InvalidResponse,
+        }
+    }
+}
+
+/// Decodes the response to [`CONDUCTOR_QUERIES`]. The role and the membership are required, because
+/// their absence would look like a follower without state.
+pub(super) fn decode_conductor(
+    response: &BatchResponse,
+) -> Result<ConductorObservation, NoResponse> {
+    let claims_leadership: bool = response
+        .result(Query::Leader)
+        .ok_or(NoResponse::InvalidResponse)?;
+    let membership: Membership = response
+        .result(Query::ClusterMembership)
+        .ok_or(NoResponse::InvalidResponse)?;
+    let named_leader = response
+        .result::<LeaderInfo>(Query::LeaderWithId)
+        .map(|leader| leader.id);
+    let has_override = response.result(Query::LeaderOverridden) == Some(true)
+        || named_leader.as_deref() == Some(OVERRIDDEN_LEADER_ID);
+
+    let members = membership
+        .servers
+        .into_iter()
+        .flatten()
+        .map(|member| Server {
+            suffrage: Suffrage::from_byte(member.suffrage),
+            id: member.id,
+            address: member.addr,
+        });
+    Ok(ConductorObservation {
+        is_leader: claims_leadership && !has_override,
+        leader_id: named_leader.filter(|id| !id.is_empty() && !has_override),
+        has_override,
+        members: members.collect(),
+        is_paused: response.result(Query::Paused),
+        is_stopped: response.result(Query::Stopped),
+        is_healthy: response.result(Query::SequencerHealthy),
+    })
+}
+
+/// Decodes the response of an op-node, which may have come through op-conductor.
+pub(super) fn decode_op_node(response: &BatchResponse) -> Option<OpNodeObservation> {
+    let status: SyncStatus = response.result(Query::SyncStatus)?;
+    Some(OpNodeObservation {
+        unsafe_head: Some(status.unsafe_l2).filter(is_set)?,
+        safe_head: BlockRef::deserialize(&status.safe_l2).ok().filter(is_set),
+        l1_head: BlockRef::deserialize(&status.head_l1).ok().filter(is_set),
+        clock: response.clock,
+        is_conductor_enabled: response.result(Query::ConductorEnabled),
+        is_sequencing: response.result(Query::SequencerActive),
+        peer_count: response
+            .result::<PeerStats>(Query::PeerStats)
+            .map(|stats| stats.connected),
+    })
+}
+
+/// Returns whether a block is real. An op-node that is starting reports blocks that are all zeros.
+fn is_set(block: &BlockRef) -> bool {
+    block.hash != Hash::default()
+}
+
+/// What the calls that op-conductor forwards show about its backends.
+#[derive(Debug, PartialEq)]
+pub(super) struct ProxiedBackends {
+    pub(super) proxy: ProxyState,
+    pub(super) op_node: Backend<OpNodeObservation>,
+    pub(super) execution_client: Backend<()>,
+}
+
+/// Decodes the response to [`LEADER_PROXY_QUERIES`] or [`FOLLOWER_PROXY_QUERIES`].
+pub(super) fn decode_proxied(response: &Result<BatchResponse, NoResponse>) -> ProxiedBackends {
+    let response = match response {
+        Ok(response) => response,
+        // Either backend may be the one that hangs.
+        Err(reason) => {
+            return ProxiedBackends {
+                proxy: ProxyState::Unknown,
+                op_node: Backend::Failed(reason.clone()),
+                execution_client: Backend::Failed(reason.clone()),
+            };
+        }
+    };
+    let is_disabled = FOLLOWER_PROXY_QUERIES
+        .iter()
+        .all(|query| response.error(*query) == Some(CallError::UnknownMethod));
+    let latest_block = response.result::<IgnoredAny>(Query::LatestBlock).map(drop);
+    ProxiedBackends {
+        proxy: if is_disabled {
+            ProxyState::Disabled
+        } else {
+            ProxyState::Enabled
+        },
+        op_node: proxied_backend(decode_op_node(response), response.error(Query::SyncStatus)),
+        execution_client: proxied_backend(latest_block, response.error(Query::LatestBlock)),
+    }
+}
+
+fn proxied_backend<T>(status: Option<T>, error: Option<CallError>) -> Backend<T> {
+    match (status, error) {
+        (Some(status), _) => Backend::Responding(status),
+        (None, Some(CallError::NotLeader)) => Backend::Reachable,
+        (None, Some(CallError::UnknownMethod)) => Backend::NotVisible,
+        (None, Some(CallError::Other)) => Backend::Failed(NoResponse::BackendError),
+        (None, None) => Backend::Failed(NoResponse::InvalidResponse),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn conductor(
+        claims_leadership: bool,
+        leader_id: &str,
+        membership: Value,
+    ) -> Result<ConductorObservation, NoResponse> {
+        decode_conductor(&BatchResponse::from_calls([
+            (Query::Leader, Ok(json!(claims_leadership))),
+            (Query::LeaderWithId, Ok(json!({"id": leader_id}))),
+            (Query::ClusterMembership, Ok(membership)),
+        ]))
+    }
+
+    #[test]
+    fn override_is_recognized_by_its_leader_id() {
+        let observed = conductor(true, OVERRIDDEN_LEADER_ID, json!({"servers": []})).unwrap();
+        assert!(observed.has_override && !observed.is_leader);
+        assert_eq!(observed.leader_id, None);
+    }
+
+    #[test]
+    fn empty_membership_differs_from_an_invalid_one() {
+        let observed = conductor(false, "", json!({"servers": null})).unwrap();
+        assert_eq!((observed.members, observed.leader_id), (Vec::new(), None));
+        assert_eq!(
+            conductor(false, "", json!({"servers": [{"id": 1}]})),
+            Err(NoResponse::InvalidResponse)
+        );
+    }
+
+    #[test]
+    fn missing_and_zero_blocks_are_unknown() {
+        let block = json!({"number": 7, "hash": Hash([1; 32]), "timestamp": 9});
+        let zero = json!({"number": 0, "hash": Hash::default(), "timestamp": 0});
+        let status = json!({"unsafe_l2": block, "head_l1": zero});
+        let op_node = decode_op_node(&BatchResponse::from_calls([(
+            Query::SyncStatus,
+            Ok(status),
+        )]))
+        .unwrap();
+        assert_eq!(
+            (
+                op_node.unsafe_head.number,
+                op_node.safe_head,
+                op_node.l1_head
+            ),
+            (7, None, None)
+        );
+
+        let starting =
+            BatchResponse::from_calls([(Query::SyncStatus, Ok(json!({"unsafe_l2": zero})))]);
+        assert_eq!(decode_op_node(&starting), None);
+    }
+
+    #[test]
+    fn proxied_errors_show_which_backend_fails() {
+        let response = BatchResponse::from_calls([
+            (Query::SyncStatus, Err(CallError::NotLeader)),
+            (Query::LatestBlock, Err(CallError::Other)),
+        ]);
+        let expected = ProxiedBackends {
+            proxy: ProxyState::Enabled,
+            op_node: Backend::Reachable,
+            execution_client: Backend::Failed(NoResponse::BackendError),
+        };
+        assert_eq!(decode_proxied(&Ok(response)), expected);
+
+        let response = BatchResponse::from_calls(
+            FOLLOWER_PROXY_QUERIES.map(|query| (query, Err(CallError::UnknownMethod))),
+        );
+        let expected = ProxiedBackends {
+            proxy: ProxyState::Disabled,
+            op_node: Backend::NotVisible,
+            execution_client: Backend::NotVisible,
+        };
+        assert_eq!(decode_proxied(&Ok(response)), expected);
+    }
+}

@@ -1,0 +1,220 @@
+//! Reads a server's state directory with a timeout.
+//!
+//! A thread that is blocked on a failed disk can keep its process from exiting, so the executable
+//! runs itself with a hidden subcommand, as `host` does for single files.
+
+use std::ffi::{OsStr, OsString};
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::raft_log::{LogExtent, observe_log};
+use crate::durable::parent;
+use crate::host::{SubprocessError, UserAccount, run_self_with_timeout};
+use crate::raft::{Index, Server};
+use crate::report::{Finding, FindingId, Severity};
+use crate::state::entries::Entries;
+use crate::state::{CheckLevel, Node, StateDir, has_state, snapshots};
+use crate::status::observation::{BlockRef, LogObservation, StateCondition};
+use crate::verify::{User, verify};
+
+/// The name of the hidden subcommand. Its arguments are a [`Request`] in JSON and a directory.
+const SUBCOMMAND: &str = "__probe-state";
+
+/// The volume did not respond within the timeout.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct TimedOut;
+
+/// A read-only operation on a server directory.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Request {
+    /// Reads the membership.
+    Members,
+    /// Reads the blocks of the log, and compares them with `head`.
+    Log {
+        head: Option<BlockRef>,
+        extent: LogExtent,
+    },
+    /// Checks whether op-conductor can start on the state, as `user` if that is given.
+    Verify { user: Option<String> },
+    /// Checks whether the log starts at index 1 or a snapshot exists.
+    History,
+}
+
+/// The result of a [`Request`]. Only the field for that request is set, unless reading failed.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Response {
+    pub(super) members: Vec<Server>,
+    pub(super) log: Option<LogObservation>,
+    pub(super) condition: Option<StateCondition>,
+    pub(super) has_complete_history: Option<bool>,
+}
+
+impl Request {
+    /// Runs the request in a subprocess or, if none can be started, on the calling thread.
+    pub(super) fn run_with_timeout(
+        &self,
+        dir: &Path,
+        timeout: Duration,
+    ) -> Result<Response, TimedOut> {
+        let request = serde_json::to_string(self).unwrap_or_default();
+        match run_self_with_timeout(
+            &[
+                OsStr::new(SUBCOMMAND),
+                OsStr::new(&request),
+                dir.as_os_str(),
+            ],
+            timeout,
+        ) {
+            Ok(response) => Ok(serde_json::from_str(&response).unwrap_or_default()),
+            Err(SubprocessError::TimedOut) => Err(TimedOut),
+            Err(SubprocessError::Failed) => Ok(self.run(dir)),
+        }
+    }
+
+    fn run(&self, dir: &Path) -> Response {
+        let mut response = Response::default();
+        match self {
+            Request::Members => response.members = read_members(dir).unwrap_or_default(),
+            Request::Log { head, extent } => response.log = observe_log(dir, *head, *extent),
+            Request::Verify { user } => response.condition = check_state(dir, user.as_deref()),
+            Request::History => response.has_complete_history = has_complete_history(dir),
+        }
+        response
+    }
+}
+
+/// Runs the hidden subcommand and returns its exit status, if the arguments of the process invoke
+/// it.
+pub(crate) fn run_state_probe(args: &[OsString]) -> Option<ExitCode> {
+    let [_, subcommand, request, dir] = args else {
+        return None;
+    };
+    if subcommand != SUBCOMMAND {
+        return None;
+    }
+    let request: Request = serde_json::from_str(request.to_str()?).ok()?;
+    let is_written = serde_json::to_vec(&request.run(Path::new(dir)))
+        .is_ok_and(|response| io::stdout().write_all(&response).is_ok());
+    Some(if is_written {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
+}
+
+fn read_members(dir: &Path) -> Option<Vec<Server>> {
+    let node = Node::read(StateDir::new(dir), CheckLevel::Content, &mut |_| {}).ok()?;
+    Some(
+        node.members()?
+            .configuration
+            .servers
+            .iter()
+            .map(|server| Server::clone(server))
+            .collect(),
+    )
+}
+
+/// Returns the condition of the state in `dir`, or `None` if it cannot be checked.
+fn check_state(dir: &Path, user: Option<&str>) -> Option<StateCondition> {
+    if !has_state(dir).ok()? {
+        return Some(match find_misplaced_state(dir) {
+            Some(message) => StateCondition::Corrupt { message },
+            None => StateCondition::Missing,
+        });
+    }
+    if has_empty_databases(dir) {
+        return Some(StateCondition::Missing);
+    }
+
+    let mut report = verify(dir, None, &()).ok()?;
+    report.check_start(user.and_then(find_user), |_| true);
+    let id = StateDir::new(dir).id().to_owned();
+    let error = report
+        .findings
+        .iter()
+        .find(|finding| prevents_start(finding, &id));
+    Some(match error {
+        Some(finding) => StateCondition::Corrupt {
+            message: finding.message.clone(),
+        },
+        None => StateCondition::Valid,
+    })
+}
+
+fn prevents_start(finding: &Finding, id: &str) -> bool {
+    let is_about_server = finding.place.node.as_ref().is_none_or(|node| node == id);
+    is_about_server
+        && (finding.severity == Severity::Error || finding.is(FindingId::NestedDirectory))
+}
+
+/// Describes state that lies one level above or below the empty directory `dir`. Such a server
+/// needs its files moved, and must not be treated as if it had lost them.
+fn find_misplaced_state(dir: &Path) -> Option<String> {
+    if has_state(parent(dir)).unwrap_or(false) {
+        return Some("the databases are in the storage directory, not in the subdirectory that is named after the server id".to_owned());
+    }
+    if has_state(&dir.join(dir.file_name()?)).unwrap_or(false) {
+        return Some("the databases are nested one directory too deep".to_owned());
+    }
+    None
+}
+
+/// Returns whether `dir` has neither entries nor snapshots, as after a start on an empty directory.
+fn has_empty_databases(dir: &Path) -> bool {
+    let bounds = Entries::open(dir, Index(0)).and_then(|entries| entries.bounds());
+    let snapshots = snapshots::list(&StateDir::new(dir).snapshots_path());
+    matches!(bounds, Ok(None))
+        && snapshots
+            .is_ok_and(|snapshots| snapshots.listed.is_empty() && snapshots.ignored.is_empty())
+}
+
+fn has_complete_history(dir: &Path) -> Option<bool> {
+    let bounds = Entries::open(dir, Index(0)).ok()?.bounds().ok()?;
+    let has_snapshot = snapshots::list(&StateDir::new(dir).snapshots_path())
+        .is_ok_and(|snapshots| !snapshots.listed.is_empty());
+    Some(has_snapshot || bounds.is_some_and(|(first, _)| first == Index(1)))
+}
+
+/// Looks up the `User=` of a systemd service.
+fn find_user(name: &str) -> Option<User> {
+    let account = UserAccount::find(name).ok()??;
+    Some(User {
+        uid: account.uid,
+        gids: account.group_ids().ok()?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::raft::LOG_FILE;
+
+    #[test]
+    fn missing_state_differs_from_misplaced_and_corrupt_state() {
+        let storage = tempfile::tempdir().unwrap();
+        let dir = storage.path().join("n1");
+        assert_eq!(check_state(&dir, None), Some(StateCondition::Missing));
+        fs::create_dir(&dir).unwrap();
+        assert_eq!(check_state(&dir, None), Some(StateCondition::Missing));
+
+        let misplaced = storage.path().join(LOG_FILE);
+        fs::write(&misplaced, [7; 1 << 15]).unwrap();
+        assert!(matches!(
+            check_state(&dir, None),
+            Some(StateCondition::Corrupt { .. })
+        ));
+
+        fs::rename(misplaced, dir.join(LOG_FILE)).unwrap();
+        assert!(matches!(
+            check_state(&dir, None),
+            Some(StateCondition::Corrupt { .. })
+        ));
+        assert_eq!(observe_log(&dir, None, LogExtent::Tail), None);
+    }
+}

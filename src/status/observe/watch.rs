@@ -1,0 +1,175 @@
+//! Samples a cluster repeatedly, so that only lasting failures are reported.
+//!
+//! A leadership transfer briefly shows no leader, or two active sequencers. A problem therefore
+//! counts only if it outlasts a failover.
+
+use std::collections::BTreeMap;
+use std::thread::sleep;
+use std::time::Duration;
+
+use super::progress::DEFAULT_BLOCK_TIME;
+use super::sampler::Sampler;
+use crate::status::classify::classify;
+use crate::status::cluster_status::State;
+use crate::status::observation::{ChainProgress, Observations};
+use crate::status::problem::Problem;
+
+/// The pause between two samples.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Samples the cluster, starting with `first_sample`, until it is healthy or its problems have
+/// lasted.
+pub(super) fn watch_status(sampler: &mut Sampler<'_>, first_sample: Observations) -> Observations {
+    let mut observations = first_sample;
+    let mut history = ProblemHistory::default();
+    loop {
+        let status = classify(&observations);
+        if status.state == State::Healthy {
+            return observations;
+        }
+        let now = sampler.elapsed();
+        history.record(status.problems.iter().map(Problem::id), now);
+        if history.is_conclusive(&observations, sampler.timeouts().failover, now) {
+            sampler.diagnose(&mut observations);
+            return observations;
+        }
+        sleep(SAMPLE_INTERVAL);
+        observations = sampler.sample();
+    }
+}
+
+/// Samples the cluster until a leader responds and the chain advances, or until a failover would
+/// have completed.
+pub(super) fn watch_for_leader(sampler: &mut Sampler<'_>) -> Observations {
+    loop {
+        let observations = sampler.sample();
+        let has_leader = observations.servers.iter().any(|server| {
+            server
+                .conductor
+                .as_ref()
+                .is_ok_and(|conductor| conductor.is_leader)
+        });
+        let is_working = has_leader && observations.chain.progress == ChainProgress::Advancing;
+        if is_working || sampler.elapsed() > sampler.timeouts().failover {
+            return observations;
+        }
+        sleep(SAMPLE_INTERVAL);
+    }
+}
+
+/// For each problem of the latest sample, the time since which every sample has had it.
+#[derive(Debug, Default)]
+struct ProblemHistory(BTreeMap<&'static str, Duration>);
+
+impl ProblemHistory {
+    fn record(&mut self, problem_ids: impl IntoIterator<Item = &'static str>, now: Duration) {
+        self.0 = problem_ids
+            .into_iter()
+            .map(|id| (id, self.0.get(id).copied().unwrap_or(now)))
+            .collect();
+    }
+
+    /// Returns whether further samples would add nothing to `observations`, which are not healthy.
+    fn is_conclusive(
+        &self,
+        observations: &Observations,
+        failover: Duration,
+        now: Duration,
+    ) -> bool {
+        let block_time = observations.chain.block_time.unwrap_or(DEFAULT_BLOCK_TIME);
+        // A cluster whose problems keep changing must get an answer too.
+        if now > (block_time + failover) * 2 {
+            return true;
+        }
+        let has_sequencer = observations
+            .all_servers()
+            .filter_map(|server| server.op_node.status())
+            .any(|op_node| op_node.is_sequencing == Some(true));
+        let min_duration = match observations.chain.progress {
+            // A stall has already outlasted a failover.
+            ChainProgress::Stalled => return true,
+            ChainProgress::Undecided => return false,
+            // The latest block may have been the last one of a sequencer that has just stopped.
+            ChainProgress::Advancing if !has_sequencer => block_time + failover,
+            _ => failover,
+        };
+        let last_onset = self.0.values().max().copied().unwrap_or_default();
+        now > min_duration && now.saturating_sub(last_onset) > failover
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether the last of the samples, each of the form (second, problems), ends the
+    /// watch.
+    fn is_conclusive(progress: ChainProgress, samples: &[(u64, &[&'static str])]) -> bool {
+        let mut observations = Observations::default();
+        observations.chain.progress = progress;
+        observations.chain.block_time = Some(Duration::from_secs(2));
+        let mut history = ProblemHistory::default();
+        let mut now = Duration::ZERO;
+        for (second, problems) in samples {
+            now = Duration::from_secs(*second);
+            history.record(problems.iter().copied(), now);
+        }
+        history.is_conclusive(&observations, Duration::from_secs(5), now)
+    }
+
+    #[test]
+    fn problem_counts_after_a_failover() {
+        assert!(!is_conclusive(
+            ChainProgress::Unknown,
+            &[(0, &["a"]), (5, &["a"])]
+        ));
+        assert!(is_conclusive(
+            ChainProgress::Unknown,
+            &[(0, &["a"]), (6, &["a"])]
+        ));
+    }
+
+    #[test]
+    fn watch_does_not_end_on_a_transient_problem() {
+        assert!(!is_conclusive(
+            ChainProgress::Unknown,
+            &[(0, &["a"]), (6, &["a", "b"])]
+        ));
+        assert!(!is_conclusive(
+            ChainProgress::Unknown,
+            &[(0, &["b"]), (3, &["a"]), (6, &["b"])]
+        ));
+        assert!(is_conclusive(
+            ChainProgress::Unknown,
+            &[(0, &["a"]), (6, &["a", "b"]), (7, &["a"])]
+        ));
+    }
+
+    #[test]
+    fn watch_waits_for_a_decision_about_the_chain_but_not_forever() {
+        assert!(!is_conclusive(
+            ChainProgress::Undecided,
+            &[(0, &["a"]), (14, &["a"])]
+        ));
+        assert!(is_conclusive(
+            ChainProgress::Undecided,
+            &[(0, &["a"]), (15, &["b"])]
+        ));
+        assert!(is_conclusive(
+            ChainProgress::Stalled,
+            &[(0, &["a"]), (8, &["b"])]
+        ));
+    }
+
+    #[test]
+    fn blocks_without_a_visible_sequencer_are_watched_longer() {
+        assert!(!is_conclusive(
+            ChainProgress::Advancing,
+            &[(0, &["a"]), (6, &["a"])]
+        ));
+        assert!(is_conclusive(
+            ChainProgress::Advancing,
+            &[(0, &["a"]), (8, &["a"])]
+        ));
+    }
+}
