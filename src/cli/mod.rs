@@ -151,11 +151,17 @@ impl Subcommand {
         }
     }
 
+    /// Returns whether the subcommand can write to a state directory that an op-conductor is using.
     fn replaces_state(&self) -> bool {
-        matches!(
-            self,
-            Subcommand::Generate(_) | Subcommand::Restore(_) | Subcommand::Recover(_)
-        )
+        match self {
+            Subcommand::Generate(_)
+            | Subcommand::Restore(_)
+            | Subcommand::Recover(_)
+            | Subcommand::Compact(_)
+            | Subcommand::Salvage(_) => true,
+            Subcommand::Log(options) => options.writes_state(),
+            _ => false,
+        }
     }
 }
 

@@ -119,10 +119,12 @@ fn root_without_cap_sys_ptrace_says_that_open_files_are_hidden() {
     let privileged = run_on_new_host(&format!("{START_CONDUCTOR_OF_OTHER_USER}{generate}"));
     assert!(!privileged.contains("cannot inspect"), "{privileged}");
 
-    let restricted = run_on_new_host(&format!(
-        "{START_CONDUCTOR_OF_OTHER_USER} setpriv --bounding-set -sys_ptrace {generate}"
-    ));
-    assert_contains(&restricted, &["cannot inspect op-conductor process"]);
+    for command in [generate, r#""$BINARY" compact state --in-place"#] {
+        let restricted = run_on_new_host(&format!(
+            "{START_CONDUCTOR_OF_OTHER_USER} setpriv --bounding-set -sys_ptrace {command}"
+        ));
+        assert_contains(&restricted, &["cannot inspect op-conductor process"]);
+    }
 }
 
 #[test]

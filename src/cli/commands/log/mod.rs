@@ -75,6 +75,14 @@ impl Options {
             Some(LogCommand::Cut(cut)) => cut.run(),
         }
     }
+
+    /// Returns whether the subcommand writes a server's directory.
+    pub(crate) fn writes_state(&self) -> bool {
+        matches!(
+            self.command,
+            Some(LogCommand::Import(_) | LogCommand::Cut(_))
+        )
+    }
 }
 
 /// The `--state-dir` flag of `log` and its subcommands.
