@@ -43,6 +43,7 @@ use failure::{Failure, Verdict};
 use render::output::{self, notice};
 
 use crate::host::{Processes, run_hidden_subcommand};
+use crate::status::observe::run_state_probe;
 
 /// The end of the top-level help.
 const AFTER_HELP: &str = "\
@@ -169,9 +170,7 @@ impl Subcommand {
 #[must_use]
 pub fn main() -> ExitCode {
     let args: Vec<OsString> = std::env::args_os().collect();
-    if let Some(exit_code) =
-        run_hidden_subcommand(&args).or_else(|| crate::status::observe::run_state_probe(&args))
-    {
+    if let Some(exit_code) = run_hidden_subcommand(&args).or_else(|| run_state_probe(&args)) {
         return exit_code;
     }
     resource_limits::raise_open_file_limit();

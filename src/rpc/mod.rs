@@ -23,7 +23,6 @@ mod container_http;
 mod endpoint;
 mod error;
 mod execution_client;
-pub(crate) mod fixed_batches;
 mod identify_program;
 mod jsonrpc;
 mod op_node;

@@ -116,7 +116,6 @@ impl MembersFile {
     }
 
     /// Returns the string under `key` in the `[sequencers.ID]` table of op-conductor-ops.
-    #[allow(dead_code)]
     pub(crate) fn sequencer_setting(&self, id: &str, key: &str) -> Option<&str> {
         let table = LenientObject::from_value(self.sequencer_tables.0.get(id)?)?;
         table.get(key)?.as_str().map(str::trim)

@@ -13,6 +13,8 @@ mod roster;
 mod sampler;
 mod state_probe;
 mod target;
+#[cfg(test)]
+mod tests;
 mod watch;
 
 use std::time::Duration;
