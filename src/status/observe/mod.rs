@@ -20,7 +20,7 @@ mod watch;
 use std::time::Duration;
 
 pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_local};
-pub(crate) use remote::{NoTargetResponds, observe_targets};
+pub(crate) use remote::observe_targets;
 pub(crate) use state_probe::run_state_probe;
 pub(crate) use target::{Target, TargetError};
 
