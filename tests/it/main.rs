@@ -53,6 +53,7 @@ mod schemas;
 mod script_compatibility;
 mod snapshot_command;
 mod stale_reports;
+mod status;
 mod text_output;
 mod undo;
 mod unsupported_stores;

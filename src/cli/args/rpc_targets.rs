@@ -58,18 +58,7 @@ pub(crate) fn from_urls(urls: &[&str], headers: &[Secret]) -> Result<RpcTargets,
 
     let mut targets: Vec<Target> = Vec::new();
     for url in urls {
-        let target = Target::from_url(url, &headers).map_err(|error| url_failure(url, error))?;
-        // A repeated URL would count as a second server that responds.
-        if targets
-            .iter()
-            .any(|earlier| earlier.address() == target.address())
-        {
-            return Err(Failure::new(anyhow!(
-                "{}: this URL is given twice",
-                redact_url(url)
-            )));
-        }
-        targets.push(target);
+        targets.push(Target::from_url(url, &headers).map_err(|error| url_failure(url, error))?);
     }
     Ok(RpcTargets {
         name: first_address(&targets),

@@ -16,7 +16,6 @@ use crate::cli::render::verbosity::Verbosity;
 use crate::cli::render::{json, junit};
 use crate::host::StoreUser;
 use crate::remediation::Diagnosis;
-use crate::status::cluster_status::{BlockProduction, ClusterStatus, State};
 use crate::verify::{Report, VolumeForecast};
 
 /// Everything that a check of state files has found and concluded.
@@ -56,28 +55,18 @@ impl StateCheckOutcome {
 
     /// Returns the worst state that the running clusters report.
     fn live_state(&self) -> LiveState {
-        let statuses: Vec<&ClusterStatus> = self
+        let worst = self
             .clusters
             .iter()
             .filter_map(ClusterReport::status)
-            .collect();
-        if statuses
-            .iter()
-            .any(|status| status.production == BlockProduction::Halted)
-        {
-            LiveState::Halted
-        } else if self.has_live_priority
-            || self
-                .clusters
-                .iter()
-                .any(|cluster| cluster.verdict() == Verdict::Failed)
-        {
+            .map(LiveState::from_status)
+            .max();
+        let minimum = if self.has_live_priority {
             LiveState::NeedsAttention
-        } else if statuses.iter().any(|status| status.state == State::Unknown) {
-            LiveState::Unknown
         } else {
             LiveState::NoKnownProblem
-        }
+        };
+        worst.map_or(minimum, |worst| worst.max(minimum))
     }
 
     /// Renders the sections of the text report that precede the next steps.

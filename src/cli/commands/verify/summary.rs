@@ -11,11 +11,13 @@ use crate::raft::Server;
 use crate::remediation::StateOrigin;
 use crate::report::{Category, Finding, FindingId, Severity};
 use crate::state::{Node, is_corruption};
+use crate::status::cluster_status::{BlockProduction, ClusterStatus, State};
 use crate::text::one_line;
 use crate::verify::{Advice, Report, Sequence};
 
-/// The state of the cluster, as reported by the op-conductors that use the checked directories.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The state of the cluster, as reported by the op-conductors that use the checked directories. A
+/// later variant is worse than an earlier one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum LiveState {
     /// No op-conductor is running, or none reports a problem.
     NoKnownProblem,
@@ -26,6 +28,18 @@ pub(super) enum LiveState {
 }
 
 impl LiveState {
+    /// Returns the part of a cluster's status that the first line of `verify` must reflect.
+    pub(super) fn from_status(status: &ClusterStatus) -> LiveState {
+        match status.state {
+            _ if status.production == BlockProduction::Halted => LiveState::Halted,
+            State::Healthy => LiveState::NoKnownProblem,
+            State::Unknown => LiveState::Unknown,
+            State::Degraded | State::Halted | State::SplitBrain | State::Standby => {
+                LiveState::NeedsAttention
+            }
+        }
+    }
+
     /// Describes the problem of the running cluster, if it has one.
     fn problem(self) -> Option<&'static str> {
         match self {
@@ -373,4 +387,48 @@ fn unused_state_text(report: &Report) -> String {
         text += &format!(" The first election requires server {}.", one_line(first));
     }
     paragraph(&text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::remediation::Diagnosis;
+
+    #[test]
+    fn intact_files_are_ok_only_above_a_healthy_cluster() {
+        let report = Report::from_findings(Vec::new());
+        let diagnosis = Diagnosis::new(&report);
+        for state in State::ALL {
+            let status = ClusterStatus {
+                state,
+                production: if state == State::Halted {
+                    BlockProduction::Halted
+                } else {
+                    BlockProduction::Producing
+                },
+                leader: None,
+                head: None,
+                servers: Vec::new(),
+                quorum: None,
+                problems: Vec::new(),
+                not_checked: Vec::new(),
+            };
+            let headline = Headline::new(
+                &report,
+                diagnosis.advice(),
+                Verdict::Passed,
+                LiveState::from_status(&status),
+            );
+            assert_eq!(
+                headline.word == ResultWord::Ok,
+                state == State::Healthy,
+                "{state:?}"
+            );
+            assert_eq!(
+                headline.summary.contains("halted"),
+                state == State::Halted,
+                "{state:?}"
+            );
+        }
+    }
 }

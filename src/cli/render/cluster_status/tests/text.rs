@@ -1,0 +1,153 @@
+//! Tests of the text output.
+
+use insta::assert_snapshot;
+
+use super::{IDS, conductor, halted, healthy, op_node, report, text_of};
+use crate::cli::render::cluster_status::{ClusterReport, render_text, render_text_without_steps};
+use crate::cli::render::verbosity::Verbosity;
+use crate::host::{StartupStage, VisibilityGap};
+use crate::status::observation::{
+    Backend, ChainProgress, LocalServer, NoResponse, Observations, ProxyState, StateCondition,
+    Vantage,
+};
+
+/// Returns a cluster in each state, some of them for several reasons.
+fn examples() -> Vec<Observations> {
+    let mut cut_off = healthy(&IDS);
+    cut_off.vantage = Vantage::MemberHost;
+    cut_off.servers[2].local = Some(LocalServer {
+        pid: Some(7),
+        state: StateCondition::Present,
+        ..LocalServer::new(StartupStage::Listening)
+    });
+    cut_off.servers[2].op_node = op_node(false);
+    conductor(&mut cut_off.servers[2]).leader_id = None;
+
+    let mut unreachable = healthy(&IDS);
+    unreachable.servers[1].conductor = Err(NoResponse::Timeout);
+
+    let mut split_brain = healthy(&IDS);
+    split_brain.servers[1].op_node = op_node(true);
+
+    let mut standby = halted(&IDS);
+    standby.chain = healthy(&IDS).chain;
+
+    let mut no_proxy = healthy(&IDS);
+    no_proxy.servers[0].proxy = ProxyState::Disabled;
+    no_proxy.servers[0].op_node = Backend::NotVisible;
+    no_proxy.chain.progress = ChainProgress::Unknown;
+
+    vec![
+        healthy(&IDS),
+        cut_off,
+        unreachable,
+        halted(&IDS),
+        split_brain,
+        standby,
+        no_proxy,
+    ]
+}
+
+/// Returns a halted cluster with more problems than the text lists by default.
+fn many_problems() -> Observations {
+    let mut observations = halted(&IDS);
+    observations.servers[0].execution_client = Backend::Failed(NoResponse::BackendError);
+    observations.servers[1].op_node = Backend::Failed(NoResponse::Refused);
+    conductor(&mut observations.servers[1]).leader_id = None;
+    observations.servers[2].conductor = Err(NoResponse::Timeout);
+    observations
+}
+
+#[test]
+fn each_state_has_a_headline_a_table_and_a_step() {
+    let texts: Vec<String> = examples().into_iter().map(text_of).collect();
+    assert_snapshot!(texts.join("\n---\n\n"));
+}
+
+#[test]
+fn three_servers_fit_on_one_screen() {
+    for observations in examples().into_iter().chain([many_problems()]) {
+        let text = text_of(observations);
+        assert!(text.lines().count() <= 21, "{text}");
+        assert!(
+            text.lines().all(|line| line.chars().count() <= 80),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn omitted_problems_are_counted_and_verbose_shows_them() {
+    let reports = [report(many_problems())];
+    let normal = render_text(&reports, Verbosity::Normal);
+    assert!(normal.contains("Add --verbose to see "), "{normal}");
+
+    let verbose = render_text(&reports, Verbosity::Verbose);
+    let unwrapped = verbose.split_whitespace().collect::<Vec<_>>().join(" ");
+    for problem in &reports[0].status().unwrap().problems {
+        assert!(
+            unwrapped.contains(&problem.to_string()),
+            "{problem}: {verbose}"
+        );
+    }
+    assert!(verbose.contains("10.9.0.1:50050"), "{verbose}");
+}
+
+#[test]
+fn every_server_has_a_row_and_long_ids_are_not_cut() {
+    let ids: Vec<String> = (0..30)
+        .map(|number| format!("{number:02}'{}", "x".repeat(57)))
+        .collect();
+    let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
+    let text = text_of(halted(&ids));
+    for id in ids {
+        assert!(
+            text.lines().any(|line| line.starts_with(id)),
+            "{id}: {text}"
+        );
+    }
+    assert!(
+        text.lines().all(|line| line.chars().count() <= 80),
+        "{text}"
+    );
+}
+
+#[test]
+fn server_id_cannot_start_a_line() {
+    let text = text_of(halted(&["a", "b\nHEALTHY: forged", "c"]));
+    assert!(
+        !text.lines().any(|line| line.starts_with("HEALTHY")),
+        "{text}"
+    );
+}
+
+#[test]
+fn clusters_are_named_if_there_are_several() {
+    let reports = [
+        report(halted(&IDS)),
+        ClusterReport::new("other".to_owned(), healthy(&IDS)),
+    ];
+    let text = render_text(&reports, Verbosity::Normal);
+    assert!(
+        text.contains("\nCluster: main\n") && text.contains("\nCluster: other\n"),
+        "{text}"
+    );
+    assert!(reports[0].urgency() > reports[1].urgency());
+
+    let without_steps = render_text_without_steps(&reports, Verbosity::Normal);
+    assert!(
+        text.contains("Next step") && !without_steps.contains("Next step"),
+        "{without_steps}"
+    );
+}
+
+#[test]
+fn host_without_a_conductor_says_what_is_hidden() {
+    let texts = [None, Some(&VisibilityGap::HiddenUsers)].map(|gap| {
+        render_text(
+            &[ClusterReport::for_host_without_conductor(gap)],
+            Verbosity::Normal,
+        )
+    });
+    assert_snapshot!(texts.join("\n---\n\n"));
+}

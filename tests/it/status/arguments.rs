@@ -1,0 +1,164 @@
+//! The arguments of `status`: each either has its effect or is refused.
+
+use std::fs;
+
+use insta::assert_snapshot;
+
+use super::mock_cluster::MockCluster;
+use super::{assert_state, run_json};
+use crate::common::command::{command, format_output};
+use crate::common::state::create_test_cluster;
+use crate::common::temp_dir;
+use crate::fixtures::command_line::{run_line, split_args, stdout_json, stdout_text};
+
+#[test]
+fn invalid_and_inapplicable_arguments_are_refused_before_any_request() {
+    let mock = MockCluster::start();
+    let url = &mock.conductor_urls[0];
+    let dir = temp_dir();
+    create_test_cluster(dir.path());
+    let config = mock.ops_config();
+    fs::write(dir.path().join("config.toml"), &config).unwrap();
+    fs::write(
+        dir.path().join("bad-port.toml"),
+        config.replace(&format!("'{url}'"), "'http://127.0.0.1:85470'"),
+    )
+    .unwrap();
+    fs::write(
+        dir.path().join("peers.json"),
+        r#"[{"id": "n1", "address": "n1.example:50050"}]"#,
+    )
+    .unwrap();
+
+    let mut transcript = String::new();
+    for line in [
+        "status URL http://127.0.0.1:85470",
+        "verify http://user:secret@127.0.0.1:0/secret",
+        "status ws://127.0.0.1/secret",
+        "status URL state",
+        "status URL --for v0.9.4",
+        "status URL --preflight",
+        "status URL --execution-rpc URL",
+        "verify URL --ignore PAY-002",
+        "status --members config.toml --fail-on warning",
+        "status URL --expect missing.json",
+        "status URL --rpc-header secret",
+        "status --members config.toml --rpc-header secret",
+        "status --members config.toml --network other",
+        "status --members bad-port.toml",
+        "status --members peers.json",
+        "status state --format prometheus",
+        "status state --rpc-header X-Key:secret",
+    ] {
+        let output = run_line(dir.path(), &line.replace("URL", url));
+        let text = format_output(&output);
+        assert!(
+            output.status.code() == Some(2) && !text.contains("secret"),
+            "{line}: {text}"
+        );
+        transcript += &format!("$ {line}\n{}\n", String::from_utf8_lossy(&output.stderr));
+    }
+    for flags in ["--members config.toml", "--network main"] {
+        assert_eq!(
+            run_line(dir.path(), &format!("status {url} {flags}"))
+                .status
+                .code(),
+            Some(2),
+            "{flags}"
+        );
+    }
+    assert_eq!(mock.behavior().calls, []);
+    assert_snapshot!(transcript);
+}
+
+#[test]
+fn directory_is_checked_as_by_verify() {
+    let dir = temp_dir();
+    create_test_cluster(dir.path());
+    for flags in [
+        "",
+        "--verbose",
+        "--for v0.9.4 --format json",
+        "--fail-on warning --ignore CLUSTER-006",
+        "--expect state/missing.json",
+    ] {
+        let [status, verify] = ["status", "verify"].map(|subcommand| {
+            format_output(&run_line(
+                dir.path(),
+                &format!("{subcommand} state {flags}"),
+            ))
+        });
+        assert_eq!(status, verify, "{flags}");
+    }
+}
+
+#[test]
+fn settings_of_verify_apply_unless_status_has_its_own() {
+    let dir = temp_dir();
+    create_test_cluster(dir.path());
+    let mut status = command(dir.path(), &["status"]);
+    status.envs([
+        ("OP_CONDUCTOR_INIT_VERIFY_STATE_DIR", "state"),
+        ("OP_CONDUCTOR_INIT_VERIFY_FORMAT", "json"),
+        ("OP_CONDUCTOR_INIT_FOR", "v0.9.4"),
+    ]);
+    assert_eq!(
+        stdout_json(&status.output().unwrap())["checked_for"]["release"],
+        "v0.9.4"
+    );
+
+    let output = status
+        .env("OP_CONDUCTOR_INIT_STATUS_FORMAT", "text")
+        .output()
+        .unwrap();
+    assert!(
+        stdout_text(&output).contains("servers checked"),
+        "{}",
+        format_output(&output)
+    );
+}
+
+#[test]
+fn settings_for_findings_do_not_prevent_a_check_by_url() {
+    let mock = MockCluster::start();
+    let dir = temp_dir();
+    let output = command(dir.path(), &split_args(&format!("status {}", mock.urls())))
+        .envs([
+            ("OP_CONDUCTOR_INIT_VERIFY_IGNORE", "PAY-002"),
+            ("OP_CONDUCTOR_INIT_VERIFY_FAIL_ON", "warning"),
+        ])
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", format_output(&output));
+}
+
+#[test]
+fn headers_are_sent_and_never_printed() {
+    let mock = MockCluster::start_halted();
+    mock.behavior().required_header = Some("x-key: hunter2");
+    let dir = temp_dir();
+    fs::write(dir.path().join("config.toml"), mock.ops_config()).unwrap();
+    fs::write(dir.path().join("headers"), "X-Key: hunter2\n").unwrap();
+
+    let refused = format_output(&run_line(dir.path(), &format!("status {}", mock.urls())));
+    assert!(
+        refused.starts_with("exit 2") && refused.contains("401"),
+        "{refused}"
+    );
+
+    let output = run_json(
+        dir.path(),
+        "status --members config.toml --rpc-header @headers",
+    );
+    assert_state(&output["live"][0], "halted", 1);
+    assert!(!output.to_string().contains("hunter2"), "{output:#}");
+
+    mock.behavior().is_paused = false;
+    mock.behavior().is_advancing = true;
+    mock.behavior().sequencers.push("n1");
+    let by_url = run_json(
+        dir.path(),
+        &format!("status {} --rpc-header X-Key:hunter2", mock.urls()),
+    );
+    assert_state(&by_url["live"][0], "healthy", 0);
+}

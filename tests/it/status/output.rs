@@ -1,0 +1,114 @@
+//! The output formats of `status`, and its printed commands.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::json;
+
+use super::mock_cluster::{ClosedPort, IDS, MockCluster};
+use super::{run_json, status};
+use crate::common::command::format_output;
+use crate::common::promtool::assert_metrics_serve_alert_group;
+use crate::common::temp_dir;
+use crate::fixtures::command_line::{run_line, stdout_text};
+
+#[test]
+fn json_of_a_healthy_cluster_says_nothing_else() {
+    let mock = MockCluster::start();
+    for subcommand in ["status", "verify"] {
+        let output = run_json(temp_dir().path(), &format!("{subcommand} {}", mock.urls()));
+        assert_eq!(output["verdict"], "fine");
+        assert_eq!(output["live"][0]["problems"], json!([]));
+        assert_eq!(output["live"][0]["step"], json!(null));
+
+        let outlook = &output["outlook"];
+        assert_eq!(outlook["good"], true);
+        assert_eq!(
+            outlook["lead"],
+            json!({"who": "one", "ids": ["n1"], "needs": []})
+        );
+        assert_eq!(outlook["sequence"]["how"], "on_block");
+        assert_eq!(outlook["one_lost"]["spare"], 1);
+    }
+}
+
+#[test]
+fn reports_are_written() {
+    let mock = MockCluster::start();
+    let dir = temp_dir();
+    let output = run_line(
+        dir.path(),
+        &format!(
+            "status {} --junit report.xml --html report.html",
+            mock.urls()
+        ),
+    );
+    assert!(
+        output.status.success() && stdout_text(&output).starts_with("HEALTHY: "),
+        "{}",
+        format_output(&output)
+    );
+    assert!(
+        fs::read_to_string(dir.path().join("report.xml"))
+            .unwrap()
+            .contains("failures=\"0\"")
+    );
+    assert!(
+        fs::read_to_string(dir.path().join("report.html"))
+            .unwrap()
+            .contains("HEALTHY: ")
+    );
+}
+
+#[test]
+fn gauges_report_an_unknown_state_if_nothing_responds() {
+    let port = ClosedPort::new();
+    let output = run_line(
+        temp_dir().path(),
+        &format!("status {} --format prometheus", port.url()),
+    );
+    assert_eq!(output.status.code(), Some(2));
+    let series = format!(
+        "op_conductor_init_cluster_state{{cluster=\"{}\",state=\"unknown\"}} 1\n",
+        port.address()
+    );
+    assert!(
+        stdout_text(&output).contains(&series),
+        "{}",
+        format_output(&output)
+    );
+}
+
+#[test]
+#[ignore = "extended: needs promtool"]
+fn gauges_are_valid_and_serve_the_alert_rules() {
+    let mock = MockCluster::start();
+    let output = run_line(
+        temp_dir().path(),
+        &format!("status {} --format prometheus", mock.urls()),
+    );
+    assert_metrics_serve_alert_group(&stdout_text(&output), "op-conductor-cluster");
+}
+
+#[test]
+#[ignore = "extended: needs curl"]
+fn resume_command_works_as_pasted_despite_a_proxy() {
+    let mock = MockCluster::start_halted();
+    let cluster = status(&mock.urls());
+    mock.behavior().calls.clear();
+
+    let proxy = ClosedPort::new();
+    let command = cluster["step"]["only_if"]["command"].as_str().unwrap();
+    let output = Command::new("sh")
+        .args(["-c", command])
+        .env("http_proxy", proxy.url())
+        .env_remove("no_proxy")
+        .env_remove("NO_PROXY")
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{command}\n{output:?}");
+    assert_eq!(
+        mock.behavior().calls,
+        IDS.map(|id| (id, "conductor_resume".to_owned()))
+    );
+}
