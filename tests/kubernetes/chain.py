@@ -15,6 +15,7 @@ import paths
 from kube import Unavailable, create, expect, kubectl, pod_address, rpc, rpc_at, wait_until
 
 PORT = 8545
+BLOCK_TIME_SECONDS = 2
 OP_NODES = [f"op-node-{index}" for index in range(3)]
 CLIENTS = [f"op-reth-{index}" for index in range(3)]
 GENESIS_TEMPLATES = paths.REPOSITORY / "oracle/stack"
@@ -25,7 +26,7 @@ GETH = (
     " --nodiscover --nat=none --http --http.addr=0.0.0.0 --http.vhosts='*' --http.api=eth,net,web3,debug,admin,miner"
 )
 INIT_GETH = "op-geth init --datadir=/data --state.scheme=hash"
-L1_SCRIPT = f"{INIT_GETH} /config/l1.json; exec {GETH} --dev --dev.period=4 --maxpeers=0 --networkid=900"
+L1_SCRIPT = f"{INIT_GETH} /config/l1.json; exec {GETH} --dev --dev.period=6 --maxpeers=0 --networkid=900"
 CLIENT_SCRIPT = (
     f"{INIT_GETH} /config/l2.json; exec {GETH} --syncmode=full --networkid=901"
     " --authrpc.addr=0.0.0.0 --authrpc.vhosts='*' --authrpc.jwtsecret=/config/jwt"
@@ -65,6 +66,7 @@ def start_clients() -> None:
     rollup["genesis"]["l1"]["hash"] = block("l1-0", "0x0")["hash"]
     rollup["genesis"]["l2"]["hash"] = block(CLIENTS[0], "0x0")["hash"]
     rollup["genesis"]["l2_time"] = genesis_time
+    rollup["block_time"] = BLOCK_TIME_SECONDS
     ROLLUP_CONFIG.write_text(json.dumps(rollup))
     create_config_map("rollup", files | {"rollup.json": ROLLUP_CONFIG.read_text()})
 

@@ -40,15 +40,14 @@ def bootstrap_without_init_container() -> None:
     chain.wait_for_blocks()
 
     kubectl("scale", "statefulset/op-conductor", "--replicas=3")
-    wait_until("the new servers respond", lambda: all(rpc(pod, PORT, "conductor_active") for pod in PODS[1:]))
-    for pod in PODS[1:]:
-        # A nonvoter does not affect the quorum while the leader cannot resolve its name yet.
-        rpc(PODS[0], PORT, "conductor_addServerAsNonvoter", pod, f"{pod}.op-conductor:50050", 0)
-    wait_until("the new servers have joined", lambda: all(deployment.knows_leader(pod) for pod in PODS))
-    for pod in PODS[1:]:
-        rpc(PODS[0], PORT, "conductor_addServerAsVoter", pod, f"{pod}.op-conductor:50050", 0)
+    wait_until("the new servers are added", lambda: all(add_voter(pod) for pod in PODS[1:]))
     rpc(PODS[0], PORT, "conductor_resume")
     deployment.wait_until_healthy()
+
+
+def add_voter(pod: str) -> bool:
+    rpc(PODS[0], PORT, "conductor_addServerAsVoter", pod, f"{pod}.op-conductor:50050", 0)
+    return deployment.knows_leader(pod)
 
 
 def migrate() -> None:
@@ -192,7 +191,7 @@ def corrupt_volume() -> None:
 
 
 def scale() -> None:
-    """A fourth server can be added and removed. It uses the op-node of another server, so it stays paused."""
+    """A fourth server can be added and removed. It stays paused, because it borrows the op-node of another server."""
     pod = "op-conductor-3"
     deployment.require_cluster()
     leader = deployment.leader()
