@@ -125,6 +125,12 @@ impl<'a> ClusterView<'a> {
         self.observations.chain.progress == ChainProgress::Stalled
     }
 
+    /// Returns whether leadership keeps changing while the chain is stalled. An unhealthy leader
+    /// transfers leadership after each health check, so the roles in one sample then prove nothing.
+    pub(super) fn is_leadership_rotating(&self) -> bool {
+        self.is_stalled() && self.observations.leader_changes >= 2
+    }
+
     /// Returns the number of the highest unsafe head that was seen.
     pub(super) fn highest_block(&self) -> Option<u64> {
         Some(self.observations.highest_op_node()?.unsafe_head.number)

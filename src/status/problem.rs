@@ -110,6 +110,8 @@ pub(crate) enum Cause {
     OpNodeBehind {
         blocks: u64,
     },
+    /// Leadership keeps changing, and no leader produces a block.
+    LeadershipRotating,
     MultipleLeaders,
     /// No server is the leader. `responding` counts the voters that respond.
     NoLeader {
@@ -164,6 +166,7 @@ impl Cause {
             Cause::SafeHeadStalled { .. } => "safe_head_stalled",
             Cause::BlocksNotPropagating => "blocks_not_propagating",
             Cause::OpNodeBehind { .. } => "op_node_behind",
+            Cause::LeadershipRotating => "leadership_rotating",
             Cause::MultipleLeaders => "multiple_leaders",
             Cause::NoLeader { .. } => "no_leader",
             Cause::FollowerSequencing => "follower_sequencing",

@@ -28,6 +28,10 @@ pub(super) fn find(
 }
 
 fn check_leadership(view: &ClusterView<'_>, problems: &mut ProblemList) {
+    if view.is_leadership_rotating() {
+        problems.add_for_cluster(Cause::LeadershipRotating);
+        return;
+    }
     let leaders = view.self_declared_leaders();
     if leaders.len() > 1 {
         for leader in leaders {
@@ -85,7 +89,8 @@ fn check_sequencers(
             problems.add(Cause::FollowerSequencing, server);
         }
     }
-    if leader.is_sequencing() == Some(false) && production != BlockProduction::External {
+    let should_sequence = production != BlockProduction::External && !view.is_leadership_rotating();
+    if should_sequence && leader.is_sequencing() == Some(false) {
         problems.add(Cause::LeaderNotSequencing, leader);
     }
 }

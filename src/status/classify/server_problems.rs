@@ -117,9 +117,7 @@ fn response_causes(
         causes.push(Cause::LeaderOverride);
     } else if response.members.is_empty() {
         causes.push(Cause::NoState);
-    } else if view.leader.is_some_and(|leader| {
-        !response.is_leader && response.leader_id.as_ref() != Some(&leader.id)
-    }) {
+    } else if has_no_leader_contact(view, response) {
         causes.push(Cause::NoLeaderContact);
     }
     if response.is_stopped == Some(true) {
@@ -151,6 +149,16 @@ fn response_causes(
         causes.push(Cause::ServerUnhealthy);
     }
     causes
+}
+
+/// Returns whether a server fails to name the cluster's leader, although that leader is stable.
+fn has_no_leader_contact(view: &ClusterView<'_>, response: &ConductorObservation) -> bool {
+    let Some(leader) = view.leader else {
+        return false;
+    };
+    !view.is_leadership_rotating()
+        && !response.is_leader
+        && response.leader_id.as_ref() != Some(&leader.id)
 }
 
 /// Returns which of a server's op-node and execution client fails.

@@ -84,6 +84,8 @@ fn action_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem)
             servers,
             leader: status.leader.clone(),
         }),
+        Cause::LeadershipRotating => sequencing::replace_unhealthy_leader(view, status)
+            .or(Some(Action::FollowRunbook(Runbook::ChainHalted))),
         Cause::NoLeader { .. } => server_repair::check_election(view),
         Cause::NotAMember | Cause::MembershipMismatch => {
             Some(Action::FollowRunbook(Runbook::ChangeMembership))

@@ -79,6 +79,13 @@ fn replay_from(server: &ServerObservation) -> Option<Action> {
 
 /// Returns the next step of a manual start, for servers whose log lacks the head of the chain.
 pub(super) fn reconcile_log(view: &ClusterView<'_>, servers: &[&ServerObservation]) -> Action {
+    // No leader's log can be examined until leadership stays in one place.
+    if view.is_leadership_rotating()
+        && !view.has_active_sequencer()
+        && let Some(action) = pause_for_manual_start(view)
+    {
+        return action;
+    }
     let Some(leader) = view
         .responding_leader()
         .filter(|leader| servers.iter().any(|server| server.id == leader.id))
@@ -94,19 +101,22 @@ pub(super) fn reconcile_log(view: &ClusterView<'_>, servers: &[&ServerObservatio
         return Action::FollowRunbook(Runbook::ManualStart);
     }
 
+    pause_for_manual_start(view)
+        .or_else(|| start_sequencer(view, leader))
+        .or_else(|| transfer_to_highest_head(view, leader))
+        .unwrap_or_else(|| compare_heads(view))
+}
+
+/// Pauses the voters that are still active, if there are any.
+fn pause_for_manual_start(view: &ClusterView<'_>) -> Option<Action> {
     let unpaused: Vec<_> = view
         .voters()
         .filter(|server| server.is_paused() == Some(false))
         .collect();
-    if !unpaused.is_empty() {
-        return Action::PauseConductors {
-            servers: server_ids(&unpaused),
-            reason: PauseReason::ManualStart,
-        };
-    }
-    start_sequencer(view, leader)
-        .or_else(|| transfer_to_highest_head(view, leader))
-        .unwrap_or_else(|| compare_heads(view))
+    (!unpaused.is_empty()).then(|| Action::PauseConductors {
+        servers: server_ids(&unpaused),
+        reason: PauseReason::ManualStart,
+    })
 }
 
 /// Starts the leader's sequencer, if that provably discards no block.

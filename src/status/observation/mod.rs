@@ -31,6 +31,8 @@ pub(crate) struct Observations {
     /// leader's response contains its own id. The `id` of each is its redacted URL.
     pub unidentified: Vec<ServerObservation>,
     pub chain: ChainObservation,
+    /// How often another server became the leader while the cluster was watched.
+    pub leader_changes: usize,
     /// The membership that the user expects. The caller sets it after observing, because the
     /// observed ids select one of the networks in a members file.
     pub expected_members: Option<Vec<Server>>,

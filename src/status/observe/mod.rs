@@ -2,6 +2,7 @@
 //! hosts that the user or the cluster's membership names.
 
 mod branches;
+mod leader_changes;
 mod local_host;
 mod local_server;
 mod network;

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::Timeouts;
 use super::branches::compare_heads;
+use super::leader_changes::LeaderTracker;
 use super::local_server::LocalConductor;
 use super::network::Network;
 use super::progress::{DEFAULT_BLOCK_TIME, ProgressTracker};
@@ -26,6 +27,16 @@ const MAX_DISCOVERY_ROUNDS: usize = 3;
 
 type ConductorResponse = Result<ConductorObservation, NoResponse>;
 
+/// Returns the ids of the servers that respond as the leader.
+fn leader_ids(observations: &Observations) -> Vec<String> {
+    observations
+        .servers
+        .iter()
+        .filter(|server| server.response().is_some_and(|response| response.is_leader))
+        .map(|server| server.id.clone())
+        .collect()
+}
+
 /// Takes samples of one cluster, and remembers what earlier samples have shown.
 #[derive(Debug)]
 pub(super) struct Sampler<'a> {
@@ -37,6 +48,7 @@ pub(super) struct Sampler<'a> {
     request_timeout: Duration,
     started: Instant,
     tracker: ProgressTracker,
+    leaders: LeaderTracker,
     /// The contacts of the latest sample.
     contacts: Vec<Contact>,
     rollup_config: RollupConfig,
@@ -65,6 +77,7 @@ impl<'a> Sampler<'a> {
             request_timeout,
             started: Instant::now(),
             tracker: ProgressTracker::new(timeouts.failover),
+            leaders: LeaderTracker::default(),
             contacts: Vec::new(),
             rollup_config: RollupConfig::default(),
         }
@@ -117,6 +130,7 @@ impl<'a> Sampler<'a> {
         drop_duplicate_responses(&mut observations);
 
         observations.chain = self.observe_chain(&observations);
+        observations.leader_changes = self.leaders.record(leader_ids(&observations));
         self.observe_local_servers(&mut observations, LogExtent::Tail);
         self.request_timeout = self.request_timeout.max(self.timeouts.request);
         observations

@@ -11,7 +11,8 @@ use super::progress::DEFAULT_BLOCK_TIME;
 use super::sampler::Sampler;
 use crate::status::classify::classify;
 use crate::status::cluster_status::State;
-use crate::status::observation::{ChainProgress, Observations};
+use crate::status::cluster_view::ClusterView;
+use crate::status::observation::{ChainProgress, Observations, ServerObservation};
 use crate::status::problem::Problem;
 
 /// The pause between two samples.
@@ -86,8 +87,11 @@ impl ProblemHistory {
             .filter_map(|server| server.op_node.status())
             .any(|op_node| op_node.is_sequencing == Some(true));
         let min_duration = match observations.chain.progress {
-            // A stall has already outlasted a failover.
-            ChainProgress::Stalled => return true,
+            // A stall has already outlasted a failover, but a sample from the middle of a
+            // leadership transfer shows too little.
+            ChainProgress::Stalled => {
+                return observations.leader_changes == 0 || do_servers_agree_on_leader(observations);
+            }
             ChainProgress::Undecided => return false,
             // The latest block may have been the last one of a sequencer that has just stopped.
             ChainProgress::Advancing if !has_sequencer => block_time + failover,
@@ -96,6 +100,17 @@ impl ProblemHistory {
         let last_onset = self.0.values().max().copied().unwrap_or_default();
         now > min_duration && now.saturating_sub(last_onset) > failover
     }
+}
+
+/// Returns whether one server responds as the leader, and all that respond name it.
+fn do_servers_agree_on_leader(observations: &Observations) -> bool {
+    let view = ClusterView::new(observations);
+    let Some(leader) = view.responding_leader() else {
+        return false;
+    };
+    view.voters()
+        .filter_map(ServerObservation::response)
+        .all(|response| response.leader_id.as_ref() == Some(&leader.id))
 }
 
 #[cfg(test)]

@@ -123,6 +123,9 @@ impl fmt::Display for Problem {
             Cause::OpNodeBehind { blocks } => {
                 write!(f, "the op-node of {ids} is {blocks} blocks behind")
             }
+            Cause::LeadershipRotating => {
+                write!(f, "leadership keeps passing from one server to another")
+            }
             Cause::MultipleLeaders => write!(f, "several servers claim to be the leader: {ids}"),
             Cause::NoLeader {
                 responding: 1,

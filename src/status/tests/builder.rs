@@ -198,6 +198,12 @@ impl Cluster {
         self
     }
 
+    /// Makes leadership change several times while the cluster is watched.
+    pub(super) fn rotating(mut self) -> Cluster {
+        self.0.leader_changes = 3;
+        self
+    }
+
     /// Sets the progress of the chain.
     pub(super) fn progress(mut self, progress: ChainProgress) -> Cluster {
         self.0.chain.progress = progress;

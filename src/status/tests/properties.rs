@@ -297,9 +297,10 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
             reason: PauseReason::ManualStart,
             ..
         } => {
+            let is_rotating = observations.leader_changes >= 2;
             sequencer_count(observations) == 0
                 && observations.servers.iter().any(|server| {
-                    is_leader(observations, &server.id)
+                    (is_rotating || is_leader(observations, &server.id))
                         && server
                             .local
                             .as_ref()

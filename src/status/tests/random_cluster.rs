@@ -42,6 +42,9 @@ impl RandomClusters {
         if self.below(3) == 0 {
             cluster = cluster.halted();
         }
+        if self.below(8) == 0 {
+            cluster = cluster.rotating();
+        }
         for _ in 0..self.below(6) {
             let id = self.pick(ids);
             cluster = match (self.below(4), local_id) {

@@ -381,3 +381,38 @@ fn sequencer_is_not_started_below_the_last_block_of_raft() {
     );
     cluster.assert_step(Action::CompareHeads { unseen: Vec::new() });
 }
+
+#[test]
+fn sample_during_a_rotation_is_not_a_loss_of_the_leader() {
+    let cluster = Cluster::healthy()
+        .halted()
+        .unhealthy(&ALL)
+        .leader(None)
+        .rotating();
+    cluster
+        .assert_state(
+            State::Halted,
+            &["leadership_rotating", "server_unhealthy", "chain_halted"],
+        )
+        .assert_step(Action::FollowRunbook(Runbook::ChainHalted));
+}
+
+#[test]
+fn rotation_is_paused_before_the_log_of_a_leader_is_examined() {
+    let cluster = Cluster::healthy()
+        .halted()
+        .unhealthy(&ALL)
+        .on_host("b")
+        .log("b", Some(HEAD - 5), LogRelation::Behind);
+    cluster.rotating().assert_step(Action::PauseConductors {
+        servers: ids(&ALL),
+        reason: PauseReason::ManualStart,
+    });
+}
+
+#[test]
+fn changes_of_leader_are_no_problem_while_blocks_are_produced() {
+    Cluster::healthy()
+        .rotating()
+        .assert_state(State::Healthy, &[]);
+}
