@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::thread;
 
 use super::Timeouts;
@@ -14,9 +15,7 @@ use super::watch::{watch_for_leader, watch_status};
 use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, StartupStage};
 use crate::raft::Server;
-use crate::status::observation::{
-    NoResponse, Observations, RpcEndpoint, ServerObservation, StateCondition, Vantage,
-};
+use crate::status::observation::{Observations, StateCondition, Vantage};
 
 /// A cluster that has at least one op-conductor on the local host.
 #[derive(Debug, Clone)]
@@ -119,20 +118,17 @@ pub(crate) fn observe_leader(
     fallback_members: &[Server],
     timeouts: Timeouts,
 ) -> Option<Observations> {
-    let network = Network::from_root(&conductors.first()?.root, timeouts.first_request);
     let mut locals = Vec::new();
     for conductor in conductors {
         let mut local = LocalConductor::inspect(conductor, timeouts);
         if local.members.is_empty() {
             local.members = fallback_members.to_vec();
         }
-        if local.is_hosted_here(&network) {
+        if local.is_hosted_here() {
             locals.push(local);
         }
     }
-    if locals.is_empty() {
-        return None;
-    }
+    let network = Arc::clone(&locals.first()?.network);
     let mut sampler = new_sampler(
         &network,
         merge_duplicates(locals),
@@ -223,15 +219,14 @@ fn observe_cluster(
     let first = &locals[0];
     let is_running = locals.iter().any(|local| local.process.pid.is_some());
     if !is_running && first.members.is_empty() {
-        return observe_without_members(first, vantage);
+        return observe_without_members(first, vantage, timeouts);
     }
-    let network = Network::from_root(&first.process.root, timeouts.first_request);
-    if !locals.iter().any(|local| local.is_hosted_here(&network)) {
+    if !locals.iter().any(LocalConductor::is_hosted_here) {
         return Err(NotObserved::PossibleCopy);
     }
 
     let mut sampler = new_sampler(
-        &network,
+        &first.network,
         merge_duplicates(locals.to_vec()),
         vantage,
         timeouts,
@@ -243,10 +238,12 @@ fn observe_cluster(
     Ok(watch_status(&mut sampler, first_sample))
 }
 
-/// Describes a stopped server whose state names no members, so that there is nothing to query.
+/// Observes a stopped server whose state names no members. Only its op-node is queried, which shows
+/// whether the chain advances without this server.
 fn observe_without_members(
     local: &LocalConductor,
     vantage: Vantage,
+    timeouts: Timeouts,
 ) -> Result<Observations, NotObserved> {
     if matches!(
         local.facts.state,
@@ -254,21 +251,19 @@ fn observe_without_members(
     ) {
         return Err(NotObserved::PossibleCopy);
     }
-    let rpc = RpcEndpoint {
-        display: local.process.rpc.to_string(),
-        command_url: local.process.rpc.to_command_argument(),
-        is_derived: false,
-    };
-    let server = ServerObservation {
-        conductor: Err(NoResponse::NotQueried),
-        local: Some(local.facts.clone()),
-        ..ServerObservation::new(&local.process.id, None, rpc)
-    };
-    Ok(Observations {
+    let roster = Roster::from_stopped_server(local.target());
+    let mut sampler = Sampler::new(
+        &local.network,
+        roster,
+        vec![local.clone()],
         vantage,
-        servers: vec![server],
-        ..Observations::default()
-    })
+        timeouts,
+    );
+    let first_sample = sampler.sample();
+    if first_sample.highest_op_node().is_none() {
+        return Ok(first_sample);
+    }
+    Ok(watch_status(&mut sampler, first_sample))
 }
 
 /// Keeps one op-conductor for each server id, preferably the one that listens.

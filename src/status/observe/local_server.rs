@@ -2,6 +2,7 @@
 
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::Timeouts;
@@ -10,6 +11,7 @@ use super::raft_log::LogExtent;
 use super::state_probe::{Request, Response, TimedOut};
 use super::target::Target;
 use crate::durable::temp_dir;
+use crate::host::threads::join;
 use crate::host::{
     ConductorProcess, FileError, StartupStage, Supervisor, UnitActivity, free_space_with_timeout,
 };
@@ -30,26 +32,37 @@ pub(super) struct LocalConductor {
     /// The members according to its response or else its files.
     pub(super) members: Vec<Server>,
     pub(super) facts: LocalServer,
+    /// The network as this op-conductor sees it.
+    pub(super) network: Arc<Network>,
 }
 
 impl LocalConductor {
     /// Inspects the process and its volume, and finds the members of its cluster.
     pub(super) fn inspect(process: &ConductorProcess, timeouts: Timeouts) -> LocalConductor {
+        let (free_space, (network, members)) = join(
+            || {
+                Some(free_space_with_timeout(
+                    process.dir.as_ref()?,
+                    timeouts.files,
+                ))
+            },
+            || {
+                let network = Network::from_root(&process.root, timeouts.first_request);
+                let members = query_members(process, &network, timeouts.request);
+                (network, members)
+            },
+        );
         let mut local = LocalConductor {
             process: process.clone(),
-            members: Vec::new(),
+            members,
             facts: process_facts(process),
+            network: Arc::new(network),
         };
-        if matches!(
-            process.stage,
-            StartupStage::Listening | StartupStage::PermissionDenied
-        ) {
-            let network = Network::from_root(&process.root, timeouts.first_request);
-            if let Ok(response) = network.query_conductor(&process.rpc, timeouts.request) {
-                local.members = response.members;
-            }
+        match free_space.unwrap_or_default() {
+            Some(Ok(free_bytes)) => local.facts.is_disk_full = free_bytes < MIN_FREE_BYTES,
+            Some(Err(FileError::TimedOut)) => local.facts.state = StateCondition::Unresponsive,
+            Some(Err(_)) | None => {}
         }
-        local.inspect_volume(timeouts.files);
         if local.members.is_empty() {
             local.members = local.probe(&Request::Members, timeouts.files).members;
         }
@@ -60,11 +73,7 @@ impl LocalConductor {
     pub(super) fn check_state(&mut self, timeouts: Timeouts) {
         self.facts.deleted_databases = self.find_deleted_databases(timeouts.files);
         let has_deleted_databases = self.facts.deleted_databases.is_some();
-        let is_working = matches!(
-            self.process.stage,
-            StartupStage::Listening | StartupStage::PermissionDenied
-        );
-        if !has_deleted_databases && (!is_working || self.members.is_empty()) {
+        if !has_deleted_databases && (!may_be_listening(&self.process) || self.members.is_empty()) {
             let request = Request::Verify {
                 user: self.process.user.clone(),
             };
@@ -105,13 +114,13 @@ impl LocalConductor {
 
     /// Returns whether the server runs on this host, or has a Raft address of this host. Otherwise
     /// its directory may be a copy.
-    pub(super) fn is_hosted_here(&self, network: &Network) -> bool {
+    pub(super) fn is_hosted_here(&self) -> bool {
         let own_entry = self
             .members
             .iter()
             .find(|member| member.id == self.process.id);
         self.process.pid.is_some()
-            || own_entry.is_some_and(|member| network.is_local_address(member))
+            || own_entry.is_some_and(|member| self.network.is_local_address(member))
     }
 
     /// Returns the facts for a sample in which op-conductor gave `response`, and reads the log to
@@ -152,17 +161,6 @@ impl LocalConductor {
             self.facts.state = StateCondition::Present;
         }
         self.facts.clone()
-    }
-
-    fn inspect_volume(&mut self, timeout: Duration) {
-        let Some(dir) = &self.process.dir else {
-            return;
-        };
-        match free_space_with_timeout(dir, timeout) {
-            Ok(free_bytes) => self.facts.is_disk_full = free_bytes < MIN_FREE_BYTES,
-            Err(FileError::TimedOut) => self.facts.state = StateCondition::Unresponsive,
-            Err(_) => {}
-        }
     }
 
     /// Runs `request` on the server's directory. After a timeout, the volume is not accessed again.
@@ -229,6 +227,24 @@ impl LocalConductor {
             .ok()?
             .has_complete_history
     }
+}
+
+fn may_be_listening(process: &ConductorProcess) -> bool {
+    matches!(
+        process.stage,
+        StartupStage::Listening | StartupStage::PermissionDenied
+    )
+}
+
+/// Returns the members that the process reports, or none if it does not respond.
+fn query_members(process: &ConductorProcess, network: &Network, timeout: Duration) -> Vec<Server> {
+    if !may_be_listening(process) {
+        return Vec::new();
+    }
+    network
+        .query_conductor(&process.rpc, timeout)
+        .map(|response| response.members)
+        .unwrap_or_default()
 }
 
 fn descriptor_path(pid: u32, fd: u32) -> PathBuf {

@@ -20,6 +20,8 @@ pub(super) struct Roster {
     targets: Vec<Target>,
     /// For each target, the id with which it has responded as the leader.
     leader_ids: Vec<Option<String>>,
+    /// Whether only the op-nodes of the targets are queried.
+    skips_conductors: bool,
 }
 
 /// An op-conductor to query.
@@ -29,7 +31,7 @@ pub(super) struct Contact {
     pub(super) id: Option<String>,
     pub(super) member: Option<Server>,
     pub(super) identity: Identity,
-    /// This is `None` for a member whose RPC port cannot be derived.
+    /// This is `None` if op-conductor is not queried, as for a member whose RPC port is unknown.
     pub(super) conductor: Option<RpcAddress>,
     pub(super) op_node: Option<RpcAddress>,
     /// Whether `conductor` was derived from the member's Raft address.
@@ -42,7 +44,17 @@ impl Roster {
         Roster {
             members,
             leader_ids: vec![None; targets.len()],
+            skips_conductors: false,
             targets,
+        }
+    }
+
+    /// Creates a roster for a stopped server that knows no members. Its RPC port is not queried,
+    /// because a response could come from any cluster.
+    pub(super) fn from_stopped_server(target: Target) -> Roster {
+        Roster {
+            skips_conductors: true,
+            ..Roster::new(Vec::new(), vec![target])
         }
     }
 
@@ -129,7 +141,11 @@ impl Roster {
                 id: target.id.clone().or_else(|| leader_id.clone()),
                 member: None,
                 identity: Identity::Confirmed,
-                conductor: Some(target.conductor.clone()),
+                conductor: if self.skips_conductors {
+                    None
+                } else {
+                    Some(target.conductor.clone())
+                },
                 op_node: target.op_node.clone(),
                 is_derived: false,
             });
@@ -387,6 +403,15 @@ mod tests {
                 "n3=127.0.0.1:6003"
             ]
         );
+    }
+
+    #[test]
+    fn rpc_port_of_a_stopped_server_without_members_is_not_queried() {
+        let target = Target {
+            id: Some("n1".to_owned()),
+            ..Target::from_url("http://127.0.0.1:1", &[]).unwrap()
+        };
+        assert_eq!(describe(&Roster::from_stopped_server(target)), ["n1="]);
     }
 
     #[test]
