@@ -41,7 +41,7 @@ preflight_looks_up_known_and_unknown_users() {
     run_on_host "${preflight[@]}" --user conductor
     run_on_host "${preflight[@]}" --user conductor:conductor
     # This user has no name, and cannot read the state.
-    expect_status 1 run_on_host "${preflight[@]}" --user 4711:4711 >/dev/null
+    expect_status 1 run_on_host "${preflight[@]}" --user 4711:4711
     expect_status 2 run_on_host "${preflight[@]}" --user no-such-user
 }
 

@@ -39,6 +39,13 @@ is_retrying() {
     [ "$(on_host "$1" systemctl show --value --property=SubState op-conductor)" = auto-restart ]
 }
 
+# status_reports_only HOST PROBLEM: succeeds if `status` finds the initial leader, and no problem but the one with this id.
+status_reports_only() {
+    local report
+    report=$(expect_status 1 on_host "$1" op-conductor-init status --format json) &&
+        expect_equal "sequencer-1 $2" "$(jq -r '.live[0] | [.leader] + ([.problems[].id] | unique) | join(" ")' <<<"$report")"
+}
+
 member_ids() {
     rpc 1 conductor_clusterMembership | jq -r '[.servers[].id] | sort | join(" ")'
 }
@@ -78,7 +85,9 @@ initial_leader_wins_although_it_starts_last() {
         on_host "$host" test ! -e /etc/op-conductor/first-start
         on_host "$host" systemctl --quiet is-enabled op-conductor
     done
-    wait_until follow_guide 1 "Check the cluster"
+    # The stub does not commit its blocks to Raft, and `status` must notice that.
+    wait_until status_reports_only 1 raft_bypassed
+    expect_status 1 follow_guide 1 "Check the cluster"
 }
 
 backup_service_copies_a_running_server() {
@@ -164,7 +173,7 @@ printed_steps_repair_a_corrupt_server() {
 
     wait_until follows_initial_leader 3
     expect_equal "sequencer-1 sequencer-2 sequencer-3" "$(member_ids)"
-    wait_until follow_guide 3 "Check the cluster"
+    wait_until status_reports_only 1 raft_bypassed
     # The directory that was moved aside does not disturb later backups.
     on_host 3 systemctl start op-conductor-backup
 }
@@ -179,12 +188,16 @@ verify_names_the_unit_of_a_running_server() {
 }
 
 status_names_a_unit_that_keeps_failing() {
-    local output
-    on_host 3 sed -i '/_HEALTHCHECK_INTERVAL=/s/=.*/=invalid/' /etc/op-conductor/op-conductor.env
+    local report
+    on_host 3 sed -i '/_HEALTHCHECK_INTERVAL=/s/=.*/=no-number/' /etc/op-conductor/op-conductor.env
     on_host 3 systemctl restart op-conductor
     wait_until is_retrying 3
-    output=$(expect_status 1 on_host 3 op-conductor-init status)
-    expect_contains "journalctl -u op-conductor" "$output"
+    report=$(expect_status 1 on_host 3 op-conductor-init status --format json)
+    expect_contains unit_failing "$(jq -r '.live[0].problems[].id' <<<"$report")"
+
+    # The printed command and the command in the guide both show the cause.
+    expect_contains no-number "$(on_host 3 sh -ec "$(jq -r '.live[0].step.command' <<<"$report")")"
+    expect_contains no-number "$(follow_guide 3 "Read the log")"
 }
 
 trap 'stop_hosts; clean_up' EXIT
