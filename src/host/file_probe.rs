@@ -45,7 +45,7 @@ impl From<io::Error> for FileError {
 }
 
 /// Returns the content of a text file, with invalid UTF-8 replaced.
-pub(crate) fn read_file_with_timeout(path: &Path, timeout: Duration) -> Result<String, FileError> {
+pub(super) fn read_file_with_timeout(path: &Path, timeout: Duration) -> Result<String, FileError> {
     Probe::ReadFile.run_with_timeout(path, timeout)
 }
 

@@ -21,12 +21,10 @@ mod unit_environment;
 pub(crate) use accounts::{UserAccount, find_group_id};
 pub(crate) use conductor_process::{ConductorProcess, StartupStage};
 pub(crate) use discovery::{Discovery, VisibilityGap};
-pub(crate) use file_probe::{
-    FileError, free_space_with_timeout, read_file_with_timeout, run_hidden_subcommand,
-};
+pub(crate) use file_probe::{FileError, free_space_with_timeout, run_hidden_subcommand};
 pub(crate) use open_stores::StoreUser;
 pub(crate) use processes::{Freeze, Processes};
 pub(crate) use resolver::{LookupError, NameResolver};
-pub(crate) use subprocess::{SubprocessError, run_self_with_timeout, run_with_timeout};
+pub(crate) use subprocess::{SubprocessError, run_self_with_timeout};
 pub(crate) use supervisor::Supervisor;
-pub(crate) use systemd::{UnitActivity, UnitState};
+pub(crate) use systemd::UnitActivity;

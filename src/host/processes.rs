@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 const TCP_LISTEN: &str = "0A";
 
 /// The reason why a process is not scheduled.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Freeze {
     /// A signal such as SIGSTOP has stopped the process. SIGCONT resumes it.
     Signal,

@@ -84,11 +84,6 @@ impl NameResolver {
         }
     }
 
-    /// Returns the first address of `host`, if it has one.
-    pub(crate) fn resolve(&self, host: &str) -> Option<IpAddr> {
-        self.lookup(host).ok()?.first().copied()
-    }
-
     /// Returns all addresses of `host`, which are at least one. A caller must try each of them,
     /// because a server may listen on only one.
     pub(crate) fn lookup(&self, host: &str) -> LookupResult {

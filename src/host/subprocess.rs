@@ -34,7 +34,7 @@ pub(crate) enum SubprocessError {
 ///
 /// The output of a program that fails is returned too, unless it is empty. After the timeout, the
 /// program is killed but not waited for.
-pub(crate) fn run_with_timeout(
+pub(super) fn run_with_timeout(
     program: impl AsRef<OsStr>,
     args: &[&OsStr],
     timeout: Duration,

@@ -4,6 +4,8 @@ mod message;
 
 pub(crate) use message::Age;
 
+use crate::host::Freeze;
+
 /// A failed condition. Servers that fail it with the same evidence share one problem.
 ///
 /// The `Display` form is a clause without a full stop, in which server ids are escaped.
@@ -66,6 +68,8 @@ pub(crate) enum Cause {
     ConductorStopped,
     /// The process exists, but has not opened its databases yet.
     ConductorStarting,
+    /// The process of a local server is frozen, which is why the server is unreachable.
+    ConductorFrozen(Freeze),
     ServerDown,
     ServerUnreachable,
     /// The servers name no leader, or another one than the cluster has.
@@ -153,7 +157,7 @@ impl Cause {
             Cause::ConductorStopped => "conductor_stopped",
             Cause::ConductorStarting => "conductor_starting",
             Cause::ServerDown => "server_down",
-            Cause::ServerUnreachable => "server_unreachable",
+            Cause::ConductorFrozen(_) | Cause::ServerUnreachable => "server_unreachable",
             Cause::NoLeaderContact => "no_leader_contact",
             Cause::L1Stalled { .. } => "l1_stalled",
             Cause::RaftAheadOfChain { .. } => "raft_ahead_of_chain",

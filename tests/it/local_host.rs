@@ -94,6 +94,14 @@ fn hanging_systemctl_does_not_mean_that_there_is_no_service() {
         "#,
     );
     assert_contains(&output, &["systemctl timed out", "status 2"]);
+
+    let with_directory = run_on_new_host(
+        r#"
+        program systemctl "exec $(command -v sleep) 600"
+        run verify state
+        "#,
+    );
+    assert_contains(&with_directory, &["systemctl timed out", "status 0"]);
 }
 
 #[test]

@@ -84,6 +84,9 @@ fn host_causes(local: &LocalServer) -> Vec<Cause> {
 /// Returns why a server's op-conductor does not respond, unless that is by design.
 fn silence_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<Cause> {
     if let Some(local) = &server.local {
+        if let Some(freeze) = local.freeze {
+            return Some(Cause::ConductorFrozen(freeze));
+        }
         match (local.stage, &local.restart_method) {
             (StartupStage::WaitingForLock(holder), _) => {
                 return Some(Cause::WaitingForLock { holder });

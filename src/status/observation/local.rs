@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::chain::BlockRef;
-use crate::host::StartupStage;
+use crate::host::{Freeze, StartupStage};
 
 /// The facts about an op-conductor on the local host, which may be stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,6 +13,8 @@ pub(crate) struct LocalServer {
     pub pid: Option<u32>,
     /// If a second process waits for the same databases, this describes the one that listens.
     pub stage: StartupStage,
+    /// The reason why the process cannot run, if it is frozen.
+    pub freeze: Option<Freeze>,
     /// The pid of a second op-conductor that waits for the databases of this server.
     pub waiting_pid: Option<u32>,
     /// The server's state directory, as a path that this process can open.
@@ -38,6 +40,7 @@ impl LocalServer {
         LocalServer {
             pid: None,
             stage,
+            freeze: None,
             waiting_pid: None,
             dir: None,
             restart_method: RestartMethod::Unknown,

@@ -261,6 +261,7 @@ fn process_facts(process: &ConductorProcess) -> LocalServer {
     };
     LocalServer {
         pid: process.pid,
+        freeze: process.freeze,
         dir: process.dir.clone(),
         restart_method: process
             .service

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{Cause, Problem};
+use crate::host::Freeze;
 use crate::text::one_line;
 
 impl fmt::Display for Problem {
@@ -62,6 +63,14 @@ impl fmt::Display for Problem {
             Cause::ConductorStarting => {
                 write!(f, "op-conductor on {ids} has not finished starting")
             }
+            Cause::ConductorFrozen(Freeze::Signal) => write!(
+                f,
+                "op-conductor on {ids} is frozen by a signal such as SIGSTOP"
+            ),
+            Cause::ConductorFrozen(Freeze::Cgroup) => write!(
+                f,
+                "op-conductor on {ids} is frozen by docker pause or systemctl freeze"
+            ),
             Cause::ServerDown => write!(f, "{ids} {is} down"),
             Cause::ServerUnreachable => write!(f, "{ids} {is} unreachable"),
             Cause::NoLeaderContact => write!(f, "{ids} {has} no contact with the leader"),

@@ -1,7 +1,7 @@
 //! Situations in which a server fails, or cannot be seen.
 
 use super::builder::{ALL, Cluster, NOW, block, ids, voter};
-use crate::host::StartupStage;
+use crate::host::{Freeze, StartupStage};
 use crate::raft::Suffrage;
 use crate::status::State;
 use crate::status::cluster_status::{Check, NotChecked, Role};
@@ -287,6 +287,21 @@ fn stopped_conductor_is_started_only_if_it_can_come_up() {
             servers: ids(&["c"]),
             unit: None,
         });
+}
+
+#[test]
+fn frozen_local_process_is_named_as_the_cause() {
+    let cluster = Cluster::healthy()
+        .on_host("c")
+        .silent("c", NoResponse::Timeout, PortState::Open)
+        .local("c", |local| local.freeze = Some(Freeze::Signal));
+    cluster
+        .assert_state(State::Degraded, &["server_unreachable"])
+        .assert_step(read_unit_log("c"));
+    assert_eq!(
+        cluster.status().problems[0].cause,
+        crate::status::problem::Cause::ConductorFrozen(Freeze::Signal)
+    );
 }
 
 #[test]

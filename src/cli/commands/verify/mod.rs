@@ -23,7 +23,8 @@ use crate::cli::args::argv::Argv;
 use crate::cli::args::rpc_targets;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::{CiFormat, CiFormatOption};
-use crate::host::Processes;
+use crate::cli::render::output::notice;
+use crate::host::{Discovery, Processes};
 
 const HELP: &str = "\
 Examples:
@@ -121,7 +122,14 @@ pub(super) fn check_state_files(
 ) -> Result<Verdict, Failure> {
     options.refuse_unused_headers()?;
     let processes = Processes::local();
-    let mut conductors = processes.conductors();
+    let Discovery {
+        mut conductors,
+        gaps,
+    } = processes.discover();
+    // The steps cannot stop a service that was overlooked.
+    for gap in gaps.iter().filter(|gap| gap.concerns_services()) {
+        notice(format_args!("note: {gap}"));
+    }
     if !dirs.is_empty() {
         conductors.retain(|conductor| dirs.iter().any(|dir| conductor.uses_directory(dir)));
         return state_files::check(options, format, dirs, conductors, &processes);
