@@ -50,6 +50,8 @@ fn can_start_sequencer(action: &Action) -> bool {
             | Action::RestartConductor { .. }
             | Action::RestoreDeletedDatabases { .. }
             | Action::ReplaceServer { .. }
+            | Action::CompareHeads { .. }
+            | Action::FollowRunbook(Runbook::ManualStart | Runbook::ReplayBlocks)
     )
 }
 

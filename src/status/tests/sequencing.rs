@@ -139,6 +139,19 @@ fn stopped_conductor_is_not_started_beside_another_sequencer() {
 }
 
 #[test]
+fn isolated_standby_site_is_not_started_without_a_confirmation() {
+    let cluster =
+        Cluster::healthy()
+            .on_host("a")
+            .halted()
+            .paused(&ALL)
+            .log("a", None, LogRelation::Behind);
+    cluster.assert_confirmed_step(Action::CompareHeads {
+        unseen: ids(&["b", "c"]),
+    });
+}
+
+#[test]
 fn second_sequencer_is_a_split_brain() {
     let cluster = Cluster::healthy().on_host("c").sequencing("c", Some(true));
     cluster
@@ -300,7 +313,7 @@ fn manual_start_begins_by_pausing_all() {
 fn manual_start_needs_every_op_node_on_one_branch() {
     halted_after_bypassing_raft()
         .paused(&ALL)
-        .assert_step(Action::CompareHeads {
+        .assert_confirmed_step(Action::CompareHeads {
             unseen: ids(&["b", "c"]),
         });
 
@@ -311,7 +324,7 @@ fn manual_start_needs_every_op_node_on_one_branch() {
     });
     for branches in [Branches::Unknown, Branches::Diverged] {
         cluster.0.chain.branches = branches;
-        cluster.assert_step(Action::CompareHeads { unseen: Vec::new() });
+        cluster.assert_confirmed_step(Action::CompareHeads { unseen: Vec::new() });
     }
 }
 
@@ -362,7 +375,7 @@ fn lost_blocks_are_replayed_only_if_they_continue_the_head() {
     halted
         .clone()
         .log("a", Some(HEAD + 18), LogRelation::AheadWithGap)
-        .assert_step(Action::FollowRunbook(Runbook::ReplayBlocks));
+        .assert_confirmed_step(Action::FollowRunbook(Runbook::ReplayBlocks));
 
     let reorged = halted.log("a", Some(HEAD + 18), LogRelation::OtherBranch);
     assert_eq!(reorged.status().problems[0].id(), "raft_on_other_branch");
@@ -379,7 +392,7 @@ fn sequencer_is_not_started_below_the_last_block_of_raft() {
         Some(HEAD + 1),
         LogRelation::Ahead,
     );
-    cluster.assert_step(Action::CompareHeads { unseen: Vec::new() });
+    cluster.assert_confirmed_step(Action::CompareHeads { unseen: Vec::new() });
 }
 
 #[test]
