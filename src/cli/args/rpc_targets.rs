@@ -34,8 +34,15 @@ pub(super) fn is_http_url(text: &str) -> bool {
 /// Returns the `arguments` as URLs, or `None` if none of them is a URL.
 ///
 /// # Errors
-/// Fails if they are a mixture of URLs and directories.
+/// Fails if they are a mixture of URLs and directories, or if a URL lacks its scheme.
 pub(crate) fn as_urls(arguments: &[PathBuf]) -> Result<Option<Vec<&str>>, Failure> {
+    if let Some(address) = arguments.iter().find_map(|path| as_bare_address(path)) {
+        let error = anyhow!("{address} is neither a directory nor a URL");
+        return Err(
+            Failure::new(error).hint(format!("to query an op-conductor, give http://{address}"))
+        );
+    }
+
     let urls: Vec<&str> = arguments
         .iter()
         .filter_map(|argument| argument.to_str())
@@ -49,6 +56,14 @@ pub(crate) fn as_urls(arguments: &[PathBuf]) -> Result<Option<Vec<&str>>, Failur
         return Err(Failure::new(error).hint("start every URL with http:// or https://, and check directories with a separate `verify`"));
     }
     Ok(Some(urls))
+}
+
+/// Returns `argument` if it has the form `host:port`, and no file has that name.
+fn as_bare_address(argument: &Path) -> Option<&str> {
+    let text = argument.to_str()?;
+    let (host, port) = text.rsplit_once(':')?;
+    let is_address = !host.contains(['/', '@']) && port.parse::<u16>().is_ok();
+    (is_address && argument.symlink_metadata().is_err()).then_some(text)
 }
 
 /// Validates the `urls` of the command line, and the `headers` that are sent to them.

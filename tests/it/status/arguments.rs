@@ -36,6 +36,7 @@ fn invalid_and_inapplicable_arguments_are_refused_before_any_request() {
         "verify http://user:secret@127.0.0.1:0/secret",
         "status ws://127.0.0.1/secret",
         "status URL state",
+        "status 127.0.0.1:8547",
         "status URL --for v0.9.4",
         "status URL --preflight",
         "status URL --execution-rpc URL",
