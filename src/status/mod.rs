@@ -2,8 +2,9 @@
 //! failure.
 //!
 //! [`observe`] does all I/O and returns immutable [`observation::Observations`]. The pure functions
-//! [`classify()`] and [`choose_next_step`] turn them into a [`ClusterStatus`] and at most one next
-//! step. Both health and the precondition of a step must be proven by the observations.
+//! [`classify()`] and [`choose_next_step`] turn them into a [`cluster_status::ClusterStatus`] and
+//! at most one next step. Both health and the precondition of a step must be proven by the
+//! observations.
 
 mod classify;
 pub(crate) mod cluster_status;
@@ -16,5 +17,4 @@ pub(crate) mod problem;
 mod tests;
 
 pub(crate) use classify::classify;
-pub(crate) use cluster_status::{ClusterStatus, State};
 pub(crate) use next_step::choose_next_step;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::host::StartupStage;
 use crate::payload::Hash;
 use crate::raft::{Server, Suffrage};
+use crate::status::cluster_status::{ClusterStatus, State};
 use crate::status::next_step::{Action, NextStep};
 use crate::status::observation::{
     Backend, BlockRef, Branches, ChainObservation, ChainProgress, ConductorObservation,
@@ -13,7 +14,7 @@ use crate::status::observation::{
     StateCondition, UnitState, Vantage,
 };
 use crate::status::problem::Problem;
-use crate::status::{ClusterStatus, State, choose_next_step, classify};
+use crate::status::{choose_next_step, classify};
 
 /// The number of the chain's latest block.
 pub(super) const HEAD: u64 = 100;

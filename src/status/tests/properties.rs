@@ -7,13 +7,14 @@ use std::collections::BTreeSet;
 use super::random_cluster::RandomClusters;
 use crate::host::StartupStage;
 use crate::raft::Suffrage;
+use crate::status::cluster_status::{ClusterStatus, State};
 use crate::status::next_step::{Action, NextStep, PauseReason};
 use crate::status::observation::{
     Backend, Branches, ChainProgress, ConductorObservation, DeletedState, Identity, LogRelation,
     NoResponse, Observations, OpNodeObservation, PortState, ServerObservation, StateCondition,
     UnitState,
 };
-use crate::status::{ClusterStatus, State, choose_next_step, classify};
+use crate::status::{choose_next_step, classify};
 
 const SEED: u8 = 63;
 const CLUSTER_COUNT: usize = 50_000;

@@ -1,7 +1,7 @@
 //! Situations in which no sequencer, the wrong one, or more than one is active.
 
 use super::builder::{ALL, Cluster, HEAD, block, ids};
-use crate::status::State;
+use crate::status::cluster_status::State;
 use crate::status::next_step::{Action, PauseReason, Runbook};
 use crate::status::observation::{Branches, ChainProgress, Identity, LogRelation};
 

@@ -3,8 +3,7 @@
 use super::builder::{ALL, Cluster, NOW, block, ids, voter};
 use crate::host::{Freeze, StartupStage};
 use crate::raft::Suffrage;
-use crate::status::State;
-use crate::status::cluster_status::{Check, NotChecked, Role};
+use crate::status::cluster_status::{Check, NotChecked, Role, State};
 use crate::status::next_step::{Action, Dependency, KeepRunningReason, Runbook};
 use crate::status::observation::{
     Backend, ChainProgress, DeletedDatabases, DeletedState, Identity, LogRelation, NoResponse,
