@@ -1,17 +1,21 @@
 //! Queries the op-nodes and op-conductors before a handover changes anything.
 
-use std::net::{Ipv4Addr, Ipv6Addr, ToSocketAddrs};
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::time::Duration;
 
 use super::nodes::{Block, Chain, Conductor, OpNode};
 use super::{Error, Nodes};
 use crate::payload::Hash;
 use crate::raft::Configuration;
-use crate::rpc::{Endpoint, PeerInfo, Program, RpcError, StartRejection};
+use crate::rpc::{Endpoint, PeerInfo, Program, RpcError, StartRejection, resolve_with_system};
 
 const ENABLE_ADMIN_HINT: &str = "restart op-node with --rpc.enable-admin. If it is the active \
                                  sequencer, do not add --conductor.* flags, because op-node would \
                                  then start with sequencing stopped";
 const UPGRADE_HINT: &str = "upgrade op-node to v1.9.4 or later";
+
+/// Timeout for resolving the host name of an op-node.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A hash that no block has, so that op-node rejects a start on it.
 const NONEXISTENT_BLOCK_HASH: Hash = Hash([0; 32]);
@@ -218,14 +222,12 @@ fn query_op_node(node: &OpNode) -> Result<OpNodeState, Error> {
 /// A gateway or a tunnel refuses connections for reasons of its own. Loopback addresses do not
 /// count, because tunnels often end there.
 fn leads_to_own_host(endpoint: &Endpoint, peer: &PeerInfo) -> bool {
-    let Ok(mut addresses) = endpoint.host_and_port().to_socket_addrs() else {
-        return false;
-    };
-    addresses.all(|address| {
-        let ip = address.ip();
-        let is_localhost = ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST;
-        !is_localhost && peer.hosts().any(|host| host == ip.to_string())
-    })
+    let addresses = resolve_with_system(endpoint.host(), RESOLVE_TIMEOUT);
+    !addresses.is_empty()
+        && addresses.into_iter().all(|ip| {
+            let is_localhost = ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST;
+            !is_localhost && peer.hosts().any(|host| host == ip.to_string())
+        })
 }
 
 /// Calls `admin_startSequencer` with a hash that no block has, and returns the obstacle that the

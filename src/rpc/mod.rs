@@ -23,6 +23,7 @@ mod container_http;
 mod endpoint;
 mod error;
 mod execution_client;
+mod getent;
 mod identify_program;
 mod jsonrpc;
 mod op_node;

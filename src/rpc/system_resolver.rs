@@ -14,7 +14,11 @@ use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::NextTimeout;
 use ureq::{Error, Timeout};
 
+use super::getent;
 use super::url::port_or_default;
+
+/// Whether glibc is linked statically, as in the release packages.
+const IS_GLIBC_STATIC: bool = cfg!(all(target_env = "gnu", target_feature = "crt-static"));
 
 /// The capacity of [`ResolvedSocketAddrs`].
 const MAX_ADDRESSES: usize = 16;
@@ -94,5 +98,26 @@ fn lookup_host_with_timeout(
 }
 
 fn lookup_host(host_and_port: &str) -> io::Result<Vec<SocketAddr>> {
+    if IS_GLIBC_STATIC && let Some(result) = lookup_host_with_getent(host_and_port) {
+        return result;
+    }
     Ok(host_and_port.to_socket_addrs()?.collect())
+}
+
+/// Looks up the addresses in another process. Returns `None` if that is not possible.
+fn lookup_host_with_getent(host_and_port: &str) -> Option<io::Result<Vec<SocketAddr>>> {
+    let (host, port) = host_and_port.rsplit_once(':')?;
+    let port: u16 = port.parse().ok()?;
+    let addresses = getent::lookup_host(host)?;
+    if addresses.is_empty() {
+        // `getent` does not tell why a lookup failed. Callers that need proof that the name does
+        // not exist ask a name server themselves.
+        return Some(Err(io::Error::other(
+            "failed to lookup address information: Name or service not known",
+        )));
+    }
+    Some(Ok(addresses
+        .into_iter()
+        .map(|ip| SocketAddr::new(ip, port))
+        .collect()))
 }
