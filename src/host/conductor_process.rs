@@ -15,7 +15,7 @@ use super::systemd::UnitState;
 use crate::rpc::RpcAddress;
 
 /// Timeout for reading the rollup configuration.
-const READ_TIMEOUT: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An op-conductor on this host, which is either running or configured to run.
 #[derive(Debug, Clone)]

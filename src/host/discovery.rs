@@ -11,7 +11,7 @@ use super::systemd::{ConductorService, ServiceError, conductor_services};
 use crate::text::one_line;
 
 /// Timeout for comparing two state directories.
-const COMPARE_TIMEOUT: Duration = Duration::from_secs(1);
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The result of a search for the op-conductors of this host.
 #[derive(Debug, Default)]

@@ -19,6 +19,9 @@ const DNS_PORT: u16 = 53;
 const MAX_RESPONSE_LEN: usize = 4096;
 /// The number of name servers that are used. (resolv.conf(5))
 const MAX_NAME_SERVERS: usize = 3;
+/// Timeout for reading each configuration file. A file is read only once and by a subprocess, so
+/// this must be long enough for an overloaded host.
+const FILE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The reason why a host name has no address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,11 +53,11 @@ pub(crate) struct NameResolver {
 
 impl NameResolver {
     /// Returns the resolver of a process whose file system starts at `root`. If its resolv.conf
-    /// exists but cannot be read within `timeout`, no name server is queried.
+    /// exists but cannot be read, no name server is queried. `timeout` applies to each DNS query.
     pub(crate) fn from_root(root: &Path, timeout: Duration) -> NameResolver {
         let hosts_file =
-            read_file_with_timeout(&root.join("etc/hosts"), timeout).unwrap_or_default();
-        match read_file_with_timeout(&root.join("etc/resolv.conf"), timeout) {
+            read_file_with_timeout(&root.join("etc/hosts"), FILE_TIMEOUT).unwrap_or_default();
+        match read_file_with_timeout(&root.join("etc/resolv.conf"), FILE_TIMEOUT) {
             Ok(resolv_conf) => NameResolver::new(hosts_file, &resolv_conf, timeout),
             Err(FileError::NotFound) => NameResolver::new(hosts_file, "", timeout),
             Err(_) => NameResolver {
