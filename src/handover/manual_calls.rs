@@ -6,6 +6,7 @@
 use serde_json::Value;
 
 use super::Nodes;
+use super::nodes::Conductor;
 use crate::rpc::{Endpoint, encode_request};
 use crate::text::{REDACTED, one_line};
 
@@ -81,7 +82,7 @@ impl<'a> ManualCalls<'a> {
                 .conductors
                 .iter()
                 .find(|conductor| conductor.to_string() == url);
-            endpoint = conductor.map(|conductor| conductor.endpoint());
+            endpoint = conductor.map(Conductor::endpoint);
         }
         Target {
             endpoint,

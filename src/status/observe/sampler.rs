@@ -411,7 +411,7 @@ fn add_proxied_backends(server: &mut ServerObservation, backends: ProxiedBackend
     match (&server.op_node, &backends.op_node) {
         (Backend::NotVisible, _)
         | (Backend::Failed(_), Backend::Responding(_) | Backend::Reachable) => {
-            server.op_node = backends.op_node
+            server.op_node = backends.op_node;
         }
         _ => {}
     }

@@ -95,7 +95,7 @@ impl fmt::Display for Problem {
                 chain_block,
             } => write!(
                 f,
-                "blocks bypass Raft: the leader's log ends at block {log_block}, but the chain is at block {chain_block}"
+                "blocks bypass Raft: the leader's log ends at block {log_block}, while the chain is at block {chain_block}"
             ),
             Cause::NoUnsafeHead => write!(f, "the leader's Raft log has no unsafe head"),
             Cause::LogBehindChain {
@@ -103,7 +103,7 @@ impl fmt::Display for Problem {
                 chain_block,
             } => write!(
                 f,
-                "the Raft log of {ids} ends at block {log_block}, but the chain is at block {chain_block}"
+                "the Raft log of {ids} ends at block {log_block}, while the chain is at block {chain_block}"
             ),
             Cause::LogBehindChain {
                 log_block: None,

@@ -167,7 +167,7 @@ impl Cluster {
     /// Queries an op-node at its own address, as a members file allows.
     pub(super) fn direct_op_node(self, id: &str) -> Cluster {
         self.server(id, |server| {
-            server.op_node_rpc = Some(RpcEndpoint::default())
+            server.op_node_rpc = Some(RpcEndpoint::default());
         })
         .op_node(id, |op_node| op_node.is_conductor_enabled = Some(true))
     }

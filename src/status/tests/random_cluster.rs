@@ -105,7 +105,7 @@ impl RandomClusters {
             5 => cluster.overridden(id),
             6 => cluster.conductors(&[id], |response| response.leader_id = None),
             7 => cluster.conductors(&[id], |response| {
-                response.is_leader = !response.has_override
+                response.is_leader = !response.has_override;
             }),
             8 => cluster.conductors(&[id], |response| response.is_stopped = Some(true)),
             9 => cluster.conductors(&[id], |response| response.members.clear()),
@@ -128,14 +128,15 @@ impl RandomClusters {
         match self.below(8) {
             0..=2 => cluster.sequencing(id, self.pick(&[Some(true), Some(false), None])),
             3 | 4 => cluster.op_node(id, |op_node| {
-                op_node.unsafe_head = block(self.pick(&[0, HEAD - 5, HEAD - 1, HEAD + 5, u64::MAX]))
+                op_node.unsafe_head =
+                    block(self.pick(&[0, HEAD - 5, HEAD - 1, HEAD + 5, u64::MAX]));
             }),
             5 => cluster.server(id, |server| server.op_node = Backend::Failed(failure)),
             6 => cluster.server(id, |server| {
-                server.execution_client = Backend::Failed(failure)
+                server.execution_client = Backend::Failed(failure);
             }),
             _ => cluster.op_node(id, |op_node| {
-                op_node.clock = Some(self.pick(&[i64::MIN, NOW + 900, i64::MAX]))
+                op_node.clock = Some(self.pick(&[i64::MIN, NOW + 900, i64::MAX]));
             }),
         }
     }
@@ -152,7 +153,7 @@ impl RandomClusters {
                     StartupStage::Starting,
                     StartupStage::WaitingForLock(None),
                     StartupStage::PermissionDenied,
-                ])
+                ]);
             }),
             4 | 5 => cluster.local(id, |local| {
                 local.state = self.pick(&[
@@ -162,7 +163,7 @@ impl RandomClusters {
                     StateCondition::Corrupt {
                         message: String::new(),
                     },
-                ])
+                ]);
             }),
             6 => cluster.local(id, |local| {
                 let state = self.pick(&[

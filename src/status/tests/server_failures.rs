@@ -152,10 +152,10 @@ fn fresh_followers_wait_for_the_initial_leader() {
         .leader(None);
     let cluster = cluster
         .conductors(&["b"], |response| {
-            response.members[1].suffrage = Suffrage::Nonvoter
+            response.members[1].suffrage = Suffrage::Nonvoter;
         })
         .conductors(&["c"], |response| {
-            response.members[2].suffrage = Suffrage::Nonvoter
+            response.members[2].suffrage = Suffrage::Nonvoter;
         });
     cluster.assert_step(Action::RunStatusOn {
         servers: ids(&["a"]),
@@ -256,7 +256,7 @@ fn stopped_conductor_is_started_only_if_it_can_come_up() {
         });
 
     let without_op_node = stopped.clone().server("c", |server| {
-        server.op_node = Backend::Failed(NoResponse::Refused)
+        server.op_node = Backend::Failed(NoResponse::Refused);
     });
     without_op_node
         .assert_state(State::Degraded, &["op_node_down", "server_down"])
@@ -334,7 +334,7 @@ fn host_faults_are_named() {
             server: "c".to_owned(),
         });
     let locked = on_host.down("c").local("c", |local| {
-        local.stage = StartupStage::WaitingForLock(Some(7))
+        local.stage = StartupStage::WaitingForLock(Some(7));
     });
     locked
         .assert_state(State::Degraded, &["waiting_for_lock"])
@@ -412,7 +412,7 @@ fn fourth_server_counts_only_as_a_voter_or_on_its_own_host() {
         .assert_tolerance(Some(0));
 
     let nonvoter = four.clone().server("d", |server| {
-        server.member.as_mut().unwrap().suffrage = Suffrage::Nonvoter
+        server.member.as_mut().unwrap().suffrage = Suffrage::Nonvoter;
     });
     nonvoter
         .clone()
@@ -444,7 +444,7 @@ fn unexpected_membership_degrades_without_lowering_the_tolerance() {
 #[test]
 fn failed_execution_client_is_the_cause_of_an_unhealthy_server() {
     let cluster = Cluster::healthy().unhealthy(&["b"]).server("b", |server| {
-        server.execution_client = Backend::Failed(NoResponse::BackendError)
+        server.execution_client = Backend::Failed(NoResponse::BackendError);
     });
     cluster
         .assert_state(
@@ -460,7 +460,7 @@ fn frozen_op_node_of_the_leader_explains_the_halt() {
         .on_host("b")
         .progress(ChainProgress::Stalled)
         .server("a", |server| {
-            server.op_node = Backend::Failed(NoResponse::Timeout)
+            server.op_node = Backend::Failed(NoResponse::Timeout);
         });
     cluster
         .assert_state(State::Halted, &["backend_unresponsive", "chain_halted"])
@@ -472,7 +472,7 @@ fn op_node_port_that_is_closed_to_a_monitor_is_no_failure() {
     Cluster::healthy()
         .direct_op_node("b")
         .server("b", |server| {
-            server.op_node = Backend::Failed(NoResponse::Refused)
+            server.op_node = Backend::Failed(NoResponse::Refused);
         })
         .assert_state(State::Healthy, &[]);
 }
@@ -525,7 +525,7 @@ fn old_safe_head_is_a_problem_only_if_the_health_check_includes_it() {
     let cluster = cluster.unhealthy(&ALL);
     cluster.assert_state(State::Degraded, &["server_unhealthy"]);
     let cluster = cluster.local("b", |local| {
-        local.health_check.safe_interval_seconds = Some(16)
+        local.health_check.safe_interval_seconds = Some(16);
     });
     cluster
         .assert_state(State::Degraded, &["safe_head_stalled", "server_unhealthy"])
@@ -537,7 +537,7 @@ fn stalled_l1_is_reported_once_and_before_the_chain_halts() {
     let mut cluster = Cluster::healthy().on_host("b");
     for (id, age) in [("a", 400), ("b", 401)] {
         cluster = cluster.op_node(id, |op_node| {
-            op_node.l1_head.as_mut().unwrap().timestamp = NOW - age
+            op_node.l1_head.as_mut().unwrap().timestamp = NOW - age;
         });
     }
     cluster
@@ -555,7 +555,7 @@ fn stalled_l1_is_reported_once_and_before_the_chain_halts() {
 
     Cluster::healthy()
         .op_node("a", |op_node| {
-            op_node.l1_head.as_mut().unwrap().timestamp = 0
+            op_node.l1_head.as_mut().unwrap().timestamp = 0;
         })
         .assert_state(State::Healthy, &[]);
 }
