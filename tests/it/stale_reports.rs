@@ -188,7 +188,7 @@ fn start_conductor(is_paused: bool) -> String {
                         | "admin_sequencerActive" => json!(true),
                         "conductor_paused" => json!(is_paused),
                         "optimism_syncStatus" => {
-                            json!({"unsafe_l2": {"number": number, "hash": "0x01", "timestamp": 1}})
+                            json!({"unsafe_l2": {"number": number, "hash": format!("0x{:064x}", 1), "timestamp": 1}})
                         }
                         _ => json!(false),
                     };
