@@ -143,8 +143,12 @@ fn server_status(
         None => Membership::NotAMember,
     };
     let conductor = view.conductor_state(server);
+    // Neither a differing membership nor a disabled proxy keeps a server from taking over.
     let fails_condition = problems.iter().any(|problem| {
-        problem.cause != Cause::MembershipMismatch && problem.affects(server.label())
+        !matches!(
+            problem.cause,
+            Cause::MembershipMismatch | Cause::ProxyDisabled
+        ) && problem.affects(server.label())
     });
     ServerStatus {
         id: server.id.clone(),

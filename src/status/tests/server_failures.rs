@@ -247,6 +247,15 @@ fn disabled_proxy_matters_only_if_it_hides_the_chain() {
 }
 
 #[test]
+fn server_without_a_proxy_is_still_ready() {
+    let status = Cluster::healthy()
+        .without_proxy()
+        .progress(ChainProgress::Unknown)
+        .status();
+    assert_eq!(status.quorum.unwrap().ready, 3);
+}
+
+#[test]
 fn stopped_conductor_is_started_only_if_it_can_come_up() {
     let stopped = Cluster::healthy().on_host("c").stopped("c");
     stopped
