@@ -1,5 +1,22 @@
 //! Counts the changes of leader across the samples of a cluster.
 
+use crate::status::observation::Observations;
+
+/// Returns the responding servers that any server names as the leader. During a transfer, only a
+/// follower may still name one.
+pub(super) fn named_leaders(observations: &Observations) -> Vec<String> {
+    let named: Vec<&str> = observations
+        .all_servers()
+        .filter_map(|server| server.response()?.leader_id.as_deref())
+        .collect();
+    observations
+        .servers
+        .iter()
+        .filter(|server| server.response().is_some() && named.contains(&server.id.as_str()))
+        .map(|server| server.id.clone())
+        .collect()
+}
+
 /// The leaders of the latest sample that had any, and the number of changes so far.
 #[derive(Debug, Default)]
 pub(super) struct LeaderTracker {
@@ -8,7 +25,7 @@ pub(super) struct LeaderTracker {
 }
 
 impl LeaderTracker {
-    /// Records the servers that claim leadership in a sample, and returns the number of changes. A
+    /// Records the leaders of a sample, and returns the number of changes. A
     /// sample that is taken during a transfer can have no leader, or both the old and the new one.
     pub(super) fn record(&mut self, leaders: Vec<String>) -> usize {
         if leaders.is_empty() {

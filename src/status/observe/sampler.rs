@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::Timeouts;
 use super::branches::compare_heads;
-use super::leader_changes::LeaderTracker;
+use super::leader_changes::{LeaderTracker, named_leaders};
 use super::local_server::LocalConductor;
 use super::network::Network;
 use super::progress::{DEFAULT_BLOCK_TIME, ProgressTracker};
@@ -26,16 +26,6 @@ use crate::status::observation::{
 const MAX_DISCOVERY_ROUNDS: usize = 3;
 
 type ConductorResponse = Result<ConductorObservation, NoResponse>;
-
-/// Returns the ids of the servers that respond as the leader.
-fn leader_ids(observations: &Observations) -> Vec<String> {
-    observations
-        .servers
-        .iter()
-        .filter(|server| server.response().is_some_and(|response| response.is_leader))
-        .map(|server| server.id.clone())
-        .collect()
-}
 
 /// Takes samples of one cluster, and remembers what earlier samples have shown.
 #[derive(Debug)]
@@ -130,7 +120,7 @@ impl<'a> Sampler<'a> {
         drop_duplicate_responses(&mut observations);
 
         observations.chain = self.observe_chain(&observations);
-        observations.leader_changes = self.leaders.record(leader_ids(&observations));
+        observations.leader_changes = self.leaders.record(named_leaders(&observations));
         self.observe_local_servers(&mut observations, LogExtent::Tail);
         self.request_timeout = self.request_timeout.max(self.timeouts.request);
         observations
