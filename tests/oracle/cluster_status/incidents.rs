@@ -93,6 +93,7 @@ fn reports_during_transfer(cluster: &LocalCluster, viewpoint: Viewpoint<'_>) -> 
 
 /// The server claims to be the leader, and is recognized as a member that has an override.
 fn conductor_override(cluster: &mut LocalCluster, [follower, other]: &Followers) {
+    let leader = cluster.leader();
     let url = rpc::conductor_url(follower);
     wait_for("the override", || {
         rpc::call_with(&url, "conductor_overrideLeader", &json!([true]))
@@ -101,10 +102,7 @@ fn conductor_override(cluster: &mut LocalCluster, [follower, other]: &Followers)
     cluster.wait_for_lost_server(Viewpoint::Url(other), follower, "leader_override");
     let report =
         cluster.wait_for_lost_server(Viewpoint::Server(follower), follower, "leader_override");
-    assert_eq!(
-        report.leader.as_deref(),
-        Some(cluster.server_id(&cluster.leader()))
-    );
+    assert_eq!(report.leader.as_deref(), Some(cluster.server_id(&leader)));
 
     cluster.paste_step(&report, "conductor_overrideLeader");
     assert_eq!(
