@@ -108,7 +108,7 @@ def first_election_won(pod: str) -> str:
 
 
 def diagnose() -> None:
-    """`status` and `verify` work from a workstation, and report the failures of the program and of the script."""
+    """`status` and `verify` work from a workstation, and the scripts report failures by their exit status."""
     deployment.require_cluster()
     expect(guide.run("Check the cluster").startswith("HEALTHY"), "status reports a healthy cluster")
     expect("op-conductor-1" in guide.run("Check the volume of a pod"), "verify finds the state of a running server")
@@ -238,7 +238,9 @@ def lost_quorum() -> None:
     """The cluster is recovered from the only surviving volume."""
     deployment.require_cluster()
     lose_volumes(PODS[1:])
-    expect(guide.run("Check the cluster", exit_status=1).startswith("HALTED"), "status reports the halted chain")
+    # Without a leader, no op-conductor forwards requests to its op-node, so `status` cannot see the chain.
+    status = " ".join(guide.run("Check the cluster", exit_status=2).split())
+    expect(status.startswith("UNKNOWN") and "there is no leader" in status, "status reports that there is no leader")
     recover("recover collect")
 
 
