@@ -90,7 +90,8 @@ impl ProblemHistory {
             // A stall has already outlasted a failover, but a sample from the middle of a
             // leadership transfer shows too little.
             ChainProgress::Stalled => {
-                return observations.leader_changes == 0 || do_servers_agree_on_leader(observations);
+                return observations.leader_changes == 0
+                    || do_servers_agree_on_leader(observations);
             }
             ChainProgress::Undecided => return false,
             // The latest block may have been the last one of a sequencer that has just stopped.

@@ -99,10 +99,16 @@ pub(super) fn check_raft_connectivity(
     manual_step(ActionId::CheckRaftConnectivity, &text)
 }
 
-pub(super) fn check_dependency(servers: &[String], dependency: Dependency, status: &ClusterStatus) -> RenderedStep {
+pub(super) fn check_dependency(
+    servers: &[String],
+    dependency: Dependency,
+    status: &ClusterStatus,
+) -> RenderedStep {
     let ids = join_with_and(servers);
     if first_cause(status) == Some(&Cause::ConductorStarting) {
-        let text = format!("Wait for op-conductor on {ids}. If it does not finish starting, check its op-node and its execution client");
+        let text = format!(
+            "Wait for op-conductor on {ids}. If it does not finish starting, check its op-node and its execution client"
+        );
         return manual_step(ActionId::WaitForStart, &text);
     }
     let text = match dependency {
