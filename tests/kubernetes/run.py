@@ -10,10 +10,10 @@ import sys
 
 sys.dont_write_bytecode = True
 
-import images
-import paths
-import sandbox
-from scenarios import SCENARIOS
+import images  # noqa: E402
+import paths  # noqa: E402
+import sandbox  # noqa: E402
+from scenarios import SCENARIOS  # noqa: E402
 
 HOST_PROGRAMS = ["apt-get", "containerd", "ctr", "curl", "dpkg", "ip", "ldd", "micromamba", "openssl", "runc", "unshare"]
 ORACLE_PROGRAMS = ["op-conductor-v0.9.4", "op-node", "op-geth"]
