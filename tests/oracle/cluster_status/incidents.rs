@@ -146,11 +146,11 @@ fn lost_state(cluster: &mut LocalCluster, [follower, other]: &Followers) {
         .assert_changes_nothing();
 
     cluster.stop_conductor_service(follower);
-    let report = cluster.wait_for_lost_server(Viewpoint::Server(follower), follower, "no_state");
-    assert_eq!(report.step["action"], "rejoin_servers");
+    let report = cluster.wait_for_state(Viewpoint::Server(follower), "degraded", &["no_state"]);
+    assert!(report.text.contains("replace-server.md"), "{}", report.text);
     report.assert_changes_nothing();
 
-    // The step lists these actions, and refers to the runbook for their commands.
+    // Without state, the server knows no other member, so the step can only name this procedure.
     let leader_url = rpc::conductor_url(&cluster.leader());
     let id = cluster.server_id(follower).to_owned();
     wait_for("the removal", || {

@@ -84,7 +84,8 @@ fn corrupt_files(cluster: &mut LocalCluster, [follower, _]: &Followers) {
     cluster.stop_conductor_service(follower);
     let server_dir = cluster.server_dir(follower);
     fs::write(server_dir.join("raft-stable.db"), "").unwrap();
-    let report = cluster.wait_for_lost_server(AllServers, follower, "corrupt_state");
+    let report =
+        cluster.wait_for_state(Viewpoint::Server(follower), "degraded", &["corrupt_state"]);
     assert!(
         report.command().starts_with("op-conductor-init verify /"),
         "{}",
