@@ -269,10 +269,10 @@ impl LocalCluster {
         command
     }
 
-    /// Returns a command that runs the binary as on the host of one server.
+    /// Returns a command that runs `program` as on the host of one server.
     ///
     /// In a private mount namespace, empty directories cover the other op-conductors in /proc.
-    pub(super) fn binary_on_host(&self, host: &str) -> Command {
+    pub(super) fn command_on_host(&self, host: &str, program: &str) -> Command {
         let mut script = String::new();
         for other in self.conductor_flags.keys().filter(|other| *other != host) {
             if let Some(pid) = self.devnet.process_id(other, "op-conductor") {
@@ -282,7 +282,7 @@ impl LocalCluster {
         script += "exec \"$@\"";
 
         let mut command = self.command("unshare");
-        command.args(["--mount", "sh", "-ec", &script, "sh", BINARY]);
+        command.args(["--mount", "sh", "-ec", &script, "sh", program]);
         command
     }
 

@@ -3,7 +3,6 @@
 use std::fs;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
-use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use super::{Followers, Scenario};
 use crate::devnet::{program_path, rpc};
 
 /// The user and group id of `nobody`.
-const NOBODY: u32 = 65_534;
+const NOBODY: &str = "65534";
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     ("verify is used instead of status", verify_instead_of_status),
@@ -137,13 +136,13 @@ fn follower_under_tmux(cluster: &mut LocalCluster, [follower, _]: &Followers) {
     wait_for_conductor(follower);
     assert_no_false_alarm(|| cluster.status_command(Viewpoint::AllServers));
 
-    assert_unprivileged_user_is_advised_to_use_sudo();
+    assert_unprivileged_user_is_advised_to_use_sudo(cluster, follower);
 
     let tmux_pid = Pid::from_raw(tmux_pid.trim().parse().unwrap()).unwrap();
     assert_database_rescue_spares_supervisor(cluster, tmux_pid, follower);
 }
 
-fn assert_unprivileged_user_is_advised_to_use_sudo() {
+fn assert_unprivileged_user_is_advised_to_use_sudo(cluster: &LocalCluster, host: &str) {
     let public_dir = tempfile::tempdir().unwrap();
     fs::set_permissions(&public_dir, fs::Permissions::from_mode(0o755)).unwrap();
     assert!(
@@ -155,12 +154,11 @@ fn assert_unprivileged_user_is_advised_to_use_sudo() {
             .success()
     );
 
-    let output = Command::new(public_dir.path().join("op-conductor-init"))
-        .arg("status")
+    let output = cluster
+        .command_on_host(host, "setpriv")
+        .args(["--reuid", NOBODY, "--regid", NOBODY, "--clear-groups"])
+        .args(["./op-conductor-init", "status"])
         .current_dir(&public_dir)
-        .env_clear()
-        .uid(NOBODY)
-        .gid(NOBODY)
         .output()
         .unwrap();
     let text = String::from_utf8(output.stdout).unwrap();

@@ -160,7 +160,7 @@ impl LocalCluster {
     /// Returns the command that runs `status` from `viewpoint`.
     pub(super) fn status_command(&self, viewpoint: Viewpoint<'_>) -> Command {
         let mut command = match viewpoint {
-            Viewpoint::Server(host) => self.binary_on_host(host),
+            Viewpoint::Server(host) => self.command_on_host(host, BINARY),
             Viewpoint::AllServers | Viewpoint::Url(_) => self.command(BINARY),
         };
         command.arg("status");
