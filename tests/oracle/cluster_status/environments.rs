@@ -128,7 +128,9 @@ fn follower_under_tmux(cluster: &mut LocalCluster, [follower, _]: &Followers) {
                 .iter()
                 .map(|flag| flag_to_env_var(flag)),
         )
-        .args(["-S", "tmux", "new", "-dPF#{pid}", &program])
+        .args(["-S", "tmux", "new", "-dPF#{pid}"])
+        // tmux resumes a stopped child of its own at once, so a shell starts op-conductor.
+        .args(["sh", "-c", "\"$0\"; true", &program])
         .args([";", "neww", "sh"])
         .output()
         .unwrap();
