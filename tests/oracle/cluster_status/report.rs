@@ -90,11 +90,12 @@ impl Report {
         );
 
         // A reader who copies the command from the text must get the command of the JSON output.
-        let command_lines: Vec<&str> = self.command().lines().map(str::trim).collect();
-        let (printed, prose): (Vec<&str>, Vec<&str>) = text
+        let command = join_lines(self.command());
+        assert!(join_lines(text).contains(&command), "{self:#?}");
+        let prose: Vec<&str> = text
             .lines()
-            .partition(|line| command_lines.contains(&line.trim()));
-        assert_eq!(printed.len(), command_lines.len(), "{self:#?}");
+            .filter(|line| !(line.starts_with("  ") && command.contains(&join_lines(line))))
+            .collect();
         assert!(prose.len() <= MAX_LINES, "{text}");
         assert!(
             prose
@@ -154,6 +155,15 @@ impl Report {
             self.text
         );
     }
+}
+
+/// Returns the words of `text` on one line, without the backslashes that continue a shell command.
+fn join_lines(text: &str) -> String {
+    let words: Vec<&str> = text
+        .split_whitespace()
+        .filter(|word| *word != "\\")
+        .collect();
+    words.join(" ")
 }
 
 impl LocalCluster {
