@@ -173,7 +173,6 @@ def corrupt_volume() -> None:
     pod = "op-conductor-1"
     deployment.require_cluster()
     deployment.make_follower(pod)
-    leader = deployment.leader()
     # The running server keeps the replaced file open, so only its next start reads the new content.
     database = deployment.volume_dir(f"data-{pod}") / pod / "raft-log.db"
     database.unlink()
@@ -182,10 +181,10 @@ def corrupt_volume() -> None:
     wait_until("the init container fails", lambda: has_failed_init_container(pod))
     expect("BOLT-" in guide.run("Check the volume of a pod", exit_status=1), "verify reports the corrupt database")
 
-    guide.run("Replace a failed node or volume", POD=pod, LEADER=leader)
+    guide.run("Replace a failed node or volume", POD=pod, LEADER=deployment.leader())
     wait_until("the new server responds", lambda: rpc(pod, PORT, "conductor_active"))
     expect(not is_ready(pod), "a server that is not a member is not ready")
-    guide.run("Add a server", POD=pod, LEADER=leader)
+    guide.run("Add a server", POD=pod, LEADER=deployment.leader())
     deployment.wait_until_healthy()
     expect(deployment.members() == PODS, "all servers are members")
 
