@@ -1,12 +1,12 @@
 //! Finds the conditions that a single server fails.
 
 use super::problem_list::ProblemList;
-use crate::host::StartupStage;
+use crate::host::{StartupStage, Supervisor, UnitActivity};
 use crate::status::cluster_status::{BlockProduction, ConductorState};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{
-    Backend, ConductorObservation, LocalServer, NoResponse, RestartMethod, ServerObservation,
-    StateCondition, UnitState, Vantage,
+    Backend, ConductorObservation, LocalServer, NoResponse, ServerObservation, StateCondition,
+    Vantage,
 };
 use crate::status::problem::Cause;
 
@@ -87,13 +87,13 @@ fn silence_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<C
         if let Some(freeze) = local.freeze {
             return Some(Cause::ConductorFrozen(freeze));
         }
-        match (local.stage, &local.restart_method) {
+        match (local.stage, &local.supervisor) {
             (StartupStage::WaitingForLock(holder), _) => {
                 return Some(Cause::WaitingForLock { holder });
             }
             (StartupStage::Starting, _) => return Some(Cause::ConductorStarting),
-            (StartupStage::Stopped, RestartMethod::Unit(unit))
-                if local.unit_state == UnitState::Restarting =>
+            (StartupStage::Stopped, Supervisor::SystemdUnit(unit))
+                if local.unit_activity == UnitActivity::Restarting =>
             {
                 return Some(Cause::UnitFailing { unit: unit.clone() });
             }

@@ -1,12 +1,11 @@
 //! The actions that bring a failed server back, each with its precondition.
 
 use super::{Action, Dependency, KeepRunningReason, Runbook};
-use crate::host::StartupStage;
+use crate::host::{StartupStage, Supervisor, UnitActivity};
 use crate::raft::Suffrage;
 use crate::status::cluster_view::{ClusterView, server_ids};
 use crate::status::observation::{
-    Backend, DeletedState, Identity, LocalServer, RestartMethod, ServerObservation, StateCondition,
-    UnitState,
+    Backend, DeletedState, Identity, LocalServer, ServerObservation, StateCondition,
 };
 use crate::status::problem::Cause;
 
@@ -162,7 +161,9 @@ fn start_conductor(server: &ServerObservation, local: &LocalServer) -> Action {
     if local.stage == StartupStage::PermissionDenied {
         return Action::RunStatusAsRoot;
     }
-    if local.unit_state == UnitState::Restarting || local.restart_method == RestartMethod::Pod {
+    if local.unit_activity == UnitActivity::Restarting
+        || local.supervisor == Supervisor::KubernetesPod
+    {
         return read_log(server);
     }
     if !matches!(server.op_node, Backend::Responding(_) | Backend::Reachable) {
@@ -183,8 +184,8 @@ fn start_conductor(server: &ServerObservation, local: &LocalServer) -> Action {
 
 /// Returns the action that shows the log of a server's op-conductor.
 pub(super) fn read_log(server: &ServerObservation) -> Action {
-    let unit = match server.local.as_ref().map(|local| &local.restart_method) {
-        Some(RestartMethod::Unit(unit)) => Some(unit.clone()),
+    let unit = match server.local.as_ref().map(|local| &local.supervisor) {
+        Some(Supervisor::SystemdUnit(unit)) => Some(unit.clone()),
         _ => None,
     };
     Action::ReadConductorLog {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::chain::BlockRef;
-use crate::host::{Freeze, StartupStage};
+use crate::host::{Freeze, StartupStage, Supervisor, UnitActivity};
 
 /// The facts about an op-conductor on the local host, which may be stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,8 +19,9 @@ pub(crate) struct LocalServer {
     pub waiting_pid: Option<u32>,
     /// The server's state directory, as a path that this process can open.
     pub dir: Option<PathBuf>,
-    pub restart_method: RestartMethod,
-    pub unit_state: UnitState,
+    pub supervisor: Supervisor,
+    /// The activity of the systemd service, which is known only if op-conductor is stopped.
+    pub unit_activity: UnitActivity,
     /// Whether op-conductor is process 1 of this process's pid namespace, and so ignores SIGSTOP
     /// and SIGKILL from here.
     pub is_process_one: bool,
@@ -43,8 +44,8 @@ impl LocalServer {
             freeze: None,
             waiting_pid: None,
             dir: None,
-            restart_method: RestartMethod::Unknown,
-            unit_state: UnitState::Unknown,
+            supervisor: Supervisor::Unknown,
+            unit_activity: UnitActivity::Unknown,
             is_process_one: false,
             is_rpc_private: false,
             state: StateCondition::Unknown,
@@ -54,30 +55,6 @@ impl LocalServer {
             log: None,
         }
     }
-}
-
-/// What starts an op-conductor again.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum RestartMethod {
-    Unknown,
-    /// The systemd service whose main process is op-conductor, without `.service`.
-    Unit(String),
-    /// The id of the Docker container whose process 1 is op-conductor.
-    Container(String),
-    /// Kubernetes restarts the container by itself. The pod must never be deleted.
-    Pod,
-}
-
-/// What systemd does with the service of a stopped op-conductor.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum UnitState {
-    /// There is no unit, op-conductor is running, or systemd did not tell.
-    Unknown,
-    Inactive,
-    /// op-conductor keeps exiting, and systemd keeps restarting it.
-    Restarting,
-    /// op-conductor exited with an error, and systemd does not restart it.
-    Failed,
 }
 
 /// The condition of a server's state directory.

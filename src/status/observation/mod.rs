@@ -11,7 +11,7 @@ mod server;
 pub(crate) use chain::{BlockRef, Branches, ChainObservation, ChainProgress};
 pub(crate) use local::{
     DeletedDatabase, DeletedDatabases, DeletedState, HealthCheckSettings, LocalServer,
-    LogComparison, LogObservation, LogRelation, RestartMethod, StateCondition, UnitState,
+    LogComparison, LogObservation, LogRelation, StateCondition,
 };
 pub(crate) use server::{
     Backend, ConductorObservation, Identity, NoResponse, OpNodeObservation, PortState, ProxyState,

@@ -19,7 +19,7 @@ use crate::raft::{SNAPSHOTS_DIR, Server};
 use crate::rpc::RpcAddress;
 use crate::status::observation::{
     BlockRef, ConductorObservation, DeletedDatabase, DeletedDatabases, DeletedState,
-    HealthCheckSettings, LocalServer, NoResponse, RestartMethod, StateCondition, UnitState,
+    HealthCheckSettings, LocalServer, NoResponse, StateCondition,
 };
 
 /// A volume with less free space than this counts as full.
@@ -88,14 +88,9 @@ impl LocalConductor {
     }
 
     /// Finds out what restarts the process, which may query systemd.
-    pub(super) fn find_restart_method(&mut self) {
-        if self.facts.restart_method == RestartMethod::Unknown {
-            self.facts.restart_method = match self.process.supervisor() {
-                Supervisor::SystemdUnit(name) => RestartMethod::Unit(name),
-                Supervisor::DockerContainer(id) => RestartMethod::Container(id),
-                Supervisor::KubernetesPod => RestartMethod::Pod,
-                Supervisor::Unknown => RestartMethod::Unknown,
-            };
+    pub(super) fn find_supervisor(&mut self) {
+        if self.facts.supervisor == Supervisor::Unknown {
+            self.facts.supervisor = self.process.supervisor();
         }
     }
 
@@ -253,21 +248,17 @@ fn descriptor_path(pid: u32, fd: u32) -> PathBuf {
 
 /// Returns the facts that need no further I/O.
 fn process_facts(process: &ConductorProcess) -> LocalServer {
-    let unit_state = match process.unit_state.map(|state| state.activity) {
-        Some(UnitActivity::Inactive) => UnitState::Inactive,
-        Some(UnitActivity::Restarting) => UnitState::Restarting,
-        Some(UnitActivity::Failed) => UnitState::Failed,
-        _ => UnitState::Unknown,
-    };
     LocalServer {
         pid: process.pid,
         freeze: process.freeze,
         dir: process.dir.clone(),
-        restart_method: process
+        supervisor: process
             .service
             .clone()
-            .map_or(RestartMethod::Unknown, RestartMethod::Unit),
-        unit_state,
+            .map_or(Supervisor::Unknown, Supervisor::SystemdUnit),
+        unit_activity: process
+            .unit_state
+            .map_or(UnitActivity::Unknown, |state| state.activity),
         is_process_one: process.is_own_namespace_init(),
         is_rpc_private: process.flags.get("rpc.addr").is_some_and(is_loopback),
         health_check: health_check_settings(process),

@@ -150,7 +150,7 @@ impl<'a> Sampler<'a> {
         }
 
         for local in &mut self.locals {
-            local.find_restart_method();
+            local.find_supervisor();
         }
         if is_advancing {
             self.update_local_facts(observations);

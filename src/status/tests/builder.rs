@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::host::StartupStage;
+use crate::host::{StartupStage, Supervisor, UnitActivity};
 use crate::payload::Hash;
 use crate::raft::{Server, Suffrage};
 use crate::status::cluster_status::{ClusterStatus, State};
@@ -10,8 +10,8 @@ use crate::status::next_step::{Action, NextStep};
 use crate::status::observation::{
     Backend, BlockRef, Branches, ChainObservation, ChainProgress, ConductorObservation,
     LocalServer, LogComparison, LogObservation, LogRelation, NoResponse, Observations,
-    OpNodeObservation, PortState, ProxyState, RestartMethod, RpcEndpoint, ServerObservation,
-    StateCondition, UnitState, Vantage,
+    OpNodeObservation, PortState, ProxyState, RpcEndpoint, ServerObservation, StateCondition,
+    Vantage,
 };
 use crate::status::problem::Problem;
 use crate::status::{choose_next_step, classify};
@@ -155,7 +155,7 @@ impl Cluster {
         let local = LocalServer {
             pid: Some(42),
             dir: Some("/raft".into()),
-            restart_method: RestartMethod::Unit("op-conductor".to_owned()),
+            supervisor: Supervisor::SystemdUnit("op-conductor".to_owned()),
             state: StateCondition::Present,
             ..LocalServer::new(StartupStage::Listening)
         };
@@ -267,7 +267,7 @@ impl Cluster {
         self.down(id).local(id, |local| {
             local.pid = None;
             local.stage = StartupStage::Stopped;
-            local.unit_state = UnitState::Inactive;
+            local.unit_activity = UnitActivity::Inactive;
             local.state = StateCondition::Valid;
             local.log = None;
         })

@@ -5,14 +5,13 @@
 use std::collections::BTreeSet;
 
 use super::random_cluster::RandomClusters;
-use crate::host::StartupStage;
+use crate::host::{StartupStage, UnitActivity};
 use crate::raft::Suffrage;
 use crate::status::cluster_status::{ClusterStatus, State};
 use crate::status::next_step::{Action, NextStep, PauseReason};
 use crate::status::observation::{
     Backend, Branches, ChainProgress, ConductorObservation, DeletedState, Identity, LogRelation,
     NoResponse, Observations, OpNodeObservation, PortState, ServerObservation, StateCondition,
-    UnitState,
 };
 use crate::status::{choose_next_step, classify};
 
@@ -417,7 +416,7 @@ fn can_start_conductor(server: &ServerObservation) -> bool {
     let local = server.local.as_ref().unwrap();
     matches!(server.op_node, Backend::Responding(_))
         && matches!(local.state, StateCondition::Present | StateCondition::Valid)
-        && local.unit_state != UnitState::Restarting
+        && local.unit_activity != UnitActivity::Restarting
         && is_proven_down(server)
 }
 

@@ -4,11 +4,11 @@ use proptest::prelude::RngExt;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
 use super::builder::{Cluster, HEAD, NOW, block};
-use crate::host::StartupStage;
+use crate::host::{StartupStage, UnitActivity};
 use crate::raft::Suffrage;
 use crate::status::observation::{
     Backend, Branches, ChainProgress, DeletedDatabases, DeletedState, Identity, LogRelation,
-    NoResponse, Observations, PortState, StateCondition, UnitState,
+    NoResponse, Observations, PortState, StateCondition,
 };
 
 const IDS: [&str; 5] = ["a", "b", "c", "d", "e"];
@@ -146,7 +146,7 @@ impl RandomClusters {
             0 | 1 => cluster.stopped(id),
             2 => cluster
                 .stopped(id)
-                .local(id, |local| local.unit_state = UnitState::Restarting),
+                .local(id, |local| local.unit_activity = UnitActivity::Restarting),
             3 => cluster.down(id).local(id, |local| {
                 local.stage = self.pick(&[
                     StartupStage::NotListening,

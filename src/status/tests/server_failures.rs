@@ -1,13 +1,13 @@
 //! Situations in which a server fails, or cannot be seen.
 
 use super::builder::{ALL, Cluster, NOW, block, ids, voter};
-use crate::host::{Freeze, StartupStage};
+use crate::host::{Freeze, StartupStage, Supervisor, UnitActivity};
 use crate::raft::Suffrage;
 use crate::status::cluster_status::{Check, NotChecked, Role, State};
 use crate::status::next_step::{Action, Dependency, KeepRunningReason, Runbook};
 use crate::status::observation::{
     Backend, ChainProgress, DeletedDatabases, DeletedState, Identity, LogRelation, NoResponse,
-    PortState, RestartMethod, StateCondition, UnitState,
+    PortState, StateCondition,
 };
 
 fn check(servers: &[&str], dependency: Dependency) -> Action {
@@ -273,7 +273,7 @@ fn stopped_conductor_is_started_only_if_it_can_come_up() {
 
     let restarting = stopped
         .clone()
-        .local("c", |local| local.unit_state = UnitState::Restarting);
+        .local("c", |local| local.unit_activity = UnitActivity::Restarting);
     restarting
         .assert_state(State::Degraded, &["unit_failing"])
         .assert_step(read_unit_log("c"));
@@ -290,7 +290,7 @@ fn stopped_conductor_is_started_only_if_it_can_come_up() {
         });
 
     stopped
-        .local("c", |local| local.restart_method = RestartMethod::Pod)
+        .local("c", |local| local.supervisor = Supervisor::KubernetesPod)
         .assert_step(Action::ReadConductorLog {
             servers: ids(&["c"]),
             unit: None,

@@ -7,9 +7,8 @@ use serde_json::Value;
 
 use crate::cli::render::shell::{direct_curl_command, direct_replay_blocks_command};
 use crate::cli::render::text::{shell_quote, shell_quote_path};
-use crate::status::observation::{
-    LocalServer, Observations, RestartMethod, ServerObservation, Vantage,
-};
+use crate::host::Supervisor;
+use crate::status::observation::{LocalServer, Observations, ServerObservation, Vantage};
 
 /// The program of a server that receives an RPC call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,16 +84,18 @@ pub(super) fn restore_deleted_databases(server: &LocalServer) -> Option<String> 
     }
     lines.push(format!("sync -f {dir} && kill -KILL {pid}"));
     // `start` does nothing while the supervisor still counts the killed process as running.
-    lines.extend(supervisor_command(&server.restart_method, "restart"));
+    lines.extend(supervisor_command(&server.supervisor, "restart"));
     Some(lines.join(" &&\n"))
 }
 
 /// Returns the command that makes systemd or Docker `start` or `restart` an op-conductor.
-pub(super) fn supervisor_command(method: &RestartMethod, subcommand: &str) -> Option<String> {
+pub(super) fn supervisor_command(method: &Supervisor, subcommand: &str) -> Option<String> {
     match method {
-        RestartMethod::Unit(unit) => Some(format!("systemctl {subcommand} {}", shell_quote(unit))),
-        RestartMethod::Container(id) => Some(format!("docker {subcommand} {}", shell_quote(id))),
-        RestartMethod::Pod | RestartMethod::Unknown => None,
+        Supervisor::SystemdUnit(unit) => {
+            Some(format!("systemctl {subcommand} {}", shell_quote(unit)))
+        }
+        Supervisor::DockerContainer(id) => Some(format!("docker {subcommand} {}", shell_quote(id))),
+        Supervisor::KubernetesPod | Supervisor::Unknown => None,
     }
 }
 

@@ -7,12 +7,13 @@ use crate::cli::render::actions::{ActionId, ConditionId, RenderedStep};
 use crate::cli::render::cluster_status::commands::{self, find_local};
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::shell_quote_path;
+use crate::host::Supervisor;
 use crate::status::next_step::KeepRunningReason;
-use crate::status::observation::{Observations, RestartMethod};
+use crate::status::observation::Observations;
 use crate::text::one_line;
 
 pub(super) fn start(id: &str, observations: &Observations) -> RenderedStep {
-    let command = commands::supervisor_command(restart_method(id, observations), "start");
+    let command = commands::supervisor_command(supervisor(id, observations), "start");
     step(
         ActionId::StartServers,
         &format!("Start op-conductor on {}", one_line(id)),
@@ -21,8 +22,8 @@ pub(super) fn start(id: &str, observations: &Observations) -> RenderedStep {
 }
 
 pub(super) fn restart(id: &str, observations: &Observations) -> RenderedStep {
-    let method = restart_method(id, observations);
-    if *method == RestartMethod::Pod {
+    let method = supervisor(id, observations);
+    if *method == Supervisor::KubernetesPod {
         let text = format!(
             "Terminate the op-conductor process of {}, so that Kubernetes restarts its container. Do not delete the pod",
             one_line(id)
@@ -42,10 +43,10 @@ pub(super) fn restart(id: &str, observations: &Observations) -> RenderedStep {
 }
 
 pub(super) fn restore_deleted_databases(id: &str, observations: &Observations) -> RenderedStep {
-    let restart = match restart_method(id, observations) {
-        RestartMethod::Unit(_) | RestartMethod::Container(_) => "",
-        RestartMethod::Pod => " Kubernetes restarts the container afterwards.",
-        RestartMethod::Unknown => " Start op-conductor again afterwards.",
+    let restart = match supervisor(id, observations) {
+        Supervisor::SystemdUnit(_) | Supervisor::DockerContainer(_) => "",
+        Supervisor::KubernetesPod => " Kubernetes restarts the container afterwards.",
+        Supervisor::Unknown => " Start op-conductor again afterwards.",
     };
     let text = format!(
         "Copy the databases of {} back with this command, and do not stop op-conductor in any other way.{restart} If the command fails, resume the process with `kill -CONT`",
@@ -155,8 +156,8 @@ pub(super) fn check_lock_holder(id: &str, holder: Option<u32>) -> RenderedStep {
     )
 }
 
-fn restart_method<'a>(id: &str, observations: &'a Observations) -> &'a RestartMethod {
-    find_local(observations, id).map_or(&RestartMethod::Unknown, |server| &server.restart_method)
+fn supervisor<'a>(id: &str, observations: &'a Observations) -> &'a Supervisor {
+    find_local(observations, id).map_or(&Supervisor::Unknown, |server| &server.supervisor)
 }
 
 fn state_dir<'a>(id: &str, observations: &'a Observations) -> Option<&'a Path> {

@@ -4,7 +4,8 @@ use std::process::Command;
 
 use super::{IDS, halted, json_of, report, text_of};
 use crate::cli::render::cluster_status::commands::supervisor_command;
-use crate::status::observation::{Observations, RestartMethod, Vantage};
+use crate::host::Supervisor;
+use crate::status::observation::{Observations, Vantage};
 
 /// Runs the printed command of the next step, with stand-ins for curl and nsenter that succeed.
 /// Returns their arguments, with one line for each invocation.
@@ -84,7 +85,10 @@ fn no_command_is_printed_if_it_would_omit_a_server() {
 
 #[test]
 fn pod_is_never_restarted_by_a_command() {
-    assert_eq!(supervisor_command(&RestartMethod::Pod, "restart"), None);
+    assert_eq!(
+        supervisor_command(&Supervisor::KubernetesPod, "restart"),
+        None
+    );
 }
 
 #[cfg(target_os = "linux")]
@@ -101,7 +105,7 @@ mod deleted_databases {
     use crate::cli::render::shell::fold_command;
     use crate::host::StartupStage;
     use crate::status::observation::{
-        DeletedDatabase, DeletedDatabases, DeletedState, LocalServer, RestartMethod,
+        DeletedDatabase, DeletedDatabases, DeletedState, LocalServer,
     };
 
     /// A process that has a database open, whose directory has been deleted.
@@ -130,7 +134,7 @@ mod deleted_databases {
             let server = LocalServer {
                 pid: Some(process.id()),
                 dir: Some(dir),
-                restart_method: RestartMethod::Unit("op-conductor".to_owned()),
+                supervisor: Supervisor::SystemdUnit("op-conductor".to_owned()),
                 deleted_databases: Some(DeletedDatabases {
                     files: vec![DeletedDatabase {
                         fd: 0,
