@@ -22,8 +22,6 @@ pub(crate) struct ChainObservation {
     pub progress: ChainProgress,
     /// The time between two blocks, if an op-node reported its rollup configuration.
     pub block_time: Option<Duration>,
-    /// How long L2 can advance without a new L1 block, if an op-node reported it.
-    pub max_sequencer_drift: Option<Duration>,
     /// The age of the highest unsafe head in seconds, by the clock of the server that reported it.
     /// It is at least the time for which that head was watched, and never negative.
     pub head_age_seconds: Option<i64>,

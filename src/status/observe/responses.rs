@@ -86,7 +86,6 @@ struct PeerStats {
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
 pub(super) struct RollupConfig {
     block_time: Option<u64>,
-    max_sequencer_drift: Option<u64>,
     genesis: Option<Genesis>,
 }
 
@@ -113,10 +112,6 @@ impl RollupConfig {
         self.block_time
             .map(Duration::from_secs)
             .filter(|time| *time <= MAX_BLOCK_TIME)
-    }
-
-    pub(super) fn max_sequencer_drift(&self) -> Option<Duration> {
-        self.max_sequencer_drift.map(Duration::from_secs)
     }
 
     pub(super) fn genesis_hash(&self) -> Option<Hash> {

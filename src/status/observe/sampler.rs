@@ -320,7 +320,6 @@ impl<'a> Sampler<'a> {
                 now,
             ),
             block_time,
-            max_sequencer_drift: self.rollup_config.max_sequencer_drift(),
             head_age_seconds,
             branches: compare_branches(observations, |_, _| None),
         }

@@ -77,7 +77,7 @@ pub(super) fn move_server_aside_command(dir: &ServerDir) -> String {
     shell::move_aside_command(&dir.path, &dir.id)
 }
 
-/// Returns the command that applies `verb`, such as `stop`, to a systemd service.
-pub(super) fn systemctl_command(verb: &str, service: &str) -> String {
-    format!("systemctl {verb} {}", shell_quote(service))
+/// Returns the command that applies `subcommand`, such as `stop`, to a systemd service.
+pub(crate) fn systemctl_command(subcommand: &str, service: &str) -> String {
+    format!("systemctl {subcommand} {}", shell_quote(service))
 }

@@ -16,7 +16,7 @@ mod sequencing;
 mod situation;
 mod step;
 
-pub(crate) use arguments::VerifyCommand;
+pub(crate) use arguments::{VerifyCommand, systemctl_command};
 pub(crate) use ids::{ActionId, ConditionId};
 pub(crate) use process::origin_name;
 use serde::Serialize;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use crate::cli::render::actions::systemctl_command;
 use crate::cli::render::shell::{direct_curl_command, direct_replay_blocks_command};
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::host::Supervisor;
@@ -89,11 +90,9 @@ pub(super) fn restore_deleted_databases(server: &LocalServer) -> Option<String> 
 }
 
 /// Returns the command that makes systemd or Docker `start` or `restart` an op-conductor.
-pub(super) fn supervisor_command(method: &Supervisor, subcommand: &str) -> Option<String> {
-    match method {
-        Supervisor::SystemdUnit(unit) => {
-            Some(format!("systemctl {subcommand} {}", shell_quote(unit)))
-        }
+pub(super) fn supervisor_command(supervisor: &Supervisor, subcommand: &str) -> Option<String> {
+    match supervisor {
+        Supervisor::SystemdUnit(unit) => Some(systemctl_command(subcommand, unit)),
         Supervisor::DockerContainer(id) => Some(format!("docker {subcommand} {}", shell_quote(id))),
         Supervisor::KubernetesPod | Supervisor::Unknown => None,
     }
