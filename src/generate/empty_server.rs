@@ -54,7 +54,7 @@ pub(crate) enum ClusterSearchError {
     Other(#[from] Error),
 }
 
-/// What to do for an [`EmptyServer`]. A [`Node`] describes its empty databases.
+/// The decision for an [`EmptyServer`]. A [`Node`] describes its empty databases.
 #[derive(Debug)]
 pub(crate) enum EmptyServerDecision {
     /// Generate the server's state.

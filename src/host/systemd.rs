@@ -49,7 +49,7 @@ pub(crate) struct UnitState {
     pub main_pid: Option<u32>,
 }
 
-/// What systemd is doing with a service.
+/// The stage of a systemd service in its life cycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum UnitActivity {
     /// The service is stopped or stopping, and systemd will not start it by itself.

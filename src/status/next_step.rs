@@ -21,7 +21,7 @@ pub(crate) struct NextStep {
     pub needs_confirmation: bool,
 }
 
-/// What the operator should do.
+/// An action that is recommended to the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Action {
     /// Call `conductor_pause` on these servers, all of which respond.

@@ -272,7 +272,7 @@ impl<'a> Token<'a> {
     }
 }
 
-/// What a flag means to the invoked command.
+/// The meaning of a flag for the invoked command.
 enum FlagKind<'a> {
     /// One of [`IGNORED_SWITCHES`].
     IgnoredSwitch,

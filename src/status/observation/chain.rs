@@ -1,4 +1,4 @@
-//! What the op-nodes of a cluster show about the chain.
+//! The state of the chain, as the op-nodes of a cluster report it.
 
 use std::time::Duration;
 

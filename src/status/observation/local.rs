@@ -1,4 +1,4 @@
-//! What the local host shows about one of its op-conductors: its process, its unit and its files.
+//! The process, the systemd unit and the files of an op-conductor on the local host.
 
 use std::path::PathBuf;
 

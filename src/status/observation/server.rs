@@ -1,4 +1,4 @@
-//! What one server's op-conductor, op-node and execution client responded.
+//! The responses of one server's op-conductor, op-node and execution client.
 
 use super::chain::BlockRef;
 use super::local::LocalServer;
@@ -134,7 +134,7 @@ pub(crate) enum ProxyState {
     Disabled,
 }
 
-/// What is known about an op-node or an execution client.
+/// The result of querying an op-node or an execution client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Backend<T> {
     /// The backend cannot be queried from here, or there was no reason to query it.

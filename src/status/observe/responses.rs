@@ -191,7 +191,7 @@ fn is_set(block: &BlockRef) -> bool {
     block.hash != Hash::default()
 }
 
-/// What the calls that op-conductor forwards show about its backends.
+/// The state of op-conductor's backends, according to the calls that it forwards.
 #[derive(Debug, PartialEq)]
 pub(super) struct ProxiedBackends {
     pub(super) proxy: ProxyState,

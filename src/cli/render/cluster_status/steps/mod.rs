@@ -15,7 +15,7 @@ use crate::status::next_step::{Action, NextStep};
 use crate::status::observation::Observations;
 use crate::status::observe::NotObserved;
 
-/// What must be true before a sequencer is started. Another site whose blocks do not arrive cannot
+/// The condition for starting a sequencer. Another site whose blocks do not arrive cannot
 /// be detected from here.
 const NO_OTHER_SEQUENCER: &str =
     "no other sequencer is active for this chain (another site, or a handover in progress)";
