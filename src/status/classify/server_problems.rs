@@ -25,12 +25,41 @@ pub(super) fn find(
         }
     }
     for server in &view.observations.unidentified {
-        if let Some(response) = server.response() {
-            for cause in response_causes(view, production, server, response) {
-                problems.add(cause, server);
+        for cause in unidentified_server_causes(view, production, server) {
+            problems.add(cause, server);
+        }
+    }
+}
+
+/// Returns the problems of an op-conductor whose URL matches no member.
+fn unidentified_server_causes(
+    view: &ClusterView<'_>,
+    production: BlockProduction,
+    server: &ServerObservation,
+) -> Vec<Cause> {
+    let Some(response) = server.response() else {
+        return Vec::new();
+    };
+    let mut causes = response_causes(view, production, server, response);
+    if is_outside_membership(view, response) {
+        // The leader sends nothing to a server that was removed.
+        for cause in &mut causes {
+            if *cause == Cause::NoLeaderContact {
+                *cause = Cause::NotAMember;
             }
         }
     }
+    causes
+}
+
+/// Returns whether `response` cannot come from a member, because every member responds at its own
+/// address and names another leader than `response` does.
+fn is_outside_membership(view: &ClusterView<'_>, response: &ConductorObservation) -> bool {
+    view.observations.servers.iter().all(|server| {
+        server
+            .response()
+            .is_some_and(|other| other.leader_id != response.leader_id)
+    })
 }
 
 fn server_causes(

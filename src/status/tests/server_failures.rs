@@ -221,6 +221,24 @@ fn forwarded_port_reports_the_leader_but_no_health() {
 }
 
 #[test]
+fn removed_server_is_recognized_by_url_only_if_every_member_responds() {
+    let mut cluster = Cluster::healthy();
+    let mut removed = Cluster::healthy().leader(None).0.servers[1].clone();
+    removed.id = "d:8547".to_owned();
+    removed.member = None;
+    cluster.0.unidentified.push(removed);
+    cluster
+        .assert_state(State::Degraded, &["not_a_member"])
+        .assert_step(Action::FollowRunbook(Runbook::ChangeMembership));
+
+    // The URL may now be a forwarded port of c.
+    cluster.unreachable("c").assert_state(
+        State::Degraded,
+        &["server_unreachable", "no_leader_contact"],
+    );
+}
+
+#[test]
 fn server_with_an_assumed_id_is_named_by_its_address() {
     let cluster = Cluster::healthy()
         .paused(&["b"])

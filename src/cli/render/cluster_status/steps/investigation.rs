@@ -76,13 +76,14 @@ pub(super) fn check_raft_connectivity(
     leader: Option<&str>,
     status: &ClusterStatus,
 ) -> RenderedStep {
-    let addresses: Vec<&str> = servers
+    // The id of a server that matches no member is its RPC address.
+    let addresses: Vec<String> = servers
         .iter()
         .map(|id| {
             status
                 .server(id)
-                .and_then(|server| server.address.as_deref())
-                .unwrap_or(id)
+                .and_then(|server| server.address.clone())
+                .unwrap_or_else(|| format!("the server behind {id}"))
         })
         .collect();
     let text = match leader {
