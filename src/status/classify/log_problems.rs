@@ -38,13 +38,19 @@ pub(super) fn find(
 }
 
 /// Returns the log of a local server that is the leader or names it. Any other log may be stale.
+///
+/// While leadership rotates, a sample may fall between two leaders, so the log of any responding
+/// voter is returned. It is never taken for the leader's log unless the server responds as such.
 pub(super) fn current_log<'a>(
     view: &ClusterView<'_>,
     server: &'a ServerObservation,
 ) -> Option<&'a LogObservation> {
     let response = server.response()?;
-    let leader = view.leader?;
-    if !view.is_leader(server) && response.leader_id.as_ref() != Some(&leader.id) {
+    let follows_leader = view.leader.is_some_and(|leader| {
+        view.is_leader(server) || response.leader_id.as_ref() == Some(&leader.id)
+    });
+    let is_in_rotation = view.is_leadership_rotating() && server.is_voter();
+    if !follows_leader && !is_in_rotation {
         return None;
     }
     server.local.as_ref()?.log.as_ref()

@@ -417,10 +417,13 @@ fn rotation_is_paused_before_the_log_of_a_leader_is_examined() {
         .unhealthy(&ALL)
         .on_host("b")
         .log("b", Some(HEAD - 5), LogRelation::Behind);
-    cluster.rotating().assert_step(Action::PauseConductors {
-        servers: ids(&ALL),
-        reason: PauseReason::ManualStart,
-    });
+    let between_two_leaders = cluster.clone().leader(None);
+    for cluster in [cluster, between_two_leaders] {
+        cluster.rotating().assert_step(Action::PauseConductors {
+            servers: ids(&ALL),
+            reason: PauseReason::ManualStart,
+        });
+    }
 }
 
 #[test]
