@@ -58,7 +58,7 @@ impl fmt::Display for Problem {
             }
             Cause::ConductorStopped => write!(
                 f,
-                "op-conductor on {ids} has stopped serving (conductor_stop), but has not exited"
+                "op-conductor on {ids} is still running, although it has stopped serving (conductor_stop)"
             ),
             Cause::ConductorStarting => {
                 write!(f, "op-conductor on {ids} has not finished starting")
