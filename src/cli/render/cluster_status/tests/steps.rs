@@ -103,7 +103,7 @@ mod deleted_databases {
 
     use crate::cli::render::cluster_status::commands::restore_deleted_databases;
     use crate::cli::render::shell::fold_command;
-    use crate::host::StartupStage;
+    use crate::host::{StartupStage, Supervisor};
     use crate::status::observation::{
         DeletedDatabase, DeletedDatabases, DeletedState, LocalServer,
     };
