@@ -56,3 +56,4 @@ pub use op_node::{Block, Chain};
 pub(crate) use op_node::{OpNodeClient, OpNodeControl, PeerInfo, StartRejection};
 pub(crate) use status_client::{BatchError, BatchResponse, CallError, Query, StatusClient};
 pub(crate) use system_resolver::resolve_with_system;
+pub(crate) use url::is_loopback;

@@ -19,7 +19,7 @@ use ipnet::IpNet;
 use ureq::Proxy;
 use ureq::http::Uri;
 
-use super::url::port_or_default;
+use super::url::{is_loopback, port_or_default};
 
 /// The proxy settings of an environment.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -121,11 +121,6 @@ fn first_value(lookup: impl Fn(&str) -> Option<String>, names: &[&str]) -> Optio
         .find(|value| !value.is_empty())
 }
 
-fn is_loopback(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost")
-        || parse_ip_address(host).is_some_and(|address| address.is_loopback())
-}
-
 /// Parses the host of a URL as an IPv4 address, or as an IPv6 address in brackets.
 fn parse_ip_address(host: &str) -> Option<IpAddr> {
     match host
@@ -201,16 +196,6 @@ mod tests {
             let settings = ProxySettings::from_vars(&env_vars);
             let selected = settings.proxy_url_for(&url.parse().unwrap());
             assert_eq!(selected.unwrap_or("direct"), expected, "{case}");
-        }
-    }
-
-    #[test]
-    fn loopback_hosts_are_recognized() {
-        for host in ["localhost", "LOCALHOST", "127.0.0.1", "127.9.9.9", "[::1]"] {
-            assert!(is_loopback(host), "{host}");
-        }
-        for host in ["example.org", "10.0.0.1", "[::2]", "127.0.0.1.example.org"] {
-            assert!(!is_loopback(host), "{host}");
         }
     }
 

@@ -16,7 +16,7 @@ use crate::host::{
     ConductorProcess, FileError, StartupStage, Supervisor, UnitActivity, free_space_with_timeout,
 };
 use crate::raft::{SNAPSHOTS_DIR, Server};
-use crate::rpc::RpcAddress;
+use crate::rpc::{RpcAddress, is_loopback};
 use crate::status::observation::{
     BlockRef, ConductorObservation, DeletedDatabase, DeletedDatabases, DeletedState,
     HealthCheckSettings, LocalServer, NoResponse, StateCondition,
@@ -264,13 +264,6 @@ fn process_facts(process: &ConductorProcess) -> LocalServer {
         health_check: health_check_settings(process),
         ..LocalServer::new(process.stage)
     }
-}
-
-fn is_loopback(host: &str) -> bool {
-    host == "localhost"
-        || host
-            .parse::<std::net::IpAddr>()
-            .is_ok_and(|ip| ip.is_loopback())
 }
 
 fn health_check_settings(process: &ConductorProcess) -> HealthCheckSettings {
