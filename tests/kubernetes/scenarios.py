@@ -238,6 +238,8 @@ def lost_quorum() -> None:
     deployment.require_cluster()
     lose_volumes(PODS[1:])
     # Without a leader, no op-conductor forwards requests to its op-node, so `status` cannot see the chain.
+    # DNS caches the absence of the restarted pod's name.
+    wait_until("status reaches the survivor", lambda: not guide.run("Check the cluster", exit_status=2).startswith("error:"))
     status = " ".join(guide.run("Check the cluster", exit_status=2).split())
     expect(status.startswith("UNKNOWN") and "there is no leader" in status, "status reports that there is no leader")
     recover("recover collect")
