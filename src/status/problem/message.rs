@@ -110,7 +110,7 @@ impl fmt::Display for Problem {
                 chain_block,
             } => write!(
                 f,
-                "the Raft log of {ids} has no block, and the chain is at block {chain_block}"
+                "the Raft log of {ids} has no block, while the chain is at block {chain_block}"
             ),
             Cause::ConductorPaused => write!(f, "{ids} {is} paused"),
             Cause::TooFewPeers {
