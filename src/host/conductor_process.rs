@@ -171,6 +171,11 @@ impl ConductorProcess {
         }
     }
 
+    /// Returns whether the RPC server listens on every address of its network namespace.
+    pub(crate) fn listens_on_all_addresses(&self) -> bool {
+        specific_rpc_host(&self.flags).is_none()
+    }
+
     /// Replaces the flags, and everything that follows from them, with those of `configured`.
     pub(super) fn adopt_settings(&mut self, configured: ConductorProcess) {
         self.flags = configured.flags;
@@ -265,12 +270,16 @@ fn server_dir(flags: &ConductorFlags, file_system: &FileSystemView<'_>) -> Optio
 
 /// Returns the host and port of the RPC server, with a wildcard address replaced by loopback.
 fn rpc_address(flags: &ConductorFlags) -> RpcAddress {
-    let host = match flags.get("rpc.addr") {
-        None | Some("0.0.0.0" | "::") => "127.0.0.1",
-        Some(host) => host,
-    };
+    let host = specific_rpc_host(flags).unwrap_or("127.0.0.1");
     let port = flags.get("rpc.port").and_then(|port| port.parse().ok());
     RpcAddress::new(host, port.unwrap_or(0))
+}
+
+/// Returns the value of `--rpc.addr`, unless it is a wildcard address.
+fn specific_rpc_host(flags: &ConductorFlags) -> Option<&str> {
+    flags
+        .get("rpc.addr")
+        .filter(|host| !matches!(*host, "0.0.0.0" | "::"))
 }
 
 /// Returns the value of `--network`, or else the L2 genesis hash in the rollup configuration.

@@ -17,7 +17,7 @@ use crate::cluster::MembersFile;
 use crate::host::{ConductorProcess, Discovery, Processes};
 use crate::raft::Server;
 use crate::status::observation::Observations;
-use crate::status::observe::{LocalCluster, Timeouts, observe_local, observe_targets};
+use crate::status::observe::{LocalCluster, Target, Timeouts, observe_local, observe_targets};
 use crate::verify::Report;
 
 /// The output format for a running cluster.
@@ -99,7 +99,12 @@ impl RunningClusterCheck<'_> {
     }
 
     fn query_remote(&self, targets: RpcTargets) -> Result<ClusterReport, Failure> {
-        match observe_targets(&targets.targets, Timeouts::default()) {
+        let local_conductors = if targets.targets.iter().any(Target::has_id) {
+            Processes::local().conductors_in_own_netns()
+        } else {
+            Vec::new()
+        };
+        match observe_targets(&targets.targets, &local_conductors, Timeouts::default()) {
             Ok(mut observations) => {
                 self.set_expected_members(&mut observations)?;
                 Ok(ClusterReport::new(targets.name, observations))

@@ -56,7 +56,8 @@ pub(crate) struct Options {
     state_dir: Vec<PathBuf>,
 
     /// The config.toml of op-conductor-ops. Each sequencer's conductor_rpc_url and node_rpc_url
-    /// are queried, which shows every op-node's unsafe head and whether it is sequencing
+    /// are queried, which shows every op-node's unsafe head and whether it is sequencing. On a
+    /// sequencer's host, the Raft log of that server is read too
     #[arg(long, value_name = "FILE", conflicts_with = "state_dir")]
     members: Option<PathBuf>,
 

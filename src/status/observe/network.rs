@@ -64,12 +64,15 @@ impl Network {
 
     /// Returns whether the Raft address of `member` belongs to the local host.
     pub(super) fn is_local_address(&self, member: &Server) -> bool {
+        raft_host_and_port(member).is_some_and(|(host, _)| self.is_local_host(host))
+    }
+
+    /// Returns whether `host` resolves to an address of the local host.
+    pub(super) fn is_local_host(&self, host: &str) -> bool {
         // Only an address of this host can be bound. Port 0 means any free port.
-        raft_host_and_port(member).is_some_and(|(host, _)| {
-            self.resolve(host)
-                .into_iter()
-                .any(|ip| UdpSocket::bind((ip, 0)).is_ok())
-        })
+        self.resolve(host)
+            .into_iter()
+            .any(|ip| UdpSocket::bind((ip, 0)).is_ok())
     }
 
     pub(super) fn query(

@@ -1,11 +1,13 @@
 //! Observes a cluster through the URLs that the user names.
 
 use super::Timeouts;
+use super::local_server::LocalConductor;
 use super::network::Network;
 use super::roster::Roster;
 use super::sampler::Sampler;
 use super::target::Target;
 use super::watch::watch_status;
+use crate::host::{ConductorProcess, StartupStage};
 use crate::status::observation::{NoResponse, Observations, Vantage};
 
 /// None of the op-conductors that the user named responds. The fields describe the first one.
@@ -17,13 +19,29 @@ pub(crate) struct NoTargetResponds {
 }
 
 /// Observes the cluster of the op-conductors that the user named.
+///
+/// `local_conductors` are the running op-conductors in the network namespace of this process. If a
+/// members file names one of them, its process and its Raft log are observed too. Only this
+/// combination shows both the leader's log and every op-node, which a manual start requires.
 pub(crate) fn observe_targets(
     targets: &[Target],
+    local_conductors: &[ConductorProcess],
     timeouts: Timeouts,
 ) -> Result<Observations, NoTargetResponds> {
     let network = Network::from_system(timeouts.remote_request);
     let roster = Roster::new(Vec::new(), distinct_targets(targets, &network));
-    let mut sampler = Sampler::new(&network, roster, Vec::new(), Vantage::Remote, timeouts);
+    let mut locals = Vec::new();
+    for target in targets {
+        let process = local_conductors
+            .iter()
+            .find(|process| is_served_by(target, process, &network));
+        if let Some(process) = process {
+            let mut local = LocalConductor::inspect(process, timeouts);
+            local.check_state(timeouts);
+            locals.push(local);
+        }
+    }
+    let mut sampler = Sampler::new(&network, roster, locals, Vantage::Remote, timeouts);
 
     let first_sample = sampler.sample();
     let has_response = first_sample
@@ -41,6 +59,23 @@ pub(crate) fn observe_targets(
         });
     }
     Ok(watch_status(&mut sampler, first_sample))
+}
+
+/// Returns whether the URL of `target` leads directly to the local `process`. An equal server id is
+/// not enough, because another cluster may use the same ids.
+fn is_served_by(target: &Target, process: &ConductorProcess, network: &Network) -> bool {
+    let address = &target.conductor;
+    if target.id.as_ref() != Some(&process.id)
+        || process.stage != StartupStage::Listening
+        || !address.has_same_port_and_path(&process.rpc)
+    {
+        return false;
+    }
+    if process.listens_on_all_addresses() {
+        network.is_local_host(&address.host)
+    } else {
+        network.is_same_host(&address.host, &process.rpc.host)
+    }
 }
 
 /// Removes each URL that leads to the same server as an earlier one, because it would otherwise

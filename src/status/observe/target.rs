@@ -54,6 +54,11 @@ impl Target {
         Ok(targets)
     }
 
+    /// Returns whether the server id is known, as it is from a members file.
+    pub(crate) fn has_id(&self) -> bool {
+        self.id.is_some()
+    }
+
     /// Returns the address of the op-conductor, which displays without its secrets.
     pub(crate) fn address(&self) -> &RpcAddress {
         &self.conductor

@@ -82,7 +82,7 @@ impl MockCluster {
             failover,
             ..Timeouts::default()
         };
-        let observations = observe_targets(&targets, timeouts).unwrap();
+        let observations = observe_targets(&targets, &[], timeouts).unwrap();
         let refused_calls = cluster.lock().unwrap().refused_calls;
         (observations, refused_calls)
     }

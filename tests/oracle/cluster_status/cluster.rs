@@ -269,6 +269,20 @@ impl LocalCluster {
         command
     }
 
+    /// Writes the config.toml of op-conductor-ops, with the URLs of all programs.
+    pub(super) fn write_members_file(&self) {
+        let mut config = "[networks.devnet]\nsequencers = [\"s0\", \"s1\", \"s2\"]\n".to_owned();
+        for host in self.hosts() {
+            config += &format!(
+                "[sequencers.{}]\nraft_addr = \"{host}:50050\"\nconductor_rpc_url = \"{}\"\nnode_rpc_url = \"{}\"\nvoting = true\n",
+                self.server_id(&host),
+                rpc::conductor_url(&host),
+                rpc::node_url(&host)
+            );
+        }
+        fs::write(self.devnet.path().join("config.toml"), config).unwrap();
+    }
+
     /// Returns a command that runs `program` as on the host of one server.
     ///
     /// In a private mount namespace, empty directories cover the other op-conductors in /proc.

@@ -46,16 +46,7 @@ fn verify_instead_of_status(cluster: &mut LocalCluster, [follower, _]: &Follower
 
 /// `status` queries the URLs in the config.toml of op-conductor-ops.
 fn members_file(cluster: &mut LocalCluster, _: &Followers) {
-    let mut config = "[networks.devnet]\nsequencers = [\"s0\", \"s1\", \"s2\"]\n".to_owned();
-    for host in cluster.hosts() {
-        config += &format!(
-            "[sequencers.{}]\nraft_addr = \"{host}:50050\"\nconductor_rpc_url = \"{}\"\nnode_rpc_url = \"{}\"\nvoting = true\n",
-            cluster.server_id(&host),
-            rpc::conductor_url(&host),
-            rpc::node_url(&host)
-        );
-    }
-    fs::write(cluster.devnet.path().join("config.toml"), config).unwrap();
+    cluster.write_members_file();
     assert_no_false_alarm(|| {
         cluster.binary(&[
             "status",

@@ -258,11 +258,21 @@ fn manual_start_behind_the_chain(cluster: &mut LocalCluster, [lagging, _]: &Foll
     ));
     assert!(unsafe_head_number(lagging) < unsafe_head_number(&leader));
 
-    let report = cluster.wait_for_report(Viewpoint::AllServers, |report| {
+    // A members file shows all op-nodes, and the host adds the leader's log.
+    cluster.write_members_file();
+    let report = cluster.wait_for_report(Viewpoint::ServerWithMembersFile(lagging), |report| {
         assert_starts_no_sequencer(report);
         report
             .command()
             .contains("conductor_transferLeaderToServer")
+    });
+    cluster.paste(report.command());
+    wait_until("another leader", || cluster.leader() != *lagging);
+
+    let new_leader = cluster.leader();
+    assert_starts_no_sequencer(&cluster.report(Viewpoint::ServerWithMembersFile(lagging)));
+    let report = cluster.wait_for_report(Viewpoint::ServerWithMembersFile(&new_leader), |report| {
+        report.command().contains("admin_startSequencer")
     });
     cluster.paste(report.command());
     cluster.repair();

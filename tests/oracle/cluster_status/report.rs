@@ -21,6 +21,8 @@ pub(super) enum Viewpoint<'a> {
     AllServers,
     /// The host of one server, where the other op-conductors are not local processes.
     Server(&'a str),
+    /// The host of one server, with the file of [`LocalCluster::write_members_file`].
+    ServerWithMembersFile(&'a str),
     /// Another host, with the URL of this server's op-conductor.
     Url(&'a str),
 }
@@ -170,13 +172,17 @@ impl LocalCluster {
     /// Returns the command that runs `status` from `viewpoint`.
     pub(super) fn status_command(&self, viewpoint: Viewpoint<'_>) -> Command {
         let mut command = match viewpoint {
-            Viewpoint::Server(host) => self.command_on_host(host, BINARY),
+            Viewpoint::Server(host) | Viewpoint::ServerWithMembersFile(host) => {
+                self.command_on_host(host, BINARY)
+            }
             Viewpoint::AllServers | Viewpoint::Url(_) => self.command(BINARY),
         };
         command.arg("status");
-        if let Viewpoint::Url(host) = viewpoint {
-            command.arg(rpc::conductor_url(host));
-        }
+        match viewpoint {
+            Viewpoint::Url(host) => command.arg(rpc::conductor_url(host)),
+            Viewpoint::ServerWithMembersFile(_) => command.args(["--members", "config.toml"]),
+            Viewpoint::AllServers | Viewpoint::Server(_) => &mut command,
+        };
         command
     }
 

@@ -34,7 +34,7 @@ pub(super) fn compare_heads(unseen: &[String]) -> RenderedStep {
     );
     if !unseen.is_empty() {
         text += &format!(
-            ". The op-node of {} was not seen from here, but `status --members` can query it",
+            ". The op-node of {} was not seen. Given all op-node URLs, `status --members config.toml` on this host makes the comparison and prints the command",
             join_with_and(unseen)
         );
     }
