@@ -35,7 +35,8 @@ install_from_the_crate_runs_the_quick_start() {
     # The installation takes the place of the build with which `cargo package` verifies a crate.
     cargo package --locked --no-verify --manifest-path "$CLONE/Cargo.toml" --package op-conductor-init --target-dir "$SCRATCH/packaging"
     mkdir "$SCRATCH/crate"
-    tar -xzf "$SCRATCH"/packaging/package/op-conductor-init-*.crate -C "$SCRATCH/crate" --strip-components=1
+    # The files in a crate have a fixed, old time. With it, Cargo would reuse the build from git without compiling them.
+    tar -xmzf "$SCRATCH"/packaging/package/op-conductor-init-*.crate -C "$SCRATCH/crate" --strip-components=1
     cargo install "${INSTALL_FLAGS[@]}" --root "$SCRATCH/from-crate" --path "$SCRATCH/crate"
     run_quick_start "$SCRATCH/crate" "$SCRATCH/from-crate"
 }
