@@ -12,7 +12,7 @@ use super::sampler::Sampler;
 use crate::status::classify::classify;
 use crate::status::cluster_status::State;
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::{ChainProgress, Observations, ServerObservation};
+use crate::status::observation::{BlockRef, ChainProgress, Observations, ServerObservation};
 use crate::status::problem::Problem;
 
 /// The pause between two samples.
@@ -23,6 +23,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) fn watch_status(sampler: &mut Sampler<'_>, first_sample: Observations) -> Observations {
     let mut observations = first_sample;
     let mut history = ProblemHistory::default();
+    let mut earlier_log_heads = log_heads(&observations);
+    let mut is_repeating_diagnosis = false;
     loop {
         let status = classify(&observations);
         if status.state == State::Healthy {
@@ -32,11 +34,31 @@ pub(super) fn watch_status(sampler: &mut Sampler<'_>, first_sample: Observations
         history.record(status.problems.iter().map(Problem::id), now);
         if history.is_conclusive(&observations, sampler.timeouts().failover, now) {
             sampler.diagnose(&mut observations);
-            return observations;
+            if is_repeating_diagnosis || !may_have_resumed(&earlier_log_heads, &observations) {
+                return observations;
+            }
+            is_repeating_diagnosis = true;
         }
+        earlier_log_heads = log_heads(&observations);
         sleep(SAMPLE_INTERVAL);
         observations = sampler.sample();
     }
+}
+
+/// Returns the last block in the Raft log of each local server.
+fn log_heads(observations: &Observations) -> Vec<BlockRef> {
+    observations
+        .servers
+        .iter()
+        .filter_map(|server| server.local.as_ref()?.log?.last_block)
+        .collect()
+}
+
+/// Returns whether a stalled chain may have resumed since its op-nodes were queried. The logs are
+/// read later, so they would then appear to have blocks that the op-nodes have lost.
+fn may_have_resumed(earlier_log_heads: &[BlockRef], observations: &Observations) -> bool {
+    observations.chain.progress == ChainProgress::Stalled
+        && log_heads(observations) != earlier_log_heads
 }
 
 /// Samples the cluster until a leader responds and the chain advances, or until a failover would
@@ -117,6 +139,8 @@ fn do_servers_agree_on_leader(observations: &Observations) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::StartupStage;
+    use crate::status::observation::{LocalServer, LogObservation, RpcEndpoint};
 
     /// Returns whether the last of the samples, each of the form (second, problems), ends the
     /// watch.
@@ -131,6 +155,40 @@ mod tests {
             history.record(problems.iter().copied(), now);
         }
         history.is_conclusive(&observations, Duration::from_secs(5), now)
+    }
+
+    /// Returns the observations of one local server whose log ends at block `number`.
+    fn with_log_head(progress: ChainProgress, number: u64) -> Observations {
+        let mut server = ServerObservation::new("a", None, RpcEndpoint::default());
+        server.local = Some(LocalServer {
+            log: Some(LogObservation {
+                last_block: Some(BlockRef {
+                    number,
+                    ..BlockRef::default()
+                }),
+                comparison: None,
+            }),
+            ..LocalServer::new(StartupStage::Listening)
+        });
+        let mut observations = Observations::default();
+        observations.servers.push(server);
+        observations.chain.progress = progress;
+        observations
+    }
+
+    #[test]
+    fn growing_log_calls_a_stall_into_question() {
+        let earlier = log_heads(&with_log_head(ChainProgress::Stalled, 2));
+        for (progress, number, expected) in [
+            (ChainProgress::Stalled, 12, true),
+            (ChainProgress::Stalled, 2, false),
+            (ChainProgress::Advancing, 12, false),
+        ] {
+            assert_eq!(
+                may_have_resumed(&earlier, &with_log_head(progress, number)),
+                expected
+            );
+        }
     }
 
     #[test]
