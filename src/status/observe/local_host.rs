@@ -36,6 +36,8 @@ pub(crate) enum NotObserved {
     /// No request was sent, because the members of a copy may be production servers.
     #[error("op-conductor is not running, and this host does not have the server's Raft address")]
     PossibleCopy,
+    #[error("op-conductor is not running, and its state cannot be read")]
+    UnreadableState,
     #[error("op-conductor is not running, and the members in its state serve another chain")]
     OtherChain,
     #[error("no thread could be started to enter the network namespace of op-conductor")]
@@ -245,11 +247,10 @@ fn observe_without_members(
     vantage: Vantage,
     timeouts: Timeouts,
 ) -> Result<Observations, NotObserved> {
-    if matches!(
-        local.facts.state,
-        StateCondition::Unknown | StateCondition::Valid
-    ) {
-        return Err(NotObserved::PossibleCopy);
+    match local.facts.state {
+        StateCondition::Unknown => return Err(NotObserved::UnreadableState),
+        StateCondition::Valid => return Err(NotObserved::PossibleCopy),
+        _ => {}
     }
     let roster = Roster::from_stopped_server(local.target());
     let mut sampler = Sampler::new(

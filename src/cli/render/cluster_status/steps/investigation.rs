@@ -4,7 +4,7 @@ use super::{manual_step, step};
 use crate::cli::render::actions::{ActionId, RenderedStep};
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::shell_quote;
-use crate::status::cluster_status::ClusterStatus;
+use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{Dependency, Runbook};
 use crate::status::problem::Cause;
 use crate::text::one_line;
@@ -41,14 +41,20 @@ pub(super) fn compare_heads(unseen: &[String]) -> RenderedStep {
     manual_step(ActionId::CompareUnsafeHeads, &text)
 }
 
-pub(super) fn check_leader_log(leader: Option<&str>) -> RenderedStep {
+pub(super) fn check_leader_log(leader: Option<&str>, status: &ClusterStatus) -> RenderedStep {
     let host = leader.map_or_else(
         || "the leader's host".to_owned(),
         |id| format!("the host of {}", one_line(id)),
     );
-    let text = format!(
-        "Run `status` on {host}, because only the leader's log shows where Raft ends. If the leader keeps changing, follow {MANUAL_START}"
-    );
+    let text = if status.production == BlockProduction::Producing {
+        format!(
+            "Run `status` again, because a server that has just started may still be catching up. If the problem remains, run it on {host}, whose log shows where Raft ends"
+        )
+    } else {
+        format!(
+            "Run `status` on {host}, because only the leader's log shows where Raft ends. If the leader keeps changing, follow {MANUAL_START}"
+        )
+    };
     manual_step(ActionId::VerifyOtherServers, &text)
 }
 

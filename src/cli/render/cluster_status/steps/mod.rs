@@ -81,7 +81,9 @@ fn render_action(
         Action::KeepPaused => investigation::keep_paused(),
         Action::WaitForCatchUp { leader } => investigation::wait_for_catch_up(leader),
         Action::CompareHeads { unseen } => investigation::compare_heads(unseen),
-        Action::CheckLeaderLog { leader } => investigation::check_leader_log(leader.as_deref()),
+        Action::CheckLeaderLog { leader } => {
+            investigation::check_leader_log(leader.as_deref(), status)
+        }
         Action::RunStatusOn { servers } => investigation::run_status_on(servers),
         Action::RunStatusAsRoot => run_as_root(),
         Action::CheckReachability {
@@ -115,6 +117,11 @@ pub(super) fn for_unobserved_cluster(
         NotObserved::PossibleCopy | NotObserved::OtherChain => step(
             ActionId::VerifyStateFiles,
             "Check the state files, which may be a copy or an old state",
+            dir.map(|dir| commands::on_directory("verify", dir)),
+        ),
+        NotObserved::UnreadableState => step(
+            ActionId::VerifyStateFiles,
+            "Run `status` as root if you have not. Otherwise, check the state files",
             dir.map(|dir| commands::on_directory("verify", dir)),
         ),
         NotObserved::NoThread => step(

@@ -42,6 +42,7 @@ fn cluster_that_was_not_queried_is_unknown() {
         (NotObserved::Panicked, "report_check_failure"),
         (NotObserved::OtherNamespace, "verify_as_root"),
         (NotObserved::PossibleCopy, "verify_state_files"),
+        (NotObserved::UnreadableState, "verify_state_files"),
         (NotObserved::NoThread, "enter_network_namespace"),
     ] {
         let cluster = json_of(unobserved(reason));
