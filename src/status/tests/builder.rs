@@ -68,7 +68,6 @@ impl Cluster {
                 block_time: Some(Duration::from_secs(2)),
                 head_age_seconds: Some(1),
                 branches: Branches::Same,
-                ..ChainObservation::default()
             },
             ..Observations::default()
         };
