@@ -108,9 +108,54 @@ fn is_ip_address(host: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::time::Duration;
 
     use super::*;
+    use crate::host::Processes;
+
+    /// Returns the op-conductor of the server n1, which listens on port 8547 of `rpc_host`.
+    fn listening_process(rpc_host: &str) -> ConductorProcess {
+        let proc_root = tempfile::tempdir().unwrap();
+        let process_dir = proc_root.path().join("7");
+        let cmdline =
+            format!("op-conductor --raft.server.id=n1 --rpc.port=8547 --rpc.addr={rpc_host} ");
+        fs::create_dir(&process_dir).unwrap();
+        fs::write(process_dir.join("comm"), "op-conductor\n").unwrap();
+        fs::write(process_dir.join("cmdline"), cmdline.replace(' ', "\0")).unwrap();
+
+        let mut process = Processes::from_proc_root(proc_root.path())
+            .running_conductors()
+            .remove(0);
+        process.stage = StartupStage::Listening;
+        process
+    }
+
+    #[test]
+    fn local_process_serves_only_a_url_that_leads_to_it() {
+        let network = Network::from_system(Duration::ZERO);
+        for (rpc_host, id, url, expected) in [
+            ("0.0.0.0", "n1", "http://127.0.0.1:8547", true),
+            ("127.0.0.2", "n1", "http://127.0.0.2:8547", true),
+            ("127.0.0.2", "n1", "http://127.0.0.1:8547", false),
+            ("0.0.0.0", "n2", "http://127.0.0.1:8547", false),
+            ("0.0.0.0", "n1", "http://127.0.0.1:8548", false),
+            ("0.0.0.0", "n1", "http://127.0.0.1:8547/n1", false),
+            // This address is reserved for documentation, so it is not one of this host.
+            ("0.0.0.0", "n1", "http://203.0.113.1:8547", false),
+        ] {
+            let target = Target {
+                id: Some(id.to_owned()),
+                ..Target::from_url(url, &[]).unwrap()
+            };
+            let process = listening_process(rpc_host);
+            assert_eq!(
+                is_served_by(&target, &process, &network),
+                expected,
+                "{rpc_host} {id} {url}"
+            );
+        }
+    }
 
     #[test]
     fn repeated_url_counts_once() {
