@@ -12,7 +12,17 @@ source tests/runner/prerequisites.sh
 INSTALL_FLAGS=(--locked "$@")
 CLONE=$SCRATCH/clone
 # Both installations use one build of the dependencies.
-export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}/install-test
+
+# install_program ROOT SOURCE_FLAG...: compiles and installs the program. Cargo does not notice changes in a git checkout or
+# in an unpacked crate, so any earlier build of the program is removed first.
+install_program() {
+    local profile
+    for profile in dev release; do
+        cargo clean --quiet --manifest-path "$CLONE/Cargo.toml" --package op-conductor-init --profile "$profile"
+    done
+    cargo install "${INSTALL_FLAGS[@]}" --root "$@"
+}
 
 # run_quick_start SOURCE_DIR INSTALL_ROOT: runs the quick start of the README in SOURCE_DIR with the installed program in
 # place of `cargo run`, and compares the output with the README.
@@ -27,7 +37,7 @@ run_quick_start() {
 }
 
 install_from_git_runs_the_quick_start() {
-    cargo install "${INSTALL_FLAGS[@]}" --root "$SCRATCH/from-git" --git "file://$CLONE"
+    install_program "$SCRATCH/from-git" --git "file://$CLONE"
     run_quick_start "$CLONE" "$SCRATCH/from-git"
 }
 
@@ -35,9 +45,8 @@ install_from_the_crate_runs_the_quick_start() {
     # The installation takes the place of the build with which `cargo package` verifies a crate.
     cargo package --locked --no-verify --manifest-path "$CLONE/Cargo.toml" --package op-conductor-init --target-dir "$SCRATCH/packaging"
     mkdir "$SCRATCH/crate"
-    # The files in a crate have a fixed, old time. With it, Cargo would reuse the build from git without compiling them.
-    tar -xmzf "$SCRATCH"/packaging/package/op-conductor-init-*.crate -C "$SCRATCH/crate" --strip-components=1
-    cargo install "${INSTALL_FLAGS[@]}" --root "$SCRATCH/from-crate" --path "$SCRATCH/crate"
+    tar -xzf "$SCRATCH"/packaging/package/op-conductor-init-*.crate -C "$SCRATCH/crate" --strip-components=1
+    install_program "$SCRATCH/from-crate" --path "$SCRATCH/crate"
     run_quick_start "$SCRATCH/crate" "$SCRATCH/from-crate"
 }
 
