@@ -107,6 +107,15 @@ def first_election_won(pod: str) -> str:
     return min((line.split()[0] for line in log.splitlines() if "election won" in line), default="never")
 
 
+def clear_marker() -> None:
+    """A first-start marker that was left set can be cleared manually."""
+    deployment.require_cluster()
+    kubectl("patch", "configmap", "op-conductor-first-start", "--patch", json.dumps({"data": {"first-start": "true"}}))
+    expect(deployment.is_marker_set(), "the marker is set")
+    guide.run("The first-start marker")
+    expect(not deployment.is_marker_set(), "the marker is cleared")
+
+
 def diagnose() -> None:
     """`status` and `verify` work from a workstation, and the scripts report failures by their exit status."""
     deployment.require_cluster()
@@ -285,6 +294,7 @@ SCENARIOS: dict[str, Callable[[], None]] = {
     "migrate": migrate,
     "retry-first-start": retry_first_start,
     "first-start": first_start,
+    "clear-marker": clear_marker,
     "diagnose": diagnose,
     "drain": drain,
     "restart-all": restart_all,
