@@ -22,8 +22,8 @@ pub(super) fn start(id: &str, observations: &Observations) -> RenderedStep {
 }
 
 pub(super) fn restart(id: &str, observations: &Observations) -> RenderedStep {
-    let method = supervisor(id, observations);
-    if *method == Supervisor::KubernetesPod {
+    let supervisor = supervisor(id, observations);
+    if *supervisor == Supervisor::KubernetesPod {
         let text = format!(
             "Terminate the op-conductor process of {}, so that Kubernetes restarts its container. Do not delete the pod",
             one_line(id)
