@@ -38,7 +38,7 @@ pub(super) fn restart(id: &str, observations: &Observations) -> RenderedStep {
     step(
         ActionId::RestartConductor,
         &format!("Restart op-conductor on {}", one_line(id)),
-        commands::supervisor_command(method, "restart"),
+        commands::supervisor_command(supervisor, "restart"),
     )
 }
 
