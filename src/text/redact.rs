@@ -64,14 +64,14 @@ fn redact_user_info(text: &str) -> String {
     format!("{opening_quotes}{REDACTED}@{host}")
 }
 
-/// Redacts `host:port/key`, which is a URL without its scheme and user.
+/// Redacts `host:port/key` or `host:port?key`, which are URLs without their scheme and user.
 fn redact_after_port(text: &str) -> String {
-    if let Some((authority, path)) = text.split_once('/')
+    if let Some((authority, path)) = text.split_once(['/', '?', '#'])
         && let Some((host, port)) = authority.rsplit_once(':')
         && !host.is_empty()
         && !path.is_empty()
         // `registry:5000/image:tag` names a container image.
-        && !path.contains(':')
+        && (!path.contains(':') || text.contains(['?', '#']))
         && port.parse::<u32>().is_ok()
     {
         return format!("{authority}/{REDACTED}");
@@ -108,6 +108,8 @@ mod tests {
                 "reading 127.0.0.1:8545/v2/key: no such file",
                 "reading 127.0.0.1:8545/...: no such file",
             ),
+            ("host:8545?key=secret", "host:8545/..."),
+            ("host:8545/v2?key=id:secret", "host:8545/..."),
             ("http://me:pa/ss@host", "http://..."),
             ("http://me:p@ss@host/", "http://...@host/"),
             ("item \"me:pass@host:1/key\"", "item \"...@host:1\""),

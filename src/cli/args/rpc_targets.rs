@@ -62,7 +62,7 @@ pub(crate) fn as_urls(arguments: &[PathBuf]) -> Result<Option<Vec<&str>>, Failur
 fn as_bare_address(argument: &Path) -> Option<&str> {
     let text = argument.to_str()?;
     let (host, port) = text.rsplit_once(':')?;
-    let is_address = !host.contains(['/', '@']) && port.parse::<u16>().is_ok();
+    let is_address = !host.contains(['/', '@', '?', '#']) && port.parse::<u16>().is_ok();
     (is_address && argument.symlink_metadata().is_err()).then_some(text)
 }
 

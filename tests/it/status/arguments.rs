@@ -73,6 +73,17 @@ fn invalid_and_inapplicable_arguments_are_refused_before_any_request() {
 }
 
 #[test]
+fn url_without_a_scheme_is_refused_without_its_query() {
+    let dir = temp_dir();
+    for argument in ["127.0.0.1:8547?key=secret", "127.0.0.1:8547?key=secret:1"] {
+        let output = command(dir.path(), &["status", argument]).output().unwrap();
+        let text = format_output(&output);
+        assert_eq!(output.status.code(), Some(2), "{text}");
+        assert!(!text.contains("secret"), "{text}");
+    }
+}
+
+#[test]
 fn directory_is_checked_as_by_verify() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
