@@ -177,10 +177,13 @@ fn compact_in_place_command(state_dir: Option<&Path>) -> String {
     )
 }
 
+/// Renders the compaction of a log on a full volume. That volume has no space for a second file, so
+/// the log is overwritten in place, after `compact` has synced a complete copy to the other volume.
 fn compact_via_other_volume(dir: &ServerDir, used_len: u64, file_len: u64) -> Instruction {
     let text = format!(
         "Stop op-conductor on {}, and compact its raft-log.db, which uses only {} of its {}. \
-         Replace OTHER-DISK with a directory on another volume.",
+         Replace OTHER-DISK with a directory on another volume. If `cp` fails or is interrupted, \
+         that directory has the only complete log, so repeat the command from `cp` on.",
         one_line(&dir.id),
         format_bytes(used_len),
         format_bytes(file_len)
@@ -188,18 +191,17 @@ fn compact_via_other_volume(dir: &ServerDir, used_len: u64, file_len: u64) -> In
     let path = shell_quote_path(&dir.path);
     let compact = format!("op-conductor-init compact --state-dir {path} --output-dir OTHER-DISK");
     let copy_back = format!("cp OTHER-DISK/{}/raft-log.db {path}", shell_quote(&dir.id));
-    stop_and_run(dir, text, &format!("{compact} && {copy_back}"))
+    stop_and_run(dir, text, &format!("{compact} && {copy_back} && sync"))
 }
 
 fn swap_databases(dir: &ServerDir) -> Instruction {
-    let swap = "mv raft-log.db x && mv raft-stable.db raft-log.db && mv x raft-stable.db";
     stop_and_run(
         dir,
         format!(
             "Stop op-conductor on {}, and swap the names of its two databases.",
             one_line(&dir.id)
         ),
-        &format!("(cd {} && {swap})", shell_quote_path(&dir.path)),
+        &shell::swap_databases_command(&dir.path),
     )
 }
 
@@ -223,14 +225,13 @@ fn move_state_up(dir: &ServerDir) -> Instruction {
 }
 
 fn move_snapshots_aside(dir: &ServerDir) -> Instruction {
-    let path = shell_quote_path(&dir.path);
     stop_and_run(
         dir,
         format!(
             "Stop op-conductor on {}, and move its snapshots aside.",
             one_line(&dir.id)
         ),
-        &format!("mv {path}/snapshots {path}/.snapshots-old"),
+        &shell::move_snapshots_aside_command(&dir.path),
     )
 }
 

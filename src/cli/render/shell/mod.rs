@@ -54,6 +54,22 @@ pub(crate) fn move_files_aside_command(dir: &Path) -> Option<String> {
     ))
 }
 
+/// Returns a command that moves the snapshots in `dir` to a new hidden subdirectory.
+pub(crate) fn move_snapshots_aside_command(dir: &Path) -> String {
+    let hidden = unused_name(dir, ".snapshots-old", "");
+    rename_command(&dir.join(SNAPSHOTS_DIR), &hidden)
+}
+
+/// Returns a command that swaps the names of the two databases in `dir`.
+pub(crate) fn swap_databases_command(dir: &Path) -> String {
+    let temporary = unused_name(dir, "swap", ".db");
+    format!(
+        "(cd {} && mv {LOG_FILE} {temporary} && mv {STABLE_FILE} {LOG_FILE} && \
+         mv {temporary} {STABLE_FILE})",
+        shell_quote_path(dir)
+    )
+}
+
 /// Returns a command that plans a recovery from `inputs` and the latest block of an execution
 /// client.
 pub(crate) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {
@@ -66,4 +82,45 @@ pub(crate) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {
         inputs.join(" "),
         unused_plan_name()
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::process::Command;
+
+    use super::*;
+
+    fn run_in_shell(command: &str) {
+        let status = Command::new("sh").args(["-c", command]).status().unwrap();
+        assert!(status.success(), "{command}");
+    }
+
+    #[test]
+    fn swapping_the_databases_overwrites_no_other_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let names = [LOG_FILE, STABLE_FILE, "swap.db"];
+        for name in names {
+            fs::write(dir.path().join(name), name).unwrap();
+        }
+
+        run_in_shell(&swap_databases_command(dir.path()));
+
+        let contents = names.map(|name| fs::read_to_string(dir.path().join(name)).unwrap());
+        assert_eq!(contents, [STABLE_FILE, LOG_FILE, "swap.db"]);
+    }
+
+    #[test]
+    fn snapshots_can_be_moved_aside_repeatedly() {
+        let dir = tempfile::tempdir().unwrap();
+        let snapshots = dir.path().join(SNAPSHOTS_DIR);
+        for hidden in [".snapshots-old", ".snapshots-old-2", ".snapshots-old-3"] {
+            fs::create_dir_all(snapshots.join("1-2-3")).unwrap();
+
+            run_in_shell(&move_snapshots_aside_command(dir.path()));
+
+            assert!(!snapshots.exists());
+            assert!(dir.path().join(hidden).join("1-2-3").is_dir());
+        }
+    }
 }
