@@ -165,6 +165,9 @@ pub(crate) enum Dependency {
     BlockGossip,
     /// The connection of a lagging op-node to its execution client (the JWT secret) and its peers.
     BlockImport,
+    /// Everything that an active sequencer needs to complete a block: its execution client, and a
+    /// quorum of voters that can write to their logs.
+    BlockCommit,
 }
 
 /// A documented procedure.

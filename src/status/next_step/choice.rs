@@ -143,7 +143,13 @@ fn action_without_cause(view: &ClusterView<'_>, status: &ClusterStatus) -> Actio
     {
         return Action::RunStatusAsRoot;
     }
+    let is_sequencer_stuck =
+        status.production == BlockProduction::Halted && view.is_leader_sequencing() == Some(true);
     match view.leader {
+        Some(leader) if is_sequencer_stuck => Action::CheckDependency {
+            servers: vec![leader.id.clone()],
+            dependency: Dependency::BlockCommit,
+        },
         Some(leader) => inspect_servers(&[leader]),
         None => Action::FollowRunbook(Runbook::ChainHalted),
     }

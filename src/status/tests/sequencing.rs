@@ -2,7 +2,7 @@
 
 use super::builder::{ALL, Cluster, HEAD, block, ids};
 use crate::status::cluster_status::State;
-use crate::status::next_step::{Action, PauseReason, Runbook};
+use crate::status::next_step::{Action, Dependency, PauseReason, Runbook};
 use crate::status::observation::{Branches, ChainProgress, Identity, LogRelation};
 
 fn transfer_from_a_to(target: &str) -> Action {
@@ -431,4 +431,19 @@ fn changes_of_leader_are_no_problem_while_blocks_are_produced() {
     Cluster::healthy()
         .rotating()
         .assert_state(State::Healthy, &[]);
+}
+
+#[test]
+fn active_sequencer_of_a_halted_chain_is_examined_before_the_health_checks() {
+    let by_url = Cluster::healthy()
+        .progress(ChainProgress::Stalled)
+        .unhealthy(&ALL);
+    for cluster in [by_url.clone().on_host("a"), by_url] {
+        cluster
+            .assert_state(State::Halted, &["server_unhealthy", "chain_halted"])
+            .assert_step(Action::CheckDependency {
+                servers: ids(&["a"]),
+                dependency: Dependency::BlockCommit,
+            });
+    }
 }

@@ -139,6 +139,9 @@ pub(super) fn check_dependency(
         Dependency::BlockImport => format!(
             "Read the log of op-node on {ids}, and check its peers and the JWT secret that it shares with the execution client"
         ),
+        Dependency::BlockCommit => format!(
+            "Read the log of op-node on {ids}, whose sequencer is active but completes no block. Also run `status` on every host, because full or failed disks can keep Raft from committing blocks"
+        ),
     };
     manual_step(ActionId::CheckDependency, &text)
 }
