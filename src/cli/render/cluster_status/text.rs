@@ -63,10 +63,15 @@ fn status_sections(
     let (summary, other_problems) = summarize(status);
     let mut details = problem_lines(&other_problems, verbosity)
         + &connection_lines(status, observations, verbosity);
-    details.extend(status.quorum.map(quorum_line));
+    details.extend(
+        status
+            .quorum
+            .map(|quorum| quorum_line(quorum, &status.not_checked)),
+    );
     // During an incident, the problems matter more than the limits of the check.
     if status.problems.is_empty() || verbosity == Verbosity::Verbose {
         details += &not_checked_line(&status.not_checked);
+        details += &private_rpc_line(status, observations);
     }
 
     let mut sections = vec![
@@ -300,13 +305,39 @@ fn describe_endpoint(server: &ServerObservation) -> String {
     }
 }
 
-fn quorum_line(quorum: Quorum) -> String {
+/// Renders the RPC addresses that were tried for the servers of which only the Raft port responds.
+fn private_rpc_line(status: &ClusterStatus, observations: &Observations) -> String {
+    let addresses: Vec<String> = status
+        .servers
+        .iter()
+        .filter(|server| server.conductor == ConductorState::RaftPortOpen)
+        .filter_map(|server| observations.server(&server.id))
+        .map(|server| server.rpc.display.clone())
+        .collect();
+    if addresses.is_empty() {
+        return String::new();
+    }
+    let text = format!(
+        "No RPC response at {}. If the servers use other RPC ports, give `status` the URL of \
+         every server.",
+        join_with_and(&addresses)
+    );
+    wrap("", 2, &text)
+}
+
+/// Renders the quorum. Unchecked voters are counted too, so that they do not appear to have failed.
+fn quorum_line(quorum: Quorum, not_checked: &[NotChecked]) -> String {
+    let unchecked = not_checked
+        .iter()
+        .find(|entry| entry.check == Check::ConductorState)
+        .map(|entry| format!(", {} not checked", entry.servers.len()))
+        .unwrap_or_default();
     let voters = pluralize(quorum.voters as u64, "voter", "voters");
     let tolerance = quorum
         .fault_tolerance
         .map_or_else(|| "unknown".to_owned(), |count| count.to_string());
     format!(
-        "Quorum: {} of {voters} ready, {} required. Fault tolerance: {tolerance}\n",
+        "Quorum: {} of {voters} ready{unchecked}, {} required. Fault tolerance: {tolerance}\n",
         quorum.ready, quorum.required
     )
 }

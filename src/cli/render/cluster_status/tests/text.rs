@@ -7,8 +7,8 @@ use crate::cli::render::cluster_status::{ClusterReport, render_text, render_text
 use crate::cli::render::verbosity::Verbosity;
 use crate::host::{StartupStage, VisibilityGap};
 use crate::status::observation::{
-    Backend, ChainProgress, LocalServer, NoResponse, Observations, ProxyState, StateCondition,
-    Vantage,
+    Backend, ChainProgress, LocalServer, NoResponse, Observations, PortState, ProxyState,
+    StateCondition, Vantage,
 };
 
 /// Returns a cluster in each state, some of them for several reasons.
@@ -150,4 +150,15 @@ fn host_without_a_conductor_says_what_is_hidden() {
         )
     });
     assert_snapshot!(texts.join("\n---\n\n"));
+}
+
+#[test]
+fn servers_with_only_an_open_raft_port_are_listed_with_the_tried_address() {
+    let mut observations = healthy(&IDS);
+    for follower in &mut observations.servers[1..] {
+        follower.rpc.is_derived = true;
+        follower.conductor = Err(NoResponse::Refused);
+        follower.raft_port = PortState::Open;
+    }
+    assert_snapshot!("private_rpc", text_of(observations));
 }
