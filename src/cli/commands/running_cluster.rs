@@ -16,7 +16,7 @@ use crate::cli::render::verbosity::Verbosity;
 use crate::cluster::MembersFile;
 use crate::host::{ConductorProcess, Discovery, Processes};
 use crate::raft::Server;
-use crate::status::observation::Observations;
+use crate::status::observation::{NoResponse, Observations};
 use crate::status::observe::{LocalCluster, Target, Timeouts, observe_local, observe_targets};
 use crate::verify::Report;
 
@@ -118,7 +118,12 @@ impl RunningClusterCheck<'_> {
                         jiff::Timestamp::now(),
                     ))?;
                 }
-                Err(Failure::new(error))
+                match error.reason {
+                    NoResponse::Refused | NoResponse::Timeout => Err(Failure::new(error).hint(
+                        "check the URL. If that server has failed, give the URL of another one",
+                    )),
+                    _ => Err(Failure::new(error)),
+                }
             }
         }
     }

@@ -10,7 +10,7 @@ use super::{run_json, status};
 use crate::common::command::format_output;
 use crate::common::promtool::assert_metrics_serve_alert_group;
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{run_line, stdout_text};
+use crate::fixtures::command_line::{run_line, stdout_json, stdout_text};
 
 #[test]
 fn json_of_a_healthy_cluster_says_nothing_else() {
@@ -58,6 +58,17 @@ fn reports_are_written() {
             .unwrap()
             .contains("HEALTHY: ")
     );
+}
+
+#[test]
+fn url_that_refuses_the_connection_gets_a_hint() {
+    let port = ClosedPort::new();
+    let output = run_line(
+        temp_dir().path(),
+        &format!("status {} --format json", port.url()),
+    );
+    assert_eq!(output.status.code(), Some(2));
+    assert!(stdout_json(&output)["error"]["hint"].is_string());
 }
 
 #[test]
