@@ -140,7 +140,8 @@ fn server_status(
     let membership = match &server.member {
         Some(_) if server.is_voter() => Membership::Voter,
         Some(_) => Membership::Nonvoter,
-        None => Membership::NotAMember,
+        None if view.is_membership_known() => Membership::NotAMember,
+        None => Membership::Unknown,
     };
     let conductor = view.conductor_state(server);
     // Neither a differing membership nor a disabled proxy keeps a server from taking over.

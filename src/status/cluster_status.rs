@@ -148,6 +148,8 @@ pub(crate) enum Membership {
     Voter,
     Nonvoter,
     NotAMember,
+    /// Neither a response nor the local files listed the members.
+    Unknown,
 }
 
 /// The Raft role of a server.

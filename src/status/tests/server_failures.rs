@@ -3,7 +3,7 @@
 use super::builder::{ALL, Cluster, NOW, block, ids, voter};
 use crate::host::{Freeze, StartupStage, Supervisor, UnitActivity};
 use crate::raft::Suffrage;
-use crate::status::cluster_status::{Check, NotChecked, Role, State};
+use crate::status::cluster_status::{Check, Membership, NotChecked, Role, State};
 use crate::status::next_step::{Action, Dependency, KeepRunningReason, Runbook};
 use crate::status::observation::{
     Backend, ChainProgress, DeletedDatabases, DeletedState, Identity, LogRelation, NoResponse,
@@ -593,4 +593,17 @@ fn server_ids_are_escaped_in_messages() {
         .paused(&["b\nc"])
         .status();
     assert!(!status.problems[0].to_string().contains('\n'));
+}
+
+#[test]
+fn server_is_not_a_member_only_if_the_members_are_known() {
+    let mut cluster = Cluster::healthy().on_host("a").stopped("a");
+    cluster.0.servers[0].member = None;
+    assert_eq!(
+        cluster.status().servers[0].membership,
+        Membership::NotAMember
+    );
+
+    cluster.0.servers.truncate(1);
+    assert_eq!(cluster.status().servers[0].membership, Membership::Unknown);
 }

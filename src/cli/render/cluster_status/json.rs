@@ -118,7 +118,7 @@ fn server_json(server: &ServerStatus) -> ServerJson<'_> {
         suffrage: match server.membership {
             Membership::Voter => Some("voter"),
             Membership::Nonvoter => Some("nonvoter"),
-            Membership::NotAMember => None,
+            Membership::NotAMember | Membership::Unknown => None,
         },
         is_up: server.conductor.is_up(),
         paused: server.is_paused,

@@ -191,7 +191,7 @@ fn role_cell(server: &ServerStatus) -> String {
         Role::Unknown => UNKNOWN,
     };
     match (server.membership, server.role) {
-        (Membership::Voter, _) => role.to_owned(),
+        (Membership::Voter | Membership::Unknown, _) => role.to_owned(),
         (Membership::Nonvoter, Role::Follower | Role::Unknown) => "nonvoter".to_owned(),
         (Membership::Nonvoter, _) => format!("nonvoter, {role}"),
         (Membership::NotAMember, _) => "not a member".to_owned(),
