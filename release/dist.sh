@@ -73,5 +73,5 @@ for target in "$@"; do package "$target"; done
 cargo cyclonedx --quiet --format json --features gate --target all --override-filename "$name-$version.cdx"
 # References have the path of this machine.
 sed "s#path+file://$PWD#path+file:///$name#g" "$name-$version.cdx.json" >"dist/$name-$version.cdx.json"
-rm "$name-$version.cdx.json"
+rm -f "$name-$version.cdx.json" "tests/model/$name-$version.cdx.json"
 (cd dist && sha256sum -- * >SHA256SUMS && cat SHA256SUMS)
