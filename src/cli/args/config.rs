@@ -8,8 +8,8 @@
 //! ignore = ["CLUSTER-006"]
 //! ```
 //!
-//! Values have the same syntax as those of environment variables. Flags and environment variables
-//! override them.
+//! Values have the same syntax as those of environment variables, except that a `#` inside a string
+//! never starts a comment. Flags and environment variables override them.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};

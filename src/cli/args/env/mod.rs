@@ -50,6 +50,8 @@ struct Setting {
     value: OsString,
     /// Describes the source for messages, such as `verify.ignore in ci.toml`.
     origin: String,
+    /// Whether the value can end in a comment. TOML's comments are removed when the file is parsed.
+    may_have_comment: bool,
 }
 
 impl Environment {
@@ -68,6 +70,7 @@ impl Environment {
                     Setting {
                         value: value.to_owned(),
                         origin,
+                        may_have_comment: true,
                     },
                 );
             }
@@ -117,6 +120,7 @@ impl Environment {
                     Setting {
                         value: value.trim().into(),
                         origin,
+                        may_have_comment: false,
                     },
                 );
             }
@@ -250,7 +254,7 @@ fn apply_settings(settings: &Settings, argv: &mut Argv<'_>) -> Vec<String> {
         {
             continue;
         }
-        for value in split_setting(flag.arg, &setting.value) {
+        for value in split_setting(flag.arg, setting) {
             argv.add(flag.arg, value, Some(setting.origin.clone()));
         }
         if flag.legacy_env_var.as_ref() == Some(name) {
@@ -307,16 +311,21 @@ fn are_alternatives(group: &ArgGroup, first: &Arg, second: &Arg) -> bool {
 }
 
 /// Splits a setting into the values of `arg`. Only a repeatable flag can get more than one.
-fn split_setting(arg: &Arg, value: &OsStr) -> Vec<OsString> {
-    let Some(text) = value.to_str() else {
-        return vec![value.to_owned()];
+fn split_setting(arg: &Arg, setting: &Setting) -> Vec<OsString> {
+    let Some(text) = setting.value.to_str() else {
+        return vec![setting.value.clone()];
+    };
+    let without_comment = if setting.may_have_comment {
+        strip_comment(text)
+    } else {
+        text
     };
     let items = if arg.get_long() == Some(HEADER_FLAG) {
         text.lines().map(str::trim).collect()
     } else if is_repeatable(arg) {
-        split_flag_value(arg, strip_comment(text))
+        split_flag_value(arg, without_comment)
     } else {
-        vec![strip_comment(text)]
+        vec![without_comment]
     };
     items
         .into_iter()
@@ -327,7 +336,7 @@ fn split_setting(arg: &Arg, value: &OsStr) -> Vec<OsString> {
 
 /// Removes a trailing ` # comment`, which the environment files of Docker and systemd leave in the
 /// value. Values with several lines and existing paths are left unchanged, so the result depends on
-/// the file system. Values from config files are treated in the same way.
+/// the file system.
 fn strip_comment(text: &str) -> &str {
     match text.split_once(" # ") {
         Some((value, _comment)) if !text.contains('\n') && !Path::new(text).exists() => {

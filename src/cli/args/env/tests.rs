@@ -336,6 +336,14 @@ fn apply_with_files(
 }
 
 #[test]
+fn number_sign_in_a_toml_string_is_not_a_comment() {
+    let file = "generate.output-dir = 'site # 2' # a comment";
+    let added = apply_with_files(&[], &[file], &["generate"]).unwrap();
+    let args: Vec<&str> = added.iter().map(|(arg, _origin)| arg.as_str()).collect();
+    assert_eq!(args, ["--output-dir=site # 2"]);
+}
+
+#[test]
 fn env_var_overrides_files_and_earlier_file_overrides_later_one() {
     let files = [
         "[verify]\nstate-dir = 'own'\nexpect = 'first'",
