@@ -84,6 +84,8 @@ spec:
             - { name: raft, containerPort: 50050 }
             - { name: rpc, containerPort: 8547 }
           readinessProbe: { tcpSocket: { port: rpc }, periodSeconds: 2 }
+          # Keep the server running while the preStop hook of the readiness container transfers leadership.
+          lifecycle: { preStop: { sleep: { seconds: 10 } } }
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: chain, mountPath: /chain, readOnly: true }
@@ -95,6 +97,10 @@ spec:
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           resources: { requests: { cpu: 10m, memory: 16Mi } }
           command: [sh, -c, "trap exit TERM; while true; do sleep 3600 & wait; done"]
+          env:
+            # This value must equal OP_CONDUCTOR_RAFT_SERVER_ID.
+            - name: SERVER_ID
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
           readinessProbe:
             periodSeconds: 2
             timeoutSeconds: 3
@@ -107,6 +113,31 @@ spec:
                   wget -q -O - -Y off --header 'Content-Type: application/json'
                   --post-data '{"jsonrpc":"2.0","id":1,"method":"conductor_leaderWithID"}' http://127.0.0.1:8547
                   | grep -q '"addr":"[^"]*:[0-9]'
+          # Transfer leadership before the pod stops. Otherwise, the replacement pod can win the election before DNS has its address.
+          # Its op-node then cannot reach it, and the chain halts. A transfer can fail, so the hook repeats it until another server
+          # is the leader.
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - |
+                    rpc() {
+                      wget -q -O - -Y off --header 'Content-Type: application/json' \
+                        --post-data '{"jsonrpc":"2.0","id":1,"method":"'"$1"'"}' http://127.0.0.1:8547
+                    }
+                    for _ in $(seq 10); do
+                      leader=$(rpc conductor_leaderWithID | sed -n 's/.*"id":"\([^"]*\)".*/\1/p')
+                      if [ "$leader" = "$SERVER_ID" ]; then
+                        rpc conductor_transferLeader
+                      elif [ -n "$leader" ]; then
+                        exit 0
+                      fi
+                      sleep 1
+                    done
+                    echo "no other server is known to be the leader" >&2
+                    exit 1
       volumes:
         # Contains rollup.json, and head.json for the first start. docs/guides/kubernetes.md explains how to create them.
         - name: chain

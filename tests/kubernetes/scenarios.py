@@ -13,7 +13,18 @@ import guide
 import images
 import paths
 from deployment import PODS, PORT
-from kube import TIMEOUT_SECONDS, create, expect, has_failed_init_container, is_ready, kubectl, pod_address, rpc, wait_until
+from kube import (
+    TIMEOUT_SECONDS,
+    create,
+    expect,
+    has_failed_init_container,
+    is_ready,
+    kubectl,
+    pod_address,
+    rpc,
+    rpc_at,
+    wait_until,
+)
 
 RECOVERY = "Recover from a lost quorum or a backup"
 
@@ -131,6 +142,26 @@ def diagnose() -> None:
     guide.run_commands("deploy/kubernetes/tools/rpc.sh op-conductor-0:8547 conductor_misspelled\n", 1, {})
     guide.run_commands("deploy/kubernetes/tools/rpc.sh misspelled:8547 conductor_leader\n", 2, {})
     expect(not kubectl("get", "pods", "-l", "app.kubernetes.io/name=op-conductor-init"), "run.sh deletes its pods")
+
+
+def delete_leader() -> None:
+    """The leader transfers leadership before its pod stops, so that the replacement pod finds no election to win."""
+    deployment.require_cluster()
+    blocks = chain.latest_blocks()
+    old_leader = deployment.leader()
+    # The replacement has the same name, but a different address.
+    old_address = pod_address(old_leader)
+    other_servers = set(PODS) - {old_leader}
+
+    kubectl("delete", "pod", old_leader, "--wait=false")
+    wait_until(
+        "the terminating server follows another leader",
+        lambda: rpc_at(old_address, PORT, "conductor_leaderWithID")["id"] in other_servers,
+    )
+    wait_until("the pod is replaced", lambda: deployment.pod_uid(old_leader))
+    deployment.wait_until_healthy()
+    expect(deployment.leader() in other_servers, "the replacement is a follower")
+    chain.expect_blocks_kept(blocks)
 
 
 def drain() -> None:
@@ -296,6 +327,7 @@ SCENARIOS: dict[str, Callable[[], None]] = {
     "first-start": first_start,
     "clear-marker": clear_marker,
     "diagnose": diagnose,
+    "delete-leader": delete_leader,
     "drain": drain,
     "restart-all": restart_all,
     "corrupt-volume": corrupt_volume,
