@@ -145,7 +145,7 @@ def diagnose() -> None:
 
 
 def delete_leader() -> None:
-    """The leader transfers leadership before its pod stops, so that the replacement pod finds no election to win."""
+    """The leader transfers leadership before its pod stops, and the replacement pod rejoins as a follower."""
     deployment.require_cluster()
     blocks = chain.latest_blocks()
     old_leader = deployment.leader()
