@@ -12,7 +12,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use op_conductor_init::gate::testing::{Genesis, StackConfig};
 use rustix::process::{Pid, Signal, kill_process};
@@ -24,6 +24,9 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The indexes of the three servers.
 pub(crate) const SERVERS: [usize; 3] = [0, 1, 2];
+
+/// An upper bound on how long before its timestamp a block is published.
+const PUBLICATION_MARGIN: Duration = Duration::from_secs(1);
 
 /// The processes and files of a devnet. Dropping it kills the processes.
 pub(crate) struct Devnet {
@@ -252,6 +255,24 @@ impl Devnet {
             .into_iter()
             .filter(|&server| rpc::returns_true(&self.node_url(server), "admin_sequencerActive"))
             .collect()
+    }
+
+    /// Returns whether all op-nodes have the same unsafe head, and it was produced after `time`.
+    ///
+    /// A recent head is not enough. After a restart, an op-node can be on a branch that only it
+    /// has, or can have missed the next block. It then needs several seconds to rejoin the chain.
+    pub(crate) fn all_nodes_share_head_after(&self, time: SystemTime) -> bool {
+        let heads = SERVERS.map(|server| {
+            let status = rpc::call(&self.node_url(server), "optimism_syncStatus");
+            status.unwrap_or_default()["unsafe_l2"].clone()
+        });
+        let Some(timestamp) = heads[0]["timestamp"].as_u64() else {
+            return false;
+        };
+        let head_time = SystemTime::UNIX_EPOCH + Duration::from_secs(timestamp);
+        let is_new = head_time > time + PUBLICATION_MARGIN;
+        let is_shared = heads.iter().all(|head| head["hash"] == heads[0]["hash"]);
+        is_new && is_shared
     }
 
     /// Returns the flags for an op-node on `host` that sequences without op-conductor.

@@ -21,9 +21,6 @@ const LIMITS: Timeouts = Timeouts {
     health: Duration::from_secs(60),
 };
 
-/// An upper bound on how long before its timestamp a block is published.
-const PUBLICATION_MARGIN: Duration = Duration::from_secs(1);
-
 /// The server that never sequences, and therefore shows what the rest of the network sees.
 pub(super) const OBSERVER: usize = 2;
 
@@ -102,31 +99,13 @@ impl HandoverFixture {
 
             // An op-node that is still catching up counts as healthy for a few more seconds, so the
             // dry run alone does not show that it is in sync.
-            if !self.all_nodes_share_head_after(started_at) {
+            if !devnet.all_nodes_share_head_after(started_at) {
                 return false;
             }
             dry_run(&self.clients(route))
                 .inspect_err(|error| println!("{error}"))
                 .is_ok()
         });
-    }
-
-    /// Returns whether all op-nodes have the same unsafe head, and it was produced after `time`.
-    ///
-    /// A recent head is not enough. After a restart, an op-node can be on a branch that only it
-    /// has, or can have missed the next block. It then needs several seconds to rejoin the chain.
-    fn all_nodes_share_head_after(&self, time: SystemTime) -> bool {
-        let heads = SERVERS.map(|server| {
-            let status = rpc::call(&self.devnet().node_url(server), "optimism_syncStatus");
-            status.unwrap_or_default()["unsafe_l2"].clone()
-        });
-        let Some(timestamp) = heads[0]["timestamp"].as_u64() else {
-            return false;
-        };
-        let head_time = SystemTime::UNIX_EPOCH + Duration::from_secs(timestamp);
-        let is_new = head_time > time + PUBLICATION_MARGIN;
-        let is_shared = heads.iter().all(|head| head["hash"] == heads[0]["hash"]);
-        is_new && is_shared
     }
 
     /// Performs a handover and prints its steps. The new op-node receives `signal`, if any, as soon
