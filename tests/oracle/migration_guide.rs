@@ -6,7 +6,7 @@
 //! each direction.
 
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use crate::common::{CLUSTER_SLOTS, env_number};
 use crate::devnet::block_monitor::{BlockMonitor, longest_block_gap};
@@ -99,6 +99,13 @@ fn measure_handover(
     monitors: &[BlockMonitor],
     block: &CodeBlock<'_>,
 ) -> Duration {
+    // The guide asks the reader to see the block number increase. The runner only compares the
+    // heads once, and they can be equal before a restarted op-node receives any block.
+    let now = SystemTime::now();
+    wait_until("a new block on all op-nodes", || {
+        runner.devnet.all_nodes_share_head_after(now)
+    });
+
     let start = Instant::now();
     runner.run_block(block);
     longest_block_gap(monitors, start)
