@@ -99,8 +99,8 @@ fn measure_handover(
     monitors: &[BlockMonitor],
     block: &CodeBlock<'_>,
 ) -> Duration {
-    // The guide asks the reader to see the block number increase. The runner only compares the
-    // heads once, and they can be equal before a restarted op-node receives any block.
+    // The guide asks the reader to wait until the block number increases. `GuideRunner` waits only
+    // for equal unsafe heads, which can occur before a restarted op-node receives any block.
     let now = SystemTime::now();
     wait_until("a new block on all op-nodes", || {
         runner.devnet.all_nodes_share_head_after(now)
