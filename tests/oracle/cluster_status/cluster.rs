@@ -359,10 +359,7 @@ pub(super) fn pause_conductor(host: &str) {
 
 /// Waits until the op-node on `host` responds, and returns its unsafe head.
 pub(super) fn unsafe_head(host: &str) -> Value {
-    let mut status = wait_for("op-node", || {
-        rpc::call(&rpc::node_url(host), "optimism_syncStatus")
-    });
-    status["unsafe_l2"].take()
+    wait_for("op-node", || rpc::unsafe_head(&rpc::node_url(host)))
 }
 
 pub(super) fn unsafe_head_number(host: &str) -> u64 {

@@ -262,10 +262,8 @@ impl Devnet {
     /// A recent head is not enough. After a restart, an op-node can be on a branch that only it
     /// has, or can have missed the next block. It then needs several seconds to rejoin the chain.
     pub(crate) fn all_nodes_share_head_after(&self, time: SystemTime) -> bool {
-        let heads = SERVERS.map(|server| {
-            let status = rpc::call(&self.node_url(server), "optimism_syncStatus");
-            status.unwrap_or_default()["unsafe_l2"].clone()
-        });
+        let heads =
+            SERVERS.map(|server| rpc::unsafe_head(&self.node_url(server)).unwrap_or_default());
         let Some(timestamp) = heads[0]["timestamp"].as_u64() else {
             return false;
         };

@@ -51,6 +51,12 @@ pub(crate) fn get_block(url: &str, tag: &str) -> Option<Value> {
     call_with(url, "eth_getBlockByNumber", &json!([tag, false]))
 }
 
+/// Returns the unsafe head of the op-node at `url`, or `None` if the call fails.
+pub(crate) fn unsafe_head(url: &str) -> Option<Value> {
+    let status = call(url, "optimism_syncStatus")?;
+    Some(status["unsafe_l2"].clone())
+}
+
 /// Parses a number in the form `"0x1f"`.
 pub(crate) fn parse_quantity(value: &Value) -> Option<u64> {
     u64::from_str_radix(&value.as_str()?[2..], 16).ok()

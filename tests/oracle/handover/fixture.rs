@@ -158,10 +158,8 @@ impl HandoverFixture {
         let devnet = self.devnet_mut();
         devnet.start_program(&devnet.host(server), "op-node", flags);
         wait_for("op-node", || {
-            let status = rpc::call(&devnet.node_url(server), "optimism_syncStatus")?;
-            status["unsafe_l2"]["number"]
-                .as_u64()
-                .filter(|number| *number > 0)
+            let head = rpc::unsafe_head(&devnet.node_url(server))?;
+            head["number"].as_u64().filter(|number| *number > 0)
         });
     }
 }
