@@ -8,6 +8,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
+use tempfile::NamedTempFile;
+
 use super::conductor::{self, Chain};
 use crate::common::state::{FileTree, read_file_tree};
 use crate::common::temp_dir;
@@ -153,6 +155,8 @@ struct Mocks {
     urls: Vec<(&'static str, String)>,
     /// The mocks for `handover` stop when this is dropped.
     _network: Option<MockNetwork>,
+    /// The file of `{members}` is deleted when this is dropped.
+    _members_file: Option<NamedTempFile>,
 }
 
 impl Mocks {
@@ -172,6 +176,13 @@ impl Mocks {
             urls.push(("{halted}", conductor::start(Chain::Halted)));
         }
 
+        let mut members_file = None;
+        if line.contains("{members}") {
+            let file = write_members_file(&conductor::start(Chain::Producing));
+            urls.push(("{members}", file.path().to_str().unwrap().to_owned()));
+            members_file = Some(file);
+        }
+
         let mut network = None;
         if HANDOVER_PLACEHOLDERS
             .iter()
@@ -184,6 +195,7 @@ impl Mocks {
         Mocks {
             urls,
             _network: network,
+            _members_file: members_file,
         }
     }
 
@@ -195,6 +207,18 @@ impl Mocks {
         }
         line
     }
+}
+
+/// Writes a config.toml of op-conductor-ops for the mock at `url`, which also serves as op-node.
+fn write_members_file(url: &str) -> NamedTempFile {
+    let raft_address = url.trim_start_matches("http://");
+    let config = format!(
+        "[networks.main]\nsequencers = ['a']\n[sequencers.a]\nraft_addr = '{raft_address}'\n\
+         voting = true\nconductor_rpc_url = '{url}'\nnode_rpc_url = '{url}'\n"
+    );
+    let file = NamedTempFile::with_suffix(".toml").unwrap();
+    fs::write(&file, config).unwrap();
+    file
 }
 
 /// Replaces each run of digits with one zero, in every token that has enough digits to be a

@@ -15,6 +15,8 @@ mod bolt_0_1_0;
 mod bolt_0_2_0;
 #[path = "0.4.0/discriminants.rs"]
 mod discriminants_0_4_0;
+#[path = "0.5.0/discriminants.rs"]
+mod discriminants_0_5_0;
 #[path = "0.4.0/errors.rs"]
 mod errors_0_4_0;
 #[path = "0.1.0/files.rs"]
@@ -25,8 +27,12 @@ mod generate_0_1_0;
 mod generate_0_2_0;
 #[path = "0.3.0/handover.rs"]
 mod handover_0_3_0;
+#[path = "0.5.0/handover.rs"]
+mod handover_0_5_0;
 #[path = "0.4.0/handover_status.rs"]
 mod handover_status_0_4_0;
+#[path = "0.5.0/lifecycle.rs"]
+mod lifecycle_0_5_0;
 #[path = "0.3.0/live_error.rs"]
 mod live_error_0_3_0;
 #[path = "0.1.0/monitor.rs"]
@@ -49,7 +55,7 @@ mod undo_0_4_0;
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 21] = [
+pub(crate) const PROGRAMS: [(&str, Main); 24] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -71,4 +77,7 @@ pub(crate) const PROGRAMS: [(&str, Main); 21] = [
     ("0.4.0/errors.rs", errors_0_4_0::main),
     ("0.4.0/handover_status.rs", handover_status_0_4_0::main),
     ("0.4.0/undo.rs", undo_0_4_0::main),
+    ("0.5.0/discriminants.rs", discriminants_0_5_0::main),
+    ("0.5.0/handover.rs", handover_0_5_0::main),
+    ("0.5.0/lifecycle.rs", lifecycle_0_5_0::main),
 ];
