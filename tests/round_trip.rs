@@ -10,6 +10,10 @@
 //! ```
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[allow(dead_code, reason = "this test uses only one of the helpers")]
+#[path = "common/program.rs"]
+mod program;
+
 use std::path::Path;
 use std::process::Command;
 
@@ -83,7 +87,7 @@ fn build_oracle_image() {
 
 /// Runs `op-conductor-init generate`, which writes one directory for each server into `state_dir`.
 fn generate_state(state_dir: &Path) {
-    run(Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+    run(program::program()
         .arg("generate")
         .args(["--nodes", &SERVERS.map(raft_address).join(",")])
         .args(["--server-ids", &SERVERS.join(",")])

@@ -115,7 +115,7 @@ impl Subcommand {
     /// Runs the subcommand, which was parsed from `argv`.
     fn run(self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
         if self.replaces_state()
-            && let Some(reason) = Processes::local().visibility_warning()
+            && let Some(reason) = Processes::for_discovery().visibility_warning()
         {
             notice(format_args!(
                 "note: {reason}. Make sure that no op-conductor is using these state directories"
@@ -245,7 +245,8 @@ fn resolve(
     let normalized = normalize::normalize_values(argv);
     files_read.and(positionals_assigned).and(normalized)?;
 
-    default_directory::add_if_missing(argv, &Processes::local(), "./raft-state".as_ref())
+    let processes = Processes::for_discovery();
+    default_directory::add_if_missing(argv, || processes.discover(), "./raft-state".as_ref())
 }
 
 /// Assigns the positional arguments that clap does not declare to the flags that they represent.

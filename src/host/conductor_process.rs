@@ -76,6 +76,9 @@ pub(crate) enum StartupStage {
 impl Processes {
     /// Returns the op-conductors that are running.
     pub(crate) fn running_conductors(&self) -> Vec<ConductorProcess> {
+        if self.hides_conductors {
+            return Vec::new();
+        }
         self.pids()
             .into_iter()
             .filter_map(|pid| self.inspect_conductor(pid))

@@ -78,6 +78,12 @@ impl Processes {
         self.discover_with(conductor_services(), flags_from_own_environment())
     }
 
+    /// Searches only the processes, so that a test does not depend on the services of its host.
+    #[cfg(test)]
+    pub(crate) fn discover_running(&self) -> Discovery {
+        self.discover_with(Vec::new(), ConductorFlags::parse([], []))
+    }
+
     /// Returns the op-conductors that [`Processes::discover`] finds, for callers that draw no
     /// conclusion from the absence of one.
     pub(crate) fn conductors(&self) -> Vec<ConductorProcess> {

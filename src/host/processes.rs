@@ -1,12 +1,14 @@
 //! Reads the process table in /proc: names, arguments, namespaces, sockets and file locks.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::{env, fs};
 
 /// The state of a listening socket in /proc/net/tcp.
 const TCP_LISTEN: &str = "0A";
+/// The environment variable that tests/common/program.rs sets. It is not meant for users.
+const HIDE_CONDUCTORS_VAR: &str = "__OP_CONDUCTOR_INIT_TEST_HIDE_CONDUCTORS";
 
 /// The reason why a process is not scheduled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +24,8 @@ pub(crate) enum Freeze {
 pub(crate) struct Processes {
     proc_root: PathBuf,
     cgroup_root: PathBuf,
+    /// Whether the search for running op-conductors finds none.
+    pub(super) hides_conductors: bool,
 }
 
 impl Processes {
@@ -30,6 +34,18 @@ impl Processes {
         Processes {
             proc_root: PathBuf::from("/proc"),
             cgroup_root: PathBuf::from("/sys/fs/cgroup"),
+            hides_conductors: false,
+        }
+    }
+
+    /// Returns the processes among which a command looks for the op-conductors to report on.
+    ///
+    /// The project's tests hide the op-conductors of their host from this search. A safety check
+    /// must use [`Processes::local`], which no environment variable affects.
+    pub(crate) fn for_discovery() -> Processes {
+        Processes {
+            hides_conductors: env::var_os(HIDE_CONDUCTORS_VAR).is_some(),
+            ..Processes::local()
         }
     }
 
@@ -41,6 +57,7 @@ impl Processes {
         Processes {
             cgroup_root: proc_root.join("cgroup"),
             proc_root,
+            hides_conductors: false,
         }
     }
 

@@ -6,6 +6,8 @@ use std::process::{Command, Output};
 use op_conductor_init::report::explain;
 use serde_json::{Map, Value};
 
+use super::program::program;
+
 /// The flags that make `generate` write a cluster of three servers.
 pub(crate) const THREE_SERVER_FLAGS: [&str; 6] = [
     "--nodes",
@@ -16,10 +18,10 @@ pub(crate) const THREE_SERVER_FLAGS: [&str; 6] = [
     "sequencer-1",
 ];
 
-/// Returns a command that runs the binary in `dir`, with an empty environment.
+/// Returns a command that runs the binary in `dir`, isolated as [`program`] describes.
 pub(crate) fn command(dir: &Path, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-    command.current_dir(dir).env_clear().args(args);
+    let mut command = program();
+    command.current_dir(dir).args(args);
     command
 }
 

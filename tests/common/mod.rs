@@ -17,6 +17,7 @@ mod docker;
 mod environment;
 mod go_oracle;
 pub(crate) mod log_corruption;
+pub(crate) mod program;
 pub(crate) mod promtool;
 pub(crate) mod put_sequence;
 mod random;

@@ -10,6 +10,7 @@ use std::process::{Command, Output};
 use tempfile::TempDir;
 
 use crate::common::command::{THREE_SERVER_FLAGS, command, format_output, run};
+use crate::common::program::{launcher, search_path};
 use crate::common::temp_dir;
 use crate::fixtures::files::first_path_in;
 
@@ -43,17 +44,8 @@ fn shell_with_stubs(dir: &Path, stubs: &[(&str, &str)]) -> Command {
         fs::write(bin.join(name), format!("#!/bin/sh\n{script}\n")).unwrap();
         fs::set_permissions(bin.join(name), PermissionsExt::from_mode(0o755)).unwrap();
     }
-    let program = Path::new(env!("CARGO_BIN_EXE_op-conductor-init"))
-        .parent()
-        .unwrap();
-    let mut command = Command::new("bash");
-    let path = format!(
-        "{}:{}:{}",
-        bin.display(),
-        program.display(),
-        std::env::var("PATH").unwrap()
-    );
-    command.current_dir(dir).env_clear().env("PATH", path);
+    let mut command = launcher("bash");
+    command.current_dir(dir).env("PATH", search_path(&[&bin]));
     command
 }
 

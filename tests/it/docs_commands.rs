@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::common::command::run;
+use crate::common::program::empty_dir;
 use crate::common::temp_dir;
 use crate::docs_links::markdown_files;
 
@@ -76,7 +77,7 @@ fn every_documented_command_is_accepted() {
                 .map(String::as_str)
                 .chain(["--help"])
                 .collect();
-            let output = run(Path::new("."), &arguments);
+            let output = run(empty_dir(), &arguments);
             if !output.status.success() {
                 let error = String::from_utf8_lossy(&output.stderr);
                 failures.push(format!(

@@ -11,13 +11,14 @@
 use std::fs::{self, File, OpenOptions};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::PathBuf;
+use std::process::Stdio;
 
 use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, LogType};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use tempfile::TempDir;
 
+use crate::common::program::launcher;
 use crate::common::state::{V3_PAYLOAD_PATH, append_log_entry, put_store_value, run_in};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_execution_client;
@@ -276,23 +277,12 @@ impl Host {
     fn run_shell(&self, commands: &str) -> (i32, String) {
         let script = commands.replace("cargo run --", "op-conductor-init");
         let script = script.replace(DOCUMENTED_CLIENT_URL, &self.client_url);
-        let program_dir = Path::new(env!("CARGO_BIN_EXE_op-conductor-init"))
-            .parent()
-            .unwrap();
         let terminal = tempfile::NamedTempFile::new().unwrap();
         let stdout = terminal.reopen().unwrap();
         let stderr = stdout.try_clone().unwrap();
 
-        let mut shell = Command::new("sh");
+        let mut shell = launcher("sh");
         shell.args(["-ec", &script]).current_dir(self.dir.path());
-        shell.env_clear().env(
-            "PATH",
-            format!(
-                "{}:{}",
-                program_dir.display(),
-                std::env::var("PATH").unwrap()
-            ),
-        );
         let status = shell
             .stdin(Stdio::null())
             .stdout(stdout)

@@ -6,19 +6,20 @@ use op_conductor_init::report::{explain, symptoms};
 use serde_json::Value;
 
 use crate::common::command::run;
+use crate::common::program::empty_dir;
 
 fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 fn explain_text(query: &str) -> String {
-    let output = run(repository(), &["explain", query]);
+    let output = run(empty_dir(), &["explain", query]);
     assert_eq!(output.status.code(), Some(0), "{query}");
     String::from_utf8(output.stdout).unwrap()
 }
 
 fn find_symptoms(query: &str) -> Vec<Value> {
-    let output = run(repository(), &["explain", query, "--format", "json"]);
+    let output = run(empty_dir(), &["explain", query, "--format", "json"]);
     assert_eq!(output.status.code(), Some(0), "{query}");
     let json: Value = serde_json::from_slice(&output.stdout).unwrap();
     json["symptoms"]
@@ -161,7 +162,7 @@ fn topics_point_only_to_their_guide() {
 #[test]
 fn check_name_that_is_also_a_topic_shows_both_and_keeps_its_json() {
     assert!(explain_text("upgrade").contains("docs/guides/upgrade-testing.md"));
-    let output = run(repository(), &["explain", "upgrade", "--format", "json"]);
+    let output = run(empty_dir(), &["explain", "upgrade", "--format", "json"]);
     let json: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(json["id"], "upgrade");
 }
@@ -175,7 +176,7 @@ fn unrelated_text_finds_nothing() {
         "could not install the printer driver today",
     ] {
         assert_eq!(
-            run(repository(), &["explain", query]).status.code(),
+            run(empty_dir(), &["explain", query]).status.code(),
             Some(2),
             "{query}"
         );

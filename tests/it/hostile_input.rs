@@ -20,6 +20,7 @@ use op_conductor_init::verify::verify;
 use tempfile::TempDir;
 
 use crate::common::command::assert_documented_severity;
+use crate::common::program::{PROGRAM, launcher};
 use crate::common::{SplitMix, env_number, temp_dir, thread_cpu_time};
 use crate::fixtures::stores::{
     encoded_entry, log_store, stable_store, store_with_pairs, write_stores,
@@ -511,9 +512,8 @@ fn file_larger_than_the_free_space_is_neither_compacted_nor_unpacked() {
 /// Runs a subcommand with a data segment of at most `limit_kib` KiB.
 fn run_with_memory_limit(limit_kib: u32, subcommand: &str, directory: &Path) -> Output {
     let script = format!("ulimit -d {limit_kib} && exec \"$0\" {subcommand} --state-dir \"$1\"");
-    let program = env!("CARGO_BIN_EXE_op-conductor-init");
-    let mut command = Command::new("sh");
-    command.args(["-c", &script, program]).arg(directory);
+    let mut command = launcher("sh");
+    command.args(["-c", &script, PROGRAM]).arg(directory);
     within_time_limit(|| command.output().unwrap())
 }
 

@@ -2,9 +2,8 @@
 //! and name resolution. Each test runs in new namespaces, so it sees no process, mount or network
 //! of the machine.
 
-use std::process::Command;
-
 use crate::common::command::format_output;
+use crate::common::program::{PROGRAM, launcher};
 use crate::common::temp_dir;
 
 /// Prepares a working directory with the generated state of server `a` in `state`.
@@ -33,7 +32,7 @@ const START_CONDUCTOR_OF_OTHER_USER: &str = r#"
 /// script starts end with it.
 fn run_on_new_host(script: &str) -> String {
     let dir = temp_dir();
-    let output = Command::new("unshare")
+    let output = launcher("unshare")
         .args([
             "--mount",
             "--net",
@@ -44,7 +43,7 @@ fn run_on_new_host(script: &str) -> String {
             "-c",
         ])
         .arg(format!("{SETUP}{script}"))
-        .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .arg(PROGRAM)
         .current_dir(dir.path())
         .output()
         .unwrap();

@@ -37,6 +37,7 @@ mod generate_if_absent;
 mod handover;
 mod hostile_input;
 mod info;
+mod isolation;
 mod layers;
 mod local_host;
 mod log;

@@ -18,9 +18,8 @@ use std::{env, fs, thread};
 use json_shape::{find_incompatibilities, parse_json_values, shape};
 use replay::{LineResult, replay_line};
 
+use crate::common::program::PROGRAM;
 use crate::common::state::read_file_tree;
-
-const CURRENT_PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 
 #[test]
 fn library_programs_of_each_release_compile_and_run() {
@@ -78,12 +77,12 @@ fn gate_accepts_the_flags_added_in_0_4_0() {
     let dir = crate::common::temp_dir();
     let released = "gate --sample --rollup-config rollup.json --conductor-settings settings.env \
                     --target latest --help";
-    let output = replay::parse_command(CURRENT_PROGRAM, dir.path(), released)
+    let output = replay::parse_command(PROGRAM, dir.path(), released)
         .output()
         .unwrap();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
 
-    let output = replay::parse_command(CURRENT_PROGRAM, dir.path(), "gate --no-such-flag --help")
+    let output = replay::parse_command(PROGRAM, dir.path(), "gate --no-such-flag --help")
         .output()
         .unwrap();
     assert_eq!(
@@ -182,14 +181,14 @@ impl<'a> Expectation<'a> {
 /// Returns the regressions.
 fn check_group(archive: &[u8], lines: &[&str]) -> Vec<String> {
     let expectation = Expectation::parse(lines[0]);
-    let result = replay_line(CURRENT_PROGRAM, archive, expectation.commands);
+    let result = replay_line(PROGRAM, archive, expectation.commands);
 
     let mut regressions = Vec::new();
     for violation in expectation.violations(&result) {
         regressions.push(format!("{}: {violation}", expectation.commands));
     }
     for equivalent in lines[1..].iter().filter_map(|line| line.strip_prefix("= ")) {
-        let other = replay_line(CURRENT_PROGRAM, archive, equivalent);
+        let other = replay_line(PROGRAM, archive, equivalent);
         if !other.has_same_effect(&result) {
             regressions.push(format!(
                 "{equivalent}: differs from the line above: {}",

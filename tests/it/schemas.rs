@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Output, Stdio};
 
 use insta::assert_snapshot;
@@ -12,7 +12,7 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Deserializer, Value};
 use tempfile::TempDir;
 
-use crate::common::command::command;
+use crate::common::program::program;
 use crate::common::state::{add_snapshot, create_test_cluster};
 use crate::common::{strict_schema, temp_dir};
 use crate::fixtures::command_line::split_args;
@@ -65,14 +65,14 @@ impl SchemaChecker {
 
     /// Runs a command line with empty standard input, and asserts that the program does not panic.
     fn execute(&self, line: &str) -> Output {
-        let mut program = command(Path::new("/"), &[]);
+        let mut command = program();
         for arg in split_args(line) {
             match arg.strip_prefix('@') {
-                Some(path) => program.arg(self.root.join(path)),
-                None => program.arg(arg),
+                Some(path) => command.arg(self.root.join(path)),
+                None => command.arg(arg),
             };
         }
-        let output = program.stdin(Stdio::piped()).output().unwrap();
+        let output = command.stdin(Stdio::piped()).output().unwrap();
 
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(!stderr.contains("panicked"), "{line}: {stderr}");

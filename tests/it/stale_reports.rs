@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::common::command::{command, format_output};
+use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 
@@ -139,9 +140,9 @@ fn a_run_that_is_killed_leaves_failed_reports() {
 fn a_report_that_cannot_be_written_removes_the_earlier_one() {
     let job = Job::new();
     let script = format!("ulimit -f 0; exec \"$0\" verify missing {REPORT_FLAGS}");
-    let mut shell = Command::new("sh");
+    let mut shell = launcher("sh");
     shell
-        .args(["-c", &script, env!("CARGO_BIN_EXE_op-conductor-init")])
+        .args(["-c", &script, PROGRAM])
         .current_dir(job.dir.path());
     assert_eq!(shell.output().unwrap().status.code(), Some(2));
     assert!(

@@ -11,10 +11,9 @@ use std::time::{Duration, Instant};
 use op_conductor_init::durable;
 use serde_json::Value;
 
+use crate::common::program::{PROGRAM, launcher, program};
 use crate::common::state::{FileTree, add_snapshot, create_test_cluster, read_file_tree, run};
 use crate::history_oracle::copy_tree;
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 
 /// The system calls that change the disk. strace counts each call separately.
 const MODIFYING_SYSCALLS: [&str; 8] = [
@@ -94,7 +93,7 @@ fn reset_state(state: &Path, pristine: &Path) {
 /// The command has its own PID namespace. The program opens files of every process that it can see,
 /// which would otherwise make the count unpredictable.
 fn command_with_fault(syscalls: &str, fault: &str, nth: u32, trace_path: &Path) -> Command {
-    let mut command = Command::new("unshare");
+    let mut command = launcher("unshare");
     command
         .args(["--pid", "--fork", "--mount-proc", "strace", "-f", "-qq"])
         .args(["-e", &format!("trace={syscalls}")])
@@ -455,11 +454,7 @@ fn restore_killed_after_any_delay_can_be_repeated() {
     let args = restore_args(&backup, &state);
 
     for round in 0..20 {
-        let mut child = Command::new(PROGRAM)
-            .args(args)
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap();
+        let mut child = program().args(args).stdout(Stdio::null()).spawn().unwrap();
         let deadline = Instant::now() + Duration::from_millis(3 * round);
         while Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(1));

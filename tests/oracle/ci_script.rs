@@ -2,11 +2,11 @@
 //! job reports if something is missing.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use tempfile::TempDir;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
+use crate::common::program::{docker_and_go_variables, launcher, program};
 
 /// An environment variable that makes Docker unreachable.
 const NO_DOCKER: (&str, &str) = ("DOCKER_HOST", "unix:///nonexistent.sock");
@@ -28,7 +28,7 @@ impl CiJob {
     fn with_state() -> CiJob {
         let job = CiJob::new();
         let head = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
-        let output = Command::new(PROGRAM)
+        let output = program()
             .args(["generate", "--nodes", "a:1000,b:1000,c:1000"])
             .args(["--server-ids", "a,b,c", "--initial-leader", "b"])
             .args(["--unsafe-head", head, "--output-dir"])
@@ -45,20 +45,11 @@ impl CiJob {
 
     /// Runs the script with the additional environment variables `env`.
     fn run_script(&self, env: &[(&str, &str)]) -> Output {
-        let program_dir = Path::new(PROGRAM).parent().unwrap();
-        let search_path = format!(
-            "{}:{}",
-            program_dir.display(),
-            std::env::var("PATH").unwrap()
-        );
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/ci/check.sh");
-        Command::new(script)
+        launcher(script)
             .current_dir(self.work_dir.path())
-            .env_clear()
-            .env("PATH", search_path)
+            .envs(docker_and_go_variables())
             .env("FORMAT", "github")
-            // Go keeps its caches in the home directory.
-            .env("HOME", std::env::var("HOME").unwrap())
             .env("GITHUB_STEP_SUMMARY", self.path("summary.md"))
             .env("GITHUB_OUTPUT", self.path("output"))
             .envs(env.iter().copied())

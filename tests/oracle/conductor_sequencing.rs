@@ -4,7 +4,6 @@
 use std::fmt::Display;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
@@ -18,6 +17,7 @@ use tempfile::TempDir;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{sleep, timeout};
 
+use crate::common::program::program;
 use crate::common::{CLUSTER_SLOTS, SplitMix, assert_no_docker_leftovers};
 
 const TIMEOUT: Duration = Duration::from_secs(40);
@@ -78,7 +78,7 @@ impl ClusterConfig {
             .iter()
             .map(|id| ConductorCluster::address(id))
             .collect();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
+        let mut command = program();
         command
             .arg("generate")
             .args(["--nodes", &addresses.join(",")])

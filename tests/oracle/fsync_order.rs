@@ -8,9 +8,9 @@
 use std::collections::{BTreeSet, HashMap};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use crate::common::command::THREE_SERVER_FLAGS;
+use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::{add_snapshot, create_test_cluster, run};
 
 /// The system calls that modify or sync a file or a directory.
@@ -190,12 +190,12 @@ fn completed_calls(trace: &str) -> Vec<String> {
 /// Runs the program under strace, and replays its successful calls on paths below `root`.
 fn trace_command(root: &Path, args: &[&str]) -> DiskModel {
     let trace_path = root.join("trace");
-    let output = Command::new("strace")
+    let output = launcher("strace")
         .args(["-f", "-y", "-qq", "-s", "0", "-e", "signal=none"])
         .args(["-e", &format!("trace={TRACED_SYSCALLS}")])
         .arg("-o")
         .arg(&trace_path)
-        .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .arg(PROGRAM)
         .args(args)
         .output()
         .unwrap();

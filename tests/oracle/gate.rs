@@ -14,9 +14,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::common::program::{program, program_with_docker};
 use crate::common::{assert_no_docker_leftovers, oracle_image_name, strict_schema};
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 
 /// An environment in which Docker is unreachable.
 const NO_DOCKER: [(&str, &str); 1] = [("DOCKER_HOST", "unix:///nonexistent.sock")];
@@ -31,7 +30,7 @@ impl GateProcess {
     /// Starts `gate` with `args` and the additional environment variables `env`.
     fn spawn(args: &[&str], env: &[(&str, &str)]) -> GateProcess {
         let temp_dir = tempfile::tempdir().unwrap();
-        let child = Command::new(PROGRAM)
+        let child = program_with_docker()
             .arg("gate")
             .args(args)
             .env("TMPDIR", temp_dir.path())
@@ -135,7 +134,7 @@ fn generate_state(output_dir: &Path, addresses: &str, flags: &[&str]) {
     } else {
         "b"
     };
-    let output = Command::new(PROGRAM)
+    let output = program()
         .args(["generate", "--server-ids", ids, "--initial-leader", "b"])
         .args(["--nodes", addresses])
         .arg("--output-dir")
@@ -154,7 +153,7 @@ fn generate_state_with_head(output_dir: &Path) {
 
 /// Backs up `state_dir` into the new directory `backups`, and returns the path of the backup.
 fn create_backup(state_dir: &Path, backups: &Path, flags: &[&str]) -> PathBuf {
-    let output = Command::new(PROGRAM)
+    let output = program()
         .arg("backup")
         .args(flags)
         .arg("--state-dir")
@@ -174,10 +173,7 @@ fn create_backup(state_dir: &Path, backups: &Path, flags: &[&str]) -> PathBuf {
 
 #[test]
 fn help_describes_the_checks() {
-    let output = Command::new(PROGRAM)
-        .args(["gate", "--help"])
-        .output()
-        .unwrap();
+    let output = program().args(["gate", "--help"]).output().unwrap();
     assert_eq!(output.status.code(), Some(0));
     insta::assert_snapshot!(text(&output.stdout));
 }
@@ -326,7 +322,7 @@ fn suggested_command_includes_environment_flags_and_non_utf8_paths() {
     let state = dir.path().join(OsString::from_vec(b"st\xffate".to_vec()));
     fs::rename(generated, &state).unwrap();
 
-    let output = Command::new(PROGRAM)
+    let output = program_with_docker()
         .args(["gate", "--target", "v0.9.6"])
         .env("OP_CONDUCTOR_INIT_STATE_DIR", &state)
         .envs(NO_DOCKER)
@@ -344,7 +340,7 @@ fn suggested_command_includes_environment_flags_and_non_utf8_paths() {
 
 /// Runs `gate` in `work_dir` without Docker, and returns its JSON report.
 fn report_in_directory(work_dir: &Path, args: &[&str]) -> Value {
-    let output = Command::new(PROGRAM)
+    let output = program_with_docker()
         .current_dir(work_dir)
         .args(["gate", "--format", "json"])
         .args(args)

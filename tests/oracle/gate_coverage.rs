@@ -11,10 +11,10 @@ use quick_junit::{Report, TestCaseStatus};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::common::program::{program, program_with_docker};
 use crate::common::state::append_log_entry;
 use crate::common::{strict_schema, temp_dir};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// An image of v0.9.4 with one defect. It is removed when this value is dropped.
@@ -96,7 +96,7 @@ impl Workspace {
             directory: temp_dir(),
         };
         let addresses: Vec<String> = ids.iter().map(|id| format!("{id}:50050")).collect();
-        let mut command = Command::new(PROGRAM);
+        let mut command = program();
         command.args([
             "generate",
             "--server-ids",
@@ -119,7 +119,7 @@ impl Workspace {
 
     /// Runs `gate` on the generated state, and returns its raw output.
     fn run_gate(&self, args: &[&str]) -> Output {
-        let mut command = Command::new(PROGRAM);
+        let mut command = program_with_docker();
         command
             .current_dir(self.directory.path())
             .args(["gate", "--state-dir", "raft-state"]);

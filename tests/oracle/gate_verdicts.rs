@@ -16,9 +16,9 @@ use tempfile::TempDir;
 use self::Verdict::{Accepted, Inconclusive, Rejected};
 use crate::common::bolt_corruption::{CORRUPTION_CASES, corrupt_sample_store, sample_store};
 use crate::common::command::format_output;
+use crate::common::program::{program, program_with_docker};
 use crate::common::{assert_no_docker_leftovers, env_number, oracle_image_name, temp_dir};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 const ISTHMUS_BLOCK_PATH: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v4.ssz");
 
@@ -110,7 +110,7 @@ const TWO_SERVERS: [&str; 2] = ["--server-ids=a,b", "--nodes=a:50050,b:50050"];
 
 /// Generates state with the initial leader b. `unsafe_head` is the path of a block.
 fn generate_state(output_dir: &Path, unsafe_head: Option<&str>, flags: &[&str]) {
-    let mut command = Command::new(PROGRAM);
+    let mut command = program();
     command
         .args(["generate", "--initial-leader=b"])
         .args(flags)
@@ -148,7 +148,7 @@ fn remove_kept_cluster(network: &str) {
 /// Runs op-conductor on the state `name` in `work_dir`, and replaces that state with what the
 /// servers wrote.
 fn replace_with_used_state(work_dir: &Path, name: &str) {
-    let output = Command::new(PROGRAM)
+    let output = program_with_docker()
         .current_dir(work_dir)
         .args(["gate", "--state-dir", name, "--keep", "--format", "json"])
         .output()
@@ -263,7 +263,7 @@ impl GateCase {
         let files = ["xml", "html", "output", "summary"]
             .map(|extension| format!("{}.{extension}", self.name()));
         let [junit_file, html_file, output_file, summary_file] = &files;
-        let output = Command::new(PROGRAM)
+        let output = program_with_docker()
             .current_dir(work_dir)
             .args(["gate", "--state-dir", &self.state])
             .args(["--stack", self.stack])
@@ -560,7 +560,7 @@ fn missing_server_is_never_contacted_at_its_real_address() {
     generate_state(&state_dir, Some(ISTHMUS_BLOCK_PATH), &THREE_SERVERS);
     fs::remove_dir_all(state_dir.join("c")).unwrap();
     let image = oracle_image_name();
-    let gate = Command::new(PROGRAM)
+    let gate = program_with_docker()
         .args(["gate", "--keep", "--target", "raft:1.7.3", "--state-dir"])
         .arg(&state_dir)
         .stdout(Stdio::null())

@@ -2,7 +2,6 @@
 //! membership, against real op-conductors in containers.
 
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
@@ -10,6 +9,7 @@ use op_conductor_init::gate::{Image, Target, check_docker};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use crate::common::program::program;
 use crate::common::{CLUSTER_SLOTS, assert_no_docker_leftovers};
 
 const GUIDE: &str = include_str!("../../docs/guides/operations.md");
@@ -91,7 +91,7 @@ async fn operations_guide_changes_leader_and_members_of_running_cluster() {
 /// Generates the state of s1, s2 and s3, with s1 as the initial leader.
 fn generate_state(state_dir: &Path) {
     let addresses = ["s1", "s2", "s3"].map(ConductorCluster::address).join(",");
-    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+    let output = program()
         .args([
             "generate",
             "--nodes",

@@ -8,9 +8,10 @@
 use std::fs;
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::common::{CLUSTER_SLOTS, env_number};
+use crate::common::env_number;
 use crate::devnet::block_monitor::{BlockMonitor, longest_block_gap};
 use crate::devnet::guide_runner::{CodeBlock, GuideRunner, code_blocks};
+use crate::devnet::namespace::run_in_namespace;
 use crate::devnet::{SERVERS, rpc, wait_for, wait_until};
 
 /// The heading of the guide's section on the migration.
@@ -20,9 +21,9 @@ const ROLLBACK: &str = "Roll back to one sequencer";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn migration_and_rollback_miss_at_most_one_block_per_handover() {
+    let name = "migration_guide::migration_and_rollback_miss_at_most_one_block_per_handover";
     // The test measures time, so it takes all slots.
-    let _slots = CLUSTER_SLOTS.acquire_many(4).await.unwrap();
-    tokio::task::spawn_blocking(run_guides).await.unwrap();
+    run_in_namespace(name, 4, run_guides).await;
 }
 
 fn run_guides() {

@@ -7,7 +7,6 @@
 use std::fmt::Display;
 use std::future::Future;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use op_conductor_init::gate::testing::{Cluster, Network, NodeEvent, NodeEventKind};
@@ -18,6 +17,7 @@ use tempfile::TempDir;
 use tokio::sync::SemaphorePermit;
 use tokio::time::sleep;
 
+use crate::common::program::program;
 use crate::common::{CLUSTER_SLOTS, SplitMix, assert_no_docker_leftovers, hex};
 
 /// Raft's own timeouts are 1 to 2 s. The rest is a margin for a host under load.
@@ -83,7 +83,7 @@ impl ClusterConfig {
         let ids = self.ids();
         let addresses: Vec<String> = ids.iter().map(|id| Cluster::address(id)).collect();
         let nonvoters = &ids[self.voter_count..];
-        let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+        let output = program()
             .arg("generate")
             .args(["--nodes", &addresses.join(",")])
             .args(["--server-ids", &ids.join(",")])

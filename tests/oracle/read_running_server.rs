@@ -4,15 +4,15 @@
 //! The environment variable `RUNNING_LOOKS` sets the number of invocations per test.
 
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use crate::common::env_number;
+use crate::common::program::{PROGRAM, launcher, program};
 use crate::store_writer::StoreWriter;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 const SERVER_ID: &str = "a";
 
 /// The finding for a log whose first entries were deleted although no snapshot contains them.
@@ -113,10 +113,10 @@ fn info_and_verify_take_no_lock() {
 /// Runs a subcommand under strace, and returns the number of system calls that lock or unlock a
 /// file.
 fn count_lock_calls(args: &[&str], state_dir: &Path, trace_file: &Path) -> usize {
-    let status = Command::new("strace")
+    let status = launcher("strace")
         .args(["-f", "-qq", "-e", "trace=flock,fcntl", "-o"])
         .arg(trace_file)
-        .arg(BINARY)
+        .arg(PROGRAM)
         .args(args)
         .arg("--state-dir")
         .arg(state_dir)
@@ -254,7 +254,7 @@ fn run_promptly(args: &[&str]) -> Output {
 }
 
 fn run_binary(args: &[&str]) -> Output {
-    Command::new(BINARY).args(args).output().unwrap()
+    program().args(args).output().unwrap()
 }
 
 fn parse_json_output(output: &Output) -> Value {

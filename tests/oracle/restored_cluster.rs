@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use serde_json::Value;
 
 use crate::common::command::format_output;
+use crate::common::program::program_with_docker;
 use crate::common::state::{add_snapshot, create_test_cluster, run};
 
 /// Backs up a cluster with snapshots, deletes its state, and restores the backup into a new
@@ -50,8 +50,7 @@ fn back_up_and_restore(dir: &Path, backup_flags: &[&str], restore_flags: &[&str]
 /// Boots `state` with `gate`, and asserts that `leader` wins the first election and starts
 /// sequencing.
 fn assert_gate_passes(state: &Path, leader: &str) {
-    // The environment is inherited, because Go needs it to build the image.
-    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+    let output = program_with_docker()
         .args([
             "gate",
             "--target",

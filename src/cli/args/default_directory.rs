@@ -10,7 +10,7 @@ use anyhow::anyhow;
 use super::argv::Argv;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::text::shell_quote_path;
-use crate::host::{Discovery, Processes, VisibilityGap};
+use crate::host::{Discovery, VisibilityGap};
 use crate::state::{CheckLevel, Node, ServerDirs};
 
 const READ_ONLY_SUBCOMMANDS: [&str; 5] = ["info", "verify", "status", "log", "snapshot"];
@@ -27,14 +27,14 @@ pub(crate) struct DefaultDirectory {
 }
 
 /// Adds `--state-dir` to a read-only subcommand that lacks it, if a default exists. `fallback` is
-/// used if this host has no op-conductor.
+/// used if `discover` finds no op-conductor on this host.
 ///
 /// # Errors
 /// Fails if this host has several op-conductors, or if none was found but a systemd service could
 /// not be inspected.
 pub(crate) fn add_if_missing(
     argv: &mut Argv<'_>,
-    processes: &Processes,
+    discover: impl FnOnce() -> Discovery,
     fallback: &Path,
 ) -> Result<Option<DefaultDirectory>, Failure> {
     let Some(flag) = argv.flag("--state-dir") else {
@@ -44,7 +44,7 @@ pub(crate) fn add_if_missing(
         return Ok(None);
     }
 
-    let Discovery { conductors, gaps } = processes.discover();
+    let Discovery { conductors, gaps } = discover();
     let default = if conductors.is_empty() {
         check_services_were_inspected(&gaps)?;
         DefaultDirectory::from_fallback(fallback, gaps.first())
@@ -160,6 +160,7 @@ mod tests {
     use crate::cluster::{ClusterSpec, SpecText};
     use crate::durable::{LOCK_TIMEOUT, Root};
     use crate::generate::{WriteOptions, write};
+    use crate::host::Processes;
     use crate::plan::Plan;
 
     /// A host with a fake `/proc` and a fallback directory, both initially empty.
@@ -203,7 +204,12 @@ mod tests {
             let command = crate::cli::command();
             let mut argv = Argv::from_strs(&command, command_line.split(' '));
             let processes = Processes::from_proc_root(self.proc.path());
-            let default = add_if_missing(&mut argv, &processes, self.fallback.path()).unwrap()?;
+            let default = add_if_missing(
+                &mut argv,
+                || processes.discover_running(),
+                self.fallback.path(),
+            )
+            .unwrap()?;
             let exit_code = match default.check_verdict(Verdict::Passed) {
                 Ok(verdict) => verdict.exit_code(),
                 Err(failure) => failure.exit_code(),

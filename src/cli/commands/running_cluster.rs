@@ -75,7 +75,7 @@ impl RunningClusterCheck<'_> {
     }
 
     fn check_local(&self) -> Result<Verdict, Failure> {
-        let processes = Processes::local();
+        let processes = Processes::for_discovery();
         let Discovery { conductors, gaps } = processes.discover();
         if conductors.is_empty() {
             return self.write(
@@ -100,7 +100,7 @@ impl RunningClusterCheck<'_> {
 
     fn query_remote(&self, targets: RpcTargets) -> Result<ClusterReport, Failure> {
         let local_conductors = if targets.targets.iter().any(Target::has_id) {
-            Processes::local().conductors_in_own_netns()
+            Processes::for_discovery().conductors_in_own_netns()
         } else {
             Vec::new()
         };

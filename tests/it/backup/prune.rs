@@ -3,7 +3,6 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use op_conductor_init::durable;
@@ -14,6 +13,7 @@ use super::{
     UNREADABLE_ARCHIVE, back_up, cluster_with_snapshots, create_fifo, set_file_len,
     update_checksums,
 };
+use crate::common::program::program;
 use crate::common::state::{create_test_cluster, run};
 use crate::common::temp_dir;
 
@@ -263,7 +263,7 @@ fn nothing_is_removed_if_a_backup_cannot_be_checked() {
     let fixture = Fixture::new();
     let created = [(); 3].map(|()| fixture.archive_all());
     let prune_args = fixture.keep_one_args();
-    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+    let output = program()
         .env("TMPDIR", fixture.state.join("nowhere"))
         .args(prune_args)
         .output()

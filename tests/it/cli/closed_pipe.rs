@@ -1,14 +1,15 @@
 //! A command exits successfully and silently if the reader of its output closes the pipe.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
+use crate::common::program::program;
 use crate::fixtures::sample_state::{generate_three, server_with_log};
 
 #[test]
 fn info_succeeds_if_stdout_is_closed_at_once() {
     let dir = generate_three(&[]);
-    let mut child = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+    let mut child = program()
         .current_dir(dir.path())
         .args(["info", "--state-dir", "raft-state"])
         .stdout(Stdio::piped())
@@ -25,7 +26,7 @@ fn info_succeeds_if_stdout_is_closed_at_once() {
 #[test]
 fn log_succeeds_if_stdout_is_closed_after_one_line() {
     let dir = server_with_log(20_000, 10);
-    let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
+    let mut command = program();
     let command = command
         .current_dir(dir.path())
         .args(["log", "--state-dir", "node"]);

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::common::command::run;
+use crate::common::program::launcher;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
 
@@ -72,17 +73,7 @@ fn assert_completions(shell: &str, script: &mut Command) {
     fs::write(&file, &output.stdout).unwrap();
     create_state(dir.path());
 
-    let program_dir = Path::new(env!("CARGO_BIN_EXE_op-conductor-init"))
-        .parent()
-        .unwrap();
-    script.current_dir(&dir).env(
-        "PATH",
-        format!(
-            "{}:{}",
-            program_dir.display(),
-            std::env::var("PATH").unwrap()
-        ),
-    );
+    script.current_dir(&dir);
     let text = run_shell(
         script
             .env("HOME", dir.path())
@@ -137,7 +128,7 @@ fn bash_completes_subcommands_and_flags_at_any_depth() {
     "#;
     assert_completions(
         "bash",
-        Command::new("bash").args(["--norc", "-c", SCRIPT, "bash"]),
+        launcher("bash").args(["--norc", "-c", SCRIPT, "bash"]),
     );
 }
 
@@ -146,10 +137,7 @@ fn bash_completes_subcommands_and_flags_at_any_depth() {
 fn fish_completes_subcommands_and_flags_at_any_depth() {
     const SCRIPT: &str =
         r"source $argv[1]; for line in $argv[2..]; complete -C $line; printf '\0'; end";
-    assert_completions(
-        "fish",
-        Command::new("fish").args(["--no-config", "-c", SCRIPT]),
-    );
+    assert_completions("fish", launcher("fish").args(["--no-config", "-c", SCRIPT]));
 }
 
 #[test]
@@ -172,7 +160,7 @@ fn zsh_completes_subcommands_and_flags_at_any_depth() {
     "#;
     assert_completions(
         "zsh",
-        Command::new("zsh")
+        launcher("zsh")
             .env("TERM", "dumb")
             .args(["-f", "-c", SCRIPT, "zsh"]),
     );

@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use crate::common::command::format_output;
+use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::{V3_PAYLOAD_PATH, run_in};
 use crate::common::temp_dir;
 
@@ -51,9 +51,8 @@ fn plan_recovery(dir: &Path) -> String {
 /// Pastes a printed command into a shell.
 fn run_in_shell(dir: &Path, command: &str) {
     let script = format!("op-conductor-init() {{ \"$0\" \"$@\"; }}\n{command}");
-    let program = env!("CARGO_BIN_EXE_op-conductor-init");
-    let output = Command::new("bash")
-        .args(["-c", &script, program])
+    let output = launcher("bash")
+        .args(["-c", &script, PROGRAM])
         .current_dir(dir)
         .output()
         .unwrap();

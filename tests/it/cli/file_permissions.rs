@@ -3,11 +3,11 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
-use std::process::Command;
 
 use insta::assert_snapshot;
 
 use crate::common::command::THREE_SERVER_FLAGS;
+use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::{add_snapshot, create_test_cluster, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::command_line::stderr_text;
@@ -58,9 +58,9 @@ fn modes_do_not_depend_on_the_umask() {
             $0 log export --state-dir state/a | $0 log import --state-dir imported/a -",
             THREE_SERVER_FLAGS.join(" ")
         );
-        let output = Command::new("sh")
+        let output = launcher("sh")
             .current_dir(dir.path())
-            .args(["-c", &script, env!("CARGO_BIN_EXE_op-conductor-init")])
+            .args(["-c", &script, PROGRAM])
             .output()
             .unwrap();
         assert!(output.status.success(), "{}", stderr_text(&output));

@@ -19,6 +19,7 @@ use insta::assert_snapshot;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::common::program::{PROGRAM, launcher, search_path};
 use crate::common::state::{FileTree, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_execution_client;
@@ -73,11 +74,7 @@ impl Workspace {
             ]),
         };
         fs::create_dir(workspace.path("bin")).unwrap();
-        symlink(
-            env!("CARGO_BIN_EXE_op-conductor-init"),
-            workspace.path("bin/oci"),
-        )
-        .unwrap();
+        symlink(PROGRAM, workspace.path("bin/oci")).unwrap();
         let setup = workspace
             .bash(SETUP_SCRIPT, workspace.root.path())
             .output()
@@ -97,17 +94,11 @@ impl Workspace {
     /// Returns a bash command with the environment variables that the rows use. `oci` is the
     /// program.
     fn bash(&self, script: &str, directory: &Path) -> Command {
-        let mut bash = Command::new("bash");
-        let path = format!(
-            "{}:{}",
-            self.path("bin").display(),
-            std::env::var("PATH").unwrap()
-        );
+        let mut bash = launcher("bash");
         let nodes = "n1.example.org:50050,n2.example.org:50050,n3.example.org:50050";
         bash.args(["-c", script])
             .current_dir(directory)
-            .env_clear()
-            .env("PATH", path);
+            .env("PATH", search_path(&[&self.path("bin")]));
         bash.envs([
             ("LC_ALL", "C.UTF-8"),
             ("TZ", "UTC"),

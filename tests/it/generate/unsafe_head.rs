@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 use std::sync::Arc;
 use std::{fs, thread};
 
@@ -13,6 +13,7 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::common::program::program;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{split_args, stderr_text, stdout_text};
 
@@ -23,8 +24,8 @@ const BLOCK_100_HASH: &str = "0xe3ce35f52438d7c1d40f27a23745c2e694d07a2a4f2dc074
 
 /// Runs `generate --dry-run` for one server, with additional arguments and environment variables.
 fn dry_run(args: &[&str], variables: &[(&str, &str)]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-    command.env_clear().envs(variables.iter().copied());
+    let mut command = program();
+    command.envs(variables.iter().copied());
     command.args(split_args(
         "generate --dry-run --nodes a:1 --server-ids a --initial-leader a",
     ));

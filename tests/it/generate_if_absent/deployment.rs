@@ -3,9 +3,10 @@
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use super::{Volume, read_files};
+use crate::common::program::launcher;
 use crate::common::state::V3_PAYLOAD_PATH;
 
 const VARIABLE_PREFIX: &str = "OP_CONDUCTOR_INIT_GENERATE_";
@@ -48,16 +49,7 @@ fn run_exec_start_pre(config_dir: &Path) -> Output {
         })
         .unwrap();
     let script = script.replace("/etc/op-conductor", config_dir.to_str().unwrap());
-    let program_dir = Path::new(env!("CARGO_BIN_EXE_op-conductor-init"))
-        .parent()
-        .unwrap();
-    Command::new("/bin/sh")
-        .args(["-c", &script])
-        .env_clear()
-        .env("PATH", program_dir)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .output()
-        .unwrap()
+    launcher("/bin/sh").args(["-c", &script]).output().unwrap()
 }
 
 /// The test uses the shipped files, and changes only the paths and the peers.

@@ -1,6 +1,5 @@
 //! Tests of the messages, the JSON output and the exit status of the `handover` command.
 
-use std::path::Path;
 use std::process::Stdio;
 use std::thread;
 use std::time::Duration;
@@ -13,6 +12,7 @@ use super::mock_network::{FROM_ARG, TO_ARG};
 use super::mock_state::{Fault, Role};
 use super::{MockNetwork, run_program};
 use crate::common::command::command;
+use crate::common::program::empty_dir;
 use crate::fixtures::command_line::{stderr_text, stdout_json, stdout_text};
 use crate::schemas::assert_matches_schema;
 
@@ -153,7 +153,7 @@ fn ctrl_c_leaves_the_old_sequencer_active() {
     let network = MockNetwork::with(|state| state.stuck_node = Some(Role::Single));
     let args = network.handover_args();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let child = command(Path::new("."), &args)
+    let child = command(empty_dir(), &args)
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();

@@ -13,7 +13,6 @@ mod preconditions;
 mod rollback;
 mod two_clusters;
 
-use std::path::Path;
 use std::process::Output;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -24,6 +23,7 @@ use mock_state::Role;
 use op_conductor_init::handover::{Error, HandoverOutcome, Step, Timeouts, Watcher, hand_over};
 
 use crate::common::command::run;
+use crate::common::program::empty_dir;
 
 /// The name under which the programs in tests/released/library, which are never edited, import the
 /// mock network.
@@ -131,7 +131,7 @@ fn assert_handover_completes(network: &MockNetwork, to: Role, case: &str) {
 /// Runs the program with the given arguments.
 fn run_program(args: &[String]) -> Output {
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    run(Path::new("."), &args)
+    run(empty_dir(), &args)
 }
 
 #[test]

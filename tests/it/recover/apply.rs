@@ -10,6 +10,7 @@ use op_conductor_init::state::dir::STABLE_FILE;
 use serde_json::Value;
 
 use super::{LATER_TERM, NOT_PLANNED_STATE, StoppedCluster};
+use crate::common::program::program;
 use crate::common::state::{put_store_value, read_file_tree, run};
 
 #[test]
@@ -148,10 +149,8 @@ fn killed_apply_is_finished_by_the_next_one() {
         );
 
         // Kill the command a little later in each round.
-        let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-        command
-            .args(["recover", "apply", &plan, "--state-dir", state])
-            .env_clear();
+        let mut command = program();
+        command.args(["recover", "apply", &plan, "--state-dir", state]);
         let mut child = command.stdout(Stdio::null()).spawn().unwrap();
         std::thread::sleep(Duration::from_millis(step * 4));
         let _ = child.kill();

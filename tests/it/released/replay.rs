@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 use tempfile::NamedTempFile;
 
 use super::conductor::{self, Chain};
+use crate::common::program::launcher;
 use crate::common::state::{FileTree, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::{BLOCK_100, start_client_at};
@@ -122,10 +123,9 @@ pub(super) fn parse_command(program: &str, dir: &Path, text: &str) -> Command {
     let arguments = tokens[variables.len()..]
         .iter()
         .map(|token| expand_wildcard(dir, token));
-    let mut command = Command::new(program);
+    let mut command = launcher(program);
     command
         .current_dir(dir)
-        .env_clear()
         .args(arguments)
         .envs(variables)
         .stdin(stdin);

@@ -14,6 +14,7 @@ use op_conductor_init::state::{StateDir, lock};
 use super::{Fixture, assert_unchanged, error_line, has_note_about, stage_interrupted_replacement};
 use crate::backup::run_backup;
 use crate::common::ProgressCallback;
+use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::{put_store_value, read_file_tree, run};
 
 /// The exit status of a process that SIGINT (signal 2) has ended.
@@ -320,11 +321,11 @@ fn server_that_starts_between_plan_and_swap_aborts_the_restore() {
     // `script` provides the terminal for the confirmation prompt.
     let command = format!(
         "{} restore --lock-timeout 10ms --backup-dir {} --state-dir {}",
-        env!("CARGO_BIN_EXE_op-conductor-init"),
+        PROGRAM,
         backup.display(),
         empty.display()
     );
-    let mut child = Command::new("script")
+    let mut child = launcher("script")
         .args(["-qec", &command, "/dev/null"])
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
@@ -360,13 +361,12 @@ fn interrupt_at_the_prompt_leaves_nothing_behind() {
     let fixture = Fixture::new();
     let backup = fixture.back_up(&fixture.newer);
     let before = read_file_tree(&fixture.state);
-    let program = env!("CARGO_BIN_EXE_op-conductor-init");
     let command = format!(
-        "{program} restore --backup-dir {} --state-dir {}",
+        "{PROGRAM} restore --backup-dir {} --state-dir {}",
         backup.display(),
         fixture.state.display()
     );
-    let mut child = Command::new("script")
+    let mut child = launcher("script")
         .args(["-qec", &command, "/dev/null"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

@@ -2,12 +2,13 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use super::{CLUSTER_FLAGS, Fixture, assert_unchanged};
+use crate::common::program::{PROGRAM, launcher, program};
 use crate::common::state::read_file_tree;
 use crate::common::temp_dir;
 
@@ -37,12 +38,11 @@ fn restore_without_enough_free_space_is_refused_before_copying() {
 fn file_size_limit_is_an_error_and_leaves_nothing_behind() {
     let fixture = Fixture::new();
     let before = read_file_tree(&fixture.state);
-    let mut command = Command::new("sh");
-    let program = env!("CARGO_BIN_EXE_op-conductor-init");
+    let mut command = launcher("sh");
     command.args([
         "-c",
         "ulimit -f 8 && exec \"$0\" \"$@\"",
-        program,
+        PROGRAM,
         "generate",
         "--initial-term",
         "9",
@@ -62,7 +62,7 @@ fn file_size_limit_is_an_error_and_leaves_nothing_behind() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 fn completed_work_is_reported_on_stderr_if_stdout_is_full() {
     let fixture = Fixture::new();
-    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+    let output = program()
         .args([
             "compact",
             "--in-place",
@@ -79,10 +79,10 @@ fn completed_work_is_reported_on_stderr_if_stdout_is_full() {
 
 /// Runs the program in `dir` after the shell command `ulimit` has set a resource limit.
 fn run_with_limit(dir: &Path, ulimit: &str, args: &[&str]) -> Output {
-    Command::new("sh")
+    launcher("sh")
         .current_dir(dir)
         .args(["-c", &format!("{ulimit} && exec \"$0\" \"$@\"")])
-        .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .arg(PROGRAM)
         .args(args)
         .output()
         .unwrap()

@@ -1,13 +1,14 @@
 //! What a restore shows before it writes: the dry run and the confirmation prompt.
 
 use std::io::{Read, Write};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use op_conductor_init::raft::LogType;
 use serde_json::Value;
 
 use super::finding_ids::LOG_ROLLBACK;
 use super::{Fixture, numbers_in, restore};
+use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::{add_snapshot, append_log_entry, read_file_tree};
 use crate::fixtures::cluster::block;
 
@@ -64,13 +65,12 @@ fn restore_without_a_terminal_needs_force() {
 /// Runs a restore on a terminal, and types `input` at the prompt. An empty `input` ends the input
 /// instead. Returns the exit status and everything that the terminal showed.
 fn restore_on_terminal(fixture: &Fixture, input: &str, flags: &str) -> (i32, String) {
-    let binary = env!("CARGO_BIN_EXE_op-conductor-init");
     let line = format!(
-        "{binary} restore --backup-dir {} --state-dir {} {flags}",
+        "{PROGRAM} restore --backup-dir {} --state-dir {} {flags}",
         fixture.backup.display(),
         fixture.state.display()
     );
-    let mut child = Command::new("script")
+    let mut child = launcher("script")
         .args(["-qec", &line, "/dev/null"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

@@ -1,13 +1,13 @@
 //! The output formats of `status`, and its printed commands.
 
 use std::fs;
-use std::process::Command;
 
 use serde_json::json;
 
 use super::mock_cluster::{ClosedPort, IDS, MockCluster};
 use super::{run_json, status};
 use crate::common::command::format_output;
+use crate::common::program::launcher;
 use crate::common::promtool::assert_metrics_serve_alert_group;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{run_line, stdout_json, stdout_text};
@@ -110,11 +110,9 @@ fn resume_command_works_as_pasted_despite_a_proxy() {
 
     let proxy = ClosedPort::new();
     let command = cluster["step"]["only_if"]["command"].as_str().unwrap();
-    let output = Command::new("sh")
+    let output = launcher("sh")
         .args(["-c", command])
         .env("http_proxy", proxy.url())
-        .env_remove("no_proxy")
-        .env_remove("NO_PROXY")
         .output()
         .unwrap();
     assert!(output.status.success(), "{command}\n{output:?}");

@@ -8,6 +8,7 @@ use op_conductor_init::state::dir::LOG_FILE;
 use op_conductor_init::verify::{Advice, Cause};
 use serde_json::{Value, json};
 
+use crate::common::program::launcher;
 use crate::common::state::{create_test_cluster, run_in};
 use crate::common::{command, temp_dir};
 use crate::fixtures::cluster::{ABC, Cluster, block, identical_servers, noop};
@@ -326,11 +327,9 @@ fn state_below_mounted_volumes_is_suggested_as_the_path() {
 
 /// Runs the command of each step in a shell, and asserts that it succeeds.
 fn run_steps_in_shell(dir: &Path, report: &Value) {
-    let program = format!("{} ", env!("CARGO_BIN_EXE_op-conductor-init"));
     for command in all_steps(report).iter().filter_map(step_command) {
-        let command = command.replace("op-conductor-init ", &program);
-        let output = std::process::Command::new("sh")
-            .args(["-c", &command])
+        let output = launcher("sh")
+            .args(["-c", command])
             .current_dir(dir)
             .output()
             .unwrap();

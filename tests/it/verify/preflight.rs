@@ -15,6 +15,7 @@ use op_conductor_init::state::dir::LOG_FILE;
 use op_conductor_init::verify::{HostEnvironment, User, verify};
 use serde_json::Value;
 
+use crate::common::program::{PROGRAM, launcher};
 use crate::common::state::{append_log_entry, create_test_cluster, run, run_in};
 use crate::common::{command, temp_dir};
 use crate::fixtures::cluster::{Cluster, block, identical_servers, noop};
@@ -347,7 +348,7 @@ fn verify_on_full_volume(cluster: &Cluster, flags: &str) -> [Value; 2] {
         printf "Id=op-conductor.service\nLoadState=loaded\nExecStart={{ {start} ; }}" >unit &&
         PATH=$PWD/bin:$PATH "$0" verify full/a --format json {flags} >own.json"#
     );
-    let mut command = std::process::Command::new("unshare");
+    let mut command = launcher("unshare");
     command.args([
         "--map-root-user",
         "--mount",
@@ -355,7 +356,7 @@ fn verify_on_full_volume(cluster: &Cluster, flags: &str) -> [Value; 2] {
         "sh",
         "-c",
         &script,
-        env!("CARGO_BIN_EXE_op-conductor-init"),
+        PROGRAM,
     ]);
     let transcript = command::format_output(&command.current_dir(cluster.path()).output().unwrap());
     ["copy.json", "own.json"].map(|name| {

@@ -3,11 +3,11 @@
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::Value;
 
+use crate::common::program::program;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{Cluster, block, identical_servers, noop};
 use crate::fixtures::verify_report::{actions, commands};
@@ -39,9 +39,8 @@ fn verify_beside_service(cluster: &Cluster, storage_dir: &Path) -> Value {
     fs::write(&systemctl, script).unwrap();
     fs::set_permissions(&systemctl, Permissions::from_mode(0o755)).unwrap();
 
-    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+    let output = program()
         .args(["verify", ".", "--preflight", "--format", "json"])
-        .env_clear()
         .env("PATH", programs.path())
         .current_dir(cluster.path())
         .output()

@@ -3,17 +3,15 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::common::program::{HIDE_CONDUCTORS, PROGRAM, launcher, search_path};
 use crate::devnet::{Devnet, SERVERS, rpc, wait_for, wait_until};
-
-/// The binary under test.
-pub(super) const BINARY: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 
 pub(super) const CONDUCTOR_PORT: u16 = 8547;
 pub(super) const RAFT_PORT: u16 = 50_050;
@@ -109,14 +107,13 @@ impl LocalCluster {
         cluster
     }
 
-    /// Creates the directory that provides the binary and the fake `systemctl` to shell commands.
+    /// Creates the directory that provides the fake `systemctl` to shell commands.
     fn create_bin_dir(&self) {
         let bin_dir = self.devnet.path().join("bin");
         fs::create_dir(&bin_dir).unwrap();
         fs::write(bin_dir.join("systemctl"), FAKE_SYSTEMCTL).unwrap();
         self.set_systemd_unit("");
         fs::set_permissions(bin_dir.join("systemctl"), fs::Permissions::from_mode(0o755)).unwrap();
-        symlink(BINARY, bin_dir.join("op-conductor-init")).unwrap();
     }
 
     /// Sets the output of `systemctl show`. An empty string means that there is no unit.
@@ -246,25 +243,20 @@ impl LocalCluster {
         self.start_time.elapsed()
     }
 
-    /// Returns a command that runs in the devnet's directory. Its only environment variable is a
-    /// `PATH` that includes the binary and the fake `systemctl`.
+    /// Returns a command that runs in the devnet's directory, with the fake `systemctl`. It sees the
+    /// op-conductors of the test's PID namespace.
     pub(super) fn command(&self, program: &str) -> Command {
-        let search_path = format!(
-            "{}/bin:{}",
-            self.devnet.path().display(),
-            std::env::var("PATH").unwrap()
-        );
-        let mut command = Command::new(program);
+        let mut command = launcher(program);
         command
-            .env_clear()
             .current_dir(self.devnet.path())
-            .env("PATH", search_path);
+            .env("PATH", search_path(&[&self.devnet.path().join("bin")]))
+            .env_remove(HIDE_CONDUCTORS);
         command
     }
 
     /// Returns a command that runs the binary with `args`.
     pub(super) fn binary(&self, args: &[&str]) -> Command {
-        let mut command = self.command(BINARY);
+        let mut command = self.command(PROGRAM);
         command.args(args);
         command
     }

@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::cluster::{BINARY, CONDUCTOR_PORT, LocalCluster, wait_for_conductor};
+use super::cluster::{CONDUCTOR_PORT, LocalCluster, wait_for_conductor};
 use super::report::{Viewpoint, assert_no_false_alarm};
 use super::{Followers, Scenario};
+use crate::common::program::PROGRAM;
 use crate::devnet::{program_path, rpc};
 
 /// The user and group id of `nobody`.
@@ -63,7 +64,7 @@ fn wrong_clock(cluster: &mut LocalCluster, _: &Followers) {
     for offset in ["+10", "-10"].repeat(3) {
         assert_no_false_alarm(|| {
             let mut command = cluster.command("faketime");
-            command.args(["--exclude-monotonic", "-f", offset, BINARY, "status"]);
+            command.args(["--exclude-monotonic", "-f", offset, PROGRAM, "status"]);
             command
         });
     }
@@ -140,7 +141,7 @@ fn assert_unprivileged_user_is_advised_to_use_sudo(cluster: &LocalCluster, host:
     fs::set_permissions(&public_dir, fs::Permissions::from_mode(0o755)).unwrap();
     assert!(
         Command::new("install")
-            .arg(BINARY)
+            .arg(PROGRAM)
             .arg(public_dir.path())
             .status()
             .unwrap()

@@ -12,11 +12,9 @@ mod report;
 mod server_faults;
 mod two_clusters;
 
-use std::process::Command;
-
 use self::cluster::LocalCluster;
 use self::report::Viewpoint;
-use crate::common::CLUSTER_SLOTS;
+use crate::devnet::namespace::run_in_namespace;
 
 /// The hosts of the two followers at the start of a scenario.
 type Followers = [String; 2];
@@ -26,7 +24,7 @@ type Scenario = (&'static str, fn(&mut LocalCluster, &Followers));
 
 #[tokio::test(flavor = "multi_thread")]
 async fn incidents_are_diagnosed_and_printed_commands_lose_no_block() {
-    run_in_namespace(
+    run_alone(
         "incidents_are_diagnosed_and_printed_commands_lose_no_block",
         || {
             let mut cluster = start_healthy_cluster();
@@ -44,7 +42,7 @@ async fn incidents_are_diagnosed_and_printed_commands_lose_no_block() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_faults_are_diagnosed_and_printed_commands_repair_them() {
-    run_in_namespace(
+    run_alone(
         "server_faults_are_diagnosed_and_printed_commands_repair_them",
         || {
             run_scenarios(&mut start_healthy_cluster(), server_faults::SCENARIOS);
@@ -55,7 +53,7 @@ async fn server_faults_are_diagnosed_and_printed_commands_repair_them() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unusual_environments_cause_no_false_alarm() {
-    run_in_namespace("unusual_environments_cause_no_false_alarm", || {
+    run_alone("unusual_environments_cause_no_false_alarm", || {
         let mut cluster = start_healthy_cluster();
         run_scenarios(&mut cluster, environments::SCENARIOS);
         if is_selected("two clusters") {
@@ -65,34 +63,10 @@ async fn unusual_environments_cause_no_false_alarm() {
     .await;
 }
 
-/// Runs the test `name` again as the first process of new PID and network namespaces, where it
-/// calls `body`.
-///
-/// `status` discovers all op-conductors on the host, so it must see only those of this test. The
-/// network namespace contains the ports and the firewall rules of the test.
-async fn run_in_namespace(name: &str, body: fn()) {
-    if std::process::id() == 1 {
-        return tokio::task::block_in_place(body);
-    }
-
+/// Runs the test `name` of this module in its own namespaces.
+async fn run_alone(name: &str, body: fn()) {
     // The test depends on timing, so it takes all slots.
-    let _slots = CLUSTER_SLOTS.acquire_many(4).await.unwrap();
-    let mut command = Command::new("unshare");
-    command.args(["--pid", "--fork", "--kill-child", "--mount-proc", "--net"]);
-    command.args(["sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
-    command.arg(std::env::current_exe().unwrap());
-    command.args(["--exact", "--nocapture", &format!("cluster_status::{name}")]);
-
-    let output = tokio::task::spawn_blocking(move || command.output())
-        .await
-        .unwrap()
-        .unwrap();
-    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    println!("{text}");
-    assert!(
-        output.status.success() && text.contains("1 passed"),
-        "the test failed in its namespace, or it was not run as root"
-    );
+    run_in_namespace(&format!("cluster_status::{name}"), 4, body).await;
 }
 
 /// Starts a cluster whose state has no unsafe head, and starts its sequencer with the printed

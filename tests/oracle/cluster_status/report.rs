@@ -7,7 +7,8 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::cluster::{BINARY, LocalCluster};
+use super::cluster::LocalCluster;
+use crate::common::program::PROGRAM;
 use crate::devnet::{rpc, wait_for, wait_until};
 
 /// The limits for the text of a report, not counting its command.
@@ -173,9 +174,9 @@ impl LocalCluster {
     pub(super) fn status_command(&self, viewpoint: Viewpoint<'_>) -> Command {
         let mut command = match viewpoint {
             Viewpoint::Server(host) | Viewpoint::ServerWithMembersFile(host) => {
-                self.command_on_host(host, BINARY)
+                self.command_on_host(host, PROGRAM)
             }
-            Viewpoint::AllServers | Viewpoint::Url(_) => self.command(BINARY),
+            Viewpoint::AllServers | Viewpoint::Url(_) => self.command(PROGRAM),
         };
         command.arg("status");
         match viewpoint {

@@ -1,12 +1,13 @@
 //! Extracts the shell commands from the guides in docs/guides, and runs them on a devnet.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::{Devnet, SERVERS, TIMEOUT, rpc, wait_for};
+use crate::common::program::{launcher, search_path};
 
 /// A script that stands in for `systemctl` and for the long-running programs. It appends its host,
 /// name and arguments to the file `$STARTED`, so that the runner can start or stop the real program
@@ -111,11 +112,6 @@ impl GuideRunner {
             fs::write(bin_dir.join(program), SHIM_SCRIPT).unwrap();
             fs::set_permissions(bin_dir.join(program), fs::Permissions::from_mode(0o755)).unwrap();
         }
-        symlink(
-            env!("CARGO_BIN_EXE_op-conductor-init"),
-            bin_dir.join("op-conductor-init"),
-        )
-        .unwrap();
         let preamble = code_blocks(migration_guide, "What you need")[0]
             .commands
             .to_owned();
@@ -197,15 +193,10 @@ impl GuideRunner {
         }
 
         // The option `-a` exports all variables, so that the shims can read `$HOST`.
-        let search_path = format!(
-            "{}/bin:{}",
-            self.devnet.path().display(),
-            std::env::var("PATH").unwrap()
-        );
-        Command::new("sh")
+        launcher("sh")
             .args(["-aeuc", &script])
             .current_dir(work_dir)
-            .env("PATH", search_path)
+            .env("PATH", search_path(&[&self.devnet.path().join("bin")]))
             .env("STARTED", self.devnet.path().join("started"))
             .output()
             .unwrap()

@@ -5,6 +5,7 @@
 
 pub(crate) mod block_monitor;
 pub(crate) mod guide_runner;
+pub(crate) mod namespace;
 pub(crate) mod rpc;
 
 use std::collections::BTreeMap;
@@ -25,14 +26,15 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(90);
 /// The indexes of the three servers.
 pub(crate) const SERVERS: [usize; 3] = [0, 1, 2];
 
+/// The first three octets of all addresses.
+const SUBNET: &str = "127.1.1";
+
 /// An upper bound on how long before its timestamp a block is published.
 const PUBLICATION_MARGIN: Duration = Duration::from_secs(1);
 
 /// The processes and files of a devnet. Dropping it kills the processes.
 pub(crate) struct Devnet {
     dir: TempDir,
-    /// The first three octets of all addresses.
-    subnet: String,
     /// The running programs, by host and program name.
     processes: BTreeMap<(String, String), RunningProgram>,
     /// A background thread sends transactions until this token is dropped.
@@ -63,11 +65,9 @@ impl Devnet {
     /// Starts an L1 and the op-geth of each server, and begins to send transactions. The caller
     /// starts op-node and op-conductor.
     pub(crate) fn start_with_block_time(block_time_secs: u64) -> Devnet {
-        // The process id keeps the addresses of concurrent test runs apart.
-        let pid = std::process::id();
+        assert_eq!(std::process::id(), 1, "a devnet needs `run_in_namespace`");
         let mut devnet = Devnet {
             dir: tempfile::tempdir().unwrap(),
-            subnet: format!("127.{}.{}", 1 + pid / 256 % 250, pid % 256),
             processes: BTreeMap::new(),
             traffic_token: Arc::default(),
         };
@@ -225,12 +225,12 @@ impl Devnet {
     }
 
     fn l1_host(&self) -> String {
-        format!("{}.9", self.subnet)
+        format!("{SUBNET}.9")
     }
 
     /// Returns the IP address of the server with this zero-based index.
     pub(crate) fn host(&self, server: usize) -> String {
-        format!("{}.{}", self.subnet, 10 + server)
+        format!("{SUBNET}.{}", 10 + server)
     }
 
     pub(crate) fn raft_address(&self, server: usize) -> String {
@@ -305,6 +305,7 @@ impl Devnet {
         let child = Command::new(program_path(program))
             .args(flags)
             .current_dir(self.home_dir(host))
+            .env_clear()
             // Make op-conductor take snapshots within seconds instead of hours.
             .env("OP_CONDUCTOR_RAFT_SNAPSHOT_INTERVAL", "1s")
             .env("OP_CONDUCTOR_RAFT_SNAPSHOT_THRESHOLD", "8")

@@ -6,7 +6,6 @@ mod fixture;
 mod upstream_contracts;
 
 use std::fs;
-use std::process::Command;
 use std::time::Instant;
 
 use op_conductor_init::handover::{Cause, Error};
@@ -15,7 +14,8 @@ use serde_json::json;
 
 use self::fixture::{HandoverFixture, HandoverRoute, OBSERVER};
 use self::upstream_contracts::{assert_contract, check_contracts};
-use crate::common::CLUSTER_SLOTS;
+use crate::common::program::program;
+use crate::devnet::namespace::run_in_namespace;
 use crate::devnet::{Devnet, SERVERS, rpc, wait_for, wait_until};
 
 /// The handover from the standalone sequencer to the leader of the cluster.
@@ -33,8 +33,8 @@ const TO_STANDALONE: HandoverRoute = HandoverRoute {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn exactly_one_sequencer_stays_active_if_new_op_node_fails() {
-    let _slots = CLUSTER_SLOTS.acquire_many(4).await.unwrap();
-    tokio::task::spawn_blocking(run_scenarios).await.unwrap();
+    let name = "handover::exactly_one_sequencer_stays_active_if_new_op_node_fails";
+    run_in_namespace(name, 4, run_scenarios).await;
 }
 
 fn run_scenarios() {
@@ -147,7 +147,7 @@ fn start_second_cluster(devnet: &mut Devnet, standalone_flags: &[String]) {
         &json!(["sequencer-1", 0]),
     )
     .unwrap();
-    let status = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+    let status = program()
         .args([
             "generate",
             "--server-ids",

@@ -9,6 +9,8 @@ use std::process::{Command, Stdio};
 
 use tar::EntryType;
 
+use crate::common::program::PROGRAM;
+
 /// The `fsGroup` of the manifests, which owns the mounted volumes.
 const FS_GROUP: u64 = 1000;
 
@@ -70,10 +72,9 @@ pub(super) fn import_binary_image(name: &str) {
 fn build_root_filesystem() -> Vec<u8> {
     let mut archive = tar::Builder::new(Vec::new());
 
-    let binary = env!("CARGO_BIN_EXE_op-conductor-init");
     let ldd_output =
-        String::from_utf8(Command::new("ldd").arg(binary).output().unwrap().stdout).unwrap();
-    append_file(&mut archive, "op-conductor-init", 0o755, Path::new(binary));
+        String::from_utf8(Command::new("ldd").arg(PROGRAM).output().unwrap().stdout).unwrap();
+    append_file(&mut archive, "op-conductor-init", 0o755, Path::new(PROGRAM));
     for field in ldd_output.split_whitespace() {
         if let Some(relative_path) = field.strip_prefix('/') {
             append_file(&mut archive, relative_path, 0o755, Path::new(field));

@@ -2,7 +2,6 @@
 //! election and start sequencing on the planned unsafe head.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use op_conductor_init::gate::testing::{ChainHead, ConductorCluster, ConductorImage, Network};
@@ -20,6 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{BLOCK_100, apply_plan, block_hash};
 use crate::common::assert_no_docker_leftovers;
+use crate::common::program::program;
 use crate::conductor_sequencing::wait_for_stored_state;
 
 /// Limits the number of recovered clusters that run at the same time.
@@ -194,14 +194,13 @@ impl UsedState {
         let head_path = dir.path().join("head.ssz");
         std::fs::write(&head_path, head).unwrap();
         let addresses = ["s1", "s2", "s3"].map(ConductorCluster::address).join(",");
-        let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+        let output = program()
             .args(["generate", "--nodes", &addresses])
             .args(["--server-ids", "s1,s2,s3", "--initial-leader", "s2"])
             .arg("--unsafe-head")
             .arg(&head_path)
             .arg("--output-dir")
             .arg(&state_dir)
-            .env_clear()
             .output()
             .unwrap();
         assert!(output.status.success());

@@ -7,7 +7,6 @@
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -20,6 +19,7 @@ use tempfile::TempDir;
 use super::loopback_node::{COMMIT_TIMEOUT, LoopbackNode, WAIT_TIMEOUT, eventually, wait_for};
 use super::recovered_cluster::{RecoveredCluster, StaleMember};
 use super::{BLOCK_100, block_hash, plan_recovery};
+use crate::common::program::program;
 use crate::common::{SplitMix, env_number};
 
 /// Pairs of Raft versions. The history runs on the first, and the recovered cluster on the second.
@@ -81,7 +81,7 @@ fn generate_state(nodes: &[LoopbackNode], work_dir: &Path) {
         .map(|node| node.raft_address.as_str())
         .collect();
     let ids: Vec<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
-    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+    let output = program()
         .arg("generate")
         .args(["--nodes", &addresses.join(",")])
         .args(["--server-ids", &ids.join(",")])
@@ -89,7 +89,6 @@ fn generate_state(nodes: &[LoopbackNode], work_dir: &Path) {
         .arg(head_path)
         .arg("--output-dir")
         .arg(work_dir.join("state"))
-        .env_clear()
         .output()
         .unwrap();
     assert!(

@@ -2,7 +2,6 @@
 //! behaves.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use op_conductor_init::payload::Envelope;
 use op_conductor_init::recover::PlanFile;
@@ -12,6 +11,7 @@ use super::loopback_node::{
     COMMIT_TIMEOUT, Campaign, LoopbackNode, WAIT_TIMEOUT, eventually, wait_for,
 };
 use crate::common::hex;
+use crate::common::program::program;
 
 /// A member to which the plan was not applied, so that it starts on its old state.
 #[derive(Debug)]
@@ -200,12 +200,11 @@ impl<'a> RecoveredCluster<'a> {
 /// Runs `verify --expect` on a server's directory. Returns the exit code, and stdout followed by
 /// stderr.
 pub(super) fn run_verify_expect(server_dir: &Path, plan_path: &Path) -> (Option<i32>, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+    let output = program()
         .args(["verify", "--state-dir"])
         .arg(server_dir)
         .arg("--expect")
         .arg(plan_path)
-        .env_clear()
         .output()
         .unwrap();
     let stdout = String::from_utf8_lossy(&output.stdout);

@@ -1,9 +1,11 @@
 //! A simulated operator who follows the next steps that `verify` prints.
 
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use serde_json::{Value, json};
+
+use crate::common::program::launcher;
 
 /// The maximum number of times that the operator runs `verify` for one repair.
 const MAX_ROUNDS: usize = 4;
@@ -191,14 +193,9 @@ impl<'a> Operator<'a> {
 
     /// Runs a shell command in the working directory, with the binary under test on the `PATH`.
     fn run_shell(&self, command: &str) -> Output {
-        let binary_dir = Path::new(env!("CARGO_BIN_EXE_op-conductor-init"))
-            .parent()
-            .unwrap();
-        Command::new("sh")
+        launcher("sh")
             .args(["-c", command])
             .current_dir(self.work_dir)
-            .env_clear()
-            .env("PATH", format!("{}:/usr/bin:/bin", binary_dir.display()))
             .output()
             .unwrap()
     }

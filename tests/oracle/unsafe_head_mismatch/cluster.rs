@@ -1,14 +1,13 @@
 //! A devnet with three op-conductors, whose execution clients can be rolled back.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 
 use super::{GUIDE, MISMATCH_MESSAGE};
+use crate::common::program::launcher;
 use crate::devnet::{Devnet, SERVERS, TIMEOUT, rpc};
 
 /// The flags that all op-conductors share.
@@ -122,19 +121,10 @@ impl MismatchCluster {
             .replace("CONDUCTOR", &self.devnet.conductor_url(server))
             .replace("NODE", &self.devnet.node_url(server))
             .replace("URL", &self.devnet.execution_url(server));
-        let binary_dir = Path::new(env!("CARGO_BIN_EXE_op-conductor-init"))
-            .parent()
-            .unwrap();
-        let search_path = format!(
-            "{}:{}",
-            binary_dir.display(),
-            std::env::var("PATH").unwrap()
-        );
 
-        let output = Command::new("sh")
+        let output = launcher("sh")
             .args(["-c", &format!("{rpc_function}\n{commands}")])
             .current_dir(self.devnet.path())
-            .env("PATH", search_path)
             .output()
             .unwrap();
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();

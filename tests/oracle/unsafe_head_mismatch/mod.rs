@@ -12,7 +12,7 @@ use op_conductor_init::report::symptoms;
 use serde_json::Value;
 
 use self::cluster::{BlockId, MismatchCluster};
-use crate::common::CLUSTER_SLOTS;
+use crate::devnet::namespace::run_in_namespace;
 use crate::devnet::{Devnet, SERVERS, rpc};
 
 const GUIDE: &str = include_str!("../../../docs/guides/operations.md");
@@ -22,8 +22,8 @@ const MISMATCH_MESSAGE: &str = "unsafe head mismatch";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn documented_commands_fix_each_kind_of_unsafe_head_mismatch() {
-    let _slots = CLUSTER_SLOTS.acquire_many(2).await.unwrap();
-    tokio::task::spawn_blocking(run_scenarios).await.unwrap();
+    let name = "unsafe_head_mismatch::documented_commands_fix_each_kind_of_unsafe_head_mismatch";
+    run_in_namespace(name, 2, run_scenarios).await;
 }
 
 /// Runs all scenarios on one devnet, because starting its programs takes most of the time.

@@ -121,7 +121,7 @@ pub(super) fn check_state_files(
     format: CiFormat,
 ) -> Result<Verdict, Failure> {
     options.refuse_unused_headers()?;
-    let processes = Processes::local();
+    let processes = Processes::for_discovery();
     let Discovery {
         mut conductors,
         gaps,

@@ -16,6 +16,7 @@ use op_conductor_init::raft::{
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::Value;
 
+use crate::common::program::empty_dir;
 use crate::common::state::{FileTree, V3_PAYLOAD, generate_file_tree, write_file_tree};
 use crate::common::{command, temp_dir};
 use crate::fixtures::cluster::encode_members;
@@ -163,7 +164,7 @@ impl GeneratedCluster {
 
 /// Runs a command and parses its output as JSON.
 pub(crate) fn run_json(args: &[&str]) -> Value {
-    let output = command::run(Path::new("/"), args);
+    let output = command::run(empty_dir(), args);
     let json: Option<Value> = serde_json::from_slice(&output.stdout).ok();
     json.unwrap_or_else(|| panic!("{args:?}: {}", String::from_utf8_lossy(&output.stderr)))
 }

@@ -1,0 +1,65 @@
+//! The tests depend neither on the user's environment nor on the op-conductors of the host.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::Stdio;
+
+use crate::common::command::{command, format_output};
+use crate::common::program::{HIDE_CONDUCTORS, launcher};
+use crate::common::state::read_file_tree;
+use crate::common::temp_dir;
+use crate::fixtures::command_line::stderr_text;
+use crate::fixtures::sample_state::generate_three;
+
+#[test]
+fn only_one_helper_knows_the_path_of_the_program() {
+    let variable = ["CARGO_BIN", "EXE"].join("_");
+    let mut files = read_file_tree(Path::new("tests"));
+    files.retain(|path, content| {
+        path.ends_with(".rs") && String::from_utf8_lossy(content).contains(&variable)
+    });
+    assert_eq!(files.into_keys().collect::<Vec<_>>(), ["common/program.rs"]);
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+fn program_does_not_see_an_op_conductor_of_the_host() {
+    // The process is a shell with op-conductor's name and settings. It ends with its input.
+    let host = generate_three(&[]);
+    let executable = host.path().join("op-conductor");
+    symlink("/bin/sh", &executable).unwrap();
+    let storage_dir = fs::canonicalize(host.path().join("raft-state")).unwrap();
+    let mut conductor = launcher(executable)
+        .args(["-c", "echo started; read line"])
+        .env("OP_CONDUCTOR_RAFT_SERVER_ID", "sequencer-1")
+        .env("OP_CONDUCTOR_RAFT_STORAGE_DIR", &storage_dir)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    BufReader::new(conductor.stdout.take().unwrap())
+        .read_line(&mut String::new())
+        .unwrap();
+
+    let dir = temp_dir();
+    let isolated = command(dir.path(), &["info"]).output().unwrap();
+    let exposed = command(dir.path(), &["info"])
+        .env_remove(HIDE_CONDUCTORS)
+        .output()
+        .unwrap();
+    conductor.wait().unwrap();
+
+    let storage_dir = storage_dir.to_str().unwrap();
+    assert!(
+        stderr_text(&exposed).contains(storage_dir),
+        "{}",
+        format_output(&exposed)
+    );
+    assert!(
+        isolated.status.code() == Some(2) && !stderr_text(&isolated).contains(storage_dir),
+        "{}",
+        format_output(&isolated)
+    );
+}
