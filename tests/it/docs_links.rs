@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use crate::common::temp_dir;
 /// Directories that contain build output or test data instead of documents.
@@ -14,7 +15,37 @@ const SKIPPED_DIRECTORIES: [&str; 6] = [
     "mutants.out.old",
 ];
 
+/// Returns the documents in `directory`. In a git checkout, those are the tracked ones.
 pub(crate) fn markdown_files(directory: &Path) -> Vec<PathBuf> {
+    let mut files = find_markdown_files(directory);
+    if let Some(untracked) = untracked_files(directory) {
+        files.retain(|path| !untracked.contains(path));
+    }
+    files
+}
+
+/// Returns the Markdown files in `directory` that git does not track, or `None` if git is missing
+/// or the directory is not a part of this project's repository.
+fn untracked_files(directory: &Path) -> Option<Vec<PathBuf>> {
+    let is_checkout = Path::new(env!("CARGO_MANIFEST_DIR")).join(".git").exists();
+    if !is_checkout {
+        return None;
+    }
+    let output = Command::new("git")
+        .args(["ls-files", "-z", "--others", "*.md"])
+        .current_dir(directory)
+        .output()
+        .ok()?;
+    let names = String::from_utf8(output.stdout).ok()?;
+    Some(
+        names
+            .split_terminator('\0')
+            .map(|name| directory.join(name))
+            .collect(),
+    )
+}
+
+fn find_markdown_files(directory: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory).unwrap() {
         let entry = entry.unwrap();
@@ -24,7 +55,7 @@ pub(crate) fn markdown_files(directory: &Path) -> Vec<PathBuf> {
                 .iter()
                 .any(|name| entry.file_name() == *name)
             {
-                files.extend(markdown_files(&path));
+                files.extend(find_markdown_files(&path));
             }
         } else if path.extension().is_some_and(|extension| extension == "md") {
             files.push(path);
