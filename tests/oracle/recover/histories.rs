@@ -16,11 +16,11 @@ use op_conductor_init::recover::{Error, PlanFile};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use super::loopback_node::{COMMIT_TIMEOUT, LoopbackNode, WAIT_TIMEOUT, eventually, wait_for};
 use super::recovered_cluster::{RecoveredCluster, StaleMember};
 use super::{BLOCK_100, block_hash, plan_recovery};
 use crate::common::program::program;
 use crate::common::{SplitMix, env_number};
+use crate::loopback_node::{COMMIT_TIMEOUT, LoopbackNode, WAIT_TIMEOUT, eventually, wait_for};
 
 /// Pairs of Raft versions. The history runs on the first, and the recovered cluster on the second.
 const VERSION_PAIRS: [(&str, &str); 6] = [

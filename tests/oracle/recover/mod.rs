@@ -4,7 +4,6 @@
 
 pub(crate) mod conductor;
 mod histories;
-mod loopback_node;
 mod recovered_cluster;
 mod verify_expect;
 

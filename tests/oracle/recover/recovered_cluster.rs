@@ -7,11 +7,11 @@ use op_conductor_init::payload::Envelope;
 use op_conductor_init::recover::PlanFile;
 
 use super::apply_plan;
-use super::loopback_node::{
-    COMMIT_TIMEOUT, Campaign, LoopbackNode, WAIT_TIMEOUT, eventually, wait_for,
-};
 use crate::common::hex;
 use crate::common::program::program;
+use crate::loopback_node::{
+    COMMIT_TIMEOUT, Campaign, LoopbackNode, WAIT_TIMEOUT, eventually, wait_for,
+};
 
 /// A member to which the plan was not applied, so that it starts on its old state.
 #[derive(Debug)]

@@ -15,9 +15,9 @@ use serde_json::Value;
 use crate::common::{hex, oracle_path};
 
 /// The time that an expected event may take on a host under load.
-pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for a request that needs a disk write and a round trip to the followers.
-pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for a request that only reads a server's memory.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -37,16 +37,16 @@ const SNAPSHOT_FLAGS: [&str; 3] = [
 
 /// A server's transition to the candidate or leader state. Values sort by time.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Campaign {
+pub(crate) struct Campaign {
     time: String,
-    pub(super) server_id: String,
-    pub(super) state: String,
+    pub(crate) server_id: String,
+    pub(crate) state: String,
 }
 
 /// One Raft server. Its process is killed on drop.
-pub(super) struct LoopbackNode {
-    pub(super) id: String,
-    pub(super) raft_address: String,
+pub(crate) struct LoopbackNode {
+    pub(crate) id: String,
+    pub(crate) raft_address: String,
     /// The address of the oracle's HTTP control API.
     control_address: String,
     process: Option<Child>,
@@ -70,7 +70,7 @@ fn allocate_address() -> String {
 
 impl LoopbackNode {
     /// Returns a stopped server that will write its events to a file in `events_dir`.
-    pub(super) fn new(id: &str, events_dir: &Path) -> LoopbackNode {
+    pub(crate) fn new(id: &str, events_dir: &Path) -> LoopbackNode {
         LoopbackNode {
             id: id.to_owned(),
             raft_address: allocate_address(),
@@ -81,7 +81,7 @@ impl LoopbackNode {
     }
 
     /// Starts the server on its subdirectory of `state_dir`.
-    pub(super) fn start(&mut self, raft_version: &str, state_dir: &Path) {
+    pub(crate) fn start(&mut self, raft_version: &str, state_dir: &Path) {
         assert!(!self.is_running(), "{} is already running", self.id);
         let mut command = Command::new(oracle_path(raft_version));
         let events = File::options()
@@ -103,12 +103,12 @@ impl LoopbackNode {
         self.process = Some(command.spawn().unwrap());
     }
 
-    pub(super) fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.process.is_some()
     }
 
     /// Kills the process, if it is running, and waits for it to exit.
-    pub(super) fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             let _ = process.kill();
             let _ = process.wait();
@@ -116,14 +116,14 @@ impl LoopbackNode {
     }
 
     /// Sends `signal` to the process, if it is running.
-    pub(super) fn send_signal(&self, signal: Signal) {
+    pub(crate) fn send_signal(&self, signal: Signal) {
         if let Some(process) = &self.process {
             kill_process(Pid::from_child(process), signal).unwrap();
         }
     }
 
     /// Sends a request to the control API. Returns `None` if the request fails or times out.
-    pub(super) fn request(
+    pub(crate) fn request(
         &self,
         method: &str,
         path: &str,
@@ -150,30 +150,30 @@ impl LoopbackNode {
     }
 
     /// Submits `block` to Raft, and returns whether the server acknowledged it.
-    pub(super) fn try_commit(&self, block: &[u8], timeout: Duration) -> bool {
+    pub(crate) fn try_commit(&self, block: &[u8], timeout: Duration) -> bool {
         let body = format!(r#"{{"data": "{}"}}"#, hex(block));
         self.request("POST", "/apply", &body, timeout).is_some()
     }
 
     /// Requests a snapshot, and returns whether the server took one.
-    pub(super) fn try_snapshot(&self) -> bool {
+    pub(crate) fn try_snapshot(&self) -> bool {
         self.request("POST", "/snapshot", "", COMMIT_TIMEOUT)
             .is_some()
     }
 
-    pub(super) fn is_leader(&self) -> bool {
+    pub(crate) fn is_leader(&self) -> bool {
         let stats = self.request("GET", "/stats", "", QUERY_TIMEOUT);
         stats.is_some_and(|stats| stats["state"] == "Leader")
     }
 
     /// Returns the last command that the state machine applied, in hexadecimal.
-    pub(super) fn last_applied(&self) -> Option<String> {
+    pub(crate) fn last_applied(&self) -> Option<String> {
         let fsm = self.request("GET", "/fsm", "", QUERY_TIMEOUT)?;
         fsm["last"].as_str().map(str::to_owned)
     }
 
     /// Returns the campaigns that Raft has logged for this server.
-    pub(super) fn campaigns(&self) -> Vec<Campaign> {
+    pub(crate) fn campaigns(&self) -> Vec<Campaign> {
         let events = std::fs::read_to_string(&self.events_path).unwrap_or_default();
         events
             .lines()
@@ -199,7 +199,7 @@ impl Drop for LoopbackNode {
 }
 
 /// Calls `poll` until it returns a value. Returns `None` after `timeout`.
-pub(super) fn wait_for<T>(timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
+pub(crate) fn wait_for<T>(timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
     let deadline = Instant::now() + timeout;
     loop {
         if let Some(value) = poll() {
@@ -213,6 +213,6 @@ pub(super) fn wait_for<T>(timeout: Duration, mut poll: impl FnMut() -> Option<T>
 }
 
 /// Polls `condition`, and returns whether it became true within [`WAIT_TIMEOUT`].
-pub(super) fn eventually(mut condition: impl FnMut() -> bool) -> bool {
+pub(crate) fn eventually(mut condition: impl FnMut() -> bool) -> bool {
     wait_for(WAIT_TIMEOUT, || condition().then_some(())).is_some()
 }
