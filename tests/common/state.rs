@@ -15,6 +15,7 @@ use op_conductor_init::bolt::Db;
 use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{AppendedAt, Index, LOGS_BUCKET, Log, LogType, Term};
 
+use super::program::empty_dir;
 use super::{command, temp_dir};
 
 /// An SSZ-encoded execution payload envelope of version 3, which the fixtures use as unsafe head.
@@ -40,7 +41,7 @@ pub(crate) fn run_in(dir: &Path, args: &[&str]) -> (i32, String, String) {
 
 /// Runs the binary like [`run_in`], for arguments that do not depend on the working directory.
 pub(crate) fn run(args: &[&str]) -> (i32, String, String) {
-    run_in(Path::new("/"), args)
+    run_in(empty_dir(), args)
 }
 
 /// Returns the files that `generate` writes for the servers a, b and c, with a as initial leader.
