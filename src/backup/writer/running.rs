@@ -2,7 +2,7 @@
 //!
 //! The order is the log, then the stable store, then the snapshots. Raft raises its term before it
 //! appends an entry of that term, so the copied term is never older than the copied log. A snapshot
-//! that is newer than the copied log is detected, because its index is beyond the end of that log.
+//! that appears during the copy must not be beyond the end of the copied log.
 //! An inconsistent copy fails with [`Error::Moving`], and the caller tries again.
 
 use std::fs::File;
@@ -31,6 +31,7 @@ impl BackupWriter<'_> {
             self.add_file(&salvage_marker, &format!("{id}/{SALVAGE_FILE}"))?;
         }
 
+        let earlier_snapshot_index = highest_snapshot_index(dir)?;
         let log_path = format!("{id}/{LOG_FILE}");
         let mut rewritten = Vec::new();
         match self.copy_pages(&dir.log_path(), &log_path, RetryPolicy::COPY) {
@@ -52,9 +53,11 @@ impl BackupWriter<'_> {
         )?;
         let snapshot_index = self.copy_snapshots(dir, &format!("{id}/{SNAPSHOTS_DIR}"))?;
 
+        // A snapshot that the server has received is beyond the end of its log until the leader
+        // appends the next entry. The copy is consistent if that snapshot is older than the copy.
         let last_log_index = read_last_index(&self.staged_path(&log_path))?;
         if let Some(index) = snapshot_index
-            && last_log_index.is_none_or(|last| index > last)
+            && Some(index) > last_log_index.max(earlier_snapshot_index)
         {
             return Err(changed_during_copy(ConcurrentChange::Snapshot { index }));
         }
@@ -260,6 +263,16 @@ fn has_entry(log: &Path, index: Index) -> Result<bool, Error> {
     Ok(entries
         .next_bytes()?
         .is_some_and(|(first_index, _)| first_index == index))
+}
+
+/// Returns the highest index that a finished snapshot of the server covers.
+fn highest_snapshot_index(dir: &StateDir) -> Result<Option<Index>, Error> {
+    let path = dir.snapshots_path();
+    if !path.is_dir() {
+        return Ok(None);
+    }
+    let listed = snapshots::list(&path)?.listed;
+    Ok(listed.iter().map(|snapshot| snapshot.index).max())
 }
 
 /// Returns the last index in the database `log`, or `None` if it is missing or empty.

@@ -2,18 +2,17 @@
 //! server by holding its locks, and changes its files from the progress callback.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use op_conductor_init::backup::{self, BackupFormat, ConcurrentChange, Error};
+use op_conductor_init::backup::{self, BackupFormat, Error};
 use op_conductor_init::bolt::Reader;
 use op_conductor_init::raft::{CONF_BUCKET, Index, LogType};
-use op_conductor_init::state::{StateDir, lock};
+use op_conductor_init::state::{CheckLevel, Node, StateDir, lock};
 
 use super::{
-    Verification, back_up, backup_path, cluster_with_snapshots, create_backup, has_hint_of,
-    run_backup, verify_backup,
+    Verification, back_up, backup_path, cluster_with_snapshots, create_backup, verify_backup,
 };
 use crate::common::ProgressCallback;
 use crate::common::state::{add_snapshot, append_log_entry, put_store_value};
@@ -43,11 +42,11 @@ fn rotate_snapshots(node: &Path, scratch: &Path, done: &AtomicBool) {
 }
 
 /// Backs up `source` through the library, and calls `on_progress` after each step of the copy.
-fn back_up_while(
+fn try_back_up_while(
     source: &Path,
     backups: &Path,
     on_progress: impl Fn() + Sync,
-) -> backup::NewBackup {
+) -> Result<backup::NewBackup, Error> {
     backup::backup(
         source,
         backups,
@@ -55,7 +54,14 @@ fn back_up_while(
         Duration::ZERO,
         &ProgressCallback(|_| on_progress()),
     )
-    .unwrap()
+}
+
+fn back_up_while(
+    source: &Path,
+    backups: &Path,
+    on_progress: impl Fn() + Sync,
+) -> backup::NewBackup {
+    try_back_up_while(source, backups, on_progress).unwrap()
 }
 
 #[test]
@@ -65,34 +71,55 @@ fn backup_is_consistent_while_the_server_rotates_snapshots() {
     let scratch = dir.path().join("scratch");
     let _locks = lock(&[StateDir::new(&node)], Duration::ZERO).unwrap();
     let done = AtomicBool::new(false);
-    std::thread::scope(|scope| {
+    let results: Vec<_> = std::thread::scope(|scope| {
         scope.spawn(|| rotate_snapshots(&node, &scratch, &done));
-        let created: Vec<PathBuf> = (0..12).map(|_| back_up(&node, &backups, &[])).collect();
+        // On a loaded host, the rotation can outpace every attempt of a backup, which then refuses.
+        let results = (0..200)
+            .map(|_| try_back_up_while(&node, &backups, || {}))
+            .filter(|result| !matches!(result, Err(Error::Moving { .. })))
+            .take(12)
+            .collect();
         done.store(true, Ordering::Relaxed);
-        for directory in created {
-            assert_eq!(verify_backup(&directory), Verification::CLEAN);
-            assert!(
-                (1..=2).contains(&fs::read_dir(directory.join("a/snapshots")).unwrap().count())
-            );
-        }
+        results
     });
+
+    assert_eq!(results.len(), 12);
+    for result in results {
+        let directory = result.unwrap().path;
+        assert_eq!(verify_backup(&directory), Verification::CLEAN);
+        assert!((1..=2).contains(&fs::read_dir(directory.join("a/snapshots")).unwrap().count()));
+    }
 }
 
 #[test]
-fn snapshot_beyond_the_end_of_the_log_is_retried_and_then_an_error() {
+fn copy_is_retried_if_a_new_snapshot_is_beyond_the_end_of_the_copied_log() {
     let (_dir, state, backups) = cluster_with_snapshots();
-    let _locks = lock(&[StateDir::new(state.join("a"))], Duration::ZERO).unwrap();
-    add_snapshot(&state.join("a"), 9, 4);
-    let (code, _, stderr) = run_backup(&state, &backups, &[]);
-    assert_eq!(code, 2, "{stderr}");
-    let expected = Error::Moving {
-        path: state.join("a"),
-        attempts: 10,
-        last: ConcurrentChange::Snapshot { index: Index(9) },
-    };
-    assert!(stderr.contains(&expected.to_string()), "{stderr}");
-    assert!(has_hint_of(&stderr, &expected), "{stderr}");
-    assert!(!backups.exists());
+    let node = state.join("a");
+    let steps = AtomicU64::new(0);
+    let _locks = lock(&[StateDir::new(&node)], Duration::ZERO).unwrap();
+
+    // The server appends an entry and takes a snapshot after cluster.json and both databases were
+    // copied.
+    let created = back_up_while(&node, &backups, || {
+        if steps.fetch_add(1, Ordering::Relaxed) == 2 {
+            append_next(&node, &AtomicU64::new(4));
+            add_snapshot(&node, 4, 4);
+        }
+    });
+    let copy = Node::load(&StateDir::new(created.path.join("a")), CheckLevel::Content).unwrap();
+    assert_eq!(copy.log.last.map(|(index, _)| index), Some(Index(4)));
+}
+
+#[test]
+fn received_snapshot_beyond_the_end_of_the_log_is_copied() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let node = state.join("a");
+    let _locks = lock(&[StateDir::new(&node)], Duration::ZERO).unwrap();
+    add_snapshot(&node, 9, 4);
+
+    let created = back_up(&node, &backups, &[]);
+    assert_eq!(verify_backup(&created).code, 0);
+    assert!(created.join("a/snapshots/4-9-1/state.bin").is_file());
 }
 
 /// Appends an entry of term 4 at `next_index`, and increments that index.
