@@ -83,8 +83,8 @@ struct LogStart {
     members_entry: Option<EntryContent>,
     /// Entry S+2, which decides the first election.
     election_entry: Option<EntryContent>,
-    /// The first block after these entries. It is read only if a later snapshot has replaced the
-    /// planned head.
+    /// The first block after these entries, unless a gap precedes it. It is read only if a later
+    /// snapshot has replaced the planned head.
     first_block: Option<Head>,
 }
 
@@ -101,9 +101,14 @@ impl LogStart {
         }
         let first_index = snapshot_index.0.saturating_add(1);
         let mut entries = Entries::open(&node.path, Index(first_index))?.with_small_first_chunk();
+        let mut previous_index = snapshot_index;
         while let Some(log) = entries.next_log()? {
-            let needs_first_block =
-                snapshot_kind == SnapshotKind::Later && start.election_entry.is_some();
+            // A server that has received a later snapshot lacks the blocks before that snapshot.
+            let is_after_gap = previous_index.0.checked_add(1) != Some(log.index.0);
+            previous_index = log.index;
+            let needs_first_block = snapshot_kind == SnapshotKind::Later
+                && start.election_entry.is_some()
+                && !is_after_gap;
             match log.index.0.saturating_sub(first_index) {
                 0 => start.members_entry = Some(EntryContent::from(&log)),
                 1 => start.election_entry = Some(EntryContent::from(&log)),
