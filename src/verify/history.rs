@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::node_queries::{last_index, newest_snapshot};
 use crate::raft::codec::decode_configuration;
-use crate::raft::{Configuration, ConfigurationAt, Index, Log, LogType, Term};
+use crate::raft::{Configuration, ConfigurationAt, Index, Log, LogType, SnapshotMeta, Term};
 use crate::state::Node;
 
 /// Only this many of a log's last configurations are kept. No real cluster changes its members
@@ -20,6 +20,12 @@ pub struct TermSpan {
     pub last: u64,
     /// The term of the entries.
     pub term: Term,
+}
+
+impl TermSpan {
+    pub(super) fn is_followed_by(&self, next: &TermSpan) -> bool {
+        self.last.checked_add(1) == Some(next.first)
+    }
 }
 
 /// The summary of one log. It is built entry by entry during the scan.
@@ -67,6 +73,51 @@ impl LogHistory {
                 configuration: Arc::new(members),
             });
         }
+    }
+
+    /// Forgets the configurations that may have been replaced before the server received
+    /// `snapshot` or an earlier one, so that no check takes them for committed.
+    ///
+    /// A follower that installs a snapshot keeps its old entries and continues after the snapshot,
+    /// which leaves a gap in its log. No leader overwrites the entries before that gap, although
+    /// the last of them may never have been committed. The last entry that a plan gives to a
+    /// follower is always of this kind. (hashicorp/raft raft.go installSnapshot)
+    ///
+    /// Of the configurations before a gap, only the last one is in doubt, because a leader appends
+    /// a configuration only after the previous one is committed.
+    pub(super) fn discard_superseded_configurations(&mut self, snapshot: &SnapshotMeta) {
+        for (position, span) in self.spans.iter().enumerate() {
+            let next = self.spans.get(position + 1);
+            let is_before_gap = next.is_none_or(|next| !span.is_followed_by(next));
+            // The leader of the snapshot's own term had all entries of that term.
+            let is_superseded = span.last < snapshot.index.0 && span.term < snapshot.term;
+            if !is_before_gap || !is_superseded {
+                continue;
+            }
+            // Entry 1 identifies the cluster, and no leader replaces it.
+            let doubtful_indexes = span.first.max(2)..=span.last;
+            if let Some(last) = self
+                .configurations
+                .iter()
+                .rposition(|entry| doubtful_indexes.contains(&entry.index.0))
+            {
+                self.configurations.remove(last);
+            }
+        }
+    }
+
+    /// Returns the lowest index from which the log reaches `index` without a gap, if it has that
+    /// entry.
+    pub(super) fn contiguous_since(&self, index: Index) -> Option<Index> {
+        let mut start = self.span_at(index)?;
+        let earlier_count = self.spans.partition_point(|span| span.last < index.0);
+        for earlier in self.spans[..earlier_count].iter().rev() {
+            if !earlier.is_followed_by(start) {
+                break;
+            }
+            start = earlier;
+        }
+        Some(Index(start.first))
     }
 
     /// Returns the term spans in log order.
@@ -199,6 +250,17 @@ impl<'a> ServerLog<'a> {
             return None;
         }
         Some(MembershipChange { committed, latest })
+    }
+
+    /// Returns the members that were in effect at `index`, according to the log and the newest
+    /// snapshot.
+    pub(super) fn members_at(self, index: Index) -> Option<&'a Configuration> {
+        // Of two configurations at one index, the snapshot's comes last and is chosen.
+        let (_, members) = self
+            .configurations()
+            .filter(|(since, _)| *since <= index)
+            .max_by_key(|(since, _)| *since)?;
+        Some(members)
     }
 
     /// Returns the last index up to which both logs are equal, or 0 if they differ from the start.

@@ -10,7 +10,7 @@ use super::checks::{
     snapshots, unused_state, votes,
 };
 use super::history::{LogHistory, ServerLogs};
-use super::node_queries::{databases, foreign_ids};
+use super::node_queries::{databases, foreign_ids, newest_snapshot};
 use crate::raft::Log;
 use crate::report::{Finding, FindingId, Progress, Severity};
 use crate::state::{CheckLevel, Error, Node, StateDir, Store, is_not_regular_file};
@@ -126,6 +126,11 @@ impl ClusterScan {
             };
             match result {
                 Ok(node) => {
+                    if let Some(snapshot) = newest_snapshot(&node) {
+                        collector
+                            .history
+                            .discard_superseded_configurations(snapshot);
+                    }
                     scan.permission_findings
                         .extend(permissions::check_as_directory_owner(&node));
                     scan.push(node, collector.history, collector.digest);

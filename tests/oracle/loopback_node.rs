@@ -28,12 +28,8 @@ const TIMEOUT_FLAGS: [&str; 3] = [
     "--election-timeout=200ms",
     "--lease-timeout=150ms",
 ];
-/// Snapshots are taken only on request, and remove almost all of the log.
-const SNAPSHOT_FLAGS: [&str; 3] = [
-    "--trailing-logs=2",
-    "--snapshot-interval=1h",
-    "--snapshot-like-op-conductor",
-];
+/// Snapshots are taken only on request.
+const SNAPSHOT_FLAGS: [&str; 2] = ["--snapshot-interval=1h", "--snapshot-like-op-conductor"];
 
 /// A server's transition to the candidate or leader state. Values sort by time.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +43,8 @@ pub(crate) struct Campaign {
 pub(crate) struct LoopbackNode {
     pub(crate) id: String,
     pub(crate) raft_address: String,
+    /// The number of entries that a snapshot leaves in the log.
+    pub(crate) trailing_logs: usize,
     /// The address of the oracle's HTTP control API.
     control_address: String,
     process: Option<Child>,
@@ -74,6 +72,7 @@ impl LoopbackNode {
         LoopbackNode {
             id: id.to_owned(),
             raft_address: allocate_address(),
+            trailing_logs: 2,
             control_address: allocate_address(),
             process: None,
             events_path: events_dir.join(format!("{id}.events")),
@@ -97,6 +96,7 @@ impl LoopbackNode {
             .arg(state_dir)
             .args(TIMEOUT_FLAGS)
             .args(SNAPSHOT_FLAGS)
+            .arg(format!("--trailing-logs={}", self.trailing_logs))
             .stdin(Stdio::null())
             .stdout(events)
             .stderr(Stdio::null());

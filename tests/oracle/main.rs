@@ -37,6 +37,7 @@ mod generated_files;
 mod handover;
 mod history_oracle;
 mod kubernetes;
+mod late_servers;
 mod loopback_node;
 mod membership_changes;
 mod migration_guide;

@@ -106,13 +106,8 @@ impl<'a> RollbackCheck<'a> {
             .max_by_key(|(_, (_, term))| *term)?;
 
         // The election was held under the last configuration before the leader's first entry.
-        let electorate = match holder
-            .history
-            .configurations()
-            .iter()
-            .rfind(|entry| entry.index < first_index)
-        {
-            Some(entry) => &entry.configuration,
+        let electorate = match holder.members_at(Index(first_index.0.saturating_sub(1))) {
+            Some(members) => members,
             None => &newest_snapshot(holder.node)?.configuration,
         };
         let lagging = self.voters_where(electorate, |log| {
@@ -380,25 +375,13 @@ fn describe_under_replicated_entries(holder_id: &str, first: Index, last: Index)
 /// Returns the configurations that can have committed the entry at `index`: the one that was in
 /// effect at that index, and all later ones.
 fn configurations_since(log: ServerLog<'_>, index: Index) -> Vec<&Configuration> {
-    let in_log = log
+    let later = log
         .history
         .configurations()
         .iter()
-        .map(|entry| (entry.index, entry.configuration.as_ref()));
-    let in_snapshot = newest_snapshot(log.node)
-        .map(|snapshot| (snapshot.configuration_index, &snapshot.configuration));
-
-    let in_effect = in_snapshot
-        .into_iter()
-        .chain(in_log.clone())
-        .filter(|(since, _)| *since <= index)
-        .max_by_key(|(since, _)| *since);
-    let later = in_log.filter(|(since, _)| *since > index);
-    in_effect
-        .into_iter()
-        .chain(later)
-        .map(|(_, members)| members)
-        .collect()
+        .filter(|entry| entry.index > index)
+        .map(|entry| entry.configuration.as_ref());
+    log.members_at(index).into_iter().chain(later).collect()
 }
 
 /// Returns the error about a rollback, if in each of the `configurations` the voters other than

@@ -64,3 +64,4 @@ pub(super) const CLUSTER_ADVANCED_AFTER_PLAN: &str = "RECOVER-014";
 pub(super) const SNAPSHOT_TERM_DIFFERS_FROM_LOG: &str = "SNAP-011";
 pub(super) const SNAPSHOT_MEMBERS_DIFFER_FROM_LOG: &str = "SNAP-012";
 pub(super) const SNAPSHOT_HEAD_DIFFERS_FROM_LOG: &str = "SNAP-013";
+pub(super) const SNAPSHOTS_OF_EARLIER_CLUSTER: &str = "SNAP-015";

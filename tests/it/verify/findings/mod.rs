@@ -2,6 +2,7 @@
 
 mod catalog;
 mod fixture;
+mod late_server;
 mod log_matching;
 mod snapshot_rules;
 mod summary;

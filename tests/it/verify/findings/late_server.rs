@@ -1,0 +1,130 @@
+//! A server that starts late receives a snapshot, and keeps its generated entries below it.
+//! tests/oracle/late_servers.rs produces such state with real Raft.
+
+use std::fs;
+use std::path::Path;
+
+use op_conductor_init::raft::{CURRENT_TERM, LogType};
+use serde_json::{Value, json};
+
+use crate::common::state::{V3_PAYLOAD, run_in};
+use crate::fixtures::command_line::split_args;
+use crate::verify::finding_ids::{CONFIGURATIONS_DIFFER, SNAPSHOTS_OF_EARLIER_CLUSTER};
+use crate::verify::findings::fixture::{
+    GeneratedCluster, encode_voters, entry, severities, verify_generated, with_cluster_members,
+    with_timestamp,
+};
+
+/// The term of the first election of a generated cluster of three voters.
+const FIRST_TERM: u64 = 1005;
+/// The index of the only block, which is also the last entry of the snapshot.
+const BLOCK_INDEX: u64 = 4;
+
+/// Returns a cluster in which a has led, b has followed, and c has not started yet.
+fn cluster_without_c() -> GeneratedCluster {
+    let cluster = GeneratedCluster::new();
+    let members = encode_voters(&["a", "b", "c"]);
+    cluster.put_log("b", 2, &entry(2, 4, LogType::Configuration, &members));
+    for id in ["a", "b"] {
+        cluster.vote(id, FIRST_TERM, "a.example:50050");
+        append(&cluster, id, 3, LogType::Noop, b"");
+        append(&cluster, id, BLOCK_INDEX, LogType::Command, V3_PAYLOAD);
+    }
+    cluster
+}
+
+fn append(cluster: &GeneratedCluster, id: &str, index: u64, kind: LogType, data: &[u8]) {
+    let log = with_timestamp(entry(index, FIRST_TERM, kind, data));
+    cluster.put_log(id, index, &log);
+}
+
+/// Gives the server `id` a snapshot of `term` that is much older than the timestamp of any entry.
+fn add_snapshot(cluster: &GeneratedCluster, id: &str, term: u64) {
+    let name = format!("{term}-{BLOCK_INDEX}-1600000000000");
+    let written = cluster.snapshot(
+        |meta| {
+            let mut meta: Value = serde_json::from_str(&with_cluster_members(meta)).unwrap();
+            meta["ID"] = json!(name);
+            meta["Index"] = json!(BLOCK_INDEX);
+            meta["Term"] = json!(term);
+            meta["ConfigurationIndex"] = json!(2);
+            meta.to_string()
+        },
+        V3_PAYLOAD,
+    );
+    let snapshots_dir = cluster.join(id).join("snapshots");
+    fs::create_dir_all(&snapshots_dir).unwrap();
+    fs::rename(written, snapshots_dir.join(name)).unwrap();
+}
+
+fn receive_snapshot(cluster: &GeneratedCluster, id: &str) {
+    cluster.put_stable(id, CURRENT_TERM, &FIRST_TERM.to_be_bytes());
+    add_snapshot(cluster, id, FIRST_TERM);
+}
+
+fn assert_commands_succeed(state_dir: &Path) {
+    let work_dir = crate::common::temp_dir();
+    let state = state_dir.display();
+    for line in [
+        format!("verify {state}"),
+        format!("verify {state}/c"),
+        format!("backup {state} backups"),
+        "restore backups restored --force".to_owned(),
+        format!("recover plan {state}"),
+        format!(
+            "generate --if-absent --only c --members {state}/cluster.json --initial-leader a \
+             --output-dir {state}"
+        ),
+    ] {
+        let (code, stdout, stderr) = run_in(work_dir.path(), &split_args(&line));
+        assert_eq!(code, 0, "{line}\n{stdout}{stderr}");
+    }
+}
+
+#[test]
+fn server_that_received_a_snapshot_is_accepted_with_and_without_later_entries() {
+    let cluster = cluster_without_c();
+    receive_snapshot(&cluster, "c");
+    assert_commands_succeed(cluster.path());
+
+    for id in ["a", "b", "c"] {
+        append(&cluster, id, BLOCK_INDEX + 1, LogType::Noop, b"");
+    }
+    assert_commands_succeed(cluster.path());
+}
+
+#[test]
+fn late_server_of_another_cluster_is_detected() {
+    let cluster = cluster_without_c();
+    receive_snapshot(&cluster, "c");
+    let other_members = encode_voters(&["a", "c", "x"]);
+    cluster.put_log("c", 1, &entry(1, 1, LogType::Configuration, &other_members));
+    let report = verify_generated(&cluster, &[]);
+    assert_eq!(severities(&report, CONFIGURATIONS_DIFFER), ["error"]);
+}
+
+#[test]
+fn snapshot_that_no_leader_can_have_sent_is_an_error() {
+    // The server has never heard from a leader.
+    let cluster = GeneratedCluster::new();
+    add_snapshot(&cluster, "c", FIRST_TERM);
+    let report = verify_generated(&cluster, &[]);
+    assert_eq!(severities(&report, SNAPSHOTS_OF_EARLIER_CLUSTER), ["error"]);
+
+    // The term of the snapshot precedes the first election.
+    let cluster = GeneratedCluster::new();
+    cluster.vote("c", FIRST_TERM, "a.example:50050");
+    add_snapshot(&cluster, "c", 7);
+    let report = verify_generated(&cluster, &[]);
+    assert_eq!(severities(&report, SNAPSHOTS_OF_EARLIER_CLUSTER), ["error"]);
+
+    // No quorum has ever stored the last entry of the snapshot.
+    let cluster = GeneratedCluster::new();
+    receive_snapshot(&cluster, "b");
+    receive_snapshot(&cluster, "c");
+    let report = verify_generated(&cluster, &[]);
+    assert_eq!(
+        severities(&report, SNAPSHOTS_OF_EARLIER_CLUSTER),
+        ["error"; 2]
+    );
+}
