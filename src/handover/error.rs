@@ -173,8 +173,8 @@ pub enum Error {
     SameMembers { first: String, second: String },
     /// An op-conductor was assigned to the old cluster, but the old op-node, at `from`, uses none.
     NoOldCluster { from: String },
-    /// The handover paused the op-conductors at `urls`, and then failed with `error` before it
-    /// stopped or started a sequencer.
+    /// The handover paused the op-conductors at `urls`, and then failed with `error`. Either it
+    /// has stopped and started no sequencer, or it could not resume these op-conductors.
     LeftPaused {
         urls: Vec<String>,
         error: Box<Error>,
@@ -231,6 +231,7 @@ impl Error {
             Error::Kept { cause, .. } | Error::Returned { cause, .. } => cause.is_interruption(),
             // The new sequencer was active from the beginning, and was left active.
             Error::Silent { cause, .. } => cause.is_interruption(),
+            Error::LeftPaused { error, .. } => error.is_interrupted(),
             _ => false,
         }
     }

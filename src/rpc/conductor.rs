@@ -160,7 +160,7 @@ impl ConductorClient {
         else {
             return Ok(());
         };
-        match error.rpc_error_message() {
+        match error.response_message() {
             Some(message) if message.contains(NOT_LEADER_MESSAGE) => Ok(()),
             _ => Err(error),
         }
@@ -173,7 +173,8 @@ impl ConductorClient {
 }
 
 /// A client that changes the state of an op-conductor. All calls are repeated while a gateway is
-/// overloaded.
+/// overloaded, which is harmless even if the gateway has forwarded them: a second pause or resume
+/// changes nothing, and a follower ignores a transfer of leadership.
 #[derive(Debug, Clone)]
 pub(crate) struct ConductorControl {
     client: ConductorClient,

@@ -15,7 +15,7 @@ use ureq::typestate::{AgentScope, WithBody};
 use ureq::{Agent, Body, Proxy, RequestBuilder, Timeout};
 
 use super::error::{JsonError, RpcError, TransportError, proxy_suffix, truncate_message};
-use super::jsonrpc::{decode_result, encode_request, find_error};
+use super::jsonrpc::{decode_result, encode_request, find_error_message};
 use super::proxy_settings::ProxySettings;
 use super::proxy_transport::ProxiedRequest;
 use super::secrets::Secrets;
@@ -276,17 +276,13 @@ impl Endpoint {
 
     /// Returns the error for a response whose HTTP status is not 200.
     fn status_error(&self, status: u16, body: &[u8], proxy: Option<&Proxy>) -> RpcError {
-        // Some servers send JSON-RPC errors with another status than 200. But with 502 or 504, the
-        // error comes from a gateway, which may already have forwarded the call.
-        let is_gateway_failure = matches!(status, 502 | 504);
-        if !is_gateway_failure && let Some(error) = find_error(body) {
-            return self.redacted_response_error(error);
-        }
+        let message = find_error_message(body);
+        let message = message.unwrap_or_else(|| String::from_utf8_lossy(body).into_owned());
         let proxy_url = proxy.map(|proxy| redact_uri(proxy.uri()));
         RpcError::Status {
             url: format!("{self}{}", proxy_suffix(proxy_url.as_deref())),
             status,
-            body: self.redact_and_truncate(&String::from_utf8_lossy(body)),
+            body: self.redact_and_truncate(&message),
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use const_hex::FromHexError;
 
 use super::block_id::BlockId;
+use super::op_node::is_sequencer_rejection;
 use crate::payload::Hash;
 
 /// The most characters of foreign text that an error message quotes.
@@ -62,14 +63,15 @@ pub enum RpcError {
          pass the final URL"
     )]
     Redirect { url: String, to: String },
-    /// The HTTP status is not 200, and the body is not a JSON-RPC error.
+    /// The HTTP status is not 200, so the response may come from a gateway. `body` is the message of
+    /// the JSON-RPC error in the body, or else the beginning of the body.
     #[error("request to {url} failed: HTTP status {status}: {body}")]
     Status {
         url: String,
         status: u16,
         body: String,
     },
-    /// An HTTP response was received, but it has no usable result. `error` is
+    /// A response with status 200 was received, but it has no usable result. `error` is
     /// [`JsonError::Answer`] if the server returned a JSON-RPC error, and another variant if the
     /// body cannot be decoded.
     #[error("request to {url} failed: {error}")]
@@ -158,7 +160,7 @@ pub enum JsonError {
 }
 
 impl RpcError {
-    /// Returns the server's message, if the server responded with a JSON-RPC error.
+    /// Returns the message of a JSON-RPC error that came with HTTP status 200.
     pub(crate) fn rpc_error_message(&self) -> Option<&str> {
         match self {
             RpcError::Answer {
@@ -166,6 +168,15 @@ impl RpcError {
                 ..
             } => Some(message),
             _ => None,
+        }
+    }
+
+    /// Returns the text of an error response with any HTTP status. A gateway may have written it, or
+    /// may have passed on the server's message with a status of its own.
+    pub(crate) fn response_message(&self) -> Option<&str> {
+        match self {
+            RpcError::Status { body, .. } => Some(body),
+            _ => self.rpc_error_message(),
         }
     }
 
@@ -200,14 +211,22 @@ impl RpcError {
         )
     }
 
-    /// Returns whether the call certainly has no effect, now or later, because it was rejected or
-    /// never sent.
+    /// Returns whether the call certainly has no effect, now or later, because it was never sent
+    /// or op-node itself rejected it.
+    ///
+    /// A gateway can fail after it has forwarded a call, and report that with any status and with a
+    /// JSON-RPC error of its own. Only a message that is known to be op-node's therefore counts.
     pub(crate) fn had_no_effect(&self) -> bool {
         match self {
             RpcError::Exchange { cause, .. } => cause.was_never_sent(),
-            RpcError::Status { status, .. } => *status == 429,
-            _ => self.rpc_error_message().is_some(),
+            _ => self.rpc_error_message().is_some_and(is_sequencer_rejection),
         }
+    }
+
+    /// Returns whether the response has a message with which op-node refuses to start or stop its
+    /// sequencer. With another status than 200, a gateway may have repeated the call before.
+    pub(crate) fn is_sequencer_rejection(&self) -> bool {
+        self.response_message().is_some_and(is_sequencer_rejection)
     }
 
     /// Returns the I/O error of a request that did not go through a proxy.

@@ -47,10 +47,11 @@ pub(super) fn decode_result<T: DeserializeOwned>(body: &[u8]) -> Result<T, JsonE
     decode_part("the result", result.as_bytes())
 }
 
-/// Returns the JSON-RPC error in `body`, if `body` is a response that has one.
-pub(super) fn find_error(body: &[u8]) -> Option<JsonError> {
+/// Returns the unredacted message of the JSON-RPC error in `body`, if `body` has a valid one.
+pub(super) fn find_error_message(body: &[u8]) -> Option<String> {
     let response: RawResponse<'_> = decode_object(body).ok()?;
-    response.error.map(decode_unredacted_error)
+    let error: ErrorObject = serde_json::from_str(response.error?.get()).ok()?;
+    Some(error.message)
 }
 
 /// Decodes the `error` member of a response. If it is malformed, its JSON text becomes the message.

@@ -121,14 +121,17 @@ pub(crate) enum StartRejection {
 impl StartRejection {
     /// Classifies an error by op-node's message, because there is no distinguishing error code.
     pub(crate) fn from_error(error: &RpcError) -> Option<StartRejection> {
-        let message = error.rpc_error_message()?;
-        if message.contains("already running") {
+        StartRejection::from_message(error.response_message()?)
+    }
+
+    fn from_message(message: &str) -> Option<StartRejection> {
+        if message.contains("sequencer already running") {
             Some(StartRejection::AlreadyRunning)
-        } else if message.contains("hash does not match") {
+        } else if message.contains("block hash does not match") {
             Some(StartRejection::HashMismatch)
-        } else if message.contains("not enabled") {
+        } else if message.contains("sequencer is not enabled") {
             Some(StartRejection::NotEnabled)
-        } else if message.contains("not the leader") {
+        } else if message.contains("sequencer is not the leader") {
             Some(StartRejection::NotLeader)
         } else if message.contains("no prestate") {
             Some(StartRejection::NoUnsafeHead)
@@ -136,6 +139,12 @@ impl StartRejection {
             None
         }
     }
+}
+
+/// Returns whether `message` is one with which op-node refuses to start or stop its sequencer.
+/// (op-node/rollup/sequencing/sequencer.go `Stop`)
+pub(super) fn is_sequencer_rejection(message: &str) -> bool {
+    StartRejection::from_message(message).is_some() || message.contains("sequencer not running")
 }
 
 /// A read-only client for op-node. Queries are repeated while a gateway is overloaded.

@@ -164,7 +164,7 @@ fn each_failure_has_its_own_message() {
         ),
         (
             http_response("400 Bad Request", rpc_error),
-            "error -32601: method not found",
+            "HTTP status 400: method not found",
         ),
         (
             http_response("200 OK", r#"{"error":"no"}"#),
@@ -552,9 +552,9 @@ fn call_with_response(response: String) -> Result<u64, RpcError> {
 fn failed_call_reports_whether_it_may_have_had_an_effect() {
     assert_eq!(call_with_response(result_response("5")).unwrap(), 5);
 
-    let rejection = r#"{"result":null,"error":{"code":-32000,"message":"not now"}}"#;
+    let rejection = r#"{"result":null,"error":{"code":-32000,"message":"sequencer not running"}}"#;
     let error = call_with_response(http_response("200 OK", rejection)).unwrap_err();
-    assert_eq!(error.rpc_error_message(), Some("not now"));
+    assert_eq!(error.rpc_error_message(), Some("sequencer not running"));
     assert!(error.had_no_effect());
 
     for response in [
@@ -567,13 +567,10 @@ fn failed_call_reports_whether_it_may_have_had_an_effect() {
         assert!(!error.had_no_effect(), "{error}");
     }
 
-    for (status, had_no_effect) in [
-        ("429 Too Many Requests", true),
-        ("503 Service Unavailable", false),
-    ] {
+    for status in ["429 Too Many Requests", "503 Service Unavailable"] {
         let error = call_with_response(http_response(status, "")).unwrap_err();
         assert!(error.is_retryable(), "{error}");
-        assert_eq!(error.had_no_effect(), had_no_effect, "{error}");
+        assert!(!error.had_no_effect(), "{error}");
     }
 
     let closed = Endpoint::new(&format!("http://{}", closed_address()), []).unwrap();
@@ -583,11 +580,15 @@ fn failed_call_reports_whether_it_may_have_had_an_effect() {
 
 #[test]
 fn json_rpc_error_from_a_gateway_does_not_prove_that_the_call_had_no_effect() {
-    let body = r#"{"jsonrpc":"2.0","id":1,"error":{"code":-32000,"message":"backend timeout"}}"#;
-    for status in ["502 Bad Gateway", "504 Gateway Timeout"] {
-        let error = call_with_response(http_response(status, body)).unwrap_err();
+    let error = json!({"code": -32000, "message": "backend timeout"});
+    let body = format!("{:#}", json!({"jsonrpc": "2.0", "id": 1, "error": error}));
+    for status in [200, 400, 408, 429, 500, 502, 503, 504] {
+        let response = http_response(&format!("{status} Reason"), &body);
+        let error = call_with_response(response).unwrap_err();
         assert!(!error.had_no_effect(), "{error}");
-        assert!(error.to_string().contains("backend timeout"), "{error}");
+        assert_eq!(error.response_message(), Some("backend timeout"));
+        let has_status = error.to_string().contains(&format!("status {status}"));
+        assert_eq!(has_status, status != 200, "{error}");
     }
 }
 

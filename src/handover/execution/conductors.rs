@@ -4,10 +4,10 @@
 use std::thread::sleep;
 use std::time::Instant;
 
-use super::Handover;
+use super::{Handover, poll_until};
 use crate::handover::initial_state::Side;
 use crate::handover::nodes::Conductor;
-use crate::handover::{Cause, POLL_INTERVAL};
+use crate::handover::{Cause, Error, POLL_INTERVAL};
 use crate::rpc::RpcError;
 
 impl<'a> Handover<'a> {
@@ -34,24 +34,30 @@ impl<'a> Handover<'a> {
                 // It is recorded first, because the call can take effect even if its response is
                 // lost.
                 paused.push(conductor);
-                conductor.control.pause()?;
-                self.report(conductor, "conductor_pause", "paused");
+                self.pause(conductor)?;
             }
         }
         Ok(())
     }
 
-    /// Resumes the op-conductors in `paused` that belong to the old cluster. Those of the new
-    /// cluster would start a second sequencer. Failures are only reported to the watcher.
-    pub(super) fn resume_old_cluster(&self, paused: &[&Conductor]) {
+    /// Resumes the op-conductors in `paused` that belong to the old cluster, after the handover has
+    /// failed with `error`. Those of the new cluster would start a second sequencer.
+    ///
+    /// Returns `error`, together with the op-conductors that could not be resumed.
+    pub(super) fn resume_old_cluster(&self, paused: &[&Conductor], error: Error) -> Error {
+        let mut urls = Vec::new();
         for conductor in self.conductors(Side::Old) {
-            if !paused.iter().any(|other| other.is_same_server(conductor)) {
-                continue;
+            let was_paused = paused.iter().any(|other| other.is_same_server(conductor));
+            if was_paused && self.resume(conductor).is_err() {
+                urls.push(conductor.to_string());
             }
-            match conductor.control.resume() {
-                Ok(()) => self.report(conductor, "conductor_resume", "resumed"),
-                Err(error) => self.report(conductor, "conductor_resume", error),
-            }
+        }
+        if urls.is_empty() {
+            return error;
+        }
+        Error::LeftPaused {
+            urls,
+            error: Box::new(error),
         }
     }
 
@@ -65,11 +71,46 @@ impl<'a> Handover<'a> {
         }
         for conductor in conductors {
             if conductor.client().is_paused()? {
-                conductor.control.resume()?;
-                self.report(conductor, "conductor_resume", "resumed");
+                self.resume(conductor)?;
             }
         }
         Ok(())
+    }
+
+    /// Pauses an op-conductor. A failed call is no error if it has taken effect.
+    fn pause(&self, conductor: &Conductor) -> Result<(), RpcError> {
+        if let Err(error) = conductor.control.pause() {
+            self.report(conductor, "conductor_pause", &error);
+            if !self.takes_effect(&error, || {
+                matches!(conductor.client().is_paused(), Ok(true))
+            }) {
+                return Err(error);
+            }
+        }
+        self.report(conductor, "conductor_pause", "paused");
+        Ok(())
+    }
+
+    /// Resumes an op-conductor. A failed call is no error if it has taken effect.
+    fn resume(&self, conductor: &Conductor) -> Result<(), RpcError> {
+        if let Err(error) = conductor.control.resume() {
+            self.report(conductor, "conductor_resume", &error);
+            if !self.takes_effect(&error, || {
+                matches!(conductor.client().is_paused(), Ok(false))
+            }) {
+                return Err(error);
+            }
+        }
+        self.report(conductor, "conductor_resume", "resumed");
+        Ok(())
+    }
+
+    /// Returns whether the effect of a call that failed with `error` can be observed nevertheless.
+    fn takes_effect(&self, error: &RpcError, is_observed: impl Fn() -> bool) -> bool {
+        if error.had_no_effect() {
+            return is_observed();
+        }
+        poll_until(self.timeouts.for_delayed_effect(), is_observed)
     }
 
     /// Waits until an op-conductor reports its sequencer as healthy.
@@ -107,27 +148,14 @@ impl<'a> Handover<'a> {
                 self.report(leader, "conductor_transferLeader", "leadership transferred");
                 // The leader responds when it has stepped down, which can be before its successor
                 // has won. (hashicorp/raft raft.go leaderLoop)
-                self.wait_for_leader_among(followers)
+                poll_until(self.timeouts.takeover, || has_leader_among(followers))
             }
             Err(error) => {
-                self.report(leader, "conductor_transferLeader", error);
-                // Leadership may have moved although the call failed.
-                has_leader_among(followers)
+                self.report(leader, "conductor_transferLeader", &error);
+                self.takes_effect(&error, || has_leader_among(followers))
             }
         };
         has_successor && matches!(leader.client().is_leader(), Ok(false))
-    }
-
-    /// Returns whether one of the `conductors` becomes the leader within the timeout.
-    fn wait_for_leader_among(&self, conductors: &[&Conductor]) -> bool {
-        let deadline = Instant::now() + self.timeouts.takeover;
-        while !has_leader_among(conductors) {
-            if Instant::now() >= deadline {
-                return false;
-            }
-            sleep(POLL_INTERVAL);
-        }
-        true
     }
 }
 

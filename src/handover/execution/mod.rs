@@ -78,8 +78,7 @@ impl<'a> Handover<'a> {
         let switch = match self.switch_sequencer(work) {
             Ok(switch) => switch,
             Err(error) if error.left_old_sequencer_active() => {
-                self.resume_old_cluster(&paused);
-                return Err(error);
+                return Err(self.resume_old_cluster(&paused, error));
             }
             // The operator must inspect the sequencers first, so op-conductor must not start one.
             Err(error) => return Err(error.after_pausing(&paused)),
@@ -108,8 +107,7 @@ impl<'a> Handover<'a> {
         // The old cluster comes first, because it would restart the old sequencer.
         for side in [Side::Old, Side::New] {
             if let Err(cause) = self.pause_cluster(side, paused) {
-                self.resume_old_cluster(paused);
-                return Err(self.abort(cause.into()));
+                return Err(self.resume_old_cluster(paused, self.abort(cause.into())));
             }
         }
         Ok(())
@@ -180,25 +178,11 @@ impl<'a> Handover<'a> {
 
     /// Stops the old sequencer, and returns the hash of its last block.
     ///
-    /// The call is repeated only while an overloaded gateway rejects it. After any other failure,
-    /// the handover ends, and the sequencer's state decides how. `latest` is the latest block that
-    /// was observed, on which the operator can start a sequencer if that state is unknown.
+    /// If that fails, the handover ends, and the sequencer's state decides how. `latest` is the
+    /// latest block that was observed.
     fn stop_old_sequencer(&self, latest: Block) -> Result<Hash, Error> {
-        let from = &self.nodes.from;
-        let deadline = Instant::now() + self.timeouts.takeover;
-        loop {
-            let error = match self.try_stop(from) {
-                Ok(last_hash) => return Ok(last_hash),
-                Err(error) => error,
-            };
-            let state = self.state_after_failed_call(from, &error, SequencerState::Stopped);
-            let should_retry = state == SequencerState::Active
-                && error.is_retryable()
-                && Instant::now() < deadline;
-            if !should_retry {
-                return Err(self.roll_back_failed_stop(state, error, latest));
-            }
-        }
+        self.stop_sequencer(&self.nodes.from)
+            .map_err(|error| self.roll_back_failed_stop(error, latest))
     }
 
     /// Waits two block times to make sure that no third sequencer is active, and returns the last
@@ -310,6 +294,18 @@ impl<'a> Handover<'a> {
             result: result.to_string(),
         });
     }
+}
+
+/// Returns whether `condition` becomes true within `timeout`.
+fn poll_until(timeout: Duration, condition: impl Fn() -> bool) -> bool {
+    let deadline = Instant::now() + timeout;
+    while !condition() {
+        if Instant::now() >= deadline {
+            return false;
+        }
+        sleep(POLL_INTERVAL);
+    }
+    true
 }
 
 /// Converts a past Unix time, in seconds, to an instant. Returns the current instant if the time is

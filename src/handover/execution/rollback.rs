@@ -35,22 +35,17 @@ impl Handover<'_> {
         }
     }
 
-    /// Ends a handover whose call to stop the old sequencer failed with `error`, and left that
-    /// sequencer in `state`. `latest` is the latest block that was observed.
-    pub(super) fn roll_back_failed_stop(
-        &self,
-        state: SequencerState,
-        error: RpcError,
-        latest: Block,
-    ) -> Error {
-        let was_rejected_by_op_node = error.rpc_error_message().is_some();
-        match state {
+    /// Ends a handover whose call to stop the old sequencer failed with `error`. `latest` is the
+    /// latest block that was observed.
+    pub(super) fn roll_back_failed_stop(&self, error: RpcError, latest: Block) -> Error {
+        match self.state_after_failed_stop(&self.nodes.from, &error) {
             SequencerState::Active => self.abort(error.into()),
-            // A rejected call stops nothing. Another process has therefore stopped the sequencer,
-            // and may be starting another one.
-            SequencerState::Stopped if was_rejected_by_op_node => Error::StoppedElsewhere {
-                url: self.nodes.from.to_string(),
-            },
+            // Another process has stopped the sequencer, and may be starting another one.
+            SequencerState::Stopped if error.had_no_effect() || error.is_sequencer_rejection() => {
+                Error::StoppedElsewhere {
+                    url: self.nodes.from.to_string(),
+                }
+            }
             // The call took effect, but its response, with the hash of the last block, was lost.
             SequencerState::Stopped => {
                 self.restart_old_sequencer(StartPoint::OwnHead, error.into())
@@ -89,11 +84,11 @@ impl Handover<'_> {
         let to = &self.nodes.to;
         let deadline = Instant::now() + self.timeouts.takeover;
         loop {
-            let error = match self.try_stop(to) {
+            let error = match self.stop_sequencer(to) {
                 Ok(last_hash) => return Ok(StartPoint::Block(last_hash)),
                 Err(error) => error,
             };
-            match self.state_after_failed_call(to, &error, SequencerState::Stopped) {
+            match self.state_after_failed_stop(to, &error) {
                 // The failed call returned no hash, so the last block must be queried.
                 SequencerState::Stopped => {
                     return match to.client().unsafe_head() {

@@ -44,7 +44,7 @@ impl Timeouts {
     }
 
     /// Returns how long a call whose response was lost is given to take effect.
-    fn for_delayed_effect(self) -> Duration {
+    pub(super) fn for_delayed_effect(self) -> Duration {
         self.takeover / 4
     }
 
@@ -60,8 +60,24 @@ impl Timeouts {
 }
 
 impl Handover<'_> {
-    /// Makes one attempt to stop a sequencer, and returns the hash of its last block.
-    pub(super) fn try_stop(&self, node: &OpNode) -> Result<Hash, RpcError> {
+    /// Stops a sequencer, and returns the hash of its last block. The call is repeated while an
+    /// overloaded gateway rejects it and the sequencer stays active.
+    pub(super) fn stop_sequencer(&self, node: &OpNode) -> Result<Hash, RpcError> {
+        let deadline = Instant::now() + self.timeouts.takeover;
+        loop {
+            let result = self.try_stop(node);
+            let should_retry = result.as_ref().is_err_and(RpcError::is_retryable)
+                && Instant::now() < deadline
+                && matches!(query_sequencer_state(node), Ok(SequencerState::Active));
+            if !should_retry {
+                return result;
+            }
+            sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Calls `admin_stopSequencer` once.
+    fn try_stop(&self, node: &OpNode) -> Result<Hash, RpcError> {
         let result = node.control.stop_sequencer();
         match &result {
             Ok(last_hash) => self.report(
@@ -86,21 +102,44 @@ impl Handover<'_> {
             Side::New => &self.nodes.to,
         };
         let first_attempt_at = Instant::now();
-        loop {
-            let cause = match self.start_if_synced(node, start_point) {
-                Ok(parent) => return Ok(parent),
-                // Only a start that is known to have failed is safe to repeat.
-                Err(StartError::NotStarted(cause)) => cause,
-                Err(unknown @ StartError::StateUnknown(_)) => return Err(unknown),
+        // The block of the last call that failed, but may still take effect.
+        let mut pending_parent = None;
+        let cause = loop {
+            let cause = match head_at_start_point(node, start_point) {
+                Ok(parent) => {
+                    let Err(error) = self.try_start(node, parent.block.hash) else {
+                        return Ok(parent);
+                    };
+                    if !error.had_no_effect() {
+                        pending_parent = Some(parent);
+                    }
+                    start_failure_cause(node, error)
+                }
+                Err(cause) => cause,
             };
             // Starting the old sequencer is the rollback, which must not be interrupted.
             if side == Side::New && self.watcher.is_interrupted() {
-                return Err(StartError::NotStarted(Cause::Interrupted));
+                break Cause::Interrupted;
             }
-            if first_attempt_at.elapsed() > self.start_timeout(side, &cause) {
-                return Err(StartError::NotStarted(cause));
+            let is_overdue = first_attempt_at.elapsed() > self.start_timeout(side, &cause);
+            // Repeating the call is safe, but pointless unless the sequencer is still stopped.
+            let may_be_active = pending_parent.is_some()
+                && !matches!(query_sequencer_state(node), Ok(SequencerState::Stopped));
+            if is_overdue || may_be_active {
+                break cause;
             }
             sleep_until_next_poll(first_attempt_at);
+        };
+
+        // Whatever the last attempt reported, an earlier one may have started the sequencer.
+        let Some(parent) = pending_parent else {
+            return Err(StartError::NotStarted(cause));
+        };
+        let grace_period = self.timeouts.for_delayed_effect();
+        match self.wait_for_state(node, SequencerState::Active, grace_period) {
+            SequencerState::Active => Ok(parent),
+            SequencerState::Stopped => Err(StartError::NotStarted(cause)),
+            SequencerState::Unknown => Err(StartError::StateUnknown(cause)),
         }
     }
 
@@ -121,70 +160,34 @@ impl Handover<'_> {
         }
     }
 
-    /// Makes one attempt to start a sequencer, if its op-node has reached `start_point`.
-    fn start_if_synced(
-        &self,
-        node: &OpNode,
-        start_point: StartPoint,
-    ) -> Result<ObservedBlock, StartError> {
-        let head = node
-            .client()
-            .unsafe_head()
-            .map_err(|error| StartError::NotStarted(error.into()))?;
-        if let StartPoint::Block(required_head) = start_point
-            && head.hash != required_head
-        {
-            return Err(StartError::NotStarted(Cause::Behind {
-                url: node.to_string(),
-                block: required_head,
-            }));
-        }
-        let observed = ObservedBlock::now(head);
-        self.try_start(node, head.hash)?;
-        Ok(observed)
-    }
-
-    /// Calls `admin_startSequencer` once. The result is `Ok` if the sequencer is active afterwards,
-    /// even if the call fails.
-    fn try_start(&self, node: &OpNode, head: Hash) -> Result<(), StartError> {
+    /// Calls `admin_startSequencer` once. A sequencer that is active already is no error.
+    fn try_start(&self, node: &OpNode, head: Hash) -> Result<(), RpcError> {
         let Err(error) = node.control.start_sequencer(head) else {
             self.report(node, "admin_startSequencer", "started");
             return Ok(());
         };
         self.report(node, "admin_startSequencer", &error);
-
         match StartRejection::from_error(&error) {
             Some(StartRejection::AlreadyRunning) => Ok(()),
-            Some(StartRejection::NotEnabled) => Err(StartError::NotStarted(Cause::NotEnabled {
-                url: node.to_string(),
-            })),
-            _ if error.had_no_effect() => Err(StartError::NotStarted(error.into())),
-            // The response was lost, so only the op-node's state shows whether it has started.
-            _ => match self.state_after_failed_call(node, &error, SequencerState::Active) {
-                SequencerState::Active => Ok(()),
-                SequencerState::Stopped => Err(StartError::NotStarted(error.into())),
-                SequencerState::Unknown => Err(StartError::StateUnknown(error.into())),
-            },
+            _ => Err(error),
         }
     }
 
-    /// Returns the state of a sequencer after a call, which should have led to `intended`, failed
-    /// with `error`.
+    /// Returns the state of a sequencer after a call to stop it has failed with `error`.
     ///
-    /// A call whose response was lost can still take effect, so the opposite state counts only if
-    /// it persists for a while.
-    pub(super) fn state_after_failed_call(
+    /// A call whose response was lost can still take effect, so the sequencer counts as active only
+    /// if it stays active for a while.
+    pub(super) fn state_after_failed_stop(
         &self,
         node: &OpNode,
         error: &RpcError,
-        intended: SequencerState,
     ) -> SequencerState {
         let grace_period = if error.had_no_effect() {
             Duration::ZERO
         } else {
             self.timeouts.for_delayed_effect()
         };
-        self.wait_for_state(node, intended, grace_period)
+        self.wait_for_state(node, SequencerState::Stopped, grace_period)
     }
 
     /// Waits up to `grace_period` for a sequencer to be in the `expected` state, and returns the
@@ -247,6 +250,30 @@ impl Handover<'_> {
             }
             sleep_until_next_poll(expected_at);
         }
+    }
+}
+
+/// Returns the unsafe head of an op-node, if its sequencer may be started there.
+fn head_at_start_point(node: &OpNode, start_point: StartPoint) -> Result<ObservedBlock, Cause> {
+    let head = node.client().unsafe_head()?;
+    if let StartPoint::Block(required_head) = start_point
+        && head.hash != required_head
+    {
+        return Err(Cause::Behind {
+            url: node.to_string(),
+            block: required_head,
+        });
+    }
+    Ok(ObservedBlock::now(head))
+}
+
+/// Returns the cause to report for a start that failed with `error`.
+fn start_failure_cause(node: &OpNode, error: RpcError) -> Cause {
+    match StartRejection::from_error(&error) {
+        Some(StartRejection::NotEnabled) => Cause::NotEnabled {
+            url: node.to_string(),
+        },
+        _ => error.into(),
     }
 }
 

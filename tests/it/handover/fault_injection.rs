@@ -44,6 +44,9 @@ fn enumerate_faults(to: Role, start_network: StartNetwork) -> Vec<InjectedFault>
         for fault in [
             Fault::Refused,
             Fault::Gateway,
+            Fault::GatewayError("200 OK"),
+            Fault::GatewayError("429 Too Many Requests"),
+            Fault::GatewayError("503 Service Unavailable"),
             Fault::Disconnect,
             Fault::Hang,
         ] {
@@ -103,6 +106,13 @@ fn assert_fault_is_safe(to: Role, start_network: StartNetwork, injected: &Inject
             );
         }
         Err(_) => assert_eq!(active, [to.other_node()], "{case}"),
+    }
+
+    if matches!(outcome, Err(Error::Kept { .. } | Error::Returned { .. })) {
+        assert!(
+            !network.state().is_paused_for(to.other_node()),
+            "{case}: the error does not mention the paused op-conductors"
+        );
     }
 
     network.clear_faults();

@@ -1,10 +1,10 @@
-//! Tests of the emergency commands that `handover` prints if URLs and headers contain secrets.
+//! Tests of `handover` behind a gateway, which has errors of its own and secrets in its URLs.
 
 use std::process::{Command, Output};
 
 use super::mock_network::{FROM_ARG, TO_ARG};
-use super::mock_state::Role;
-use super::{MockNetwork, run_program};
+use super::mock_state::{Fault, InjectedFault, Role, RpcCall};
+use super::{LONG_TIMEOUT, MockNetwork, run_handover, run_program};
 use crate::fixtures::command_line::{stderr_text, stdout_text};
 
 /// Runs the `curl` command in `stderr` with these variables. A shell function prints the arguments
@@ -58,6 +58,45 @@ fn emergency_command_reads_the_url_and_the_headers_from_variables() {
                 "{stderr}"
             );
         }
+    }
+}
+
+#[test]
+fn error_of_a_gateway_is_shown_with_its_status_and_its_message() {
+    let fault = Fault::GatewayError("500 Internal Server Error");
+    let network = MockNetwork::with(|state| state.unresponsive = Some((Role::Leader, fault)));
+    let stderr = stderr_text(&run_program(&network.handover_args()));
+    assert!(
+        stderr.contains("500: no backends available") && !stderr.contains("--rpc.enable-admin"),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn handover_continues_if_a_failed_call_has_taken_effect() {
+    for (to, phase, role, method) in [
+        (Role::Single, 0, Role::Conductor, "conductor_pause"),
+        (Role::Leader, 1, Role::Leader, "admin_startSequencer"),
+        (Role::Leader, 2, Role::Follower, "conductor_resume"),
+    ] {
+        let network = MockNetwork::ready_for(to);
+        let call = RpcCall {
+            phase,
+            role,
+            method: method.to_owned(),
+        };
+        network.state().injected_fault = Some(InjectedFault {
+            call: call.clone(),
+            fault: Fault::GatewayError("500 Internal Server Error"),
+            takes_effect: true,
+            is_permanent: false,
+        });
+
+        let outcome = run_handover(&network, to, LONG_TIMEOUT, LONG_TIMEOUT);
+
+        assert!(outcome.is_ok(), "{method}: {outcome:?}");
+        assert!(network.state().calls.contains(&call), "{method}");
+        assert_eq!(network.active_sequencers(), [to], "{method}");
     }
 }
 

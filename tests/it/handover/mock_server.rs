@@ -24,7 +24,7 @@ enum Reply {
 
 impl Reply {
     /// Returns the JSON-RPC response for a result or an error message.
-    fn from_result(result: Result<Value, String>) -> Reply {
+    fn from_result(status: &'static str, result: Result<Value, String>) -> Reply {
         let body = match result {
             Ok(result) => json!({"jsonrpc": "2.0", "id": 1, "result": result}),
             Err(message) => {
@@ -32,7 +32,7 @@ impl Reply {
             }
         };
         Reply::Http {
-            status: "200 OK",
+            status,
             body: body.to_string(),
         }
     }
@@ -173,12 +173,15 @@ fn handle_request(state: &mut NetworkState, role: Role, request: &Value) -> Repl
     }
 
     match fault {
-        None => Reply::from_result(result),
-        Some(Fault::Refused) => Reply::from_result(result.and(Err("no".to_owned()))),
+        None => Reply::from_result("200 OK", result),
+        Some(Fault::Refused) => Reply::from_result("200 OK", result.and(Err("no".to_owned()))),
         Some(Fault::Gateway) => Reply::Http {
             status: "502 Bad Gateway",
             body: "no upstream".to_owned(),
         },
+        Some(Fault::GatewayError(status)) => {
+            Reply::from_result(status, Err("no backends available".to_owned()))
+        }
         Some(Fault::Disconnect | Fault::Crash) => Reply::Disconnect,
         Some(Fault::Hang) => Reply::Hang,
     }

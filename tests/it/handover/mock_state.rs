@@ -60,6 +60,8 @@ pub(super) enum Fault {
     Refused,
     /// A proxy returns 502 Bad Gateway.
     Gateway,
+    /// A gateway returns a JSON-RPC error of its own, with this HTTP status.
+    GatewayError(&'static str),
     /// The connection is closed without a response.
     Disconnect,
     /// The connection stays open without a response.
@@ -181,6 +183,15 @@ impl NetworkState {
     /// that its op-conductor accepts, and only the leader accepts any.
     pub(super) fn is_sequencing(&self, role: Role) -> bool {
         self.active[role as usize] && !(role == Role::Leader && self.is_follower_leader)
+    }
+
+    /// Returns whether an op-conductor of the cluster of the op-node `role` is paused.
+    pub(super) fn is_paused_for(&self, role: Role) -> bool {
+        if role == Role::Leader {
+            self.paused.contains(&true)
+        } else {
+            self.old_conductor_paused == Some(true)
+        }
     }
 
     fn is_producing(&self, role: Role) -> bool {
