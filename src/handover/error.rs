@@ -5,7 +5,8 @@ use std::fmt;
 use serde_json::json;
 
 use super::ManualCalls;
-use super::nodes::Conductor;
+use super::nodes::{Block, Conductor};
+use super::way_back::WayBack;
 use crate::payload::Hash;
 use crate::raft::Configuration;
 use crate::rpc::{RpcError, StartRejection};
@@ -45,6 +46,17 @@ pub enum Cause {
     /// The new sequencer may still be active, but it cannot publish blocks.
     #[error("{cause} (leadership was transferred away from the new op-node's op-conductor)")]
     Fenced { cause: Box<Cause> },
+    /// The old op-node, at `url`, was not seen to have a block of the new sequencer. `head` is its
+    /// unsafe head, and `new_head` that of the new sequencer.
+    #[error(
+        "its unsafe head is block {} ({}), but {url} does not follow it, and is at block {} ({})",
+        new_head.number, new_head.hash, head.number, head.hash
+    )]
+    NotFollowing {
+        url: String,
+        head: Block,
+        new_head: Block,
+    },
 }
 
 impl Cause {
@@ -163,8 +175,8 @@ pub enum Error {
         last: Box<Cause>,
         cause: Box<Cause>,
     },
-    /// The new sequencer, at `url`, was active already, but its blocks could not be confirmed. It
-    /// was left active, because its op-conductor is not paused and would restart it.
+    /// The blocks of the new sequencer, at `url`, could not be confirmed. It was left active,
+    /// because it was active before the handover, or because the old op-node cannot replace it.
     Silent { url: String, cause: Box<Cause> },
     /// The new sequencer is active, but its op-conductors may still be paused, or those of the old
     /// sequencer may not be.
@@ -229,7 +241,7 @@ impl Error {
         match self {
             // The old sequencer was never stopped, or has been restarted.
             Error::Kept { cause, .. } | Error::Returned { cause, .. } => cause.is_interruption(),
-            // The new sequencer was active from the beginning, and was left active.
+            // The new sequencer was left active without a confirmation.
             Error::Silent { cause, .. } => cause.is_interruption(),
             Error::LeftPaused { error, .. } => error.is_interrupted(),
             _ => false,
@@ -392,8 +404,8 @@ impl Error {
             }
             Error::Silent { url, cause } => {
                 format!(
-                    "{url} remains the active sequencer because op-conductor manages it, but the \
-                     handover could not be confirmed: {cause}"
+                    "the sequencer at {url} was left active, but the handover could not be \
+                     confirmed: {cause}"
                 )
             }
             Error::Paused { url, cause } => {
@@ -525,10 +537,26 @@ impl Error {
                      manually:\n{start}"
                 );
             }
-            Error::Silent { .. } => {
-                "check the logs of this op-node and of the op-conductors, which now select the \
-                 active sequencer"
-            }
+            Error::Silent { url, cause } => match &**cause {
+                Cause::NotFollowing {
+                    url: from, head, ..
+                } => {
+                    let way_back = WayBack {
+                        from,
+                        head: *head,
+                        to: url,
+                        old_conductors: Vec::new(),
+                        new_conductors: Vec::new(),
+                    };
+                    return way_back.hint(calls);
+                }
+                Cause::Interrupted => "run the command again to complete the handover",
+                _ => {
+                    "check the logs of this op-node and of its op-conductor, and run `handover` \
+                     again. To return to the other op-node instead, pause the op-conductors, \
+                     restart this op-node with --sequencer.stopped, and swap --from and --to"
+                }
+            },
             Error::Paused { .. } => "run the command again to complete the handover",
             Error::SameMembers { .. } => {
                 "if two clusters use the same member names, pass every op-conductor of the old cluster \

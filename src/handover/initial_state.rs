@@ -143,9 +143,13 @@ impl InitialState {
         }
     }
 
-    /// Returns the number of the higher of the two op-nodes' unsafe heads.
-    pub(super) fn highest_block_number(&self) -> u64 {
-        self.from.unsafe_head.number.max(self.to.unsafe_head.number)
+    /// Returns the higher of the two op-nodes' unsafe heads. No sequencer is started below it.
+    pub(super) fn highest_head(&self) -> Block {
+        if self.to.unsafe_head.number > self.from.unsafe_head.number {
+            self.to.unsafe_head
+        } else {
+            self.from.unsafe_head
+        }
     }
 
     /// Returns the op-conductors of one side.
@@ -154,13 +158,6 @@ impl InitialState {
             .iter()
             .filter(|conductor| self.side_of(conductor) == side)
             .collect()
-    }
-
-    /// Returns whether an op-conductor that is not paused already manages the new sequencer.
-    pub(super) fn is_new_cluster_resumed(&self) -> bool {
-        self.cluster(Side::New)
-            .iter()
-            .any(|conductor| !conductor.is_paused)
     }
 
     /// Returns whether the old sequencer has op-conductors.

@@ -2,7 +2,9 @@
 //!
 //! The old sequencer is stopped, and the new one is started on the old one's last block, within one
 //! block time. If anything fails before the new sequencer has produced a block that others receive,
-//! the old sequencer is restarted, but only if the new one is known not to be sequencing.
+//! the old sequencer is restarted, but only if the new one is known not to be sequencing. A
+//! sequencer that was already active as the new one is never stopped, and no sequencer is started
+//! below a block that was seen before the switch.
 //!
 //! `initial_state` queries the servers, `preconditions` decides what remains to be done, and
 //! `execution` does it. `sequencing_status` reports what each server is doing.
@@ -15,6 +17,7 @@ mod manual_calls;
 pub mod nodes;
 mod preconditions;
 mod sequencing_status;
+mod way_back;
 
 use std::time::Duration;
 

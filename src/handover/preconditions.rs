@@ -3,7 +3,8 @@
 
 use super::error::{omitted_member_hint, start_hint, stop_hint};
 use super::initial_state::{ConductorState, InitialState, OpNodeState, Side};
-use super::{Error, ManualCalls};
+use super::way_back::WayBack;
+use super::{Cause, Error, ManualCalls};
 use crate::raft::Server;
 use crate::rpc::StartRejection;
 
@@ -208,8 +209,29 @@ impl InitialState {
                     .find(|conductor| conductor.is_leader)?;
                 Some(omitted_member_hint(&leader.url, &leader.members, calls))
             }
+            Error::Silent { url: to, cause } => {
+                let Cause::NotFollowing {
+                    url: from, head, ..
+                } = &**cause
+                else {
+                    return None;
+                };
+                let way_back = WayBack {
+                    from,
+                    head: *head,
+                    to,
+                    old_conductors: self.conductor_urls(Side::Old),
+                    new_conductors: self.conductor_urls(Side::New),
+                };
+                Some(way_back.hint(calls))
+            }
             _ => None,
         }
+    }
+
+    fn conductor_urls(&self, side: Side) -> Vec<&str> {
+        let cluster = self.cluster(side).into_iter();
+        cluster.map(|conductor| conductor.url.as_str()).collect()
     }
 
     /// Returns the URL of the one of two active sequencers that should be stopped, if that is

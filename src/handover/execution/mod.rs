@@ -11,6 +11,7 @@ use std::fmt::Display;
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime};
 
+use rollback::NewBlocks;
 use sequencer::{SequencerState, StartError, StartPoint};
 
 use super::initial_state::{InitialState, Side};
@@ -144,15 +145,16 @@ impl<'a> Handover<'a> {
     }
 
     /// Waits until both op-nodes have a block that was just produced, so that almost an entire
-    /// block time remains for the switch.
+    /// block time remains for the switch. That block is above every head that was seen before.
     fn wait_for_fresh_block(&self) -> Result<ObservedBlock, Cause> {
         let Nodes { from, to, .. } = self.nodes;
         let deadline = Instant::now() + self.next_block_timeout();
         let starting_head = from.client().unsafe_head()?;
+        let highest_number = starting_head.number.max(self.initial.highest_head().number);
         loop {
             let new_head = ObservedBlock::now(to.client().unsafe_head()?);
             let old_head = from.client().unsafe_head()?;
-            let is_fresh = new_head.block.number > starting_head.number;
+            let is_fresh = new_head.block.number > highest_number;
             let is_in_sync = new_head.block == old_head;
             if is_fresh && is_in_sync {
                 return Ok(new_head);
@@ -198,21 +200,25 @@ impl<'a> Handover<'a> {
             old_head
         };
 
-        if head.number > self.initial.highest_block_number() {
+        let earlier_head = self.initial.highest_head();
+        if head.number > earlier_head.number {
             return Err(Error::OtherSequencer);
         }
+        // An op-node that has lost blocks in the meantime must receive them again.
+        let block = if head.number < earlier_head.number {
+            earlier_head
+        } else {
+            head.into()
+        };
         self.report(
             to,
             "no active sequencer",
-            format!("the chain is halted at block {}", head.number),
+            format!("the chain is halted at block {}", block.number),
         );
 
         // The block is dated by its timestamp, so that the reported gap includes the entire halt.
         let observed_at = instant_from_unix_time(head.timestamp);
-        Ok(ObservedBlock {
-            block: head.into(),
-            observed_at,
-        })
+        Ok(ObservedBlock { block, observed_at })
     }
 
     /// Starts the new sequencer on the block `last_hash`, and returns that block. Rolls back if the
@@ -225,15 +231,21 @@ impl<'a> Handover<'a> {
         last_hash: Hash,
         latest: ObservedBlock,
     ) -> Result<ObservedBlock, Error> {
+        // The number of a block that was never observed is unknown, so only that block will do.
+        let fallback = if last_hash == latest.block.hash {
+            StartPoint::AtLeast(latest.block)
+        } else {
+            StartPoint::Block(last_hash)
+        };
         match self.start_when_synced(Side::New, StartPoint::Block(last_hash)) {
             // For the same block, the earlier observation gives the more accurate gap.
             Ok(parent) if parent.block == latest.block => Ok(latest),
             Ok(parent) => Ok(parent),
             Err(StartError::NotStarted(cause)) => {
-                Err(self.restart_old_sequencer(StartPoint::Block(last_hash), cause))
+                Err(self.restart_old_sequencer(fallback, NewBlocks::None, cause))
             }
             Err(StartError::StateUnknown(cause)) => {
-                Err(self.roll_back_without_stopping(latest.block, cause, SequencerState::Unknown))
+                Err(self.roll_back_without_stopping(fallback, cause, SequencerState::Unknown))
             }
         }
     }
@@ -241,11 +253,11 @@ impl<'a> Handover<'a> {
     /// Waits until the new sequencer has produced a block and the old op-node has received it.
     /// Rolls back if there is no block, or if it is not published.
     fn confirm_first_block(&self, last_old: ObservedBlock) -> Result<ObservedBlock, Error> {
-        let Nodes { from, to, .. } = self.nodes;
+        let to = &self.nodes.to;
         to.control.trigger_event_loop();
         let expected_at = last_old.observed_at + self.block_time();
         let first_new = self
-            .wait_for_block(to, last_old.block.number + 1, expected_at)
+            .wait_for_head(to, expected_at, |head| head.number > last_old.block.number)
             .map_err(|cause| self.roll_back(last_old.block, cause))?;
         self.report(
             to,
@@ -253,17 +265,46 @@ impl<'a> Handover<'a> {
             format!("block {}", first_new.block.number),
         );
 
-        match self.wait_for_block(from, first_new.block.number, first_new.observed_at) {
-            Ok(_) => Ok(first_new),
+        match self.wait_until_old_node_follows(first_new) {
+            Ok(()) => Ok(first_new),
             // The old op-node responds but lacks the block, so the block was not published.
-            Err(Cause::NoBlock { .. }) => {
-                let cause = Cause::Unpublished {
-                    url: to.to_string(),
-                };
+            Err(cause @ Cause::NotFollowing { head, .. })
+                if head.number < first_new.block.number =>
+            {
                 Err(self.roll_back(last_old.block, cause))
             }
+            // The old op-node has later blocks, which may or may not be the new sequencer's.
+            Err(cause @ Cause::NotFollowing { .. }) => Err(self.leave_new_sequencer_active(cause)),
             // An interruption or a failed query is no evidence against the new sequencer.
             Err(cause) => Err(self.incomplete_error(cause)),
+        }
+    }
+
+    /// Waits until the unsafe head of the old op-node is `first_new` or a later block of the new
+    /// sequencer. The hash must match, because the old op-node may be on another branch.
+    fn wait_until_old_node_follows(&self, first_new: ObservedBlock) -> Result<(), Cause> {
+        let Nodes { from, to, .. } = self.nodes;
+        let mut new_blocks = vec![first_new.block];
+        let mut old_head = self.initial.from.unsafe_head;
+        let result = self.wait_for_head(from, first_new.observed_at, |head| {
+            old_head = head;
+            if !new_blocks.contains(&head)
+                && let Ok(new_head) = to.client().unsafe_head()
+                && new_head.number > first_new.block.number
+            {
+                new_blocks.push(new_head);
+            }
+            new_blocks.contains(&head)
+        });
+
+        match result {
+            Ok(_) => Ok(()),
+            Err(Cause::NoBlock { url }) => Err(Cause::NotFollowing {
+                url,
+                head: old_head,
+                new_head: new_blocks.pop().unwrap_or(first_new.block),
+            }),
+            Err(cause) => Err(cause),
         }
     }
 
@@ -297,7 +338,7 @@ impl<'a> Handover<'a> {
 }
 
 /// Returns whether `condition` becomes true within `timeout`.
-fn poll_until(timeout: Duration, condition: impl Fn() -> bool) -> bool {
+fn poll_until(timeout: Duration, mut condition: impl FnMut() -> bool) -> bool {
     let deadline = Instant::now() + timeout;
     while !condition() {
         if Instant::now() >= deadline {

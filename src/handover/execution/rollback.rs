@@ -1,5 +1,8 @@
 //! Returns sequencing to the old op-node after a failure, without ever letting two sequencers
-//! publish blocks.
+//! publish blocks, and without moving the chain backward.
+//!
+//! A rollback undoes only what this handover did. It restarts the old sequencer at or above the
+//! last block before the switch, and stops the new one only if the old op-node has that block.
 //!
 //! A handover that needs a rollback has failed, even if the rollback succeeds. The methods
 //! therefore return the error that describes the resulting state. Their `cause` is the original
@@ -8,13 +11,24 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::Handover;
 use super::sequencer::{SequencerState, StartError, StartPoint};
+use super::{Handover, poll_until};
 use crate::handover::initial_state::Side;
 use crate::handover::nodes::Block;
 use crate::handover::{Cause, Error, Nodes, POLL_INTERVAL};
 use crate::payload::Hash;
 use crate::rpc::RpcError;
+
+/// The blocks that the new sequencer has produced before a rollback.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum NewBlocks {
+    /// The new sequencer was not started.
+    None,
+    /// The new sequencer has stopped at this block.
+    UpTo(Block),
+    /// The new op-node does not report its last block.
+    Unknown,
+}
 
 impl Handover<'_> {
     /// Ends a handover that has not stopped the old sequencer. Queries that sequencer, because the
@@ -47,8 +61,17 @@ impl Handover<'_> {
                 }
             }
             // The call took effect, but its response, with the hash of the last block, was lost.
+            // If that is a later block than `latest`, the new op-node has probably received it.
             SequencerState::Stopped => {
-                self.restart_old_sequencer(StartPoint::OwnHead, error.into())
+                let lowest = match self.nodes.to.client().unsafe_head() {
+                    Ok(head) if head.number > latest.number => head,
+                    _ => latest,
+                };
+                self.restart_old_sequencer(
+                    StartPoint::AtLeast(lowest),
+                    NewBlocks::None,
+                    error.into(),
+                )
             }
             SequencerState::Unknown => {
                 self.unknown_state_error(Side::Old, latest.hash, error.into())
@@ -56,82 +79,105 @@ impl Handover<'_> {
         }
     }
 
-    /// Returns sequencing to the old op-node after the new sequencer was started.
+    /// Returns sequencing to the old op-node after the new sequencer was started on
+    /// `last_old_block`.
     ///
-    /// The exception is a new sequencer that was active under a resumed op-conductor before the
-    /// handover began. It is left active, because op-conductor would start it again.
+    /// A sequencer that was active before the handover began is left active. The op-nodes do not
+    /// show whether an earlier handover has started it, or whether it has always produced the
+    /// chain.
     pub(super) fn roll_back(&self, last_old_block: Block, cause: Cause) -> Error {
-        let is_managed_by_conductor =
-            self.initial.is_new_cluster_resumed() && self.initial.to.is_active;
-        if is_managed_by_conductor {
-            return Error::Silent {
-                url: self.nodes.to.to_string(),
-                cause: cause.into(),
-            };
+        let start_point = StartPoint::AtLeast(last_old_block);
+        if self.initial.to.is_active || !self.wait_for_old_node(start_point) {
+            return self.leave_new_sequencer_active(cause);
         }
 
+        let cause = match cause {
+            Cause::NotFollowing { .. } => Cause::Unpublished {
+                url: self.nodes.to.to_string(),
+            },
+            other => other,
+        };
         match self.stop_new_sequencer() {
-            Ok(start_point) => self.restart_old_sequencer(start_point, cause),
-            Err(new_state) => self.roll_back_without_stopping(last_old_block, cause, new_state),
+            Ok(new_blocks) => self.restart_old_sequencer(start_point, new_blocks, cause),
+            Err(new_state) => self.roll_back_without_stopping(start_point, cause, new_state),
         }
     }
 
-    /// Stops the new sequencer, and returns the block on which the old one should continue.
+    /// Ends a handover whose new sequencer is neither confirmed nor stopped.
+    pub(super) fn leave_new_sequencer_active(&self, cause: Cause) -> Error {
+        Error::Silent {
+            url: self.nodes.to.to_string(),
+            cause: cause.into(),
+        }
+    }
+
+    /// Waits until the old op-node has reached `start_point`, and returns whether it has.
+    fn wait_for_old_node(&self, start_point: StartPoint) -> bool {
+        poll_until(self.timeouts.takeover, || {
+            let head = self.nodes.from.client().unsafe_head();
+            head.is_ok_and(|head| start_point.admits(head))
+        })
+    }
+
+    /// Stops the new sequencer, and returns how far it has got.
     ///
     /// Retries while the sequencer remains active, until the timeout. The error is the state in
     /// which the sequencer was left: active or unknown.
-    fn stop_new_sequencer(&self) -> Result<StartPoint, SequencerState> {
+    fn stop_new_sequencer(&self) -> Result<NewBlocks, SequencerState> {
         let to = &self.nodes.to;
         let deadline = Instant::now() + self.timeouts.takeover;
-        loop {
+        let last_hash = loop {
             let error = match self.stop_sequencer(to) {
-                Ok(last_hash) => return Ok(StartPoint::Block(last_hash)),
+                Ok(last_hash) => break Some(last_hash),
                 Err(error) => error,
             };
             match self.state_after_failed_stop(to, &error) {
-                // The failed call returned no hash, so the last block must be queried.
-                SequencerState::Stopped => {
-                    return match to.client().unsafe_head() {
-                        Ok(new_head) => Ok(StartPoint::Block(new_head.hash)),
-                        Err(_) => Ok(StartPoint::OwnHead),
-                    };
-                }
+                SequencerState::Stopped => break None,
                 SequencerState::Active if Instant::now() < deadline => sleep(POLL_INTERVAL),
                 state => return Err(state),
             }
-        }
+        };
+
+        // The call returns only a hash, and op-node's sync status can lag behind it for a moment.
+        let mut new_blocks = NewBlocks::Unknown;
+        poll_until(self.timeouts.for_delayed_effect(), || {
+            if let Ok(head) = to.client().unsafe_head()
+                && last_hash.is_none_or(|hash| hash == head.hash)
+            {
+                new_blocks = NewBlocks::UpTo(head);
+            }
+            matches!(new_blocks, NewBlocks::UpTo(_))
+        });
+        Ok(new_blocks)
     }
 
     /// Rolls back although the new sequencer, which is in `new_state`, cannot be stopped by a call.
     ///
-    /// The old sequencer is restarted only if the new one can be prevented from publishing blocks,
-    /// or has exited. Otherwise the error tells the operator on which block to start it, which is
-    /// `last_old_block` if the old op-node does not respond.
+    /// The old sequencer is restarted at `start_point` only if the new one can be prevented from
+    /// publishing blocks, or has exited. Otherwise the error tells the operator what to do.
     pub(super) fn roll_back_without_stopping(
         &self,
-        last_old_block: Block,
+        start_point: StartPoint,
         cause: Cause,
         new_state: SequencerState,
     ) -> Error {
-        let Nodes { from, to, .. } = self.nodes;
-        if self.fence_new_sequencer() {
-            return self.restart_old_sequencer(
-                StartPoint::OwnHead,
-                Cause::Fenced {
+        if self.wait_for_old_node(start_point) {
+            if self.fence_new_sequencer() {
+                let cause = Cause::Fenced {
                     cause: cause.into(),
-                },
-            );
-        }
-        if self.has_new_op_node_exited() {
-            return self.restart_old_sequencer(StartPoint::OwnHead, cause);
+                };
+                return self.restart_old_sequencer(start_point, NewBlocks::Unknown, cause);
+            }
+            if self.has_new_op_node_exited() {
+                return self.restart_old_sequencer(start_point, NewBlocks::Unknown, cause);
+            }
         }
 
         if new_state == SequencerState::Unknown {
-            let head = from.client().unsafe_head().unwrap_or(last_old_block);
-            self.unknown_state_error(Side::New, head.hash, cause)
+            self.unknown_state_error(Side::New, self.hash_for_manual_start(start_point), cause)
         } else {
             Error::Stuck {
-                url: to.to_string(),
+                url: self.nodes.to.to_string(),
                 cause: cause.into(),
             }
         }
@@ -166,27 +212,27 @@ impl Handover<'_> {
         response.is_err_and(|error| error.is_connection_refused())
     }
 
-    /// Restarts the old sequencer on `preferred_start`, or on its own unsafe head if it does not
-    /// receive that block. The caller must know that the new sequencer publishes no blocks.
-    pub(super) fn restart_old_sequencer(&self, preferred_start: StartPoint, cause: Cause) -> Error {
+    /// Restarts the old sequencer at `start_point`, and reports the `new_blocks` that this
+    /// abandons. The caller must know that the new sequencer publishes no blocks.
+    pub(super) fn restart_old_sequencer(
+        &self,
+        start_point: StartPoint,
+        new_blocks: NewBlocks,
+        cause: Cause,
+    ) -> Error {
         let from = &self.nodes.from;
-        // An unpublished block exists only on the new op-node, so waiting for it is pointless.
-        let start_point = if matches!(cause, Cause::Unpublished { .. }) {
-            StartPoint::OwnHead
-        } else {
-            preferred_start
-        };
-
-        let mut result = self.start_when_synced(Side::Old, start_point);
-        let is_block_missing = matches!(result, Err(StartError::NotStarted(Cause::Behind { .. })));
-        if is_block_missing {
-            result = self.start_when_synced(Side::Old, StartPoint::OwnHead);
+        // The new blocks are kept if they arrive in time. Unpublished ones never arrive.
+        if let NewBlocks::UpTo(last) = new_blocks
+            && !matches!(cause, Cause::Unpublished { .. })
+        {
+            self.wait_for_old_node(StartPoint::AtLeast(last));
         }
 
-        match result {
+        match self.start_when_synced(Side::Old, start_point) {
             // The rollback has succeeded.
-            Ok(_) => {
+            Ok(parent) => {
                 from.control.trigger_event_loop();
+                self.report_abandoned_blocks(parent.block, new_blocks);
                 Error::Returned {
                     url: from.to_string(),
                     cause: cause.into(),
@@ -206,15 +252,28 @@ impl Handover<'_> {
         }
     }
 
-    /// Returns the hash of the block on which the operator should start a sequencer, after the old
-    /// one could not be restarted on `start_point`.
-    fn hash_for_manual_start(&self, start_point: StartPoint) -> Hash {
-        match start_point {
-            StartPoint::Block(hash) => hash,
-            StartPoint::OwnHead => {
-                let head = self.nodes.from.client().unsafe_head();
-                head.unwrap_or(self.initial.from.unsafe_head).hash
+    /// Names the blocks of the new sequencer that the old one, which continues from `parent`, does
+    /// not build on.
+    fn report_abandoned_blocks(&self, parent: Block, new_blocks: NewBlocks) {
+        let first = parent.number.saturating_add(1);
+        let blocks = match new_blocks {
+            NewBlocks::UpTo(last) if last.number == first => format!("block {first}"),
+            NewBlocks::UpTo(last) if last.number > first => {
+                format!("blocks {first} to {}", last.number)
             }
+            NewBlocks::Unknown => format!("any blocks after block {}", parent.number),
+            NewBlocks::UpTo(_) | NewBlocks::None => return,
+        };
+        let result = format!("{blocks}, which the old op-node has not received");
+        self.report(&self.nodes.to, "abandoned", result);
+    }
+
+    /// Returns the hash of the block on which the operator should start the old sequencer, which
+    /// could not be restarted at `start_point`.
+    fn hash_for_manual_start(&self, start_point: StartPoint) -> Hash {
+        match self.nodes.from.client().unsafe_head() {
+            Ok(head) if start_point.admits(head) => head.hash,
+            _ => start_point.required_hash(),
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::{Handover, ObservedBlock};
 use crate::handover::initial_state::Side;
-use crate::handover::nodes::OpNode;
+use crate::handover::nodes::{Block, OpNode};
 use crate::handover::{Cause, POLL_INTERVAL, Timeouts};
 use crate::payload::Hash;
 use crate::rpc::{RpcError, StartRejection};
@@ -24,8 +24,26 @@ pub(super) enum SequencerState {
 pub(super) enum StartPoint {
     /// The block with this hash, for which the op-node may have to wait.
     Block(Hash),
-    /// Whichever block is the op-node's unsafe head.
-    OwnHead,
+    /// The op-node's own unsafe head, once that is this block or a higher one.
+    AtLeast(Block),
+}
+
+impl StartPoint {
+    /// Returns whether a sequencer may be started on `head`.
+    pub(super) fn admits(self, head: Block) -> bool {
+        match self {
+            StartPoint::Block(hash) => head.hash == hash,
+            StartPoint::AtLeast(lowest) => head == lowest || head.number > lowest.number,
+        }
+    }
+
+    /// Returns the hash of the block that the op-node must have.
+    pub(super) fn required_hash(self) -> Hash {
+        match self {
+            StartPoint::Block(hash) => hash,
+            StartPoint::AtLeast(lowest) => lowest.hash,
+        }
+    }
 }
 
 /// The reason why starting a sequencer failed.
@@ -218,24 +236,29 @@ impl Handover<'_> {
         }
     }
 
-    /// Waits until an op-node has the block `number` or a later one, and returns its unsafe head.
+    /// Waits until an op-node has an unsafe head that `is_expected` accepts, and returns it.
     ///
-    /// `expected_at` is when the block is due. It affects only how often the op-node is polled.
-    pub(super) fn wait_for_block(
+    /// `expected_at` is when that block is due. It affects only how often the op-node is polled.
+    pub(super) fn wait_for_head(
         &self,
         node: &OpNode,
-        number: u64,
         expected_at: Instant,
+        mut is_expected: impl FnMut(Block) -> bool,
     ) -> Result<ObservedBlock, Cause> {
         let started_at = Instant::now();
+        let mut responded_at = started_at;
         loop {
             if self.watcher.is_interrupted() {
                 return Err(Cause::Interrupted);
             }
             match node.client().unsafe_head() {
-                Ok(head) if head.number >= number => return Ok(ObservedBlock::now(head)),
-                Ok(_) => {
-                    if started_at.elapsed() > self.next_block_timeout() {
+                Ok(head) => {
+                    let observed = ObservedBlock::now(head);
+                    if is_expected(head) {
+                        return Ok(observed);
+                    }
+                    responded_at = Instant::now();
+                    if observed.observed_at - started_at > self.next_block_timeout() {
                         return Err(Cause::NoBlock {
                             url: node.to_string(),
                         });
@@ -243,7 +266,7 @@ impl Handover<'_> {
                 }
                 Err(error) => {
                     let timeout = self.timeouts.for_unreachable_node(&error) + self.block_time();
-                    if started_at.elapsed() > timeout {
+                    if responded_at.elapsed() > timeout {
                         return Err(error.into());
                     }
                 }
@@ -256,12 +279,10 @@ impl Handover<'_> {
 /// Returns the unsafe head of an op-node, if its sequencer may be started there.
 fn head_at_start_point(node: &OpNode, start_point: StartPoint) -> Result<ObservedBlock, Cause> {
     let head = node.client().unsafe_head()?;
-    if let StartPoint::Block(required_head) = start_point
-        && head.hash != required_head
-    {
+    if !start_point.admits(head) {
         return Err(Cause::Behind {
             url: node.to_string(),
-            block: required_head,
+            block: start_point.required_hash(),
         });
     }
     Ok(ObservedBlock::now(head))

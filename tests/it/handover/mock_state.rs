@@ -100,7 +100,7 @@ pub(super) struct InjectedFault {
 #[derive(Debug, Default)]
 pub(super) struct NetworkState {
     /// The unsafe head of the single op-node and of the leader's op-node.
-    heads: [u64; 2],
+    pub heads: [u64; 2],
     /// Whether the sequencer of the single op-node and that of the leader's op-node are started.
     pub active: [bool; 2],
     /// Whether [`Role::Conductor`] and [`Role::Follower`] are paused.
@@ -124,6 +124,8 @@ pub(super) struct NetworkState {
     pub calls: Vec<RpcCall>,
     /// Whether both op-nodes ever sequenced at the same time.
     pub had_two_sequencers: bool,
+    /// Each op-node that a call has started, with the number of its unsafe head at that time.
+    pub starts: Vec<(Role, u64)>,
     /// Whether a call was rejected by the rate limit.
     pub was_rate_limited: bool,
 
@@ -138,6 +140,8 @@ pub(super) struct NetworkState {
     pub is_leader_behind: bool,
     /// An op-node whose blocks the other op-node rejects.
     pub unsigned_node: Option<Role>,
+    /// Whether the blocks of the single op-node are those of another branch.
+    pub is_single_forked: bool,
     /// The error that the op-conductors return for calls to their execution clients.
     pub client_error: Option<&'static str>,
     /// The number from which the op-conductors derive their genesis hash. The op-nodes use 0.
@@ -248,8 +252,8 @@ impl NetworkState {
         if let Some(producer) = self.unsigned_node
             && self.is_producing(producer)
         {
-            let peer = producer.other_node() as usize;
-            self.heads[peer] = previous_heads[peer];
+            self.heads = previous_heads;
+            self.heads[producer as usize] += 1;
         }
     }
 
@@ -406,7 +410,7 @@ impl NetworkState {
                 json!({"peerID": format!("{role:?}"), "addresses": addresses})
             }
             "optimism_syncStatus" => {
-                json!({"unsafe_l2": {"number": head, "hash": block_hash(head), "timestamp": 0}})
+                json!({"unsafe_l2": {"number": head, "hash": self.head_hash(role), "timestamp": 0}})
             }
             "optimism_outputAtBlock" => return Err("not found".to_owned()),
             "admin_stopSequencer" if !self.active[node] => {
@@ -414,7 +418,7 @@ impl NetworkState {
             }
             "admin_stopSequencer" => {
                 self.active[node] = false;
-                json!(block_hash(head))
+                json!(self.head_hash(role))
             }
             "admin_startSequencer" => {
                 self.start_sequencer(role, &params[0])?;
@@ -440,13 +444,19 @@ impl NetworkState {
         if self.active[node] {
             return Err("sequencer already running");
         }
-        if *hash != block_hash(self.heads[node]) {
+        if *hash != self.head_hash(role) {
             return Err("block hash does not match");
         }
 
         self.active[node] = true;
+        self.starts.push((role, self.heads[node]));
         self.detect_two_sequencers();
         Ok(())
+    }
+
+    fn head_hash(&self, role: Role) -> String {
+        let is_forked = role == Role::Single && self.is_single_forked;
+        block_hash(self.heads[role as usize] | u64::from(is_forked) << 63)
     }
 }
 

@@ -3,6 +3,7 @@
 //! Two op-nodes must never sequence at the same time, and one must keep sequencing whenever the
 //! command can determine that this is safe.
 
+mod chain_progress;
 mod cli_output;
 mod fault_injection;
 mod gateway;

@@ -51,7 +51,7 @@ Exit status:
 /// starts the new sequencer on the same block, and waits until both op-nodes have the first new
 /// block. If one of these steps fails or you press Ctrl-C, the old sequencer is restarted. The two
 /// sequencers are never active at the same time. If the command is killed, run it again to complete
-/// the handover.
+/// the handover. If the op-node in --to is already the active sequencer, it is never stopped.
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {

@@ -1,0 +1,210 @@
+//! A handover never moves the chain backward, and never stops a sequencer that it did not start.
+
+use std::sync::Mutex;
+
+use op_conductor_init::handover::{Cause, Error, Step, Timeouts, Watcher, hand_over};
+
+use super::mock_state::{NetworkState, Role, RpcCall};
+use super::{
+    LONG_TIMEOUT, LONG_TIMEOUTS, MockNetwork, SHORT_TIMEOUT, Termination, Terminator, run_handover,
+    run_program,
+};
+use crate::common::command::format_output;
+use crate::common::program::launcher;
+use crate::fixtures::command_line::stderr_text;
+
+const SHORT_TIMEOUTS: Timeouts = Timeouts {
+    takeover: SHORT_TIMEOUT,
+    health: SHORT_TIMEOUT,
+};
+
+/// A watcher that records the steps, and may change the network after each.
+struct Meddler<'a, F> {
+    network: &'a MockNetwork,
+    after_step: F,
+    steps: Mutex<Vec<Step>>,
+}
+
+impl<F: Fn(&Step, &mut NetworkState)> Watcher for Meddler<'_, F> {
+    fn step(&self, step: &Step) {
+        (self.after_step)(step, &mut self.network.state());
+        self.steps.lock().unwrap().push(step.clone());
+    }
+
+    fn is_interrupted(&self) -> bool {
+        false
+    }
+}
+
+/// Runs a handover to the leader's op-node that must fail. Returns its error and its steps.
+fn run_failing_handover(
+    network: &MockNetwork,
+    after_step: impl Fn(&Step, &mut NetworkState),
+) -> (Error, Vec<Step>) {
+    let watcher = Meddler {
+        network,
+        after_step,
+        steps: Mutex::default(),
+    };
+    let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
+    let error = hand_over(&nodes, SHORT_TIMEOUTS, &watcher).unwrap_err();
+    (error, watcher.steps.into_inner().unwrap())
+}
+
+/// Returns a network in which `to` sequences at block 5000, and the other op-node stays at 1000.
+fn network_with_lagging_old_node(to: Role) -> MockNetwork {
+    MockNetwork::with(|state| {
+        state.active = [to == Role::Single, to == Role::Leader];
+        state.heads = [1000; 2];
+        state.heads[to as usize] = 5000;
+        state.unsigned_node = Some(to);
+    })
+}
+
+fn assert_no_sequencer_was_touched(network: &MockNetwork) {
+    let calls = network.state().calls.clone();
+    assert!(
+        !calls.iter().any(RpcCall::starts_or_stops_sequencer),
+        "{calls:?}"
+    );
+}
+
+#[test]
+fn sequencer_that_was_active_already_is_not_stopped_for_a_lagging_op_node() {
+    for to in [Role::Leader, Role::Single] {
+        let network = network_with_lagging_old_node(to);
+        let error = run_handover(&network, to, LONG_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
+        assert!(matches!(error, Error::Silent { .. }), "{error}");
+        assert!(!error.is_refusal());
+        assert_no_sequencer_was_touched(&network);
+    }
+}
+
+#[test]
+fn sequencer_that_was_active_already_is_not_stopped_by_an_interruption() {
+    let network = MockNetwork::with(|state| state.active = [false, true]);
+    let watcher = Terminator::new(1, Termination::Signal);
+    let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
+    let error = hand_over(&nodes, LONG_TIMEOUTS, &watcher).unwrap_err();
+    assert!(error.is_interrupted(), "{error}");
+    assert_no_sequencer_was_touched(&network);
+}
+
+#[test]
+fn higher_block_of_another_branch_does_not_confirm_the_handover() {
+    let network = network_with_lagging_old_node(Role::Leader);
+    network.state().heads[Role::Single as usize] = 9000;
+    network.state().is_single_forked = true;
+    let (error, _) = run_failing_handover(&network, |_, _| {});
+    assert!(matches!(error, Error::Silent { .. }), "{error}");
+    assert_no_sequencer_was_touched(&network);
+}
+
+#[test]
+fn error_shows_both_heads_and_the_commands_to_go_back() {
+    let network = network_with_lagging_old_node(Role::Leader);
+    let output = run_program(&network.handover_args());
+    let stderr = stderr_text(&output);
+    assert_eq!(output.status.code(), Some(2), "{stderr}");
+    let error_line = stderr.lines().find(|line| line.starts_with("error:"));
+    assert!(
+        error_line.is_some_and(|line| line.contains("block 50") && line.contains("block 1000")),
+        "{stderr}"
+    );
+
+    let commands = commands_in(&stderr);
+    let expected = [
+        (Role::Conductor, "conductor_pause"),
+        (Role::Follower, "conductor_pause"),
+        (Role::Leader, "admin_stopSequencer"),
+        (Role::Single, "admin_startSequencer"),
+    ];
+    assert_eq!(commands.len(), expected.len(), "{stderr}");
+    for (command, (role, method)) in commands.iter().zip(expected) {
+        assert!(
+            command.contains(method) && command.contains(network.url(role)),
+            "{stderr}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "extended: needs curl"]
+fn commands_to_go_back_work_as_pasted() {
+    let network = network_with_lagging_old_node(Role::Leader);
+    network.state().make_cluster_active();
+    let stderr = stderr_text(&run_program(&network.handover_args()));
+
+    let script = commands_in(&stderr).join("\n");
+    let output = launcher("sh").args(["-ec", &script]).output().unwrap();
+
+    assert!(output.status.success(), "{}", format_output(&output));
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+    assert_eq!(network.state().starts, [(Role::Single, 1000)]);
+    assert!(!network.state().had_two_sequencers);
+}
+
+fn commands_in(stderr: &str) -> Vec<&str> {
+    let lines = stderr.lines().map(str::trim_start);
+    lines.filter(|line| line.starts_with("curl ")).collect()
+}
+
+#[test]
+fn new_sequencer_is_not_stopped_for_an_op_node_below_the_halted_chain() {
+    let network = network_with_lagging_old_node(Role::Leader);
+    network.state().active = [false; 2];
+    let (error, _) = run_failing_handover(&network, |_, _| {});
+    assert!(matches!(error, Error::Silent { .. }), "{error}");
+    assert_eq!(network.state().starts, [(Role::Leader, 5000)]);
+    assert_eq!(network.active_sequencers(), [Role::Leader]);
+}
+
+#[test]
+fn old_sequencer_is_not_started_below_a_head_that_was_seen_before() {
+    let network = network_with_lagging_old_node(Role::Leader);
+    network.state().active = [false; 2];
+    // The new sequencer fails to start, although it has passed the checks.
+    let (error, _) = run_failing_handover(&network, |_, state| {
+        state.is_conductor_unreachable = true;
+    });
+    assert!(matches!(error, Error::Halted { .. }), "{error}");
+    assert_eq!(network.state().starts, []);
+}
+
+#[test]
+fn old_sequencer_is_not_restarted_below_its_own_last_block() {
+    let network = MockNetwork::new();
+    // The old op-node loses blocks right after its stop, and the new sequencer fails to start.
+    let (error, _) = run_failing_handover(&network, |step, state| {
+        if step.what == "admin_stopSequencer" {
+            state.heads[Role::Single as usize] = 3;
+            state.is_conductor_unreachable = true;
+        }
+    });
+    assert!(matches!(error, Error::Halted { .. }), "{error}");
+    assert_eq!(network.state().starts, []);
+}
+
+#[test]
+fn rollback_names_the_blocks_that_it_abandons() {
+    let network = MockNetwork::with(|state| state.unsigned_node = Some(Role::Leader));
+    let last_new_block = Mutex::new(0);
+    let (error, steps) = run_failing_handover(&network, |step, state| {
+        if step.what == "admin_stopSequencer" {
+            *last_new_block.lock().unwrap() = state.heads[Role::Leader as usize];
+        }
+    });
+
+    let Error::Returned { cause, .. } = &error else {
+        panic!("{error}");
+    };
+    assert!(matches!(**cause, Cause::Unpublished { .. }), "{error}");
+    let (_, parent) = *network.state().starts.last().unwrap();
+    let blocks = format!("{} to {}", parent + 1, last_new_block.lock().unwrap());
+    assert!(
+        steps
+            .iter()
+            .any(|step| step.what == "abandoned" && step.result.contains(&blocks)),
+        "{blocks}: {steps:?}"
+    );
+}
