@@ -366,15 +366,15 @@ impl ExpectedState<'_> {
             return Err(Difference::OtherPlan);
         }
         // The log still has the planned members, and `check_members_entry` has compared them.
-        if log.members_entry.is_some() {
+        if log.members_entry.is_some() && log.first_block.is_some() {
             return Ok(());
         }
-        // The planned entries are compacted, so the snapshot's members and the head are the only
-        // evidence.
-        let has_planned_members = node.snapshots.listed.first().is_some_and(|newest| {
-            newest.configuration_index == self.index_after_snapshot(1)
-                && newest.configuration == self.snapshot.meta.configuration
-        });
+        // What the log lacks, the snapshot's members and the head must show.
+        let has_planned_members = log.members_entry.is_some()
+            || node.snapshots.listed.first().is_some_and(|newest| {
+                newest.configuration_index == self.index_after_snapshot(1)
+                    && newest.configuration == self.snapshot.meta.configuration
+            });
         let has_reached_head = node.head.is_some_and(|stored| {
             stored.head.number > self.head.number || stored.head.hash == self.head.hash
         });

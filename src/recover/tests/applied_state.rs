@@ -271,3 +271,19 @@ fn planned_state_is_recognized_in_a_directory_with_another_name() {
         "RECOVER-011"
     );
 }
+
+#[test]
+fn block_after_a_received_snapshot_need_only_reach_the_planned_head() {
+    let (cluster, file) = TestCluster::recovered();
+    let mut entries = leader_entries(&file);
+    entries.push(block(
+        file.index.0 + 101,
+        first_election_term(&file),
+        &child_of(BLOCK_101),
+    ));
+    let mut node = with_later_snapshot(&cluster, &file, &entries);
+    assert_eq!(difference(&file, &node), None);
+
+    node.head.as_mut().unwrap().head.number = 99;
+    assert_eq!(difference(&file, &node), Some(Difference::Unproven));
+}
