@@ -84,7 +84,8 @@ impl LogHistory {
     /// follower is always of this kind. (hashicorp/raft raft.go installSnapshot)
     ///
     /// Of the configurations before a gap, only the last one is in doubt, because a leader appends
-    /// a configuration only after the previous one is committed.
+    /// a configuration only after the previous one is committed. One that a later leader has built
+    /// on is kept too, as evidence of the cluster that the log belongs to.
     pub(super) fn discard_superseded_configurations(&mut self, snapshot: &SnapshotMeta) {
         for (position, span) in self.spans.iter().enumerate() {
             let next = self.spans.get(position + 1);

@@ -70,6 +70,12 @@ pub(super) fn has_known_stores(node: &Node) -> bool {
     node.known_log().is_some() && node.known_stable().is_some()
 }
 
+/// Returns whether the log starts at index 1 and has no gap, so that Raft needs no snapshot.
+pub(super) fn has_complete_log(node: &Node) -> bool {
+    node.known_log()
+        .is_some_and(|log| log.last.is_some_and(|(last, _)| last.0 == log.count))
+}
+
 /// Returns whether an error was found in the server's own files.
 pub(super) fn has_errors(node: &Node) -> bool {
     node.findings

@@ -157,8 +157,9 @@ impl Cluster {
             Absence::NeverStarted => return,
             Absence::UncommittedBlock => {
                 self.commit_block();
-                let mut block = Envelope::decode(&self.last_block).unwrap();
-                block = block.child().unwrap();
+                // The block is not the one that the next leader commits first.
+                let next_block = Envelope::decode(&self.last_block).unwrap().child().unwrap();
+                let block = next_block.child().unwrap();
                 ("/apply", json!({"data": hex(&block.encode())}))
             }
             Absence::UncommittedChange => {

@@ -57,7 +57,8 @@ impl BackupWriter<'_> {
         // appends the next entry. The copy is consistent if that snapshot is older than the copy.
         let last_log_index = read_last_index(&self.staged_path(&log_path))?;
         if let Some(index) = snapshot_index
-            && Some(index) > last_log_index.max(earlier_snapshot_index)
+            && last_log_index.is_none_or(|last| index > last)
+            && earlier_snapshot_index.is_none_or(|earlier| index > earlier)
         {
             return Err(changed_during_copy(ConcurrentChange::Snapshot { index }));
         }

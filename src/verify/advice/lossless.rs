@@ -7,6 +7,7 @@ use crate::report::{Category, FindingId, Severity};
 use crate::state::dir::is_backup;
 use crate::state::{Node, is_corruption};
 use crate::verify::Report;
+use crate::verify::node_queries::{has_complete_log, is_about_server, node_ids};
 
 /// Returns the first lossless repair that the findings call for.
 pub(super) fn find_lossless_repair(report: &Report) -> Option<Advice> {
@@ -75,19 +76,35 @@ fn repair_files(report: &Report) -> Option<Advice> {
         // Swap the names of the two databases.
         return Some(Advice::Exchange { servers });
     }
-    // The hints of these findings describe their repair.
-    for id in [
-        FindingId::ServerIdMismatch,
-        FindingId::SnapshotsOfEarlierCluster,
-    ] {
-        if let Some(servers) = affected_servers(report, &[id]) {
-            return Some(Advice::Mend {
-                finding: id.code(),
-                servers,
-            });
-        }
+    if let Some(servers) = affected_servers(report, &[FindingId::ServerIdMismatch]) {
+        // Restart op-conductor with the right id.
+        return Some(Advice::Mend {
+            finding: FindingId::ServerIdMismatch.code(),
+            servers,
+        });
     }
-    None
+    move_leftover_snapshots(report)
+}
+
+/// Returns the advice to move the snapshots of an earlier cluster aside. It leaves out a server
+/// whose log continues such a snapshot, because Raft could then no longer start.
+fn move_leftover_snapshots(report: &Report) -> Option<Advice> {
+    let id = FindingId::SnapshotsOfEarlierCluster;
+    let servers = node_ids(report.nodes.iter().filter(|node| {
+        has_complete_log(node)
+            && report.findings.iter().any(|finding| {
+                finding.is(id)
+                    && finding.severity == Severity::Error
+                    && is_about_server(finding, &node.id)
+            })
+    }));
+    if servers.is_empty() {
+        return None;
+    }
+    Some(Advice::Mend {
+        finding: id.code(),
+        servers,
+    })
 }
 
 /// Returns the servers that have a finding with one of the `ids`, if any such finding is an error.

@@ -16,6 +16,7 @@ pub(super) mod interruptions;
 pub(super) mod layout;
 pub(super) mod leaders;
 pub(super) mod leftover_copies;
+mod leftover_snapshots;
 pub(super) mod log_matching;
 pub(super) mod membership;
 pub(super) mod missing_servers;

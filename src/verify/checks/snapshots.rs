@@ -3,17 +3,16 @@
 //! A snapshot is the result of applying the committed entries up to its index. Its term, members
 //! and block must therefore agree with every log that still has those entries.
 
+use super::leftover_snapshots;
 use crate::payload::Head;
-use crate::raft::{Index, SnapshotMeta, Term};
-use crate::report::{Finding, FindingId};
+use crate::raft::{Index, SnapshotMeta};
+use crate::report::{Finding, FindingId, Severity};
+use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::{Node, TERM_DISTANCE};
 use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::log_reread::read_blocks;
-use crate::verify::node_queries::{current_term, has_own_finding, is_voter, newest_snapshot};
+use crate::verify::node_queries::{has_own_finding, newest_snapshot};
 
-/// The clocks of two servers may differ by this much.
-const MAX_CLOCK_SKEW_MS: i64 = 60_000;
 /// A Unix time in 2001, before Raft existed. A lower number in a snapshot id is not a time.
 const MIN_SNAPSHOT_TIME_MS: i64 = 1_000_000_000_000;
 /// Maximum number of logs that one snapshot is compared with. Each is read from its start.
@@ -28,9 +27,12 @@ pub(crate) fn check(logs: ServerLogs<'_>) -> Vec<Finding> {
             continue;
         };
         let file = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);
-        if let Some(finding) = check_older_than_log(log, snapshot, &logs) {
+        if let Some(finding) = leftover_snapshots::check(log, snapshot, &logs) {
+            let is_error = finding.severity == Severity::Error;
             findings.push(finding.in_node(log.id()).in_file(&file));
-            continue;
+            if is_error {
+                continue;
+            }
         }
         let mismatches = [
             check_term_in_own_log(log, snapshot)
@@ -55,100 +57,6 @@ pub(super) fn creation_time_ms(snapshot: &SnapshotMeta) -> Option<i64> {
     // A snapshot id has the form `term-index-milliseconds`.
     let time_ms = snapshot.id.rsplit('-').next()?.parse().ok()?;
     (time_ms > MIN_SNAPSHOT_TIME_MS).then_some(time_ms)
-}
-
-/// Reports a snapshot that was taken before the log beside it was created, which happens when new
-/// databases are copied into an old directory.
-///
-/// Raft keeps the snapshot with the highest term and deletes the newer ones, but still compacts the
-/// log. (hashicorp/raft file_snapshot.go ReapSnapshots)
-fn check_older_than_log(
-    log: ServerLog<'_>,
-    snapshot: &SnapshotMeta,
-    logs: &[ServerLog<'_>],
-) -> Option<Finding> {
-    let summary = log.node.known_log()?;
-    let (first_index, _) = summary.first?;
-    let (last_index, _) = summary.last?;
-    let snapshot_time_ms = creation_time_ms(snapshot)?;
-    // No leader has appended to a log without timestamps, so no snapshot can have been taken of it.
-    let is_older = summary.times.is_none_or(|(log_start, _)| {
-        snapshot_time_ms.saturating_add(MAX_CLOCK_SKEW_MS) < log_start.as_millisecond()
-    });
-    if first_index != Index(1) || !is_older || may_have_been_received(log, snapshot, logs) {
-        return None;
-    }
-    let message = format!(
-        "the snapshot (index {}, term {}) belongs to an earlier cluster, because it was taken \
-         before this log was created. After Raft compacts the log, op-conductor will fail to \
-         restart with \"log not found\"",
-        snapshot.index, snapshot.term
-    );
-    let hint = if log.history.contiguous_since(last_index) == Some(first_index) {
-        "stop the server, and move snapshots/ out of its directory. No data is lost, because the \
-         log is complete"
-    } else {
-        "keep snapshots/ in place, because the log continues the snapshot and Raft cannot start \
-         without it. Stop all servers, and replace their state with `recover`"
-    };
-    Some(Finding::error(FindingId::SnapshotsOfEarlierCluster, message).hint(hint))
-}
-
-/// Returns whether a leader of this cluster can have sent `snapshot` to a server that started late.
-///
-/// Such a server has no entry of a leader until the next one is appended, so its snapshot is older
-/// than every timestamp in its log.
-fn may_have_been_received(
-    log: ServerLog<'_>,
-    snapshot: &SnapshotMeta,
-    logs: &[ServerLog<'_>],
-) -> bool {
-    let (Some(current_term), Some(initial_term)) = (current_term(log.node), initial_term(log))
-    else {
-        return false;
-    };
-    // Every leader has a later term than the initial one, and a follower stores that term before it
-    // installs the snapshot. (hashicorp/raft raft.go installSnapshot)
-    let has_term_of_a_leader = initial_term < snapshot.term && snapshot.term <= current_term;
-
-    // A quorum has stored the snapshot's last entry, so only a minority can have skipped it.
-    let members = &snapshot.configuration;
-    let skipping_count = logs
-        .iter()
-        .filter(|other| is_voter(members, other.id()) && has_skipped(**other, snapshot.index))
-        .count();
-    let is_on_quorum = skipping_count + members.quorum() <= members.voters().count();
-
-    has_skipped(log, snapshot.index) && has_term_of_a_leader && is_on_quorum
-}
-
-/// Returns whether the server has used a snapshot in place of the entry at `index`. Its log starts
-/// at index 1, so the entry was not removed by a compaction.
-fn has_skipped(log: ServerLog<'_>, index: Index) -> bool {
-    log.history.term_at(Index(1)).is_some()
-        && log.history.term_at(index).is_none()
-        && newest_snapshot(log.node).is_some_and(|snapshot| snapshot.index >= index)
-}
-
-/// Returns the term that the server had when its log was created. The log must start at index 1.
-fn initial_term(log: ServerLog<'_>) -> Option<Term> {
-    let first = log.initial_configuration()?;
-    let last_planned = first.term.0.saturating_add(first.voters().count() as u64);
-    let generated_term = Term(last_planned.saturating_add(TERM_DISTANCE));
-    if current_term(log.node)? >= generated_term {
-        return Some(generated_term);
-    }
-    // Releases up to 0.3.0 stored the last planned term. In an open election, and after Raft's own
-    // bootstrap, the initial log has only one term.
-    let has_election_entry = matches!(
-        log.history.spans(),
-        [first, second, ..] if first.is_followed_by(second)
-    );
-    Some(if has_election_entry {
-        Term(last_planned)
-    } else {
-        first.term
-    })
 }
 
 /// Reports a snapshot whose last entry has another term in the server's own log.

@@ -9,10 +9,11 @@ use serde_json::{Value, json};
 
 use crate::common::state::{V3_PAYLOAD, run_in};
 use crate::fixtures::command_line::split_args;
+use crate::fixtures::verify_report::{all_steps, step_command};
 use crate::verify::finding_ids::{CONFIGURATIONS_DIFFER, SNAPSHOTS_OF_EARLIER_CLUSTER};
 use crate::verify::findings::fixture::{
-    GeneratedCluster, encode_voters, entry, severities, verify_generated, with_cluster_members,
-    with_timestamp,
+    GeneratedCluster, encode_voters, entry, run_json, severities, verify_generated,
+    with_cluster_members, with_timestamp,
 };
 
 /// The term of the first election of a generated cluster of three voters.
@@ -88,7 +89,7 @@ fn server_that_received_a_snapshot_is_accepted_with_and_without_later_entries() 
     assert_commands_succeed(cluster.path());
 
     for id in ["a", "b", "c"] {
-        append(&cluster, id, BLOCK_INDEX + 1, LogType::Noop, b"");
+        append(&cluster, id, BLOCK_INDEX + 1, LogType::Command, V3_PAYLOAD);
     }
     assert_commands_succeed(cluster.path());
 }
@@ -120,11 +121,55 @@ fn snapshot_that_no_leader_can_have_sent_is_an_error() {
 
     // No quorum has ever stored the last entry of the snapshot.
     let cluster = GeneratedCluster::new();
-    receive_snapshot(&cluster, "b");
     receive_snapshot(&cluster, "c");
     let report = verify_generated(&cluster, &[]);
+    assert_eq!(severities(&report, SNAPSHOTS_OF_EARLIER_CLUSTER), ["error"]);
+    assert!(moves_snapshots(&report), "{report:#}");
+}
+
+#[test]
+fn snapshot_of_unknown_origin_is_a_warning_until_another_log_confirms_it() {
+    let cluster = cluster_without_c();
+    receive_snapshot(&cluster, "c");
+    let alone = verify_server_c(&cluster);
     assert_eq!(
-        severities(&report, SNAPSHOTS_OF_EARLIER_CLUSTER),
-        ["error"; 2]
+        severities(&alone, SNAPSHOTS_OF_EARLIER_CLUSTER),
+        ["warning"]
     );
+    let together = verify_generated(&cluster, &[]);
+    assert_eq!(severities(&together, SNAPSHOTS_OF_EARLIER_CLUSTER), [""; 0]);
+}
+
+#[test]
+fn leftover_snapshot_that_the_log_continues_is_an_error_but_is_not_moved() {
+    let cluster = GeneratedCluster::new();
+    for id in ["a", "b", "c"] {
+        receive_snapshot(&cluster, id);
+        append(&cluster, id, BLOCK_INDEX + 1, LogType::Noop, b"");
+    }
+    for (report, count) in [
+        (verify_server_c(&cluster), 1),
+        (verify_generated(&cluster, &[]), 3),
+    ] {
+        assert_eq!(
+            severities(&report, SNAPSHOTS_OF_EARLIER_CLUSTER),
+            vec!["error"; count]
+        );
+        assert!(!moves_snapshots(&report), "{report:#}");
+    }
+}
+
+fn verify_server_c(cluster: &GeneratedCluster) -> Value {
+    run_json(&[
+        "verify",
+        cluster.join("c").to_str().unwrap(),
+        "--format",
+        "json",
+    ])
+}
+
+fn moves_snapshots(report: &Value) -> bool {
+    let steps = all_steps(report);
+    let mut commands = steps.iter().filter_map(step_command);
+    commands.any(|command| command.contains("mv ") && command.contains("/snapshots"))
 }
