@@ -57,6 +57,14 @@ pub enum Cause {
         head: Block,
         new_head: Block,
     },
+    /// The handover failed with `cause`, and was not rolled back, because the old op-node at `url`
+    /// does not report `block`, the last one before the switch.
+    #[error("{cause}. {url} cannot take over, because it does not report block {}", block.number)]
+    NoFallback {
+        url: String,
+        block: Block,
+        cause: Box<Cause>,
+    },
 }
 
 impl Cause {
@@ -191,6 +199,8 @@ pub enum Error {
         urls: Vec<String>,
         error: Box<Error>,
     },
+    /// Both sequencers are active after the switch or its rollback.
+    Forked { from: String, to: String },
 }
 
 impl fmt::Display for Error {
@@ -226,6 +236,7 @@ impl Error {
                 | Error::NoMethod { .. }
                 | Error::OtherProgram { .. }
                 | Error::BothActive { .. }
+                | Error::Forked { .. }
                 | Error::StoppedElsewhere { .. }
                 | Error::Unclear { .. }
                 | Error::Stuck { .. }
@@ -241,7 +252,7 @@ impl Error {
         match self {
             // The old sequencer was never stopped, or has been restarted.
             Error::Kept { cause, .. } | Error::Returned { cause, .. } => cause.is_interruption(),
-            // The new sequencer was left active without a confirmation.
+            // The new sequencer was active from the beginning, and was left active.
             Error::Silent { cause, .. } => cause.is_interruption(),
             Error::LeftPaused { error, .. } => error.is_interrupted(),
             _ => false,
@@ -251,6 +262,11 @@ impl Error {
     /// Returns whether a failed handover has left the old sequencer active.
     pub(super) fn left_old_sequencer_active(&self) -> bool {
         matches!(self, Error::Kept { .. } | Error::Returned { .. })
+    }
+
+    /// Returns whether the old sequencer was restarted beside a new one that cannot publish blocks.
+    pub(super) fn has_fenced_new_sequencer(&self) -> bool {
+        matches!(self, Error::Returned { cause, .. } if matches!(**cause, Cause::Fenced { .. }))
     }
 
     /// Records that the handover has paused `conductors`, if this error would otherwise claim that
@@ -294,6 +310,7 @@ impl Error {
                 | Error::Silent { .. }
                 | Error::Paused { .. }
                 | Error::LeftPaused { .. }
+                | Error::Forked { .. }
         )
     }
 
@@ -324,7 +341,9 @@ impl Error {
                 )
             }
             Error::OtherChain { from, to } => format!("{from} and {to} are on different chains"),
-            Error::BothActive { from, to } => format!("{from} and {to} are both active sequencers"),
+            Error::BothActive { from, to } | Error::Forked { from, to } => {
+                format!("{from} and {to} are both active sequencers")
+            }
             Error::OtherSequencer => "another server is producing blocks, and neither --from nor \
                                       --to is the active sequencer"
                 .to_owned(),
@@ -456,7 +475,9 @@ impl Error {
             Error::OtherChain { .. } => {
                 "check that both URLs belong to the chain that you want to hand over"
             }
-            Error::BothActive { from, to } => return stop_hint(&[from, to], calls),
+            Error::BothActive { from, to } | Error::Forked { from, to } => {
+                return stop_hint(&[from, to], calls);
+            }
             Error::OtherSequencer => "set --from to the op-node that is the active sequencer",
             Error::BothHaveConductor => {
                 "to transfer leadership within a cluster, call conductor_transferLeaderToServer on \
@@ -523,7 +544,8 @@ impl Error {
                 return format!(
                     "if {url} responds again, run `handover` again to complete the handover. \
                      Otherwise, shut down that op-node first, because two active sequencers fork \
-                     the chain. Then start the other sequencer:\n{start}"
+                     the chain. Then start the other sequencer, which abandons any blocks that only \
+                     {url} has:\n{start}"
                 );
             }
             Error::Stuck { .. } => {
@@ -534,7 +556,7 @@ impl Error {
                 let start = calls.command(url, "admin_startSequencer", &json!([block]));
                 return format!(
                     "run `handover` again to resume the handover, or start the old sequencer \
-                     manually:\n{start}"
+                     manually, which abandons any blocks that only the new op-node has:\n{start}"
                 );
             }
             Error::Silent { url, cause } => match &**cause {
@@ -549,6 +571,10 @@ impl Error {
                         new_conductors: Vec::new(),
                     };
                     return way_back.hint(calls);
+                }
+                Cause::NoFallback { .. } => {
+                    "keep this sequencer, and do not start the old one, which would discard blocks. \
+                     Run `handover` again when the old op-node responds and has caught up"
                 }
                 Cause::Interrupted => "run the command again to complete the handover",
                 _ => {

@@ -63,8 +63,8 @@ pub enum RpcError {
          pass the final URL"
     )]
     Redirect { url: String, to: String },
-    /// The HTTP status is not 200, so the response may come from a gateway. `body` is the message of
-    /// the JSON-RPC error in the body, or else the beginning of the body.
+    /// The HTTP status is not 200, so the response may come from a gateway. `body` is the message
+    /// of the JSON-RPC error in the body, or else the beginning of the body.
     #[error("request to {url} failed: HTTP status {status}: {body}")]
     Status {
         url: String,
@@ -171,8 +171,8 @@ impl RpcError {
         }
     }
 
-    /// Returns the text of an error response with any HTTP status. A gateway may have written it, or
-    /// may have passed on the server's message with a status of its own.
+    /// Returns the text of an error response with any HTTP status. A gateway may have written it,
+    /// or may have passed on the server's message with a status of its own.
     pub(crate) fn response_message(&self) -> Option<&str> {
         match self {
             RpcError::Status { body, .. } => Some(body),
@@ -221,12 +221,6 @@ impl RpcError {
             RpcError::Exchange { cause, .. } => cause.was_never_sent(),
             _ => self.rpc_error_message().is_some_and(is_sequencer_rejection),
         }
-    }
-
-    /// Returns whether the response has a message with which op-node refuses to start or stop its
-    /// sequencer. With another status than 200, a gateway may have repeated the call before.
-    pub(crate) fn is_sequencer_rejection(&self) -> bool {
-        self.response_message().is_some_and(is_sequencer_rejection)
     }
 
     /// Returns the I/O error of a request that did not go through a proxy.

@@ -56,6 +56,13 @@ impl From<L2BlockRef> for Block {
     }
 }
 
+/// The result of `optimism_outputAtBlock`.
+#[derive(Deserialize)]
+struct Output {
+    #[serde(rename = "blockRef")]
+    block_ref: BlockHash,
+}
+
 /// The result of `opp2p_self`.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct PeerInfo {
@@ -85,11 +92,11 @@ pub(super) struct RollupConfig {
 
 #[derive(Deserialize)]
 struct Genesis {
-    l2: GenesisBlock,
+    l2: BlockHash,
 }
 
 #[derive(Deserialize)]
-struct GenesisBlock {
+struct BlockHash {
     hash: Hash,
 }
 
@@ -175,6 +182,19 @@ impl OpNodeClient {
     /// Returns op-node's latest block, which may not be on L1 yet.
     pub(crate) fn unsafe_head(&self) -> Result<Block, RpcError> {
         Ok(self.sync_status()?.unsafe_l2.into())
+    }
+
+    /// Returns the block with this number on op-node's current branch. The call fails if the
+    /// execution client no longer has the state of that block.
+    pub(crate) fn block_at(&self, number: u64) -> Result<Block, RpcError> {
+        let params = json!([format!("{number:#x}")]);
+        let output: Output =
+            self.endpoint
+                .call("optimism_outputAtBlock", &params, Retry::WhileOverloaded)?;
+        Ok(Block {
+            number,
+            hash: output.block_ref.hash,
+        })
     }
 
     /// Returns the chain in op-node's rollup configuration.

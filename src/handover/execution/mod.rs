@@ -7,12 +7,13 @@ mod conductors;
 mod rollback;
 mod sequencer;
 
+use std::cell::Cell;
 use std::fmt::Display;
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime};
 
 use rollback::NewBlocks;
-use sequencer::{SequencerState, StartError, StartPoint};
+use sequencer::{SequencerState, StartError, StartPoint, query_sequencer_state};
 
 use super::initial_state::{InitialState, Side};
 use super::nodes::{Block, Conductor};
@@ -27,6 +28,9 @@ struct Handover<'a> {
     timeouts: Timeouts,
     watcher: &'a dyn Watcher,
     started_at: Instant,
+    /// The block in a call to start the new sequencer that failed, and that a gateway may still
+    /// deliver.
+    pending_start: Cell<Option<Block>>,
 }
 
 /// A block, and the time at which an op-node was seen to have it.
@@ -64,6 +68,7 @@ pub(crate) fn execute(
         timeouts,
         watcher,
         started_at: Instant::now(),
+        pending_start: Cell::new(None),
     };
     handover.run(initial.check_preconditions()?)
 }
@@ -76,7 +81,11 @@ impl<'a> Handover<'a> {
             self.pause_both_clusters_or_abort(&mut paused)?;
         }
 
-        let switch = match self.switch_sequencer(work) {
+        let result = self.switch_sequencer(work);
+        if !result.as_ref().is_err_and(Error::has_fenced_new_sequencer) {
+            self.check_single_sequencer()?;
+        }
+        let switch = match result {
             Ok(switch) => switch,
             Err(error) if error.left_old_sequencer_active() => {
                 return Err(self.resume_old_cluster(&paused, error));
@@ -100,6 +109,22 @@ impl<'a> Handover<'a> {
             is_cluster,
             is_moved: work != RemainingWork::Confirm,
         })
+    }
+
+    /// Fails if both sequencers are active, whatever the preceding steps have concluded. An op-node
+    /// can start by itself, for example after a restart without `--sequencer.stopped`.
+    fn check_single_sequencer(&self) -> Result<(), Error> {
+        let Nodes { from, to, .. } = self.nodes;
+        let are_both_active = [from, to]
+            .into_iter()
+            .all(|node| matches!(query_sequencer_state(node), Ok(SequencerState::Active)));
+        if are_both_active {
+            return Err(Error::Forked {
+                from: from.to_string(),
+                to: to.to_string(),
+            });
+        }
+        Ok(())
     }
 
     /// Pauses all op-conductors, and adds those that were not paused before to `paused`. If that
@@ -184,7 +209,7 @@ impl<'a> Handover<'a> {
     /// latest block that was observed.
     fn stop_old_sequencer(&self, latest: Block) -> Result<Hash, Error> {
         self.stop_sequencer(&self.nodes.from)
-            .map_err(|error| self.roll_back_failed_stop(error, latest))
+            .map_err(|failure| self.roll_back_failed_stop(failure, latest))
     }
 
     /// Waits two block times to make sure that no third sequencer is active, and returns the last
@@ -231,21 +256,21 @@ impl<'a> Handover<'a> {
         last_hash: Hash,
         latest: ObservedBlock,
     ) -> Result<ObservedBlock, Error> {
-        // The number of a block that was never observed is unknown, so only that block will do.
-        let fallback = if last_hash == latest.block.hash {
-            StartPoint::AtLeast(latest.block)
-        } else {
-            StartPoint::Block(last_hash)
-        };
         match self.start_when_synced(Side::New, StartPoint::Block(last_hash)) {
             // For the same block, the earlier observation gives the more accurate gap.
             Ok(parent) if parent.block == latest.block => Ok(latest),
             Ok(parent) => Ok(parent),
             Err(StartError::NotStarted(cause)) => {
-                Err(self.restart_old_sequencer(fallback, NewBlocks::None, cause))
+                // The number of a block that was never observed is unknown, so only it will do.
+                let start_point = if last_hash == latest.block.hash {
+                    StartPoint::AtLeast(latest.block)
+                } else {
+                    StartPoint::Block(last_hash)
+                };
+                Err(self.restart_old_sequencer(start_point, NewBlocks::None, cause))
             }
-            Err(StartError::StateUnknown(cause)) => {
-                Err(self.roll_back_without_stopping(fallback, cause, SequencerState::Unknown))
+            Err(StartError::StateUnknown { parent, cause }) => {
+                Err(self.roll_back_without_stopping(parent, cause, SequencerState::Unknown))
             }
         }
     }
@@ -280,32 +305,39 @@ impl<'a> Handover<'a> {
         }
     }
 
-    /// Waits until the unsafe head of the old op-node is `first_new` or a later block of the new
-    /// sequencer. The hash must match, because the old op-node may be on another branch.
+    /// Waits until the old op-node has `first_new` or a later block of the new sequencer.
     fn wait_until_old_node_follows(&self, first_new: ObservedBlock) -> Result<(), Cause> {
         let Nodes { from, to, .. } = self.nodes;
-        let mut new_blocks = vec![first_new.block];
-        let mut old_head = self.initial.from.unsafe_head;
-        let result = self.wait_for_head(from, first_new.observed_at, |head| {
-            old_head = head;
-            if !new_blocks.contains(&head)
-                && let Ok(new_head) = to.client().unsafe_head()
-                && new_head.number > first_new.block.number
-            {
-                new_blocks.push(new_head);
-            }
-            new_blocks.contains(&head)
+        let mut head = self.initial.from.unsafe_head;
+        let result = self.wait_for_head(from, first_new.observed_at, |old_head| {
+            head = old_head;
+            self.is_on_new_branch(old_head, first_new.block)
         });
-
         match result {
             Ok(_) => Ok(()),
             Err(Cause::NoBlock { url }) => Err(Cause::NotFollowing {
                 url,
-                head: old_head,
-                new_head: new_blocks.pop().unwrap_or(first_new.block),
+                head,
+                new_head: to.client().unsafe_head().unwrap_or(first_new.block),
             }),
             Err(cause) => Err(cause),
         }
+    }
+
+    /// Returns whether `old_head`, the unsafe head of the old op-node, is known to be `first_new`
+    /// or one of its descendants. A higher number proves nothing, because it can be another branch.
+    fn is_on_new_branch(&self, old_head: Block, first_new: Block) -> bool {
+        if old_head.number <= first_new.number {
+            return old_head == first_new;
+        }
+        let Nodes { from, to, .. } = self.nodes;
+        // The heads rarely match while the new sequencer catches up after a halt, and a gateway or
+        // a pruned execution client may not serve the earlier block. Either answer is enough.
+        to.client().unsafe_head().is_ok_and(|head| head == old_head)
+            || from
+                .client()
+                .block_at(first_new.number)
+                .is_ok_and(|block| block == first_new)
     }
 
     /// Returns how long to wait for the next block from an op-node that responds.

@@ -11,18 +11,17 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::sequencer::{SequencerState, StartError, StartPoint};
+use super::sequencer::{FailedStop, SequencerState, StartError, StartPoint, query_sequencer_state};
 use super::{Handover, poll_until};
 use crate::handover::initial_state::Side;
 use crate::handover::nodes::Block;
 use crate::handover::{Cause, Error, Nodes, POLL_INTERVAL};
 use crate::payload::Hash;
-use crate::rpc::RpcError;
 
-/// The blocks that the new sequencer has produced before a rollback.
+/// The blocks of the new sequencer that the old op-node may lack in a rollback.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum NewBlocks {
-    /// The new sequencer was not started.
+    /// The new sequencer was not started, or the old op-node has all of its blocks.
     None,
     /// The new sequencer has stopped at this block.
     UpTo(Block),
@@ -49,34 +48,33 @@ impl Handover<'_> {
         }
     }
 
-    /// Ends a handover whose call to stop the old sequencer failed with `error`. `latest` is the
-    /// latest block that was observed.
-    pub(super) fn roll_back_failed_stop(&self, error: RpcError, latest: Block) -> Error {
-        match self.state_after_failed_stop(&self.nodes.from, &error) {
-            SequencerState::Active => self.abort(error.into()),
-            // Another process has stopped the sequencer, and may be starting another one.
-            SequencerState::Stopped if error.had_no_effect() || error.is_sequencer_rejection() => {
-                Error::StoppedElsewhere {
-                    url: self.nodes.from.to_string(),
-                }
-            }
-            // The call took effect, but its response, with the hash of the last block, was lost.
-            // If that is a later block than `latest`, the new op-node has probably received it.
-            SequencerState::Stopped => {
-                let lowest = match self.nodes.to.client().unsafe_head() {
-                    Ok(head) if head.number > latest.number => head,
-                    _ => latest,
-                };
-                self.restart_old_sequencer(
-                    StartPoint::AtLeast(lowest),
-                    NewBlocks::None,
-                    error.into(),
-                )
-            }
+    /// Ends a handover whose call to stop the old sequencer has failed. `latest` is the latest
+    /// block that was observed.
+    pub(super) fn roll_back_failed_stop(&self, failure: FailedStop, latest: Block) -> Error {
+        let Nodes { from, to, .. } = self.nodes;
+        let cause = Cause::from(failure.error);
+        match failure.state {
+            SequencerState::Active => return self.abort(cause),
             SequencerState::Unknown => {
-                self.unknown_state_error(Side::Old, latest.hash, error.into())
+                return self.unknown_state_error(Side::Old, latest.hash, cause);
             }
+            SequencerState::Stopped => {}
         }
+
+        let is_new_active = matches!(query_sequencer_state(to), Ok(SequencerState::Active));
+        if !failure.may_have_had_effect || is_new_active {
+            // Another process has stopped the sequencer, and may be starting another one.
+            return Error::StoppedElsewhere {
+                url: from.to_string(),
+            };
+        }
+        // The call took effect, but its response, with the hash of the last block, was lost. If
+        // that is a later block than `latest`, the new op-node has probably received it.
+        let lowest = match to.client().unsafe_head() {
+            Ok(head) if head.number > latest.number => head,
+            _ => latest,
+        };
+        self.restart_old_sequencer(StartPoint::AtLeast(lowest), NewBlocks::None, cause)
     }
 
     /// Returns sequencing to the old op-node after the new sequencer was started on
@@ -87,8 +85,15 @@ impl Handover<'_> {
     /// chain.
     pub(super) fn roll_back(&self, last_old_block: Block, cause: Cause) -> Error {
         let start_point = StartPoint::AtLeast(last_old_block);
-        if self.initial.to.is_active || !self.wait_for_old_node(start_point) {
+        if self.initial.to.is_active {
             return self.leave_new_sequencer_active(cause);
+        }
+        if !self.wait_for_old_node(start_point) {
+            return self.leave_new_sequencer_active(Cause::NoFallback {
+                url: self.nodes.from.to_string(),
+                block: last_old_block,
+                cause: cause.into(),
+            });
         }
 
         let cause = match cause {
@@ -97,10 +102,20 @@ impl Handover<'_> {
             },
             other => other,
         };
-        match self.stop_new_sequencer() {
-            Ok(new_blocks) => self.restart_old_sequencer(start_point, new_blocks, cause),
-            Err(new_state) => self.roll_back_without_stopping(start_point, cause, new_state),
-        }
+        let last_hash = match self.stop_new_sequencer() {
+            Ok(last_hash) => last_hash,
+            Err(state) => return self.roll_back_without_stopping(last_old_block, cause, state),
+        };
+
+        // The new blocks are kept if they arrive in time. Unpublished ones never arrive.
+        let are_kept = !matches!(cause, Cause::Unpublished { .. })
+            && last_hash.is_some_and(|hash| self.wait_for_old_node(StartPoint::Block(hash)));
+        let new_blocks = if are_kept {
+            NewBlocks::None
+        } else {
+            self.find_new_blocks(last_hash)
+        };
+        self.restart_old_sequencer(start_point, new_blocks, cause)
     }
 
     /// Ends a handover whose new sequencer is neither confirmed nor stopped.
@@ -119,48 +134,48 @@ impl Handover<'_> {
         })
     }
 
-    /// Stops the new sequencer, and returns how far it has got.
+    /// Stops the new sequencer, and returns the hash of its last block if that is known.
     ///
     /// Retries while the sequencer remains active, until the timeout. The error is the state in
     /// which the sequencer was left: active or unknown.
-    fn stop_new_sequencer(&self) -> Result<NewBlocks, SequencerState> {
+    fn stop_new_sequencer(&self) -> Result<Option<Hash>, SequencerState> {
         let to = &self.nodes.to;
         let deadline = Instant::now() + self.timeouts.takeover;
-        let last_hash = loop {
-            let error = match self.stop_sequencer(to) {
-                Ok(last_hash) => break Some(last_hash),
-                Err(error) => error,
+        loop {
+            let failure = match self.stop_sequencer(to) {
+                Ok(last_hash) => return Ok(Some(last_hash)),
+                Err(failure) => failure,
             };
-            match self.state_after_failed_stop(to, &error) {
-                SequencerState::Stopped => break None,
+            match failure.state {
+                // The failed call returned no hash, so the last block must be queried.
+                SequencerState::Stopped => {
+                    return Ok(to.client().unsafe_head().ok().map(|head| head.hash));
+                }
                 SequencerState::Active if Instant::now() < deadline => sleep(POLL_INTERVAL),
                 state => return Err(state),
             }
-        };
+        }
+    }
 
-        // The call returns only a hash, and op-node's sync status can lag behind it for a moment.
-        let mut new_blocks = NewBlocks::Unknown;
-        poll_until(self.timeouts.for_delayed_effect(), || {
-            if let Ok(head) = to.client().unsafe_head()
-                && last_hash.is_none_or(|hash| hash == head.hash)
-            {
-                new_blocks = NewBlocks::UpTo(head);
-            }
-            matches!(new_blocks, NewBlocks::UpTo(_))
-        });
-        Ok(new_blocks)
+    /// Returns the blocks of the new sequencer, which has stopped at the block `last_hash`.
+    fn find_new_blocks(&self, last_hash: Option<Hash>) -> NewBlocks {
+        match self.nodes.to.client().unsafe_head() {
+            Ok(head) if Some(head.hash) == last_hash => NewBlocks::UpTo(head),
+            _ => NewBlocks::Unknown,
+        }
     }
 
     /// Rolls back although the new sequencer, which is in `new_state`, cannot be stopped by a call.
     ///
-    /// The old sequencer is restarted at `start_point` only if the new one can be prevented from
-    /// publishing blocks, or has exited. Otherwise the error tells the operator what to do.
+    /// The old sequencer is restarted only if the new one can be prevented from publishing blocks,
+    /// or has exited. Otherwise the error tells the operator what to do.
     pub(super) fn roll_back_without_stopping(
         &self,
-        start_point: StartPoint,
+        last_old_block: Block,
         cause: Cause,
         new_state: SequencerState,
     ) -> Error {
+        let start_point = StartPoint::AtLeast(last_old_block);
         if self.wait_for_old_node(start_point) {
             if self.fence_new_sequencer() {
                 let cause = Cause::Fenced {
@@ -221,18 +236,14 @@ impl Handover<'_> {
         cause: Cause,
     ) -> Error {
         let from = &self.nodes.from;
-        // The new blocks are kept if they arrive in time. Unpublished ones never arrive.
-        if let NewBlocks::UpTo(last) = new_blocks
-            && !matches!(cause, Cause::Unpublished { .. })
-        {
-            self.wait_for_old_node(StartPoint::AtLeast(last));
-        }
-
         match self.start_when_synced(Side::Old, start_point) {
             // The rollback has succeeded.
             Ok(parent) => {
                 from.control.trigger_event_loop();
                 self.report_abandoned_blocks(parent.block, new_blocks);
+                if matches!(new_blocks, NewBlocks::None) {
+                    self.undo_delayed_start();
+                }
                 Error::Returned {
                     url: from.to_string(),
                     cause: cause.into(),
@@ -244,11 +255,34 @@ impl Handover<'_> {
                 last: restart_cause.into(),
                 cause: cause.into(),
             },
-            Err(StartError::StateUnknown(restart_cause)) => self.unknown_state_error(
+            Err(StartError::StateUnknown {
+                cause: restart_cause,
+                ..
+            }) => self.unknown_state_error(
                 Side::Old,
                 self.hash_for_manual_start(start_point),
                 restart_cause,
             ),
+        }
+    }
+
+    /// Stops the new sequencer if a start that seemed to have failed takes effect after the
+    /// rollback. op-node rejects that call once it has a later block than the one in the call.
+    fn undo_delayed_start(&self) {
+        let Some(parent) = self.pending_start.get() else {
+            return;
+        };
+        let to = &self.nodes.to;
+        let mut is_active = false;
+        poll_until(self.next_block_timeout(), || {
+            // The state is read last, because the new op-node may have produced the block itself.
+            let head = to.client().unsafe_head();
+            is_active = matches!(query_sequencer_state(to), Ok(SequencerState::Active));
+            is_active || head.is_ok_and(|head| head.number > parent.number)
+        });
+        // If the sequencer cannot be stopped, the final check of the handover reports it.
+        if is_active && let Ok(last_hash) = self.stop_new_sequencer() {
+            self.report_abandoned_blocks(parent, self.find_new_blocks(last_hash));
         }
     }
 

@@ -50,8 +50,18 @@ impl StartPoint {
 pub(super) enum StartError {
     /// The sequencer is known not to be active.
     NotStarted(Cause),
-    /// The start was requested, and the op-node does not report whether it took effect.
-    StateUnknown(Cause),
+    /// A start on `parent` was requested, and the op-node does not report whether it took effect.
+    StateUnknown { parent: Block, cause: Cause },
+}
+
+/// The result of a stop for which op-node returned no hash.
+pub(super) struct FailedStop {
+    /// The error of the last call.
+    pub(super) error: RpcError,
+    /// Whether any of the calls can have stopped the sequencer.
+    pub(super) may_have_had_effect: bool,
+    /// The state of the sequencer afterwards.
+    pub(super) state: SequencerState,
 }
 
 /// The shorter timeouts, which are fractions of `takeover` so that they scale with it.
@@ -80,18 +90,36 @@ impl Timeouts {
 impl Handover<'_> {
     /// Stops a sequencer, and returns the hash of its last block. The call is repeated while an
     /// overloaded gateway rejects it and the sequencer stays active.
-    pub(super) fn stop_sequencer(&self, node: &OpNode) -> Result<Hash, RpcError> {
+    pub(super) fn stop_sequencer(&self, node: &OpNode) -> Result<Hash, FailedStop> {
         let deadline = Instant::now() + self.timeouts.takeover;
-        loop {
-            let result = self.try_stop(node);
-            let should_retry = result.as_ref().is_err_and(RpcError::is_retryable)
+        let mut may_have_had_effect = false;
+        let error = loop {
+            let error = match self.try_stop(node) {
+                Ok(last_hash) => return Ok(last_hash),
+                Err(error) => error,
+            };
+            may_have_had_effect |= !error.had_no_effect();
+            let should_retry = error.is_retryable()
                 && Instant::now() < deadline
                 && matches!(query_sequencer_state(node), Ok(SequencerState::Active));
             if !should_retry {
-                return result;
+                break error;
             }
             sleep(POLL_INTERVAL);
-        }
+        };
+
+        // A call whose response was lost can still take effect, so the sequencer counts as active
+        // only if it stays active for a while.
+        let grace_period = if may_have_had_effect {
+            self.timeouts.for_delayed_effect()
+        } else {
+            Duration::ZERO
+        };
+        Err(FailedStop {
+            error,
+            may_have_had_effect,
+            state: self.wait_for_state(node, SequencerState::Stopped, grace_period),
+        })
     }
 
     /// Calls `admin_stopSequencer` once.
@@ -153,11 +181,17 @@ impl Handover<'_> {
         let Some(parent) = pending_parent else {
             return Err(StartError::NotStarted(cause));
         };
+        if side == Side::New {
+            self.pending_start.set(Some(parent.block));
+        }
         let grace_period = self.timeouts.for_delayed_effect();
         match self.wait_for_state(node, SequencerState::Active, grace_period) {
             SequencerState::Active => Ok(parent),
             SequencerState::Stopped => Err(StartError::NotStarted(cause)),
-            SequencerState::Unknown => Err(StartError::StateUnknown(cause)),
+            SequencerState::Unknown => Err(StartError::StateUnknown {
+                parent: parent.block,
+                cause,
+            }),
         }
     }
 
@@ -189,23 +223,6 @@ impl Handover<'_> {
             Some(StartRejection::AlreadyRunning) => Ok(()),
             _ => Err(error),
         }
-    }
-
-    /// Returns the state of a sequencer after a call to stop it has failed with `error`.
-    ///
-    /// A call whose response was lost can still take effect, so the sequencer counts as active only
-    /// if it stays active for a while.
-    pub(super) fn state_after_failed_stop(
-        &self,
-        node: &OpNode,
-        error: &RpcError,
-    ) -> SequencerState {
-        let grace_period = if error.had_no_effect() {
-            Duration::ZERO
-        } else {
-            self.timeouts.for_delayed_effect()
-        };
-        self.wait_for_state(node, SequencerState::Stopped, grace_period)
     }
 
     /// Waits up to `grace_period` for a sequencer to be in the `expected` state, and returns the
@@ -299,7 +316,7 @@ fn start_failure_cause(node: &OpNode, error: RpcError) -> Cause {
 }
 
 /// Queries whether an op-node's sequencer is active or stopped.
-fn query_sequencer_state(node: &OpNode) -> Result<SequencerState, RpcError> {
+pub(super) fn query_sequencer_state(node: &OpNode) -> Result<SequencerState, RpcError> {
     if node.client().is_sequencer_active()? {
         Ok(SequencerState::Active)
     } else {

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use op_conductor_init::handover::{Cause, Error, Step, Timeouts, Watcher, hand_over};
 
-use super::mock_state::{NetworkState, Role, RpcCall};
+use super::mock_state::{Fault, InjectedFault, NetworkState, Role, RpcCall};
 use super::{
     LONG_TIMEOUT, LONG_TIMEOUTS, MockNetwork, SHORT_TIMEOUT, Termination, Terminator, run_handover,
     run_program,
@@ -101,6 +101,13 @@ fn higher_block_of_another_branch_does_not_confirm_the_handover() {
 }
 
 #[test]
+fn handover_is_confirmed_although_the_two_heads_never_match() {
+    let network = MockNetwork::with(|state| state.is_catching_up = true);
+    run_handover(&network, Role::Leader, LONG_TIMEOUT, LONG_TIMEOUT).unwrap();
+    assert_eq!(network.active_sequencers(), [Role::Leader]);
+}
+
+#[test]
 fn error_shows_both_heads_and_the_commands_to_go_back() {
     let network = network_with_lagging_old_node(Role::Leader);
     let output = run_program(&network.handover_args());
@@ -155,6 +162,10 @@ fn new_sequencer_is_not_stopped_for_an_op_node_below_the_halted_chain() {
     network.state().active = [false; 2];
     let (error, _) = run_failing_handover(&network, |_, _| {});
     assert!(matches!(error, Error::Silent { .. }), "{error}");
+    assert!(
+        !error.to_string().contains("admin_startSequencer"),
+        "{error}"
+    );
     assert_eq!(network.state().starts, [(Role::Leader, 5000)]);
     assert_eq!(network.active_sequencers(), [Role::Leader]);
 }
@@ -207,4 +218,72 @@ fn rollback_names_the_blocks_that_it_abandons() {
             .any(|step| step.what == "abandoned" && step.result.contains(&blocks)),
         "{blocks}: {steps:?}"
     );
+}
+
+/// Makes the first start or stop of a sequencer fail.
+fn inject_fault(network: &MockNetwork, method: &str, fault: Fault, takes_effect: bool) {
+    let (phase, role) = match method {
+        "admin_stopSequencer" => (0, Role::Single),
+        _ => (1, Role::Leader),
+    };
+    let method = method.to_owned();
+    network.state().injected_fault = Some(InjectedFault {
+        call: RpcCall {
+            phase,
+            role,
+            method,
+        },
+        fault,
+        takes_effect,
+        is_permanent: false,
+    });
+}
+
+#[test]
+fn old_sequencer_continues_from_a_later_block_than_the_one_that_its_stop_returned() {
+    let network = MockNetwork::with(|state| state.completes_block_on_stop = true);
+    inject_fault(&network, "admin_startSequencer", Fault::Crash, true);
+    // The new sequencer has published a block before it crashed.
+    let (error, _) = run_failing_handover(&network, |step, state| {
+        if step.what == "admin_startSequencer" && state.starts.len() == 1 {
+            state.heads[Role::Single as usize] += 1;
+        }
+    });
+    assert!(matches!(error, Error::Returned { .. }), "{error}");
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+}
+
+#[test]
+fn stop_that_takes_effect_before_its_repetition_is_rolled_back() {
+    let network = MockNetwork::new();
+    let overloaded = Fault::GatewayError("503 Service Unavailable");
+    inject_fault(&network, "admin_stopSequencer", overloaded, false);
+    network.state().is_stop_pending = true;
+    let (error, _) = run_failing_handover(&network, |_, _| {});
+    assert!(matches!(error, Error::Returned { .. }), "{error}");
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+}
+
+#[test]
+fn start_that_takes_effect_after_the_rollback_is_undone() {
+    let network = MockNetwork::new();
+    inject_fault(&network, "admin_startSequencer", Fault::Gateway, false);
+    let (error, _) = run_failing_handover(&network, |step, state| {
+        state.is_conductor_unreachable = true;
+        if step.result == "started" {
+            state.active[Role::Leader as usize] = true;
+        }
+    });
+    assert!(matches!(error, Error::Returned { .. }), "{error}");
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+}
+
+#[test]
+fn old_sequencer_that_starts_again_by_itself_is_reported() {
+    let network = MockNetwork::new();
+    let (error, _) = run_failing_handover(&network, |step, state| {
+        state.active[Role::Single as usize] |= step.what == "first block";
+    });
+    assert!(!error.is_refusal(), "{error}");
+    assert!(error.to_string().contains("admin_stopSequencer"), "{error}");
 }

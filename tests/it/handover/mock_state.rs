@@ -142,6 +142,12 @@ pub(super) struct NetworkState {
     pub unsigned_node: Option<Role>,
     /// Whether the blocks of the single op-node are those of another branch.
     pub is_single_forked: bool,
+    /// Whether the leader's op-node produces a block between any two queries, as after a halt.
+    pub is_catching_up: bool,
+    /// Whether an earlier stop takes effect just before the next one arrives.
+    pub is_stop_pending: bool,
+    /// Whether the next stop first completes a block.
+    pub completes_block_on_stop: bool,
     /// The error that the op-conductors return for calls to their execution clients.
     pub client_error: Option<&'static str>,
     /// The number from which the op-conductors derive their genesis hash. The op-nodes use 0.
@@ -410,15 +416,30 @@ impl NetworkState {
                 json!({"peerID": format!("{role:?}"), "addresses": addresses})
             }
             "optimism_syncStatus" => {
-                json!({"unsafe_l2": {"number": head, "hash": self.head_hash(role), "timestamp": 0}})
+                if self.is_catching_up && self.is_producing(Role::Leader) {
+                    self.produce_block();
+                }
+                json!({"unsafe_l2": {"number": head, "hash": self.hash_on(role, head), "timestamp": 0}})
             }
-            "optimism_outputAtBlock" => return Err("not found".to_owned()),
-            "admin_stopSequencer" if !self.active[node] => {
+            "optimism_outputAtBlock" => {
+                let number = u64::from_str_radix(&params[0].as_str().unwrap()[2..], 16).unwrap();
+                if number > head {
+                    return Err("not found".to_owned());
+                }
+                json!({"blockRef": {"number": number, "hash": self.hash_on(role, number)}})
+            }
+            "admin_stopSequencer" if mem::take(&mut self.is_stop_pending) || !self.active[node] => {
+                self.active[node] = false;
                 return Err("sequencer not running".to_owned());
             }
             "admin_stopSequencer" => {
+                let mut head = head;
+                if mem::take(&mut self.completes_block_on_stop) {
+                    self.produce_block();
+                    head = self.heads[node];
+                }
                 self.active[node] = false;
-                json!(self.head_hash(role))
+                json!(self.hash_on(role, head))
             }
             "admin_startSequencer" => {
                 self.start_sequencer(role, &params[0])?;
@@ -444,7 +465,7 @@ impl NetworkState {
         if self.active[node] {
             return Err("sequencer already running");
         }
-        if *hash != self.head_hash(role) {
+        if *hash != self.hash_on(role, self.heads[node]) {
             return Err("block hash does not match");
         }
 
@@ -454,9 +475,9 @@ impl NetworkState {
         Ok(())
     }
 
-    fn head_hash(&self, role: Role) -> String {
+    fn hash_on(&self, role: Role, number: u64) -> String {
         let is_forked = role == Role::Single && self.is_single_forked;
-        block_hash(self.heads[role as usize] | u64::from(is_forked) << 63)
+        block_hash(number | u64::from(is_forked) << 63)
     }
 }
 

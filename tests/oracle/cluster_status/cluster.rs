@@ -243,8 +243,8 @@ impl LocalCluster {
         self.start_time.elapsed()
     }
 
-    /// Returns a command that runs in the devnet's directory, with the fake `systemctl`. It sees the
-    /// op-conductors of the test's PID namespace.
+    /// Returns a command that runs in the devnet's directory, with the fake `systemctl`. It sees
+    /// the op-conductors of the test's PID namespace.
     pub(super) fn command(&self, program: &str) -> Command {
         let mut command = launcher(program);
         command

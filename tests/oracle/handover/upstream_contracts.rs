@@ -51,18 +51,23 @@ fn check_start_sequencer_errors(devnet: &Devnet) {
     assert_contract(
         "op-node rejects `admin_startSequencer` if the hash is not that of its unsafe head, and \
          the call has no effect.",
-        start_sequencer_error(devnet, LEADER).contains("hash does not match")
+        start_sequencer_error(devnet, LEADER).contains("block hash does not match")
             && devnet.active_sequencers() == [SEQUENCER],
     );
     assert_contract(
         "op-node rejects `admin_startSequencer` with \"not the leader\" if its op-conductor is \
          not the leader.",
-        start_sequencer_error(devnet, FOLLOWER).contains("not the leader"),
+        start_sequencer_error(devnet, FOLLOWER).contains("sequencer is not the leader"),
     );
     assert_contract(
         "op-node rejects `admin_startSequencer` with \"already running\" if it is already \
          sequencing.",
-        start_sequencer_error(devnet, SEQUENCER).contains("already running"),
+        start_sequencer_error(devnet, SEQUENCER).contains("sequencer already running"),
+    );
+    assert_contract(
+        "op-node rejects `admin_stopSequencer` with \"not running\" if it is not sequencing.",
+        rpc::error_message(&devnet.node_url(LEADER), "admin_stopSequencer", &json!([]))
+            .contains("sequencer not running"),
     );
 }
 
@@ -104,6 +109,13 @@ fn check_node_status(devnet: &Devnet) {
             && head["hash"].is_string()
             && head["timestamp"].is_u64()
             && peer_count > Some(0),
+    );
+
+    let number = format!("{:#x}", head["number"].as_u64().unwrap());
+    let output = rpc::call_with(&sequencer_url, "optimism_outputAtBlock", &json!([number]));
+    assert_contract(
+        "op-node returns the hash of a recent unsafe block from `optimism_outputAtBlock`.",
+        output.is_some_and(|output| output["blockRef"]["hash"] == head["hash"]),
     );
 }
 
@@ -192,7 +204,7 @@ fn check_disabled_sequencer_cannot_start(devnet: &mut Devnet, original_flags: &[
     assert_contract(
         "op-node rejects `admin_startSequencer` with \"not enabled\" if it runs without \
          `--sequencer.enabled`.",
-        start_sequencer_error(devnet, FOLLOWER).contains("not enabled"),
+        start_sequencer_error(devnet, FOLLOWER).contains("sequencer is not enabled"),
     );
 }
 
