@@ -242,7 +242,7 @@ fn find_obstacle_by_trial_start(node: &OpNode) -> Option<StartObstacle> {
         return None;
     };
 
-    let rejection = StartRejection::from_error(&error);
+    let rejection = error.start_rejection();
     let is_only_hash_wrong = rejection == Some(StartRejection::HashMismatch);
     if is_only_hash_wrong {
         return None;

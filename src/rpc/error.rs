@@ -6,7 +6,7 @@ use std::time::Duration;
 use const_hex::FromHexError;
 
 use super::block_id::BlockId;
-use super::op_node::is_sequencer_rejection;
+use super::rejection::{StartRejection, is_sequencer_rejection};
 use crate::payload::Hash;
 
 /// The most characters of foreign text that an error message quotes.
@@ -178,6 +178,11 @@ impl RpcError {
             RpcError::Status { body, .. } => Some(body),
             _ => self.rpc_error_message(),
         }
+    }
+
+    /// Returns the reason why op-node has rejected `admin_startSequencer`, if it is a known one.
+    pub(crate) fn start_rejection(&self) -> Option<StartRejection> {
+        StartRejection::from_message(self.response_message()?)
     }
 
     /// Returns whether the server's own host, and not a proxy, refused the connection.

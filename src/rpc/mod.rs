@@ -29,6 +29,7 @@ mod jsonrpc;
 mod op_node;
 mod proxy_settings;
 mod proxy_transport;
+mod rejection;
 mod secrets;
 mod status_client;
 mod system_resolver;
@@ -53,7 +54,8 @@ pub(crate) use jsonrpc::{
     decode_object, decode_part, decode_unredacted_error, encode_request, keep_null,
 };
 pub use op_node::{Block, Chain};
-pub(crate) use op_node::{OpNodeClient, OpNodeControl, PeerInfo, StartRejection};
+pub(crate) use op_node::{OpNodeClient, OpNodeControl, PeerInfo};
+pub(crate) use rejection::StartRejection;
 pub(crate) use status_client::{BatchError, BatchResponse, CallError, Query, StatusClient};
 pub(crate) use system_resolver::resolve_with_system;
 pub(crate) use url::is_loopback;

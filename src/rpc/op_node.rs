@@ -109,51 +109,6 @@ impl From<RollupConfig> for Chain {
     }
 }
 
-/// A known reason for which op-node rejects `admin_startSequencer`.
-/// (op-node/rollup/sequencing/sequencer.go `Start`, disabled.go)
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StartRejection {
-    /// The sequencer is active already.
-    AlreadyRunning,
-    /// op-node runs without `--sequencer.enabled`.
-    NotEnabled,
-    /// op-node's op-conductor is not the leader.
-    NotLeader,
-    /// op-node does not know its unsafe head yet.
-    NoUnsafeHead,
-    /// The hash in the call is not that of op-node's unsafe head.
-    HashMismatch,
-}
-
-impl StartRejection {
-    /// Classifies an error by op-node's message, because there is no distinguishing error code.
-    pub(crate) fn from_error(error: &RpcError) -> Option<StartRejection> {
-        StartRejection::from_message(error.response_message()?)
-    }
-
-    fn from_message(message: &str) -> Option<StartRejection> {
-        if message.contains("sequencer already running") {
-            Some(StartRejection::AlreadyRunning)
-        } else if message.contains("block hash does not match") {
-            Some(StartRejection::HashMismatch)
-        } else if message.contains("sequencer is not enabled") {
-            Some(StartRejection::NotEnabled)
-        } else if message.contains("sequencer is not the leader") {
-            Some(StartRejection::NotLeader)
-        } else if message.contains("no prestate") {
-            Some(StartRejection::NoUnsafeHead)
-        } else {
-            None
-        }
-    }
-}
-
-/// Returns whether `message` is one with which op-node refuses to start or stop its sequencer.
-/// (op-node/rollup/sequencing/sequencer.go `Stop`)
-pub(super) fn is_sequencer_rejection(message: &str) -> bool {
-    StartRejection::from_message(message).is_some() || message.contains("sequencer not running")
-}
-
 /// A read-only client for op-node. Queries are repeated while a gateway is overloaded.
 #[derive(Debug, Clone)]
 pub(crate) struct OpNodeClient {

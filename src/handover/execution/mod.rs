@@ -270,7 +270,7 @@ impl<'a> Handover<'a> {
                 Err(self.restart_old_sequencer(start_point, NewBlocks::None, cause))
             }
             Err(StartError::StateUnknown { parent, cause }) => {
-                Err(self.roll_back_without_stopping(parent, cause, SequencerState::Unknown))
+                Err(self.roll_back_without_stopping(*parent, cause, SequencerState::Unknown))
             }
         }
     }

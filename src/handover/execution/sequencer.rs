@@ -51,7 +51,7 @@ pub(super) enum StartError {
     /// The sequencer is known not to be active.
     NotStarted(Cause),
     /// A start on `parent` was requested, and the op-node does not report whether it took effect.
-    StateUnknown { parent: Block, cause: Cause },
+    StateUnknown { parent: Box<Block>, cause: Cause },
 }
 
 /// The result of a stop for which op-node returned no hash.
@@ -189,7 +189,7 @@ impl Handover<'_> {
             SequencerState::Active => Ok(parent),
             SequencerState::Stopped => Err(StartError::NotStarted(cause)),
             SequencerState::Unknown => Err(StartError::StateUnknown {
-                parent: parent.block,
+                parent: Box::new(parent.block),
                 cause,
             }),
         }
@@ -219,7 +219,7 @@ impl Handover<'_> {
             return Ok(());
         };
         self.report(node, "admin_startSequencer", &error);
-        match StartRejection::from_error(&error) {
+        match error.start_rejection() {
             Some(StartRejection::AlreadyRunning) => Ok(()),
             _ => Err(error),
         }
@@ -307,7 +307,7 @@ fn head_at_start_point(node: &OpNode, start_point: StartPoint) -> Result<Observe
 
 /// Returns the cause to report for a start that failed with `error`.
 fn start_failure_cause(node: &OpNode, error: RpcError) -> Cause {
-    match StartRejection::from_error(&error) {
+    match error.start_rejection() {
         Some(StartRejection::NotEnabled) => Cause::NotEnabled {
             url: node.to_string(),
         },
