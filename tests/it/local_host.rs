@@ -3,7 +3,7 @@
 //! of the machine.
 
 use crate::common::command::format_output;
-use crate::common::program::{PROGRAM, launcher};
+use crate::common::program::{HIDE_CONDUCTORS, PROGRAM, launcher};
 use crate::common::temp_dir;
 
 /// Prepares a working directory with the generated state of server `a` in `state`.
@@ -44,6 +44,7 @@ fn run_on_new_host(script: &str) -> String {
         ])
         .arg(format!("{SETUP}{script}"))
         .arg(PROGRAM)
+        .env_remove(HIDE_CONDUCTORS)
         .current_dir(dir.path())
         .output()
         .unwrap();
