@@ -5,7 +5,8 @@
 
 use std::os::unix::fs::MetadataExt;
 
-use super::snapshots::creation_time_ms;
+use super::leftover_snapshots::creation_time_ms;
+use super::log_matching::read_content_hash;
 use crate::bolt::TxId;
 use crate::raft::{Configuration, SnapshotMeta, StableState};
 use crate::report::{Finding, FindingId};
@@ -150,13 +151,10 @@ impl<'a> Fingerprint<'a> {
 }
 
 /// Returns whether the server took `snapshot` itself. A plan's snapshot has no creation time, and a
-/// snapshot that ends before the log starts may have been sent to all followers at once.
+/// snapshot whose last entry is not in the log may have been sent to several followers at once.
 fn was_taken_locally(snapshot: &SnapshotMeta, node: &Node) -> bool {
-    let overlaps_log = node
-        .log
-        .first
-        .is_some_and(|(first_index, _)| first_index <= snapshot.index);
-    creation_time_ms(snapshot).is_some() && overlaps_log
+    creation_time_ms(snapshot).is_some()
+        && read_content_hash(node, snapshot.index, snapshot.term).is_some()
 }
 
 /// Reports empty directories that op-conductor probably created because of a wrong server id.

@@ -6,7 +6,6 @@
 //! Such a snapshot is older than every timestamp in the log. So is the snapshot that a leader sends
 //! to a server that starts late, because that server has no entry of a leader yet.
 
-use super::snapshots::creation_time_ms;
 use crate::raft::{Index, LogType, SnapshotMeta, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::TERM_DISTANCE;
@@ -16,6 +15,8 @@ use crate::verify::node_queries::{current_term, has_complete_log, is_voter, newe
 
 /// The clocks of two servers may differ by this much.
 const MAX_CLOCK_SKEW_MS: i64 = 60_000;
+/// A Unix time in 2001, before Raft existed. A lower number in a snapshot id is not a time.
+const MIN_SNAPSHOT_TIME_MS: i64 = 1_000_000_000_000;
 
 /// Where a snapshot comes from that the server cannot have taken of its own log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +48,13 @@ pub(super) fn check(
         Origin::EarlierCluster => Some(earlier_cluster_error(log, snapshot)),
         Origin::Unknown => Some(unknown_origin_warning(snapshot)),
     }
+}
+
+/// Returns the Unix time at which a server took the snapshot, or `None` if a plan wrote it.
+pub(super) fn creation_time_ms(snapshot: &SnapshotMeta) -> Option<i64> {
+    // A snapshot id has the form `term-index-milliseconds`.
+    let time_ms = snapshot.id.rsplit('-').next()?.parse().ok()?;
+    (time_ms > MIN_SNAPSHOT_TIME_MS).then_some(time_ms)
 }
 
 fn find_origin(log: ServerLog<'_>, snapshot: &SnapshotMeta, logs: &[ServerLog<'_>]) -> Origin {

@@ -13,8 +13,6 @@ use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::log_reread::read_blocks;
 use crate::verify::node_queries::{has_own_finding, newest_snapshot};
 
-/// A Unix time in 2001, before Raft existed. A lower number in a snapshot id is not a time.
-const MIN_SNAPSHOT_TIME_MS: i64 = 1_000_000_000_000;
 /// Maximum number of logs that one snapshot is compared with. Each is read from its start.
 const MAX_COMPARED_LOGS: usize = 5;
 
@@ -50,13 +48,6 @@ pub(crate) fn check(logs: ServerLogs<'_>) -> Vec<Finding> {
         }
     }
     findings
-}
-
-/// Returns the Unix time at which a server took the snapshot, or `None` if a plan wrote it.
-pub(super) fn creation_time_ms(snapshot: &SnapshotMeta) -> Option<i64> {
-    // A snapshot id has the form `term-index-milliseconds`.
-    let time_ms = snapshot.id.rsplit('-').next()?.parse().ok()?;
-    (time_ms > MIN_SNAPSHOT_TIME_MS).then_some(time_ms)
 }
 
 /// Reports a snapshot whose last entry has another term in the server's own log.

@@ -10,7 +10,9 @@ use serde_json::{Value, json};
 use crate::common::state::{V3_PAYLOAD, run_in};
 use crate::fixtures::command_line::split_args;
 use crate::fixtures::verify_report::{all_steps, step_command};
-use crate::verify::finding_ids::{CONFIGURATIONS_DIFFER, SNAPSHOTS_OF_EARLIER_CLUSTER};
+use crate::verify::finding_ids::{
+    CONFIGURATIONS_DIFFER, DIRECTORY_OF_OTHER_SERVER, SNAPSHOTS_OF_EARLIER_CLUSTER,
+};
 use crate::verify::findings::fixture::{
     GeneratedCluster, encode_voters, entry, run_json, severities, verify_generated,
     with_cluster_members, with_timestamp,
@@ -92,6 +94,16 @@ fn server_that_received_a_snapshot_is_accepted_with_and_without_later_entries() 
         append(&cluster, id, BLOCK_INDEX + 1, LogType::Command, V3_PAYLOAD);
     }
     assert_commands_succeed(cluster.path());
+}
+
+#[test]
+fn servers_that_received_a_snapshot_in_the_same_millisecond_are_not_copies() {
+    let cluster = GeneratedCluster::new();
+    for id in ["b", "c"] {
+        receive_snapshot(&cluster, id);
+    }
+    let report = verify_generated(&cluster, &[]);
+    assert_eq!(severities(&report, DIRECTORY_OF_OTHER_SERVER), [""; 0]);
 }
 
 #[test]
