@@ -187,7 +187,7 @@ impl ClusterScan {
         if self.nodes.len() < 2 {
             let mut findings = Vec::new();
             findings.extend(self.rollback_check().finding());
-            findings.extend(identity::check_copied_directories(&self.nodes));
+            findings.extend(identity::check_copied_directories(self.logs()));
             return Ok(findings);
         }
 
@@ -196,7 +196,7 @@ impl ClusterScan {
         let without_foreign = self.without_servers(&foreign_ids(&findings));
         let cluster = without_foreign.as_ref().unwrap_or(self);
         findings.extend(cluster.compare_within_cluster(&checked_ids)?);
-        findings.extend(identity::check_copied_directories(&self.nodes));
+        findings.extend(identity::check_copied_directories(self.logs()));
 
         // A rollback can also allow two leaders, and its own error is the more precise one.
         let has_errors = findings

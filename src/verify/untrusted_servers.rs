@@ -60,7 +60,7 @@ pub(crate) fn find_untrusted_servers(dirs: &[StateDir]) -> Result<UntrustedServe
         untrusted.add_rolled_back(suspects, "the servers' logs conflict (CLUSTER-001)");
     }
 
-    let copy_findings = identity::check_copied_directories(nodes);
+    let copy_findings = identity::check_copied_directories(scan.logs());
     let copies = nodes.iter().filter(|node| {
         copy_findings
             .iter()

@@ -6,21 +6,21 @@
 use std::os::unix::fs::MetadataExt;
 
 use super::leftover_snapshots::creation_time_ms;
-use super::log_matching::read_content_hash;
 use crate::bolt::TxId;
 use crate::raft::{Configuration, SnapshotMeta, StableState};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
+use crate::verify::history::{LogHistory, ServerLog, ServerLogs};
 use crate::verify::node_queries::newest_snapshot;
 use crate::verify::vote_records::stored_vote;
 
 /// Reports each directory that holds another server's files, or a copy of them. A server that
 /// starts on such a directory has lost its own votes.
-pub(crate) fn check_copied_directories(nodes: &[Node]) -> Vec<Finding> {
+pub(crate) fn check_copied_directories(logs: ServerLogs<'_>) -> Vec<Finding> {
     let mut earlier: Vec<Fingerprint<'_>> = Vec::new();
     let mut findings = Vec::new();
-    for node in nodes {
+    for ServerLog { node, history } in logs.iter() {
         if let Some(id) = generated_for_other_server(node) {
             let message =
                 format!("this directory contains the state that was generated for server {id}");
@@ -28,7 +28,7 @@ pub(crate) fn check_copied_directories(nodes: &[Node]) -> Vec<Finding> {
                 .push(Finding::error(FindingId::DirectoryOfOtherServer, message).in_node(&node.id));
             continue;
         }
-        let fingerprint = Fingerprint::new(node);
+        let fingerprint = Fingerprint::new(node, history);
         if let Some(finding) = earlier
             .iter()
             .find_map(|other| fingerprint.check_distinct_from(other))
@@ -95,7 +95,7 @@ struct Fingerprint<'a> {
 }
 
 impl<'a> Fingerprint<'a> {
-    fn new(node: &'a Node) -> Fingerprint<'a> {
+    fn new(node: &'a Node, history: &LogHistory) -> Fingerprint<'a> {
         let mut databases = Vec::new();
         for name in [LOG_FILE, STABLE_FILE] {
             if let Ok(metadata) = node.path.join(name).metadata() {
@@ -107,7 +107,7 @@ impl<'a> Fingerprint<'a> {
             }
         }
         let own_snapshot =
-            newest_snapshot(node).filter(|snapshot| was_taken_locally(snapshot, node));
+            newest_snapshot(node).filter(|snapshot| was_taken_locally(snapshot, history));
         Fingerprint {
             id: &node.id,
             databases,
@@ -152,9 +152,8 @@ impl<'a> Fingerprint<'a> {
 
 /// Returns whether the server took `snapshot` itself. A plan's snapshot has no creation time, and a
 /// snapshot whose last entry is not in the log may have been sent to several followers at once.
-fn was_taken_locally(snapshot: &SnapshotMeta, node: &Node) -> bool {
-    creation_time_ms(snapshot).is_some()
-        && read_content_hash(node, snapshot.index, snapshot.term).is_some()
+fn was_taken_locally(snapshot: &SnapshotMeta, history: &LogHistory) -> bool {
+    creation_time_ms(snapshot).is_some() && history.term_at(snapshot.index) == Some(snapshot.term)
 }
 
 /// Reports empty directories that op-conductor probably created because of a wrong server id.

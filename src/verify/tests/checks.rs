@@ -35,8 +35,10 @@ fn check_for_lost_state(nodes: &[Node]) -> Vec<Finding> {
     findings
 }
 
-fn check_for_copies(nodes: &[Node]) -> Vec<Finding> {
-    identity::check_copied_directories(nodes)
+/// Checks servers that all have a log with this `history` for copies.
+fn check_for_copies(nodes: &[Node], history: LogHistory) -> Vec<Finding> {
+    let histories = vec![history; nodes.len()];
+    identity::check_copied_directories(ServerLogs::new(nodes, &histories))
 }
 
 /// Returns the history of a log that starts at `first_index` and has a leader's Noop in each of
@@ -118,7 +120,7 @@ fn check_snapshot_names(name_on_b: &str, name_on_c: &str) -> Vec<Finding> {
     let mut nodes = [used_node("b", 9, 2), used_node("c", 9, 2)];
     nodes[0].snapshots.listed.push(snapshot(name_on_b));
     nodes[1].snapshots.listed.push(snapshot(name_on_c));
-    check_for_copies(&nodes)
+    check_for_copies(&nodes, history_with_terms(1, &[2; 9]))
 }
 
 /// A snapshot's name ends with the time in milliseconds at which its server took it.
@@ -156,7 +158,7 @@ fn identical_generated_state_is_a_copy_only_with_an_initial_leader() {
             node.stable.last_vote_cand = Some(b"a.example:50050".to_vec());
         }
         assert_eq!(
-            check_for_copies(&nodes).len(),
+            check_for_copies(&nodes, LogHistory::default()).len(),
             expected_count,
             "term {last_term}"
         );

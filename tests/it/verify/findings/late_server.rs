@@ -107,6 +107,19 @@ fn servers_that_received_a_snapshot_in_the_same_millisecond_are_not_copies() {
 }
 
 #[test]
+fn copy_of_a_late_server_is_detected_after_it_has_taken_its_own_snapshot() {
+    let cluster = GeneratedCluster::new();
+    for id in ["b", "c"] {
+        // The log has a gap at index 3, and then the last entry of the snapshot.
+        cluster.vote(id, FIRST_TERM, "a.example:50050");
+        append(&cluster, id, BLOCK_INDEX, LogType::Command, V3_PAYLOAD);
+        add_snapshot(&cluster, id, FIRST_TERM);
+    }
+    let report = verify_generated(&cluster, &[]);
+    assert_eq!(severities(&report, DIRECTORY_OF_OTHER_SERVER), ["warning"]);
+}
+
+#[test]
 fn late_server_of_another_cluster_is_detected() {
     let cluster = cluster_without_c();
     receive_snapshot(&cluster, "c");
