@@ -5,6 +5,7 @@ use std::fmt;
 use serde_json::json;
 
 use super::ManualCalls;
+use super::initial_state::Side;
 use super::nodes::{Block, Conductor};
 use super::way_back::WayBack;
 use crate::payload::Hash;
@@ -201,6 +202,8 @@ pub enum Error {
     },
     /// Both sequencers are active after the switch or its rollback.
     Forked { from: String, to: String },
+    /// The sequencer at `url` should be active after the switch or its rollback, but has stopped.
+    StoppedUnexpectedly { url: String },
 }
 
 impl fmt::Display for Error {
@@ -237,6 +240,7 @@ impl Error {
                 | Error::OtherProgram { .. }
                 | Error::BothActive { .. }
                 | Error::Forked { .. }
+                | Error::StoppedUnexpectedly { .. }
                 | Error::StoppedElsewhere { .. }
                 | Error::Unclear { .. }
                 | Error::Stuck { .. }
@@ -259,9 +263,13 @@ impl Error {
         }
     }
 
-    /// Returns whether a failed handover has left the old sequencer active.
-    pub(super) fn left_old_sequencer_active(&self) -> bool {
-        matches!(self, Error::Kept { .. } | Error::Returned { .. })
+    /// Returns the side whose sequencer is active according to this error of the switch, if any.
+    pub(super) fn active_side(&self) -> Option<Side> {
+        match self {
+            Error::Kept { .. } | Error::Returned { .. } => Some(Side::Old),
+            Error::Silent { .. } | Error::Paused { .. } => Some(Side::New),
+            _ => None,
+        }
     }
 
     /// Returns whether the old sequencer was restarted beside a new one that cannot publish blocks.
@@ -311,6 +319,7 @@ impl Error {
                 | Error::Paused { .. }
                 | Error::LeftPaused { .. }
                 | Error::Forked { .. }
+                | Error::StoppedUnexpectedly { .. }
         )
     }
 
@@ -394,6 +403,9 @@ impl Error {
                     "another process stopped the sequencer at {url}, so this command did not \
                      start a sequencer"
                 )
+            }
+            Error::StoppedUnexpectedly { url } => {
+                format!("{url} should be the active sequencer, but it has stopped")
             }
             Error::Returned { url, cause } => {
                 format!(
@@ -533,7 +545,7 @@ impl Error {
                  the chain, and that its --conductor.rpc points to the leader's op-conductor"
             }
             Error::Kept { cause, .. } | Error::Returned { cause, .. } => cause.hint(),
-            Error::StoppedElsewhere { .. } => {
+            Error::StoppedElsewhere { .. } | Error::StoppedUnexpectedly { .. } => {
                 "if no other `handover` is running, run the command again to complete the handover"
             }
             Error::Unclear {

@@ -61,15 +61,21 @@ impl<'a> Handover<'a> {
         }
     }
 
-    /// Resumes the op-conductors of the new cluster once all report a healthy sequencer. An
-    /// op-conductor would stop a sequencer that it considers unhealthy.
-    pub(super) fn resume_new_cluster(&self) -> Result<(), Cause> {
-        let conductors = self.conductors(Side::New);
+    /// Waits until the new cluster can be resumed. All of its op-conductors must report a healthy
+    /// sequencer, because they would stop an unhealthy one, and the old cluster must be paused.
+    pub(super) fn prepare_conductors(&self, paused: &mut Vec<&'a Conductor>) -> Result<(), Cause> {
+        // An op-conductor that was restarted in the meantime is no longer paused.
+        self.pause_cluster(Side::Old, paused)?;
         let deadline = Instant::now() + self.timeouts.health;
-        for conductor in &conductors {
+        for conductor in self.conductors(Side::New) {
             self.wait_until_healthy(conductor, deadline)?;
         }
-        for conductor in conductors {
+        Ok(())
+    }
+
+    /// Resumes the op-conductors of the new sequencer, if it has any.
+    pub(super) fn resume_new_cluster(&self) -> Result<(), RpcError> {
+        for conductor in self.conductors(Side::New) {
             if conductor.client().is_paused()? {
                 self.resume(conductor)?;
             }

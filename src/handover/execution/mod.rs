@@ -16,7 +16,7 @@ use rollback::NewBlocks;
 use sequencer::{SequencerState, StartError, StartPoint, query_sequencer_state};
 
 use super::initial_state::{InitialState, Side};
-use super::nodes::{Block, Conductor};
+use super::nodes::{Block, Conductor, OpNode};
 use super::preconditions::RemainingWork;
 use super::{Cause, Error, HandoverOutcome, Nodes, POLL_INTERVAL, Step, Timeouts, Watcher};
 use crate::payload::Hash;
@@ -81,39 +81,47 @@ impl<'a> Handover<'a> {
             self.pause_both_clusters_or_abort(&mut paused)?;
         }
 
-        let result = self.switch_sequencer(work);
-        if !result.as_ref().is_err_and(Error::has_fenced_new_sequencer) {
-            self.check_single_sequencer()?;
-        }
+        let result = self.switch_sequencer(work).and_then(|switch| {
+            // A fork must be reported before the wait for health, which can take a minute.
+            self.check_sequencers(Some(Side::New))?;
+            self.prepare_conductors(&mut paused)
+                .map_err(|cause| self.incomplete_error(cause))?;
+            Ok(switch)
+        });
+
+        // This is the last moment for the check, because resumed op-conductors may fail over.
+        self.check_result(&result)?;
         let switch = match result {
             Ok(switch) => switch,
-            Err(error) if error.left_old_sequencer_active() => {
+            Err(error) if error.active_side() == Some(Side::Old) => {
                 return Err(self.resume_old_cluster(&paused, error));
             }
             // The operator must inspect the sequencers first, so op-conductor must not start one.
             Err(error) => return Err(error.after_pausing(&paused)),
         };
-
-        // An op-conductor that was restarted in the meantime is no longer paused.
-        self.pause_cluster(Side::Old, &mut paused)
+        self.resume_new_cluster()
             .map_err(|cause| self.incomplete_error(cause.into()))?;
-        let is_cluster = self.initial.to.has_conductor;
-        if is_cluster {
-            self.resume_new_cluster()
-                .map_err(|cause| self.incomplete_error(cause))?;
-        }
 
         Ok(HandoverOutcome {
             block: switch.first_new_block.block,
             gap: switch.first_new_block.observed_at - switch.last_old_block.observed_at,
-            is_cluster,
+            is_cluster: self.initial.to.has_conductor,
             is_moved: work != RemainingWork::Confirm,
         })
     }
 
-    /// Fails if both sequencers are active, whatever the preceding steps have concluded. An op-node
-    /// can start by itself, for example after a restart without `--sequencer.stopped`.
-    fn check_single_sequencer(&self) -> Result<(), Error> {
+    /// Fails if the op-nodes contradict `result`, whatever the preceding steps have concluded. A
+    /// gateway can deliver a call late, and a restart can stop or start a sequencer.
+    fn check_result(&self, result: &Result<SwitchPoint, Error>) -> Result<(), Error> {
+        match result {
+            Ok(_) => self.check_sequencers(Some(Side::New)),
+            Err(error) if error.has_fenced_new_sequencer() => self.check_not_stopped(Side::Old),
+            Err(error) => self.check_sequencers(error.active_side()),
+        }
+    }
+
+    /// Fails if both sequencers are active, or if that of `active_side` is stopped.
+    fn check_sequencers(&self, active_side: Option<Side>) -> Result<(), Error> {
         let Nodes { from, to, .. } = self.nodes;
         let are_both_active = [from, to]
             .into_iter()
@@ -124,15 +132,31 @@ impl<'a> Handover<'a> {
                 to: to.to_string(),
             });
         }
+        match active_side {
+            Some(side) => self.check_not_stopped(side),
+            None => Ok(()),
+        }
+    }
+
+    fn check_not_stopped(&self, side: Side) -> Result<(), Error> {
+        let node = self.op_node(side);
+        if matches!(query_sequencer_state(node), Ok(SequencerState::Stopped)) {
+            return Err(Error::StoppedUnexpectedly {
+                url: node.to_string(),
+            });
+        }
         Ok(())
     }
 
     /// Pauses all op-conductors, and adds those that were not paused before to `paused`. If that
-    /// fails, resumes the old cluster and aborts the handover.
+    /// fails, aborts the handover, and resumes the old cluster if its sequencer was active.
     fn pause_both_clusters_or_abort(&self, paused: &mut Vec<&'a Conductor>) -> Result<(), Error> {
         // The old cluster comes first, because it would restart the old sequencer.
         for side in [Side::Old, Side::New] {
             if let Err(cause) = self.pause_cluster(side, paused) {
+                if !self.initial.from.is_active {
+                    return Err(Error::Conductor { cause }.after_pausing(paused));
+                }
                 return Err(self.resume_old_cluster(paused, self.abort(cause.into())));
             }
         }
@@ -338,6 +362,13 @@ impl<'a> Handover<'a> {
                 .client()
                 .block_at(first_new.number)
                 .is_ok_and(|block| block == first_new)
+    }
+
+    fn op_node(&self, side: Side) -> &'a OpNode {
+        match side {
+            Side::Old => &self.nodes.from,
+            Side::New => &self.nodes.to,
+        }
     }
 
     /// Returns how long to wait for the next block from an op-node that responds.

@@ -143,10 +143,7 @@ impl Handover<'_> {
         side: Side,
         start_point: StartPoint,
     ) -> Result<ObservedBlock, StartError> {
-        let node = match side {
-            Side::Old => &self.nodes.from,
-            Side::New => &self.nodes.to,
-        };
+        let node = self.op_node(side);
         let first_attempt_at = Instant::now();
         // The block of the last call that failed, but may still take effect.
         let mut pending_parent = None;

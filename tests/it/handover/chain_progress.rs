@@ -6,8 +6,8 @@ use op_conductor_init::handover::{Cause, Error, Step, Timeouts, Watcher, hand_ov
 
 use super::mock_state::{Fault, InjectedFault, NetworkState, Role, RpcCall};
 use super::{
-    LONG_TIMEOUT, LONG_TIMEOUTS, MockNetwork, SHORT_TIMEOUT, Termination, Terminator, run_handover,
-    run_program,
+    LONG_TIMEOUT, LONG_TIMEOUTS, MockNetwork, SHORT_TIMEOUT, Termination, Terminator,
+    assert_handover_completes, run_handover, run_program,
 };
 use crate::common::command::format_output;
 use crate::common::program::launcher;
@@ -286,4 +286,58 @@ fn old_sequencer_that_starts_again_by_itself_is_reported() {
     });
     assert!(!error.is_refusal(), "{error}");
     assert!(error.to_string().contains("admin_stopSequencer"), "{error}");
+}
+
+#[test]
+fn old_sequencer_that_starts_during_the_wait_for_health_is_reported() {
+    let network = MockNetwork::with(|state| state.starts_single_during_health_check = true);
+    let error = run_handover(&network, Role::Leader, LONG_TIMEOUT, LONG_TIMEOUT).unwrap_err();
+    assert!(matches!(error, Error::Forked { .. }), "{error}");
+    assert_eq!(network.state().paused, [true; 2]);
+}
+
+#[test]
+fn new_sequencer_that_stops_after_its_first_block_is_reported() {
+    let network = MockNetwork::new();
+    let (error, _) = run_failing_handover(&network, |step, state| {
+        state.active[Role::Leader as usize] &= step.what != "first block";
+    });
+    assert!(
+        matches!(error, Error::StoppedUnexpectedly { .. }),
+        "{error}"
+    );
+    assert_handover_completes(&network, Role::Leader, "second attempt");
+}
+
+#[test]
+fn old_sequencer_that_stops_after_the_rollback_is_reported() {
+    let network = MockNetwork::new();
+    let (error, _) = run_failing_handover(&network, |step, state| {
+        state.is_conductor_unreachable = true;
+        state.active[Role::Single as usize] &= step.result != "started";
+    });
+    assert!(
+        matches!(error, Error::StoppedUnexpectedly { .. }),
+        "{error}"
+    );
+    assert!(!error.is_refusal());
+}
+
+#[test]
+fn old_cluster_is_not_resumed_beside_the_new_sequencer_after_a_failed_pause() {
+    // The single op-node is active already, and Raft has no head on which the cluster would start.
+    let network = MockNetwork::with(|state| state.paused = [false; 2]);
+    network.state().injected_fault = Some(InjectedFault {
+        call: RpcCall {
+            phase: 0,
+            role: Role::Follower,
+            method: "conductor_pause".to_owned(),
+        },
+        fault: Fault::Gateway,
+        takes_effect: false,
+        is_permanent: false,
+    });
+    let error = run_handover(&network, Role::Single, LONG_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
+    assert!(!error.is_refusal(), "{error}");
+    assert_eq!(network.state().paused, [true, false], "{error}");
 }

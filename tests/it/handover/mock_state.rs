@@ -146,6 +146,8 @@ pub(super) struct NetworkState {
     pub is_catching_up: bool,
     /// Whether an earlier stop takes effect just before the next one arrives.
     pub is_stop_pending: bool,
+    /// Whether the single op-node starts by itself while the handover waits for health.
+    pub starts_single_during_health_check: bool,
     /// Whether the next stop first completes a block.
     pub completes_block_on_stop: bool,
     /// The error that the op-conductors return for calls to their execution clients.
@@ -387,7 +389,10 @@ impl NetworkState {
             "conductor_clusterMembership" => {
                 json!({"servers": [voter("a"), voter("b"), voter("c")], "version": 1})
             }
-            "conductor_sequencerHealthy" => json!(self.healthy[member]),
+            "conductor_sequencerHealthy" => {
+                self.active[Role::Single as usize] |= self.starts_single_during_health_check;
+                json!(self.healthy[member])
+            }
             "conductor_paused" => json!(self.paused[member]),
             "conductor_pause" | "conductor_resume" => {
                 self.paused[member] = method == "conductor_pause";
