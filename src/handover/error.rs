@@ -66,6 +66,10 @@ pub enum Cause {
         block: Block,
         cause: Box<Cause>,
     },
+    /// The handover failed with `cause`, and a gateway may still deliver, or may have delivered, a
+    /// call that starts the new sequencer at `url`.
+    #[error("{cause}. A failed call may still start {url} as a second sequencer")]
+    StartPending { url: String, cause: Box<Cause> },
 }
 
 impl Cause {
@@ -90,6 +94,10 @@ impl Cause {
                 "restart the new op-node to stop its sequencer, which would otherwise resume as \
                  soon as its op-conductor becomes the leader. Then transfer leadership back to \
                  that op-conductor, and run `handover` again"
+            }
+            Cause::StartPending { .. } => {
+                "shut down the new op-node now, because two active sequencers fork the chain. Fix \
+                 the connection to it, restart it with --sequencer.stopped, and run `handover` again"
             }
             Cause::Rpc(error) if !error.had_no_effect() => {
                 "watch the chain for a minute, because the failed RPC call may still take effect. \
@@ -231,6 +239,9 @@ impl Error {
     pub fn is_refusal(&self) -> bool {
         if let Error::LeftPaused { error, .. } = self {
             return error.is_refusal();
+        }
+        if let Error::Returned { cause, .. } = self {
+            return !matches!(**cause, Cause::StartPending { .. });
         }
         !matches!(
             self,

@@ -37,7 +37,9 @@ impl StartRejection {
 }
 
 /// Returns whether `message` is one with which op-node refuses to start or stop its sequencer.
-/// (op-node/rollup/sequencing/sequencer.go `Stop`)
+/// (op-node/rollup/sequencing/sequencer.go `Start`, `Stop`)
 pub(super) fn is_sequencer_rejection(message: &str) -> bool {
-    StartRejection::from_message(message).is_some() || message.contains("sequencer not running")
+    StartRejection::from_message(message).is_some()
+        || message.contains("sequencer leader check failed")
+        || message.contains("sequencer not running")
 }

@@ -53,7 +53,13 @@ impl Handover<'_> {
     pub(super) fn roll_back_failed_stop(&self, failure: FailedStop, latest: Block) -> Error {
         let Nodes { from, to, .. } = self.nodes;
         let cause = Cause::from(failure.error);
-        match failure.state {
+        let mut state = failure.state;
+        if state == SequencerState::Active && failure.may_have_had_effect {
+            // A stop that arrives after the command has ended halts the chain. Waiting for it does
+            // no harm, because the sequencer still produces blocks.
+            state = self.wait_for_state(from, SequencerState::Stopped, self.timeouts.takeover);
+        }
+        match state {
             SequencerState::Active => return self.abort(cause),
             SequencerState::Unknown => {
                 return self.unknown_state_error(Side::Old, latest.hash, cause);
@@ -233,7 +239,7 @@ impl Handover<'_> {
         &self,
         start_point: StartPoint,
         new_blocks: NewBlocks,
-        cause: Cause,
+        mut cause: Cause,
     ) -> Error {
         let from = &self.nodes.from;
         match self.start_when_synced(Side::Old, start_point) {
@@ -241,8 +247,11 @@ impl Handover<'_> {
             Ok(parent) => {
                 from.control.trigger_event_loop();
                 self.report_abandoned_blocks(parent.block, new_blocks);
-                if matches!(new_blocks, NewBlocks::None) {
-                    self.undo_delayed_start();
+                if matches!(new_blocks, NewBlocks::None) && !self.resolve_pending_start() {
+                    cause = Cause::StartPending {
+                        url: self.nodes.to.to_string(),
+                        cause: cause.into(),
+                    };
                 }
                 Error::Returned {
                     url: from.to_string(),
@@ -266,24 +275,30 @@ impl Handover<'_> {
         }
     }
 
-    /// Stops the new sequencer if a start that seemed to have failed takes effect after the
-    /// rollback. op-node rejects that call once it has a later block than the one in the call.
-    fn undo_delayed_start(&self) {
+    /// Waits until a failed start of the new sequencer can no longer take effect, and stops that
+    /// sequencer if it does. Returns `false` if the sequencer may still be or become active.
+    ///
+    /// op-node rejects the call once it has a later block than the one in the call.
+    fn resolve_pending_start(&self) -> bool {
         let Some(parent) = self.pending_start.get() else {
-            return;
+            return true;
         };
         let to = &self.nodes.to;
-        let mut is_active = false;
         poll_until(self.next_block_timeout(), || {
             // The state is read last, because the new op-node may have produced the block itself.
             let head = to.client().unsafe_head();
-            is_active = matches!(query_sequencer_state(to), Ok(SequencerState::Active));
-            is_active || head.is_ok_and(|head| head.number > parent.number)
-        });
-        // If the sequencer cannot be stopped, the final check of the handover reports it.
-        if is_active && let Ok(last_hash) = self.stop_new_sequencer() {
-            self.report_abandoned_blocks(parent, self.find_new_blocks(last_hash));
-        }
+            match query_sequencer_state(to) {
+                Ok(SequencerState::Stopped) => head.is_ok_and(|head| head.number > parent.number),
+                Ok(SequencerState::Active) => {
+                    if let Ok(last_hash) = self.stop_new_sequencer() {
+                        self.report_abandoned_blocks(parent, self.find_new_blocks(last_hash));
+                    }
+                    // The call may have been repeated, so another copy of it can still arrive.
+                    false
+                }
+                Ok(SequencerState::Unknown) | Err(_) => false,
+            }
+        })
     }
 
     /// Names the blocks of the new sequencer that the old one, which continues from `parent`, does

@@ -279,6 +279,24 @@ fn start_that_takes_effect_after_the_rollback_is_undone() {
 }
 
 #[test]
+fn rollback_needs_attention_while_a_failed_start_can_still_take_effect() {
+    for is_reachable in [true, false] {
+        let network = MockNetwork::new();
+        inject_fault(&network, "admin_startSequencer", Fault::Gateway, false);
+        let (error, _) = run_failing_handover(&network, |step, state| {
+            state.is_conductor_unreachable = true;
+            // The new op-node stays at the block of the call, and would therefore accept it.
+            state.is_leader_behind = true;
+            if step.result == "started" && !is_reachable {
+                state.unresponsive = Some((Role::Leader, Fault::Gateway));
+            }
+        });
+        assert!(matches!(error, Error::Returned { .. }), "{error}");
+        assert!(!error.is_refusal(), "{error}");
+    }
+}
+
+#[test]
 fn old_sequencer_that_starts_again_by_itself_is_reported() {
     let network = MockNetwork::new();
     let (error, _) = run_failing_handover(&network, |step, state| {
