@@ -50,7 +50,8 @@ pub enum Cause {
     /// The old op-node, at `url`, was not seen to have a block of the new sequencer. `head` is its
     /// unsafe head, and `new_head` that of the new sequencer.
     #[error(
-        "its unsafe head is block {} ({}), but {url} does not follow it, and is at block {} ({})",
+        "its unsafe head is block {} ({}), but {url} was not seen to follow it, and is at \
+         block {} ({})",
         new_head.number, new_head.hash, head.number, head.hash
     )]
     NotFollowing {

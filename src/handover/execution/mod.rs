@@ -314,28 +314,45 @@ impl<'a> Handover<'a> {
             format!("block {}", first_new.block.number),
         );
 
-        match self.wait_until_old_node_follows(first_new) {
+        match self.wait_until_old_node_follows(last_old.block, first_new) {
             Ok(()) => Ok(first_new),
-            // The old op-node responds but lacks the block, so the block was not published.
+            // The old op-node has later blocks, which may or may not be the new sequencer's.
             Err(cause @ Cause::NotFollowing { head, .. })
-                if head.number < first_new.block.number =>
+                if head.number > last_old.block.number =>
             {
+                Err(self.leave_new_sequencer_active(cause))
+            }
+            Err(cause @ (Cause::NotFollowing { .. } | Cause::Interrupted)) => {
                 Err(self.roll_back(last_old.block, cause))
             }
-            // The old op-node has later blocks, which may or may not be the new sequencer's.
-            Err(cause @ Cause::NotFollowing { .. }) => Err(self.leave_new_sequencer_active(cause)),
-            // An interruption or a failed query is no evidence against the new sequencer.
+            // A failed query is no evidence against the new sequencer.
             Err(cause) => Err(self.incomplete_error(cause)),
         }
     }
 
-    /// Waits until the old op-node has `first_new` or a later block of the new sequencer.
-    fn wait_until_old_node_follows(&self, first_new: ObservedBlock) -> Result<(), Cause> {
+    /// Waits until the unsafe head of the old op-node is any block that the new sequencer has
+    /// produced after `last_old`. A higher number proves nothing, because it can be another branch.
+    fn wait_until_old_node_follows(
+        &self,
+        last_old: Block,
+        first_new: ObservedBlock,
+    ) -> Result<(), Cause> {
         let Nodes { from, to, .. } = self.nodes;
         let mut head = self.initial.from.unsafe_head;
+        let mut new_heads = vec![first_new.block];
         let result = self.wait_for_head(from, first_new.observed_at, |old_head| {
             head = old_head;
-            self.is_on_new_branch(old_head, first_new.block)
+            if old_head.number <= last_old.number {
+                return false;
+            }
+            // The current heads rarely match while the new sequencer catches up after a halt, and
+            // a gateway or a pruned execution client may not serve an earlier block.
+            new_heads.extend(to.client().unsafe_head());
+            new_heads.contains(&old_head)
+                || to
+                    .client()
+                    .block_at(old_head.number)
+                    .is_ok_and(|block| block == old_head)
         });
         match result {
             Ok(_) => Ok(()),
@@ -346,22 +363,6 @@ impl<'a> Handover<'a> {
             }),
             Err(cause) => Err(cause),
         }
-    }
-
-    /// Returns whether `old_head`, the unsafe head of the old op-node, is known to be `first_new`
-    /// or one of its descendants. A higher number proves nothing, because it can be another branch.
-    fn is_on_new_branch(&self, old_head: Block, first_new: Block) -> bool {
-        if old_head.number <= first_new.number {
-            return old_head == first_new;
-        }
-        let Nodes { from, to, .. } = self.nodes;
-        // The heads rarely match while the new sequencer catches up after a halt, and a gateway or
-        // a pruned execution client may not serve the earlier block. Either answer is enough.
-        to.client().unsafe_head().is_ok_and(|head| head == old_head)
-            || from
-                .client()
-                .block_at(first_new.number)
-                .is_ok_and(|block| block == first_new)
     }
 
     fn op_node(&self, side: Side) -> &'a OpNode {

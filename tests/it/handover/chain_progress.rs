@@ -108,6 +108,36 @@ fn handover_is_confirmed_although_the_two_heads_never_match() {
 }
 
 #[test]
+fn old_op_node_that_follows_far_behind_confirms_the_handover() {
+    let network = MockNetwork::with(|state| state.unsigned_node = Some(Role::Leader));
+    let watcher = Meddler {
+        network: &network,
+        // The new sequencer is far ahead when it is first queried, and one block has arrived.
+        after_step: |step: &Step, state: &mut NetworkState| {
+            if step.result == "started" {
+                state.heads[Role::Leader as usize] += 100;
+                state.heads[Role::Single as usize] += 1;
+            }
+        },
+        steps: Mutex::default(),
+    };
+    let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
+    hand_over(&nodes, LONG_TIMEOUTS, &watcher).unwrap();
+    assert_eq!(network.active_sequencers(), [Role::Leader]);
+}
+
+#[test]
+fn interruption_before_the_confirmation_rolls_back() {
+    let network = MockNetwork::with(|state| state.unsigned_node = Some(Role::Leader));
+    // The steps are the stop, the start and the first block.
+    let watcher = Terminator::new(3, Termination::Signal);
+    let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
+    let error = hand_over(&nodes, SHORT_TIMEOUTS, &watcher).unwrap_err();
+    assert!(error.is_interrupted(), "{error}");
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+}
+
+#[test]
 fn error_shows_both_heads_and_the_commands_to_go_back() {
     let network = network_with_lagging_old_node(Role::Leader);
     let output = run_program(&network.handover_args());
