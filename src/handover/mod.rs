@@ -93,6 +93,11 @@ pub struct Step {
     pub result: String,
 }
 
+impl Step {
+    /// The event whose result names the blocks that a rollback has abandoned.
+    pub(crate) const ABANDONED: &str = "abandoned";
+}
+
 /// Receives the progress of a handover, and can interrupt it.
 pub trait Watcher {
     /// Is called after each step.

@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 use super::sequencer::{FailedStop, SequencerState, StartError, StartPoint, query_sequencer_state};
 use super::{Handover, poll_until};
 use crate::handover::initial_state::Side;
-use crate::handover::nodes::Block;
-use crate::handover::{Cause, Error, Nodes, POLL_INTERVAL};
+use crate::handover::nodes::{Block, OpNode};
+use crate::handover::{Cause, Error, Nodes, POLL_INTERVAL, Step};
 use crate::payload::Hash;
 
 /// The blocks of the new sequencer that the old op-node may lack in a rollback.
@@ -43,7 +43,8 @@ impl Handover<'_> {
                 url: from.to_string(),
             },
             SequencerState::Unknown => {
-                self.unknown_state_error(Side::Old, self.initial.from.unsafe_head.hash, cause)
+                let start_point = StartPoint::AtLeast(self.initial.highest_head());
+                self.unknown_state_error(Side::Old, start_point, cause)
             }
         }
     }
@@ -62,7 +63,7 @@ impl Handover<'_> {
         match state {
             SequencerState::Active => return self.abort(cause),
             SequencerState::Unknown => {
-                return self.unknown_state_error(Side::Old, latest.hash, cause);
+                return self.unknown_state_error(Side::Old, StartPoint::AtLeast(latest), cause);
             }
             SequencerState::Stopped => {}
         }
@@ -195,7 +196,7 @@ impl Handover<'_> {
         }
 
         if new_state == SequencerState::Unknown {
-            self.unknown_state_error(Side::New, self.hash_for_manual_start(start_point), cause)
+            self.unknown_state_error(Side::New, start_point, cause)
         } else {
             Error::Stuck {
                 url: self.nodes.to.to_string(),
@@ -260,18 +261,18 @@ impl Handover<'_> {
             }
             Err(StartError::NotStarted(restart_cause)) => Error::Halted {
                 url: from.to_string(),
-                block: self.hash_for_manual_start(start_point),
+                block: hash_for_manual_start(from, start_point),
                 last: restart_cause.into(),
                 cause: cause.into(),
             },
             Err(StartError::StateUnknown {
+                parent,
                 cause: restart_cause,
-                ..
-            }) => self.unknown_state_error(
-                Side::Old,
-                self.hash_for_manual_start(start_point),
-                restart_cause,
-            ),
+            }) => {
+                // The restart may have taken effect.
+                self.report_abandoned_blocks(*parent, new_blocks);
+                self.unknown_state_error(Side::Old, StartPoint::AtLeast(*parent), restart_cause)
+            }
         }
     }
 
@@ -314,24 +315,15 @@ impl Handover<'_> {
             NewBlocks::UpTo(_) | NewBlocks::None => return,
         };
         let result = format!("{blocks}, which the old op-node has not received");
-        self.report(&self.nodes.to, "abandoned", result);
-    }
-
-    /// Returns the hash of the block on which the operator should start the old sequencer, which
-    /// could not be restarted at `start_point`.
-    fn hash_for_manual_start(&self, start_point: StartPoint) -> Hash {
-        match self.nodes.from.client().unsafe_head() {
-            Ok(head) if start_point.admits(head) => head.hash,
-            _ => start_point.required_hash(),
-        }
+        self.report(&self.nodes.to, Step::ABANDONED, result);
     }
 
     /// Returns the error for a sequencer whose state is unknown. The operator can start the other
-    /// one on `block`.
+    /// one at `start_point`.
     pub(super) fn unknown_state_error(
         &self,
         unknown_side: Side,
-        block: Hash,
+        start_point: StartPoint,
         cause: Cause,
     ) -> Error {
         let Nodes { from, to, .. } = self.nodes;
@@ -342,8 +334,17 @@ impl Handover<'_> {
         Error::Unclear {
             url: unknown.to_string(),
             other: other.to_string(),
-            block,
+            block: hash_for_manual_start(other, start_point),
             cause: cause.into(),
         }
+    }
+}
+
+/// Returns the hash of the block on which the operator should start the sequencer of `node`.
+/// op-node rejects that hash until it has reached `start_point`.
+fn hash_for_manual_start(node: &OpNode, start_point: StartPoint) -> Hash {
+    match node.client().unsafe_head() {
+        Ok(head) if start_point.admits(head) => head.hash,
+        _ => start_point.required_hash(),
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use op_conductor_init::handover::{Cause, Error, Step, Timeouts, Watcher, hand_over};
 
-use super::mock_state::{Fault, InjectedFault, NetworkState, Role, RpcCall};
+use super::mock_state::{Fault, InjectedFault, NetworkState, Role, RpcCall, block_hash};
 use super::{
     LONG_TIMEOUT, LONG_TIMEOUTS, MockNetwork, SHORT_TIMEOUT, Termination, Terminator,
     assert_handover_completes, run_handover, run_program,
@@ -248,6 +248,45 @@ fn rollback_names_the_blocks_that_it_abandons() {
             .any(|step| step.what == "abandoned" && step.result.contains(&blocks)),
         "{blocks}: {steps:?}"
     );
+}
+
+#[test]
+fn quiet_rollback_names_the_blocks_that_it_abandons() {
+    let network = MockNetwork::with(|state| state.unsigned_node = Some(Role::Leader));
+    let mut args = network.handover_args();
+    args.push("--quiet".to_owned());
+    let stderr = stderr_text(&run_program(&args));
+    let (_, parent) = *network.state().starts.last().unwrap();
+    assert!(
+        stderr.contains(&format!("blocks {} to", parent + 1)),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn restart_with_an_unknown_outcome_names_the_blocks_and_the_head_of_the_new_op_node() {
+    let network = MockNetwork::with(|state| state.unsigned_node = Some(Role::Leader));
+    network.state().injected_fault = Some(InjectedFault {
+        call: RpcCall {
+            phase: 3,
+            role: Role::Single,
+            method: "admin_startSequencer".to_owned(),
+        },
+        fault: Fault::Gateway,
+        takes_effect: false,
+        is_permanent: true,
+    });
+    let (error, steps) = run_failing_handover(&network, |_, _| {});
+
+    assert!(
+        steps.iter().any(|step| step.what == "abandoned"),
+        "{steps:?}"
+    );
+    let Error::Unclear { block, .. } = error else {
+        panic!("{error}");
+    };
+    let new_head = network.state().heads[Role::Leader as usize];
+    assert_eq!(block.to_string(), block_hash(new_head));
 }
 
 /// Makes the first start or stop of a sequencer fail.

@@ -494,7 +494,7 @@ fn rollup_config(genesis: u64) -> Value {
     json!({"genesis": {"l2": {"hash": block_hash(genesis), "number": 0}}, "block_time": 1})
 }
 
-fn block_hash(number: u64) -> String {
+pub(super) fn block_hash(number: u64) -> String {
     format!("0x{number:064x}")
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use crate::cli::args::values::Format;
-use crate::cli::render::output::notice;
+use crate::cli::render::output::{error_if_quiet, notice};
 use crate::handover::{Step, Watcher};
 
 /// Collects the steps for the JSON output. With text output, it prints each step immediately.
@@ -66,6 +66,9 @@ impl Watcher for StepRecorder {
                 step.what,
                 step.result
             ));
+        }
+        if step.what == Step::ABANDONED {
+            error_if_quiet(format_args!("{}: abandoned {}", step.url, step.result));
         }
         steps.push(step.clone());
     }

@@ -138,7 +138,6 @@ pub(crate) fn notice_paragraph(message: &str) {
 }
 
 /// Prints an error that is otherwise a part of the result, which a quiet run does not print.
-#[cfg(feature = "gate")]
 pub(crate) fn error_if_quiet(message: impl Display) {
     if is_quiet() {
         print_error(one_line(&message.to_string()));
