@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::nodes::{Block, Chain, Conductor, OpNode};
 use super::{Error, Nodes};
-use crate::payload::Hash;
 use crate::raft::Configuration;
 use crate::rpc::{Endpoint, PeerInfo, Program, RpcError, StartRejection, resolve_with_system};
 
@@ -16,9 +15,6 @@ const UPGRADE_HINT: &str = "upgrade op-node to v1.9.4 or later";
 
 /// Timeout for resolving the host name of an op-node.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// A hash that no block has, so that op-node rejects a start on it.
-const NONEXISTENT_BLOCK_HASH: Hash = Hash([0; 32]);
 
 /// The state of all servers before a handover.
 #[derive(Debug)]
@@ -237,7 +233,7 @@ fn find_obstacle_by_trial_start(node: &OpNode) -> Option<StartObstacle> {
     if !is_op_node {
         return None;
     }
-    let Err(error) = node.control.start_sequencer(NONEXISTENT_BLOCK_HASH) else {
+    let Err(error) = node.control.start_on_nonexistent_block() else {
         // op-node never accepts this hash, and a server that does has reported no obstacle.
         return None;
     };
@@ -286,8 +282,7 @@ fn query_conductor(conductor: &Conductor) -> Result<ConductorState, RpcError> {
 /// A server that rejects the method is queried again, because it may be another program than
 /// op-node. If it is op-node, it lacks the method, and `hint` is the fix.
 fn admin_method_error(node: &OpNode, cause: RpcError, hint: &'static str) -> Error {
-    let has_server_responded = cause.rpc_error_message().is_some();
-    if !has_server_responded {
+    if !cause.is_method_rejected() {
         return Error::Node { cause };
     }
     detect_wrong_program(node.endpoint(), Program::OpNode).unwrap_or_else(|| Error::NoMethod {
@@ -300,8 +295,7 @@ fn admin_method_error(node: &OpNode, cause: RpcError, hint: &'static str) -> Err
 ///
 /// A server that rejects the query is queried again, because it may be another program.
 fn conductor_error(conductor: &Conductor, cause: RpcError) -> Error {
-    let has_server_responded = cause.rpc_error_message().is_some();
-    if !has_server_responded {
+    if !cause.is_method_rejected() {
         return Error::Conductor { cause };
     }
     detect_wrong_program(conductor.endpoint(), Program::OpConductor)

@@ -3,7 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::nodes::{Conductor, OpNode};
+use super::nodes::{Block, Conductor, OpNode};
 use super::{Nodes, POLL_INTERVAL};
 
 /// The block time of most OP Stack chains. It is assumed if neither op-node reports its own.
@@ -22,20 +22,27 @@ pub struct SequencingStatus {
 impl SequencingStatus {
     /// Queries all servers, and waits up to two block times for a new block.
     pub fn query(nodes: &Nodes) -> SequencingStatus {
-        let unsafe_head = highest_unsafe_head(nodes);
-
         let mut servers = Vec::new();
+        let mut unsafe_head = None;
+        // Each failed query can take seconds, during which the operator waits for the next step.
+        let mut reachable = Vec::new();
         for node in [&nodes.from, &nodes.to] {
-            servers.push((node.to_string(), describe_op_node(node)));
+            let Ok(head) = node.client().unsafe_head() else {
+                servers.push((node.to_string(), "unreachable".to_owned()));
+                continue;
+            };
+            servers.push((node.to_string(), describe_op_node(node, head)));
+            unsafe_head = unsafe_head.max(Some(head.number));
+            reachable.push(node);
         }
         for conductor in &nodes.conductors {
             servers.push((conductor.to_string(), describe_conductor(conductor)));
         }
 
         // The second block time allows for a block that is late.
-        let timeout = query_block_time(nodes).unwrap_or(DEFAULT_BLOCK_TIME) * 2;
+        let timeout = query_block_time(&reachable).unwrap_or(DEFAULT_BLOCK_TIME) * 2;
         let chain = unsafe_head.map(|number| {
-            let is_producing = wait_for_block_after(nodes, number, timeout);
+            let is_producing = wait_for_block_after(&reachable, number, timeout);
             (number, is_producing)
         });
         SequencingStatus { servers, chain }
@@ -55,25 +62,23 @@ impl SequencingStatus {
     }
 }
 
-/// Returns the block time that either op-node reports.
-fn query_block_time(nodes: &Nodes) -> Option<Duration> {
-    let chain = [&nodes.from, &nodes.to]
-        .iter()
-        .find_map(|node| node.client().chain().ok())?;
+/// Returns the block time that one of the op-nodes reports.
+fn query_block_time(nodes: &[&OpNode]) -> Option<Duration> {
+    let chain = nodes.iter().find_map(|node| node.client().chain().ok())?;
     Some(Duration::from_secs(chain.block_seconds))
 }
 
-/// Returns the highest block number that either op-node reports.
-fn highest_unsafe_head(nodes: &Nodes) -> Option<u64> {
-    [&nodes.from, &nodes.to]
+/// Returns the highest block number that one of the op-nodes reports.
+fn highest_unsafe_head(nodes: &[&OpNode]) -> Option<u64> {
+    nodes
         .iter()
         .filter_map(|node| node.client().unsafe_head().ok())
         .map(|block| block.number)
         .max()
 }
 
-/// Returns whether either op-node reports a block above `number` within `timeout`.
-fn wait_for_block_after(nodes: &Nodes, number: u64, timeout: Duration) -> bool {
+/// Returns whether one of the op-nodes reports a block above `number` within `timeout`.
+fn wait_for_block_after(nodes: &[&OpNode], number: u64, timeout: Duration) -> bool {
     let deadline = Instant::now() + timeout;
     while highest_unsafe_head(nodes).is_none_or(|highest| highest <= number) {
         if Instant::now() > deadline {
@@ -85,12 +90,11 @@ fn wait_for_block_after(nodes: &Nodes, number: u64, timeout: Duration) -> bool {
 }
 
 /// Queries an op-node, and describes its status. Any failed query counts as "unreachable".
-fn describe_op_node(node: &OpNode) -> String {
-    let client = node.client();
-    match (client.is_sequencer_active(), client.unsafe_head()) {
-        (Ok(true), Ok(block)) => format!("active sequencer, unsafe head {}", block.number),
-        (Ok(false), Ok(block)) => format!("not sequencing, unsafe head {}", block.number),
-        _ => "unreachable".to_owned(),
+fn describe_op_node(node: &OpNode, head: Block) -> String {
+    match node.client().is_sequencer_active() {
+        Ok(true) => format!("active sequencer, unsafe head {}", head.number),
+        Ok(false) => format!("not sequencing, unsafe head {}", head.number),
+        Err(_) => "unreachable".to_owned(),
     }
 }
 

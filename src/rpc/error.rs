@@ -180,6 +180,15 @@ impl RpcError {
         }
     }
 
+    /// Returns whether the response is a JSON-RPC error with HTTP status 200, or says with any
+    /// status that the method does not exist. (go-ethereum rpc/errors.go `methodNotFoundError`)
+    pub(crate) fn is_method_rejected(&self) -> bool {
+        self.rpc_error_message().is_some()
+            || self
+                .response_message()
+                .is_some_and(|message| message.contains("does not exist/is not available"))
+    }
+
     /// Returns the reason why op-node has rejected `admin_startSequencer`, if it is a known one.
     pub(crate) fn start_rejection(&self) -> Option<StartRejection> {
         StartRejection::from_message(self.response_message()?)

@@ -13,6 +13,8 @@ use crate::payload::Hash;
 
 /// A block number that no chain has reached.
 const NONEXISTENT_BLOCK: &str = "0x7fffffff";
+/// A hash that no block has, so that op-node rejects a start on it.
+const NONEXISTENT_BLOCK_HASH: Hash = Hash([0; 32]);
 
 /// The number and the hash of a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -211,6 +213,14 @@ impl OpNodeControl {
     pub(crate) fn start_sequencer(&self, unsafe_head: Hash) -> Result<(), RpcError> {
         self.endpoint
             .call("admin_startSequencer", &json!([unsafe_head]), Retry::Never)
+    }
+
+    /// Requests a start that op-node always rejects. Unlike a real start, it is therefore repeated
+    /// while a gateway is overloaded.
+    pub(crate) fn start_on_nonexistent_block(&self) -> Result<(), RpcError> {
+        let params = json!([NONEXISTENT_BLOCK_HASH]);
+        self.endpoint
+            .call("admin_startSequencer", &params, Retry::WhileOverloaded)
     }
 
     /// Makes op-node's event loop run once. Otherwise a sequencer that has just been started begins

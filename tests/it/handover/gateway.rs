@@ -101,6 +101,24 @@ fn handover_continues_if_a_failed_call_has_taken_effect() {
 }
 
 #[test]
+fn trial_start_is_repeated_while_the_gateway_is_overloaded() {
+    let network = MockNetwork::new();
+    let call = RpcCall {
+        phase: 0,
+        role: Role::Leader,
+        method: "a start without effect".to_owned(),
+    };
+    network.state().injected_fault = Some(InjectedFault {
+        call: call.clone(),
+        fault: Fault::GatewayError("503 Service Unavailable"),
+        takes_effect: false,
+        is_permanent: false,
+    });
+    run_handover(&network, Role::Leader, LONG_TIMEOUT, LONG_TIMEOUT).unwrap();
+    assert!(network.state().calls.contains(&call));
+}
+
+#[test]
 fn op_nodes_behind_one_gateway_are_distinguished_by_their_flags() {
     // Both paths lead to one active op-node. Its peer id reveals that, and the error names both
     // URLs.
