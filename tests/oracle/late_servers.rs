@@ -5,10 +5,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::Duration;
 
 use op_conductor_init::payload::Envelope;
-use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -170,10 +170,10 @@ impl Cluster {
         };
         self.wait_until_replicated();
         let leader = self.leader();
-        // The followers are killed before they continue, so they never read the leader's request.
-        for (position, node) in self.nodes.iter().enumerate() {
+        // The leader still accepts the request, because its lease has not expired yet.
+        for (position, node) in self.nodes.iter_mut().enumerate() {
             if position != leader {
-                node.send_signal(Signal::STOP);
+                node.kill();
             }
         }
         self.nodes[leader].request("POST", path, &body.to_string(), Duration::from_millis(300));
@@ -196,6 +196,9 @@ impl Cluster {
         self.wait_until_replicated();
         for node in self.nodes.iter().filter(|node| node.is_running()) {
             assert!(node.try_snapshot(), "seed {}", self.seed);
+            // Followers with equal files whose snapshots have the same millisecond cannot be told
+            // from copies (CLUSTER-019). Raft's own snapshots are taken at random intervals.
+            thread::sleep(Duration::from_millis(2));
         }
         self.start_all();
     }
