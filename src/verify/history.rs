@@ -131,6 +131,12 @@ impl LogHistory {
         self.span_at(index).map(|span| span.term)
     }
 
+    /// Returns the last entry that the log has at or before `index`.
+    pub(super) fn last_entry_up_to(&self, index: Index) -> Option<(Index, Term)> {
+        let span = self.spans.iter().rfind(|span| span.first <= index.0)?;
+        Some((Index(span.last.min(index.0)), span.term))
+    }
+
     /// Returns the entry at `index`, if it is a configuration.
     pub(super) fn configuration_at(&self, index: Index) -> Option<&ConfigurationAt> {
         self.configurations

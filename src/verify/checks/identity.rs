@@ -85,9 +85,11 @@ struct DatabaseInode {
 struct Fingerprint<'a> {
     id: &'a str,
     databases: Vec<DatabaseInode>,
-    /// The newest snapshot, if the server took it itself. Its id contains the time in
-    /// milliseconds.
+    /// The newest snapshot, if its id identifies the server. The id has the time in milliseconds at
+    /// which the server took or received the snapshot.
     own_snapshot: Option<&'a SnapshotMeta>,
+    /// The entries up to the snapshot tell apart two servers that received it at the same time.
+    history: &'a LogHistory,
     /// The stable store and its transaction id tell apart two servers that took a snapshot in the
     /// same millisecond.
     stable: &'a StableState,
@@ -95,7 +97,7 @@ struct Fingerprint<'a> {
 }
 
 impl<'a> Fingerprint<'a> {
-    fn new(node: &'a Node, history: &LogHistory) -> Fingerprint<'a> {
+    fn new(node: &'a Node, history: &'a LogHistory) -> Fingerprint<'a> {
         let mut databases = Vec::new();
         for name in [LOG_FILE, STABLE_FILE] {
             if let Ok(metadata) = node.path.join(name).metadata() {
@@ -107,11 +109,12 @@ impl<'a> Fingerprint<'a> {
             }
         }
         let own_snapshot =
-            newest_snapshot(node).filter(|snapshot| was_taken_locally(snapshot, history));
+            newest_snapshot(node).filter(|snapshot| identifies_server(snapshot, history));
         Fingerprint {
             id: &node.id,
             databases,
             own_snapshot,
+            history,
             stable: &node.stable,
             stable_txid: node.stable_store.txid,
         }
@@ -138,7 +141,9 @@ impl<'a> Fingerprint<'a> {
         let has_same_snapshot = snapshot.id == other.own_snapshot?.id;
         let has_same_stable_store =
             self.stable == other.stable && self.stable_txid == other.stable_txid;
-        if !has_same_snapshot || !has_same_stable_store {
+        let has_same_log = self.history.last_entry_up_to(snapshot.index)
+            == other.history.last_entry_up_to(snapshot.index);
+        if !has_same_snapshot || !has_same_stable_store || !has_same_log {
             return None;
         }
         let message = format!(
@@ -150,10 +155,10 @@ impl<'a> Fingerprint<'a> {
     }
 }
 
-/// Returns whether the server took `snapshot` itself. A plan's snapshot has no creation time, and a
-/// snapshot whose last entry is not in the log may have been sent to several followers at once.
-fn was_taken_locally(snapshot: &SnapshotMeta, history: &LogHistory) -> bool {
-    creation_time_ms(snapshot).is_some() && history.term_at(snapshot.index) == Some(snapshot.term)
+/// Returns whether `snapshot` can identify a server. A plan's snapshot has no creation time, and
+/// followers without earlier entries have equal files if they received a snapshot at the same time.
+fn identifies_server(snapshot: &SnapshotMeta, history: &LogHistory) -> bool {
+    creation_time_ms(snapshot).is_some() && history.last_entry_up_to(snapshot.index).is_some()
 }
 
 /// Reports empty directories that op-conductor probably created because of a wrong server id.

@@ -120,6 +120,20 @@ fn copy_of_a_late_server_is_detected_after_it_has_taken_its_own_snapshot() {
 }
 
 #[test]
+fn copy_of_a_late_server_does_not_count_toward_the_quorum_of_a_recovery() {
+    let cluster = GeneratedCluster::new();
+    for id in ["b", "c"] {
+        receive_snapshot(&cluster, id);
+    }
+    append(&cluster, "c", BLOCK_INDEX + 1, LogType::Command, V3_PAYLOAD);
+    fs::copy(cluster.join("c/raft-log.db"), cluster.join("b/raft-log.db")).unwrap();
+
+    let (code, stdout, stderr) = run_in(cluster.path(), &["recover", "plan", "b", "c"]);
+    assert_eq!(code, 1, "{stdout}{stderr}");
+    assert!(stdout.contains(DIRECTORY_OF_OTHER_SERVER), "{stdout}");
+}
+
+#[test]
 fn late_server_of_another_cluster_is_detected() {
     let cluster = cluster_without_c();
     receive_snapshot(&cluster, "c");
