@@ -33,6 +33,7 @@ impl TermSpan {
 pub(crate) struct LogHistory {
     spans: Vec<TermSpan>,
     configurations: Vec<ConfigurationAt>,
+    first_leader_index: Option<Index>,
     last_leader_start: Option<(Index, Term)>,
 }
 
@@ -58,6 +59,7 @@ impl LogHistory {
             .last_leader_start
             .is_none_or(|(_, last_term)| term > last_term);
         if is_from_leader && starts_new_term {
+            self.first_leader_index.get_or_insert(index);
             self.last_leader_start = Some((index, term));
         }
 
@@ -147,6 +149,11 @@ impl LogHistory {
     /// Returns the configuration entries in log order.
     pub(super) fn configurations(&self) -> &[ConfigurationAt] {
         &self.configurations
+    }
+
+    /// Returns whether an elected leader appended any of the log's entries up to `index`.
+    pub(super) fn has_leader_entry_up_to(&self, index: Index) -> bool {
+        self.first_leader_index.is_some_and(|first| first <= index)
     }
 
     /// Returns the first entry of the last term in which an elected leader appended entries.

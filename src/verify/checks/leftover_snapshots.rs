@@ -57,8 +57,14 @@ pub(super) fn creation_time_ms(snapshot: &SnapshotMeta) -> Option<i64> {
     (time_ms > MIN_SNAPSHOT_TIME_MS).then_some(time_ms)
 }
 
+/// Returns the origin of a `snapshot` that is older than every timestamp in the server's `log`.
 fn find_origin(log: ServerLog<'_>, snapshot: &SnapshotMeta, logs: &[ServerLog<'_>]) -> Origin {
     let SnapshotMeta { index, term, .. } = *snapshot;
+    // A snapshot cannot be older than an entry that it covers. Other logs do not refute this,
+    // because the server may have sent them the leftover snapshot.
+    if log.history.has_leader_entry_up_to(index) {
+        return Origin::EarlierCluster;
+    }
     // Every leader has a later term than the initial one, and a follower stores that term before it
     // installs the snapshot. (hashicorp/raft raft.go installSnapshot)
     let has_term_of_a_leader = initial_term(log).is_some_and(|initial| initial < term)

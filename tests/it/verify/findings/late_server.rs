@@ -167,6 +167,18 @@ fn snapshot_that_no_leader_can_have_sent_is_an_error() {
 }
 
 #[test]
+fn snapshot_that_is_older_than_an_entry_that_it_covers_is_an_error() {
+    let cluster = cluster_without_c();
+    receive_snapshot(&cluster, "c");
+    let members = encode_voters(&["a", "b", "c"]);
+    cluster.put_log("c", 2, &entry(2, 4, LogType::Configuration, &members));
+    append(&cluster, "c", 3, LogType::Noop, b"");
+    for report in [verify_server_c(&cluster), verify_generated(&cluster, &[])] {
+        assert_eq!(severities(&report, SNAPSHOTS_OF_EARLIER_CLUSTER), ["error"]);
+    }
+}
+
+#[test]
 fn snapshot_of_unknown_origin_is_a_warning_until_another_log_confirms_it() {
     let cluster = cluster_without_c();
     receive_snapshot(&cluster, "c");
