@@ -1,10 +1,12 @@
 //! Finds servers whose configurations show that they belong to another cluster than the majority.
 
+use std::collections::BTreeSet;
+
 use super::log_matching::{self, ScannedLogs};
 use super::membership::have_same_members;
 use super::wording::describe_member_difference;
 use crate::cluster::have_common_member;
-use crate::raft::{Configuration, ConfigurationAt, Index, Term};
+use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::{Error, Node};
 use crate::verify::history::{ServerLog, ServerLogs};
@@ -56,8 +58,17 @@ struct MemberGroup<'a> {
 /// All servers of a cluster start with the same first entry, and a committed entry never changes.
 /// Running `raft.RecoverCluster` with a different peers.json on two servers also violates this.
 pub(crate) fn check_committed_configurations(logs: ServerLogs<'_>) -> Vec<Finding> {
-    let mut stored: Vec<StoredConfiguration<'_>> =
-        logs.iter().flat_map(committed_configurations).collect();
+    let change_indexes: BTreeSet<Index> = logs
+        .nodes()
+        .iter()
+        .filter_map(snapshot_with_known_change)
+        .map(|snapshot| snapshot.configuration_index)
+        .collect();
+    let mut stored = Vec::new();
+    for log in logs.iter() {
+        stored.extend(committed_configurations(log));
+        stored.extend(snapshot_members_at(log.node, &change_indexes));
+    }
     stored.sort_by_key(|configuration| configuration.index);
     // A server counts once, even if it has the configuration in both its log and its snapshot.
     stored.dedup_by(|left, right| {
@@ -97,6 +108,34 @@ fn committed_configurations(log: ServerLog<'_>) -> Vec<StoredConfiguration<'_>> 
             .map(|entry| StoredConfiguration::from_entry(node, entry)),
     );
     committed
+}
+
+/// Returns the server's newest snapshot, if it records the index of the last membership change. A
+/// recovery records the snapshot's own index or index 1. (hashicorp/raft api.go RecoverCluster)
+fn snapshot_with_known_change(node: &Node) -> Option<&SnapshotMeta> {
+    newest_snapshot(node)
+        .filter(|snapshot| (Index(2)..snapshot.index).contains(&snapshot.configuration_index))
+}
+
+/// Returns the members of the server's snapshot for each of the `indexes` at which they were still
+/// in effect: after their own index, and up to the snapshot's last entry.
+fn snapshot_members_at<'a>(
+    node: &'a Node,
+    indexes: &BTreeSet<Index>,
+) -> Vec<StoredConfiguration<'a>> {
+    let Some(snapshot) = snapshot_with_known_change(node) else {
+        return Vec::new();
+    };
+    indexes
+        .range(snapshot.configuration_index..=snapshot.index)
+        .filter(|&&index| index != snapshot.configuration_index)
+        .map(|&index| StoredConfiguration {
+            node,
+            index,
+            members: &snapshot.configuration,
+            is_in_snapshot: true,
+        })
+        .collect()
 }
 
 /// Returns one error for each server whose configuration in `stored` differs from the majority's.

@@ -2,7 +2,7 @@
 //! tests/oracle/late_servers.rs produces such state with real Raft.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use op_conductor_init::raft::{CURRENT_TERM, LogType};
 use serde_json::{Value, json};
@@ -42,7 +42,8 @@ fn append(cluster: &GeneratedCluster, id: &str, index: u64, kind: LogType, data:
 }
 
 /// Gives the server `id` a snapshot of `term` that is much older than the timestamp of any entry.
-fn add_snapshot(cluster: &GeneratedCluster, id: &str, term: u64) {
+/// Returns its directory.
+fn add_snapshot(cluster: &GeneratedCluster, id: &str, term: u64) -> PathBuf {
     let name = format!("{term}-{BLOCK_INDEX}-1600000000000");
     let written = cluster.snapshot(
         |meta| {
@@ -57,7 +58,9 @@ fn add_snapshot(cluster: &GeneratedCluster, id: &str, term: u64) {
     );
     let snapshots_dir = cluster.join(id).join("snapshots");
     fs::create_dir_all(&snapshots_dir).unwrap();
-    fs::rename(written, snapshots_dir.join(name)).unwrap();
+    let path = snapshots_dir.join(name);
+    fs::rename(written, &path).unwrap();
+    path
 }
 
 fn receive_snapshot(cluster: &GeneratedCluster, id: &str) {
@@ -139,6 +142,24 @@ fn late_server_of_another_cluster_is_detected() {
     receive_snapshot(&cluster, "c");
     let other_members = encode_voters(&["a", "c", "x"]);
     cluster.put_log("c", 1, &entry(1, 1, LogType::Configuration, &other_members));
+    let report = verify_generated(&cluster, &[]);
+    assert_eq!(severities(&report, CONFIGURATIONS_DIFFER), ["error"]);
+}
+
+#[test]
+fn snapshot_with_a_membership_change_that_another_snapshot_rules_out_is_detected() {
+    let cluster = cluster_without_c();
+    for id in ["a", "b"] {
+        add_snapshot(&cluster, id, FIRST_TERM);
+        append(&cluster, id, BLOCK_INDEX + 1, LogType::Command, V3_PAYLOAD);
+    }
+    cluster.put_stable("c", CURRENT_TERM, &FIRST_TERM.to_be_bytes());
+    let meta_path = add_snapshot(&cluster, "c", FIRST_TERM).join("meta.json");
+    let mut meta: Value = serde_json::from_slice(&fs::read(&meta_path).unwrap()).unwrap();
+    meta["ConfigurationIndex"] = json!(3);
+    meta["Configuration"]["Servers"][1]["ID"] = json!("x");
+    fs::write(meta_path, meta.to_string()).unwrap();
+
     let report = verify_generated(&cluster, &[]);
     assert_eq!(severities(&report, CONFIGURATIONS_DIFFER), ["error"]);
 }
