@@ -80,6 +80,9 @@ struct Conflict {
 /// An entry as it was read from the first server that has it.
 #[derive(Debug, Clone, Copy)]
 struct EntryVersion {
+    /// The hash of the entry as it is stored. The [`content_hash`] also depends on the log's first
+    /// configuration, so it can differ for equal entries after a compaction.
+    exact_hash: u64,
     content_hash: u64,
     /// The term of the preceding entry, if it is known.
     previous_term: Option<Term>,
@@ -90,8 +93,9 @@ impl EntryVersion {
     /// Returns whether the contents differ, or the preceding terms are both known and differ.
     fn conflicts_with(&self, other: &EntryVersion) -> bool {
         let previous_terms = self.previous_term.zip(other.previous_term);
-        self.content_hash != other.content_hash
-            || previous_terms.is_some_and(|(own, other)| own != other)
+        let has_same_content =
+            self.exact_hash == other.exact_hash || self.content_hash == other.content_hash;
+        !has_same_content || previous_terms.is_some_and(|(own, other)| own != other)
     }
 }
 
@@ -168,8 +172,10 @@ fn compare_chunk(
     for (server, node) in logs.nodes.iter().enumerate() {
         visit_chunk(node, chunk, |entry, previous_term| {
             let Log { index, term, .. } = *entry;
+            let exact_hash = hash_entry(entry);
             let version = EntryVersion {
-                content_hash: content_hash(entry, node),
+                exact_hash,
+                content_hash: hash_as_noop(entry, node).unwrap_or(exact_hash),
                 previous_term,
                 server,
             };
@@ -330,19 +336,24 @@ pub(super) fn read_content_hash(node: &Node, index: Index, term: Term) -> Option
 /// releases up to 0.3.0 ended it with a Noop. A server that was generated again can therefore have
 /// the other form than its peers, which makes no difference to Raft.
 fn content_hash(entry: &Log<'_>, node: &Node) -> u64 {
+    hash_as_noop(entry, node).unwrap_or_else(|| hash_entry(entry))
+}
+
+/// Returns the hash of a Noop, if `entry` is a generated entry that has no effect.
+fn hash_as_noop(entry: &Log<'_>, node: &Node) -> Option<u64> {
     let has_no_effect = match entry.kind {
         LogType::Noop => true,
         LogType::Configuration => repeats_first_configuration(entry, node),
         _ => false,
     };
-    if has_no_effect && entry.appended_at.is_zero() {
-        return hash_entry(&Log {
-            kind: LogType::Noop,
-            data: None,
-            ..entry.clone()
-        });
+    if !has_no_effect || !entry.appended_at.is_zero() {
+        return None;
     }
-    hash_entry(entry)
+    Some(hash_entry(&Log {
+        kind: LogType::Noop,
+        data: None,
+        ..entry.clone()
+    }))
 }
 
 /// Returns whether `entry` follows the first configuration of the log and has the same members.

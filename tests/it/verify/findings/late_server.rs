@@ -14,7 +14,7 @@ use crate::verify::finding_ids::{
     CONFIGURATIONS_DIFFER, DIRECTORY_OF_OTHER_SERVER, SNAPSHOTS_OF_EARLIER_CLUSTER,
 };
 use crate::verify::findings::fixture::{
-    GeneratedCluster, encode_voters, entry, run_json, severities, verify_generated,
+    GeneratedCluster, encode, encode_voters, entry, run_json, severities, verify_generated,
     with_cluster_members, with_timestamp,
 };
 
@@ -96,6 +96,21 @@ fn server_that_received_a_snapshot_is_accepted_with_and_without_later_entries() 
     for id in ["a", "b", "c"] {
         append(&cluster, id, BLOCK_INDEX + 1, LogType::Command, V3_PAYLOAD);
     }
+    assert_commands_succeed(cluster.path());
+}
+
+#[test]
+fn log_that_was_compacted_up_to_the_last_generated_entry_is_accepted() {
+    let cluster = cluster_without_c();
+    receive_snapshot(&cluster, "c");
+    let last_generated = entry(
+        2,
+        4,
+        LogType::Configuration,
+        &encode_voters(&["a", "b", "c"]),
+    );
+    let pair = (2_u64.to_be_bytes().to_vec(), encode(&last_generated));
+    cluster.rewrite_store("c", "raft-log.db", b"logs", &[pair]);
     assert_commands_succeed(cluster.path());
 }
 
