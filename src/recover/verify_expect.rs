@@ -20,7 +20,8 @@ pub fn compare_with_plan(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>
             AppliedState::Planned => continue,
             AppliedState::GoneOn => Finding::note(
                 FindingId::StateUsedSincePlan,
-                "the server started from the planned state and has been used since",
+                "the server has been used, and its state is consistent with the plan. The planned \
+                 head cannot be checked after Raft has compacted the block that follows it",
             ),
             // Only the directory's name is wrong, which NODE-002 reports.
             AppliedState::Other(Difference::Server { .. })

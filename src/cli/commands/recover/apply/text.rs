@@ -39,6 +39,16 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
         );
     }
 
+    if servers
+        .iter()
+        .any(|(_, change)| *change == ServerOutcome::GoneOn)
+    {
+        sections.push(paragraph(
+            "The planned head cannot be checked after Raft has compacted the block that follows \
+             it. If you made several plans, check that the execution client has this plan's head.",
+        ));
+    }
+
     // If every server has already been started on the recovered state, no steps remain.
     if servers
         .iter()
@@ -63,7 +73,7 @@ fn describe_change(change: ServerOutcome) -> &'static str {
     match change {
         ServerOutcome::Written => "written",
         ServerOutcome::Unchanged => "unchanged (already has the planned state)",
-        ServerOutcome::GoneOn => "unchanged (started from this plan, and has been used since)",
+        ServerOutcome::GoneOn => "unchanged (has been used, and is consistent with this plan)",
     }
 }
 
