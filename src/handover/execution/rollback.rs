@@ -312,7 +312,18 @@ impl Handover<'_> {
                 format!("blocks {first} to {}", last.number)
             }
             NewBlocks::Unknown => format!("any blocks after block {}", parent.number),
-            NewBlocks::UpTo(_) | NewBlocks::None => return,
+            NewBlocks::UpTo(_) | NewBlocks::None => {
+                // A halted chain may have forked before the handover began.
+                let head = self.initial.to.unsafe_head;
+                if self.initial.from.is_active || head == parent {
+                    return;
+                }
+                match self.nodes.from.client().block_at(head.number) {
+                    Ok(block) if block == head => return,
+                    Ok(_) => format!("the branch that ends at block {}", head.number),
+                    Err(_) => format!("any other branch up to block {}", head.number),
+                }
+            }
         };
         let result = format!("{blocks}, which the old op-node has not received");
         self.report(&self.nodes.to, Step::ABANDONED, result);

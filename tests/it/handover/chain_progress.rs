@@ -251,6 +251,23 @@ fn rollback_names_the_blocks_that_it_abandons() {
 }
 
 #[test]
+fn rollback_of_a_halted_chain_names_the_head_of_the_new_op_node_only_in_a_fork() {
+    for is_forked in [false, true] {
+        let network = MockNetwork::with(|state| {
+            state.active = [false; 2];
+            state.heads = [105, 103];
+            state.is_single_forked = is_forked;
+        });
+        let (error, steps) = run_failing_handover(&network, |_, _| {});
+        assert!(matches!(error, Error::Returned { .. }), "{error}");
+        let is_named = steps
+            .iter()
+            .any(|step| step.what == "abandoned" && step.result.contains("103"));
+        assert_eq!(is_named, is_forked, "{steps:?}");
+    }
+}
+
+#[test]
 fn quiet_rollback_names_the_blocks_that_it_abandons() {
     let network = MockNetwork::with(|state| state.unsigned_node = Some(Role::Leader));
     let mut args = network.handover_args();
