@@ -10,6 +10,7 @@
 //! everything and can recompute the block hash. [`Release`] describes which payload versions each
 //! release of op-conductor reads.
 
+mod ancestry;
 mod block;
 mod block_hash;
 mod check;
@@ -24,6 +25,7 @@ pub(crate) mod rlp;
 mod trie;
 mod uint;
 
+pub(crate) use ancestry::{Ancestry, BlockRef, Relation};
 pub(crate) use block::{Block, Header, MAX_TRANSACTIONS, Withdrawal};
 pub(crate) use block_hash::{BlockHasher, withdrawals_root};
 pub use check::{PayloadChecker, StoredHead};

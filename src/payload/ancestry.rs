@@ -1,0 +1,136 @@
+//! How two blocks are related.
+//!
+//! Only hashes and parent hashes relate blocks. A higher number, a later date and a higher Raft
+//! term prove nothing, because the block may be on another branch.
+
+use std::cmp::Ordering;
+use std::collections::HashMap;
+
+use super::{Hash, Head};
+
+/// The identity of a block, and of its parent if that is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct BlockRef {
+    pub(crate) number: u64,
+    pub(crate) hash: Hash,
+    pub(crate) parent_hash: Option<Hash>,
+}
+
+impl From<&Head> for BlockRef {
+    fn from(head: &Head) -> BlockRef {
+        BlockRef {
+            number: head.number,
+            hash: head.hash,
+            parent_hash: Some(head.parent_hash),
+        }
+    }
+}
+
+/// What one block is to another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Relation {
+    Same,
+    Ancestor,
+    Descendant,
+    /// The blocks are on different branches.
+    Diverged,
+    /// A block between the two is missing. This is normal, because logs are compacted, and it is
+    /// neither a conflict nor a proof.
+    Unknown,
+}
+
+/// The known links from blocks to their parents.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Ancestry {
+    /// The number is part of the key, so forged hashes cannot form a cycle.
+    parents: HashMap<(u64, Hash), Hash>,
+}
+
+impl Ancestry {
+    /// Records the parent of `block`, if the block names one.
+    pub(crate) fn insert(&mut self, block: impl Into<BlockRef>) {
+        let block = block.into();
+        if let Some(parent_hash) = block.parent_hash {
+            self.parents.insert((block.number, block.hash), parent_hash);
+        }
+    }
+
+    /// Returns what `block` is to `other`. Neither needs to have been inserted.
+    pub(crate) fn relation(
+        &self,
+        block: impl Into<BlockRef>,
+        other: impl Into<BlockRef>,
+    ) -> Relation {
+        let block = block.into();
+        let other = other.into();
+        let (lower, higher, relation) = match block.number.cmp(&other.number) {
+            Ordering::Less => (block, other, Relation::Ancestor),
+            Ordering::Equal => (block, other, Relation::Same),
+            Ordering::Greater => (other, block, Relation::Descendant),
+        };
+        match self.chain(higher).find(|link| link.number == lower.number) {
+            Some(link) if link.hash == lower.hash => relation,
+            Some(_) => Relation::Diverged,
+            None => Relation::Unknown,
+        }
+    }
+
+    /// Returns `block` and its known ancestors, from the highest to the lowest.
+    pub(crate) fn chain(&self, block: BlockRef) -> impl Iterator<Item = BlockRef> {
+        std::iter::successors(Some(block), |child| self.parent(child))
+    }
+
+    fn parent(&self, child: &BlockRef) -> Option<BlockRef> {
+        let recorded = self.parents.get(&(child.number, child.hash)).copied();
+        Some(BlockRef {
+            number: child.number.checked_sub(1)?,
+            hash: child.parent_hash.or(recorded)?,
+            parent_hash: None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn block(number: u64, hash: u8, parent_hash: u8) -> BlockRef {
+        BlockRef {
+            number,
+            hash: Hash([hash; 32]),
+            parent_hash: Some(Hash([parent_hash; 32])),
+        }
+    }
+
+    #[test]
+    fn adjacent_blocks_are_related_by_their_own_hashes() {
+        let ancestry = Ancestry::default();
+        for (other, expected) in [
+            (block(5, 5, 4), Relation::Same),
+            (block(6, 6, 5), Relation::Ancestor),
+            (block(4, 4, 3), Relation::Descendant),
+            (block(5, 55, 4), Relation::Diverged),
+            (block(6, 66, 55), Relation::Diverged),
+            (block(7, 7, 6), Relation::Unknown),
+        ] {
+            assert_eq!(ancestry.relation(block(5, 5, 4), other), expected);
+        }
+    }
+
+    #[test]
+    fn blocks_in_between_relate_distant_blocks() {
+        let mut ancestry = Ancestry::default();
+        ancestry.insert(block(6, 6, 5));
+        let tip = block(7, 7, 6);
+        assert_eq!(ancestry.relation(block(5, 5, 4), tip), Relation::Ancestor);
+        assert_eq!(ancestry.relation(block(5, 55, 4), tip), Relation::Diverged);
+    }
+
+    #[test]
+    fn block_that_is_its_own_parent_ends_the_search() {
+        let forged = block(u64::MAX, 1, 1);
+        let mut ancestry = Ancestry::default();
+        ancestry.insert(forged);
+        assert_eq!(ancestry.relation(block(0, 1, 1), forged), Relation::Unknown);
+    }
+}
