@@ -19,9 +19,20 @@ pub(crate) const HIDE_CONDUCTORS: &str = "__OP_CONDUCTOR_INIT_TEST_HIDE_CONDUCTO
 /// A directory with a `systemctl` that fails, as on a host without systemd.
 const NO_SERVICES_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/common/no_services");
 
+/// Returns the path of the program that [`program`] runs.
+///
+/// The variable `PROGRAM_UNDER_TEST` replaces the built program, so that the seeds of a simulation
+/// can run against another release.
+pub(crate) fn program_path() -> PathBuf {
+    match env::var_os("PROGRAM_UNDER_TEST") {
+        Some(path) => fs::canonicalize(path).expect("PROGRAM_UNDER_TEST names a file"),
+        None => PROGRAM.into(),
+    }
+}
+
 /// Returns a command that runs the program.
 pub(crate) fn program() -> Command {
-    launcher(PROGRAM)
+    launcher(program_path())
 }
 
 /// Returns a command that runs `executable`, such as a shell or strace, which in turn starts the
