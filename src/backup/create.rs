@@ -59,6 +59,9 @@ pub(crate) fn backup_all(
         .map(|path| ServerDirs::find(path))
         .collect::<Result<Vec<_>, _>>()?;
     let server_dirs: Vec<StateDir> = sources.iter().flat_map(ServerDirs::dirs).cloned().collect();
+    for servers in &sources {
+        servers.refuse_uninspected_members(&[])?;
+    }
     check_unique_ids(&server_dirs)?;
     check_outside_state(backup_dir, state_dirs, &server_dirs)?;
     check_holds_no_state(backup_dir)?;

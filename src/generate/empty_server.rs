@@ -81,7 +81,7 @@ impl EmptyServer<'_> {
         let wait_for_leader = !self.is_first_start;
         let mut evidence =
             PeerEvidence::query(peers.endpoints.unwrap_or_default(), wait_for_leader);
-        evidence.nodes = read_sibling_servers(self.id, self.root)?;
+        evidence.nodes = read_sibling_servers(self.id, self.members, self.root)?;
         for path in peers.state_dirs {
             match read_servers(path) {
                 Ok(nodes) => evidence

@@ -4,12 +4,11 @@
 //! that has been used. Nothing here changes that state or creates files next to it.
 
 use std::collections::HashSet;
-use std::io::ErrorKind;
 use std::path::Path;
 
 use super::error::Error;
 use crate::cluster::{CLUSTER_FILE, ClusterSpec, canonical_address, have_common_member};
-use crate::durable::{self, IoError, JournalState};
+use crate::durable::{self, JournalState, Presence, presence};
 use crate::raft::{Configuration, Suffrage};
 use crate::report::{Finding, Severity};
 use crate::state::{
@@ -71,16 +70,13 @@ pub(crate) fn inspect_existing_state(
         ));
     }
 
-    match path.metadata() {
-        Ok(metadata) if metadata.is_dir() => inspect_directory(&dir, spec, root),
-        Ok(_) => Err(Error::refusal(
+    match presence(path).map_err(state::Error::from)? {
+        Presence::Directory => inspect_directory(&dir, spec, root),
+        Presence::File | Presence::Other => Err(Error::refusal(
             &format!("{} exists but is not a directory", path.display()),
             MOVE_AWAY_HINT,
         )),
-        Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => {
-            Ok(ExistingState::Absent)
-        }
-        Err(error) => Err(state::Error::from(IoError::context("inspecting", path)(error)).into()),
+        Presence::Absent => Ok(ExistingState::Absent),
     }
 }
 
@@ -120,11 +116,21 @@ fn inspect_directory(
 /// # Errors
 /// Refuses if `root` appears to be another server's volume. That is the case if server `id` has no
 /// directory, and the only state is that of one server which has run or belongs to another cluster.
-pub(crate) fn read_sibling_servers(id: &str, root: &Path) -> Result<Vec<Node>, Error> {
+pub(crate) fn read_sibling_servers(
+    id: &str,
+    members: &Configuration,
+    root: &Path,
+) -> Result<Vec<Node>, Error> {
     let servers = match ServerDirs::find_any(root) {
         Err(state::Error::Io(error)) if error.is_not_found() => return Ok(Vec::new()),
         result => result?,
     };
+    let member_ids: Vec<&str> = members
+        .servers
+        .iter()
+        .map(|server| server.id.as_str())
+        .collect();
+    servers.refuse_uninspected_members(&member_ids)?;
     let mut siblings = Vec::new();
     for dir in servers.dirs() {
         if dir.id() != id {
@@ -133,7 +139,7 @@ pub(crate) fn read_sibling_servers(id: &str, root: &Path) -> Result<Vec<Node>, E
     }
 
     if let [only_sibling] = siblings.as_slice()
-        && !root.join(id).exists()
+        && presence(&root.join(id)).map_err(state::Error::from)? == Presence::Absent
     {
         check_volume_is_shared(id, root, only_sibling)?;
     }
@@ -177,8 +183,10 @@ fn check_volume_is_shared(id: &str, root: &Path, sibling: &Node) -> Result<(), E
 /// or untrusted.
 fn has_interrupted_first_generate(id: &str, root: &Path) -> Result<bool, Error> {
     let mut replacements = durable::find_pending_replacements(root)?;
-    // If the server's directory is missing or is a file, a later check reports that.
-    replacements.extend(durable::find_pending_replacements(&root.join(id)).unwrap_or_default());
+    let server_dir = root.join(id);
+    if presence(&server_dir).map_err(state::Error::from)? == Presence::Directory {
+        replacements.extend(durable::find_pending_replacements(&server_dir)?);
+    }
 
     for replacement in replacements {
         let journal = match &replacement.journal {

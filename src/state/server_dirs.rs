@@ -2,20 +2,24 @@
 //!
 //! A path is either one server's directory, or a cluster directory that contains server
 //! directories.
+//!
+//! A cluster directory is often a volume that other programs use too. A subdirectory that cannot be
+//! inspected is therefore an error only if it is named after a member.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use super::cluster_file::{StoredClusterFile, read_cluster_file};
 use super::dir::{self, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, StateDir, parent_and_name};
 use super::entries::Entries;
 use super::foreign_store::{has_named_store, is_named_store};
 use super::path_kind::{LOST_FOUND, is_empty_dir, readable_entries};
-use super::{Error, snapshots};
+use super::{CheckLevel, Error, Node, snapshots};
 use crate::cluster::CLUSTER_FILE;
-use crate::durable::IoError;
+use crate::durable::{IoError, Presence, presence};
 use crate::raft::codec::decode_configuration;
-use crate::raft::{Configuration, Index, LogType};
+use crate::raft::{Configuration, Index, LogType, META_FILE};
 
 /// The names under which Raft stores its state in a server directory.
 const RAFT_STORAGE: [&str; 3] = [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR];
@@ -29,17 +33,20 @@ pub struct ServerDirs {
     root: PathBuf,
     is_single_server: bool,
     dirs: Vec<StateDir>,
+    /// The entries of `root` that may have state: unreadable directories and dangling links.
+    uninspected: Vec<StateDir>,
 }
 
 impl ServerDirs {
     /// Finds the server whose directory is `path`, or the servers whose directories are in `path`.
     ///
     /// # Errors
-    /// Returns [`Error::NoState`] if there are none, and [`Error::Io`] if a directory that could
-    /// belong to a server cannot be read.
+    /// Returns [`Error::NoState`] if there are none, and [`Error::Io`] if the directory of a
+    /// member cannot be read.
     pub fn find(path: &Path) -> Result<ServerDirs, Error> {
         let servers = ServerDirs::find_any(path)?;
         if servers.dirs.is_empty() {
+            servers.refuse_hidden_state()?;
             return Err(Error::NoState {
                 path: path.to_owned(),
             });
@@ -50,7 +57,7 @@ impl ServerDirs {
     /// Finds servers like [`ServerDirs::find`], but succeeds if there are none.
     pub(crate) fn find_any(path: &Path) -> Result<ServerDirs, Error> {
         let inspect_error = IoError::context("inspecting", path);
-        if path.is_file() {
+        if matches!(presence(path), Ok(Presence::File)) {
             let message = "expected a server directory, but found a file";
             return Err(
                 inspect_error(io::Error::new(io::ErrorKind::NotADirectory, message)).into(),
@@ -63,22 +70,89 @@ impl ServerDirs {
                 root,
                 is_single_server: true,
                 dirs: vec![dir],
+                uninspected: Vec::new(),
             });
         }
 
         let mut dirs = Vec::new();
+        let mut uninspected = Vec::new();
         for entry in fs::read_dir(path).map_err(&inspect_error)? {
             let child = entry.map_err(&inspect_error)?.path();
-            if has_server_name(&child) && has_state(&child)? {
-                dirs.push(StateDir::resolve(&child).map_err(&inspect_error)?);
+            if !has_server_name(&child) {
+                continue;
+            }
+            match has_state(&child) {
+                Ok(true) => dirs.push(StateDir::resolve(&child).map_err(&inspect_error)?),
+                Ok(false) if presence(&child).is_ok() => {}
+                Ok(false) | Err(_) => uninspected.push(StateDir::new(child)),
             }
         }
         dirs.sort_by(|a, b| a.path().cmp(b.path()));
-        Ok(ServerDirs {
+        uninspected.sort_by(|a, b| a.path().cmp(b.path()));
+        let servers = ServerDirs {
             root: path.to_owned(),
             is_single_server: false,
             dirs,
-        })
+            uninspected,
+        };
+        // A dangling link passes, because a cluster that has lost a disk must remain recoverable.
+        for dir in servers.uninspected_members(&[]) {
+            has_state(dir.path())?;
+        }
+        Ok(servers)
+    }
+
+    /// Fails if the directory of a member is unreadable or is a dangling link. `known_ids` are
+    /// members that the caller knows in addition to the stored ones.
+    pub(crate) fn refuse_uninspected_members(&self, known_ids: &[&str]) -> Result<(), Error> {
+        for dir in self.uninspected_members(known_ids) {
+            presence(dir.path())?;
+            has_state(dir.path())?;
+        }
+        Ok(())
+    }
+
+    /// Fails if no server was found and a directory is unreadable. It would be wrong to report
+    /// that there is no state.
+    pub(crate) fn refuse_hidden_state(&self) -> Result<(), Error> {
+        if self.dirs.is_empty() {
+            for dir in &self.uninspected {
+                has_state(dir.path())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the uninspected entries that are named after a stored member or one of `known_ids`.
+    fn uninspected_members(&self, known_ids: &[&str]) -> Vec<&StateDir> {
+        if self.uninspected.is_empty() {
+            return Vec::new();
+        }
+        let mut ids = HashSet::new();
+        for dir in &self.dirs {
+            // The entire log is read, because any entry may have added a server.
+            let node = Node::load(dir, CheckLevel::Content).ok();
+            match node.as_ref().and_then(Node::members) {
+                Some(latest) => ids.extend(
+                    latest
+                        .configuration
+                        .servers
+                        .iter()
+                        .map(|server| server.id.clone()),
+                ),
+                None => ids.extend(member_ids(dir.path())),
+            }
+        }
+        if ids.is_empty()
+            && let Ok(StoredClusterFile::Valid(file)) =
+                read_cluster_file(&self.root.join(CLUSTER_FILE))
+        {
+            ids.extend(file.servers.iter().map(|server| server.id.clone()));
+        }
+        self.uninspected
+            .iter()
+            .filter(|dir| ids.contains(dir.id()) || known_ids.contains(&dir.id()))
+            .collect()
     }
 
     /// Returns the sorted names of Raft files that are directly in the cluster directory, where
@@ -112,13 +186,13 @@ impl ServerDirs {
     }
 }
 
-/// Returns whether `name` in `directory` is a database, a non-empty snapshots directory or a
+/// Returns whether `name` in `directory` is a database, a directory with Raft's snapshots or a
 /// non-empty foreign store.
 fn holds_raft_data(directory: &Path, name: &str) -> bool {
     let path = directory.join(name);
     match name {
         LOG_FILE | STABLE_FILE => true,
-        SNAPSHOTS_DIR => !is_empty_dir(&path),
+        SNAPSHOTS_DIR => has_raft_snapshot(&path).unwrap_or(true),
         _ => is_named_store(&path) && !is_empty_dir(&path),
     }
 }
@@ -138,13 +212,17 @@ pub(crate) fn unrelated_names<'a>(
 /// Returns whether `path` is a server directory with state. A cluster directory is not one, even if
 /// it has stray Raft files.
 pub(crate) fn is_server(path: &Path) -> Result<bool, Error> {
-    if !has_state(path)? {
+    let has_own_state = has_state(path);
+    if matches!(has_own_state, Ok(false)) {
         return Ok(false);
     }
-    let children: Vec<StateDir> = subdirs_with_state(path)
+    let children: Vec<StateDir> = possible_servers(path)
         .filter_map(|child| StateDir::resolve(&child).ok())
         .collect();
-    Ok(!is_cluster_root(path, &children))
+    if is_cluster_root(path, &children) {
+        return Ok(false);
+    }
+    has_own_state
 }
 
 /// Returns whether a server next to the directory `dir` has a member with the name of `dir`.
@@ -155,14 +233,14 @@ pub(crate) fn is_member_of_sibling(dir: &StateDir) -> bool {
     let Ok((root, _)) = parent_and_name(dir.path()) else {
         return false;
     };
-    subdirs_with_state(&root).any(|sibling| member_ids(&sibling).iter().any(|id| id == dir.id()))
+    possible_servers(&root).any(|sibling| member_ids(&sibling).iter().any(|id| id == dir.id()))
 }
 
-/// Returns the paths in `directory` that look like server directories. Unreadable ones are skipped.
-fn subdirs_with_state(directory: &Path) -> impl Iterator<Item = PathBuf> {
+/// Returns the paths in `directory` that have state or cannot be inspected.
+fn possible_servers(directory: &Path) -> impl Iterator<Item = PathBuf> {
     readable_entries(directory)
         .map(|entry| entry.path())
-        .filter(|path| has_server_name(path) && has_state(path).unwrap_or(false))
+        .filter(|path| has_server_name(path) && has_state(path).unwrap_or(true))
 }
 
 /// Returns whether the last component of `path` is a possible name for a server directory.
@@ -179,8 +257,7 @@ pub(crate) fn has_state(directory: &Path) -> Result<bool, Error> {
     for name in RAFT_STORAGE {
         let path = directory.join(name);
         match path.metadata() {
-            // An empty snapshots directory may be just the mount point of a volume.
-            Ok(_) if name == SNAPSHOTS_DIR && is_empty_dir(&path) => {}
+            Ok(_) if name == SNAPSHOTS_DIR && !has_raft_snapshot(&path)? => {}
             Ok(_) => return Ok(true),
             // A link to a volume that is not mounted still marks a server directory.
             Err(error) if error.kind() == io::ErrorKind::NotFound && path.is_symlink() => {
@@ -195,6 +272,29 @@ pub(crate) fn has_state(directory: &Path) -> Result<bool, Error> {
         }
     }
     Ok(has_named_store(directory))
+}
+
+/// Returns whether `directory` contains something that Raft's snapshot store wrote. Its name alone
+/// proves nothing, because Erigon, restic and others have a `snapshots` directory too.
+fn has_raft_snapshot(directory: &Path) -> Result<bool, IoError> {
+    if presence(directory)? != Presence::Directory {
+        return Ok(false);
+    }
+    let read_error = IoError::context("reading", directory);
+    for entry in fs::read_dir(directory).map_err(&read_error)? {
+        let entry = entry.map_err(&read_error)?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        // A date such as 2026-10-31 consists of three numbers too.
+        let has_snapshot_name = snapshots::parse_snapshot_name(name.trim_end_matches(".tmp"))
+            .is_some()
+            && name.parse::<jiff::civil::Date>().is_err();
+        // Raft also lists a snapshot that was renamed. (file_snapshot.go getSnapshots)
+        let has_meta = matches!(presence(&entry.path().join(META_FILE)), Ok(Presence::File));
+        if has_snapshot_name || has_meta {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Fails with [`dir::Error::Inside`] if `path` is inside a server directory, where op-conductor
@@ -212,8 +312,9 @@ pub(crate) fn refuse_inside_server(path: &Path) -> Result<(), dir::Error> {
 /// Returns the server directory that is a proper ancestor of `path`, which need not exist.
 fn enclosing_server(path: &Path) -> Option<PathBuf> {
     let path = std::path::absolute(path).ok()?;
-    let existing = path.ancestors().find(|ancestor| ancestor.exists())?;
-    let canonical = existing.canonicalize().ok()?;
+    let (existing, canonical) = path
+        .ancestors()
+        .find_map(|ancestor| Some((ancestor, ancestor.canonicalize().ok()?)))?;
     let nearest_ancestor = if existing == path {
         canonical.parent()?
     } else {
@@ -224,7 +325,7 @@ fn enclosing_server(path: &Path) -> Option<PathBuf> {
         // A single Raft file may be a stray copy, so at least two are required.
         let storage_count = RAFT_STORAGE
             .iter()
-            .filter(|name| ancestor.join(name).exists())
+            .filter(|name| ancestor.join(name).symlink_metadata().is_ok())
             .count();
         if storage_count > 1 && is_server(ancestor).unwrap_or(true) {
             return Some(ancestor.to_owned());
@@ -258,9 +359,11 @@ fn is_cluster_root(path: &Path, children: &[StateDir]) -> bool {
     }
     if members.is_empty() {
         // No configuration is readable, so only several complete servers suggest a cluster.
-        let with_databases = children
-            .iter()
-            .filter(|child| child.log_path().exists() && child.stable_path().exists());
+        let with_databases = children.iter().filter(|child| {
+            [child.log_path(), child.stable_path()]
+                .iter()
+                .all(|path| matches!(presence(path), Ok(Presence::File)))
+        });
         return with_databases.count() > 1;
     }
     member_child_count > 0
@@ -420,10 +523,12 @@ mod tests {
     }
 
     #[test]
-    fn empty_snapshots_directory_is_not_state() {
+    fn snapshots_directory_is_state_only_with_a_snapshot_of_raft() {
         let temp = tempfile::tempdir().unwrap();
         let snapshots = temp.path().join(SNAPSHOTS_DIR);
         fs::create_dir_all(snapshots.join(LOST_FOUND)).unwrap();
+        fs::create_dir(snapshots.join("2026-10-31")).unwrap();
+        fs::write(snapshots.join("v1-headers.seg"), "").unwrap();
         assert!(!has_state(temp.path()).unwrap());
         fs::create_dir(snapshots.join("1-2-3")).unwrap();
         assert!(has_state(temp.path()).unwrap());

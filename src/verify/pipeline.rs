@@ -28,9 +28,11 @@ pub(super) struct InputPath {
 
 impl InputPath {
     pub(super) fn find_servers(path: &Path) -> Result<InputPath, Error> {
+        let servers = ServerDirs::find_any(path)?;
+        servers.refuse_hidden_state()?;
         Ok(InputPath {
             path: path.to_owned(),
-            servers: ServerDirs::find_any(path)?,
+            servers,
         })
     }
 }

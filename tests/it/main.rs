@@ -52,6 +52,7 @@ mod restore;
 mod salvage;
 mod schemas;
 mod script_compatibility;
+mod service_user;
 mod snapshot_command;
 mod stale_reports;
 mod status;

@@ -18,7 +18,7 @@ fn dangling_link_is_not_treated_as_absent_state() {
     symlink("../disk", volume.path("a")).unwrap();
     let (code, output) = volume.start("a", &["--first-start"]);
     assert_ne!(code, 0, "{output}");
-    assert!(output.contains("(os error"), "{output}");
+    assert!(output.contains("following the link"), "{output}");
     assert!(volume.path("a").is_symlink());
     assert!(!volume.dir.path().join("disk").exists());
 }
