@@ -20,6 +20,7 @@ use super::sequencer_containers::{ChainHead, OpNodeCall, Sequencer, SequencerUrl
 use super::timeline::{TimelineEvent, TimelineEventKind};
 use super::{Error, wait_for};
 use crate::payload::Envelope;
+use crate::rpc::responses::Membership;
 
 /// A successful start of a sequencer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -341,10 +342,12 @@ impl ConductorCluster {
                 .await?
         };
 
-        // An older release returns the list itself. Go encodes an empty list as null.
-        let list = response.get("servers").unwrap_or(&response);
-        match Option::<BTreeSet<Member>>::deserialize(list) {
-            Ok(members) => Ok(members.unwrap_or_default()),
+        // An older release returns null for an empty list.
+        match Option::<Membership>::deserialize(&response) {
+            Ok(membership) => Ok(membership
+                .into_iter()
+                .flat_map(Membership::into_members)
+                .collect()),
             Err(_) => Err(Error::unexpected_response(
                 id,
                 "membership",

@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::nodes::{Block, Chain, Conductor, OpNode};
 use super::{Error, Nodes};
 use crate::raft::Configuration;
-use crate::rpc::{Endpoint, PeerInfo, Program, RpcError, StartRejection, resolve_with_system};
+use crate::rpc::responses::PeerInfo;
+use crate::rpc::{Endpoint, NodeProgram, Program, RpcError, StartRejection, resolve_with_system};
 
 const ENABLE_ADMIN_HINT: &str = "restart op-node with --rpc.enable-admin. If it is the active \
                                  sequencer, do not add --conductor.* flags, because op-node would \
@@ -229,8 +230,7 @@ fn leads_to_own_host(endpoint: &Endpoint, peer: &PeerInfo) -> bool {
 /// `None` means that no obstacle is known. It does not prove that a real start will succeed.
 fn find_obstacle_by_trial_start(node: &OpNode) -> Option<StartObstacle> {
     // Only op-node is tried, because some releases of kona-node start on any hash.
-    let is_op_node = node.client().lists_admin_namespace();
-    if !is_op_node {
+    if node.client().program() != NodeProgram::OpNode {
         return None;
     }
     let Err(error) = node.control.start_on_nonexistent_block() else {

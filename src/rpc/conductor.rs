@@ -3,56 +3,20 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::endpoint::{Endpoint, Retry};
 use super::error::RpcError;
 use super::identify_program::has_namespace;
-use super::op_node::{Chain, RollupConfig};
+use super::jsonrpc::decode_result;
+use super::op_node::{Chain, query_chain};
+use super::responses::{LeaderInfo, Member, Membership};
 use crate::cluster::{MembersError, MembersFile};
-use crate::raft::{Configuration, Server, Suffrage};
+use crate::raft::Configuration;
 
 /// Part of a follower's error for a proxied call. (op-conductor/rpc/api.go ErrNotLeader)
 const NOT_LEADER_MESSAGE: &str = "non-leader";
-
-/// The result of `conductor_leaderWithID`.
-#[derive(Deserialize)]
-struct Leader {
-    id: String,
-}
-
-/// The result of `conductor_clusterMembership`.
-#[derive(Deserialize)]
-#[serde(untagged, expecting = "expected a list of members")]
-enum Membership {
-    /// Older releases return only the list.
-    List(Vec<ServerInfo>),
-    Versioned {
-        /// The key is required, but Go encodes an empty list as `null`.
-        #[serde(deserialize_with = "Option::deserialize")]
-        servers: Option<Vec<ServerInfo>>,
-    },
-}
-
-/// A member in the result of `conductor_clusterMembership`.
-#[derive(Deserialize)]
-struct ServerInfo {
-    id: String,
-    addr: String,
-    suffrage: u8,
-}
-
-impl From<ServerInfo> for Server {
-    fn from(info: ServerInfo) -> Server {
-        Server {
-            suffrage: Suffrage::from_byte(info.suffrage),
-            id: info.id,
-            address: info.addr,
-        }
-    }
-}
 
 /// The reason why an op-conductor did not report the members of a cluster.
 #[derive(Debug)]
@@ -102,7 +66,7 @@ impl ConductorClient {
     /// The id is empty or missing if there is no leader. While leadership is overridden, it is a
     /// placeholder text. (op-conductor conductor/service.go LeaderWithID)
     pub(crate) fn leader_id(&self) -> Result<Option<String>, RpcError> {
-        let leader: Option<Leader> = self.call("conductor_leaderWithID")?;
+        let leader: Option<LeaderInfo> = self.call("conductor_leaderWithID")?;
         Ok(leader.map(|leader| leader.id))
     }
 
@@ -112,7 +76,8 @@ impl ConductorClient {
             .endpoint
             .call_raw("conductor_clusterMembership", &json!([]), self.retry)
             .map_err(MembershipError::Request)?;
-        if has_empty_membership(&body) {
+        let members = decode_result(&body).map(Membership::into_members);
+        if members.is_ok_and(|members| members.is_empty()) {
             return Err(MembershipError::NoConfiguration);
         }
         parse_members(&String::from_utf8_lossy(&body)).map_err(|error| {
@@ -125,18 +90,15 @@ impl ConductorClient {
     /// Returns the members of the cluster without validating them, because Raft counts a member
     /// whatever its address is. The list is empty if op-conductor has not joined a cluster.
     pub(crate) fn unvalidated_members(&self) -> Result<Configuration, RpcError> {
-        let servers = match self.call::<Membership>("conductor_clusterMembership")? {
-            Membership::List(servers) => servers,
-            Membership::Versioned { servers } => servers.unwrap_or_default(),
-        };
-        Ok(servers.into_iter().map(Server::from).collect())
+        let membership: Membership = self.call("conductor_clusterMembership")?;
+        let members = membership.into_members();
+        Ok(members.into_iter().map(Member::into_server).collect())
     }
 
     /// Returns the chain of op-conductor's op-node. The call fails on a follower, and with
     /// `--rpc.enable-proxy=false`.
     pub(crate) fn proxied_chain(&self) -> Result<Chain, RpcError> {
-        self.call::<RollupConfig>("optimism_rollupConfig")
-            .map(Chain::from)
+        query_chain(&self.endpoint, self.retry)
     }
 
     /// Returns whether op-conductor's op-node is the active sequencer. The call fails on a
@@ -215,34 +177,4 @@ impl ConductorControl {
 fn parse_members(json: &str) -> Result<Configuration, MembersError> {
     let servers = MembersFile::parse(json)?.list_of(&[])?.servers.clone();
     Ok(Configuration { servers })
-}
-
-/// Returns whether a response of `conductor_clusterMembership` lists no servers. Go encodes an
-/// empty list as `null`. (op-conductor consensus/raft.go ClusterMembership)
-fn has_empty_membership(body: &[u8]) -> bool {
-    let response: Value = serde_json::from_slice(body).unwrap_or_default();
-    response
-        .pointer("/result/servers")
-        .is_some_and(|servers| servers.is_null() || *servers == json!([]))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn null_or_empty_server_list_is_an_empty_membership() {
-        assert!(has_empty_membership(
-            br#"{"jsonrpc":"2.0","id":1,"result":{"servers":null,"version":0}}"#
-        ));
-        assert!(has_empty_membership(br#"{"result":{"servers":[]}}"#));
-        for body in [
-            r#"{"result":{"servers":[{"id":"a"}]}}"#,
-            r#"{"result":null}"#,
-            "<html>",
-            r#"{"result":{}}"#,
-        ] {
-            assert!(!has_empty_membership(body.as_bytes()), "{body}");
-        }
-    }
 }

@@ -9,6 +9,8 @@ use super::block_id::BlockId;
 use super::rejection::{StartRejection, is_sequencer_rejection};
 use crate::payload::Hash;
 
+/// A follower's error for a proxied call. (op-conductor/rpc/execution_proxy.go)
+const NOT_LEADER_MESSAGE: &str = "refusing to proxy request to non-leader sequencer";
 /// The most characters of foreign text that an error message quotes.
 const MAX_MESSAGE_CHARS: usize = 200;
 
@@ -157,6 +159,33 @@ pub enum JsonError {
     /// The result of a request for a raw transaction is empty.
     #[error("the node does not have this transaction")]
     NoTransaction,
+}
+
+/// The reason why one call of a batch has no result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CallError {
+    /// A follower refuses to pass on the result of a proxied call. op-conductor checks for
+    /// leadership only after forwarding the call, so this proves that the backend responded.
+    NotLeader,
+    /// go-ethereum's RPC server, which op-conductor and op-node use, lacks the method.
+    UnknownMethod,
+    /// Another RPC server, such as kona-node's or a gateway's, lacks the method.
+    MethodNotFound,
+    Other,
+}
+
+impl CallError {
+    pub(super) fn from_message(message: &str) -> CallError {
+        if message == NOT_LEADER_MESSAGE {
+            CallError::NotLeader
+        } else if message.contains("does not exist") {
+            CallError::UnknownMethod
+        } else if message == "Method not found" {
+            CallError::MethodNotFound
+        } else {
+            CallError::Other
+        }
+    }
 }
 
 impl RpcError {

@@ -30,6 +30,7 @@ mod op_node;
 mod proxy_settings;
 mod proxy_transport;
 mod rejection;
+pub(crate) mod responses;
 mod secrets;
 mod status_client;
 mod system_resolver;
@@ -46,16 +47,16 @@ pub(crate) use conductor::{ConductorClient, ConductorControl, MembershipError};
 pub(crate) use container_http::send_to_container;
 pub use endpoint::Endpoint;
 pub(crate) use endpoint::MAX_RESPONSE_LEN;
-pub(crate) use error::truncate_message;
+pub(crate) use error::{CallError, truncate_message};
 pub use error::{JsonError, RpcError, TransportError};
 pub(crate) use execution_client::ExecutionClient;
-pub(crate) use identify_program::Program;
+pub(crate) use identify_program::{NodeProgram, Program};
 pub(crate) use jsonrpc::{
     decode_object, decode_part, decode_unredacted_error, encode_request, keep_null,
 };
 pub use op_node::{Block, Chain};
-pub(crate) use op_node::{OpNodeClient, OpNodeControl, PeerInfo};
+pub(crate) use op_node::{OpNodeClient, OpNodeControl};
 pub(crate) use rejection::StartRejection;
-pub(crate) use status_client::{BatchError, BatchResponse, CallError, Query, StatusClient};
+pub(crate) use status_client::{BatchError, BatchResponse, Query, StatusClient};
 pub(crate) use system_resolver::resolve_with_system;
 pub(crate) use url::is_loopback;

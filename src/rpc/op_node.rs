@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
 use serde_json::json;
 
 use super::endpoint::{Endpoint, Retry};
-use super::error::RpcError;
-use super::identify_program::has_namespace;
+use super::error::{CallError, JsonError, RpcError};
+use super::identify_program::NodeProgram;
+use super::responses::{
+    BlockInfo, MAX_BLOCK_TIME, OutputAtBlock, PeerInfo, RollupConfig, SyncStatus,
+};
 use crate::payload::Hash;
 
 /// A block number that no chain has reached.
@@ -34,23 +36,8 @@ pub struct Chain {
     pub block_seconds: u64,
 }
 
-/// The result of `optimism_syncStatus`.
-#[derive(Debug, Deserialize)]
-pub(crate) struct SyncStatus {
-    pub(crate) unsafe_l2: L2BlockRef,
-}
-
-/// An L2 block as op-node refers to it.
-#[derive(Debug, Clone, Copy, Deserialize)]
-pub(crate) struct L2BlockRef {
-    pub(crate) number: u64,
-    pub(crate) hash: Hash,
-    /// The time of the block, in seconds since the Unix epoch.
-    pub(crate) timestamp: u64,
-}
-
-impl From<L2BlockRef> for Block {
-    fn from(block: L2BlockRef) -> Block {
+impl From<BlockInfo> for Block {
+    fn from(block: BlockInfo) -> Block {
         Block {
             number: block.number,
             hash: block.hash,
@@ -58,57 +45,22 @@ impl From<L2BlockRef> for Block {
     }
 }
 
-/// The result of `optimism_outputAtBlock`.
-#[derive(Deserialize)]
-struct Output {
-    #[serde(rename = "blockRef")]
-    block_ref: BlockHash,
-}
-
-/// The result of `opp2p_self`.
-#[derive(Debug, Clone, Deserialize)]
-pub(crate) struct PeerInfo {
-    /// The peer id, which is derived from the p2p key.
-    #[serde(rename = "peerID")]
-    pub(crate) id: String,
-    /// Multiaddresses, such as `/ip4/10.0.0.1/tcp/9222/p2p/...`.
-    addresses: Option<Vec<String>>,
-}
-
-impl PeerInfo {
-    /// Returns the hosts in the op-node's multiaddresses.
-    pub(crate) fn hosts(&self) -> impl Iterator<Item = &str> {
-        self.addresses
-            .iter()
-            .flatten()
-            .filter_map(|address| address.split('/').nth(2))
-    }
-}
-
-/// The result of `optimism_rollupConfig`.
-#[derive(Deserialize)]
-pub(super) struct RollupConfig {
-    genesis: Genesis,
-    block_time: u64,
-}
-
-#[derive(Deserialize)]
-struct Genesis {
-    l2: BlockHash,
-}
-
-#[derive(Deserialize)]
-struct BlockHash {
-    hash: Hash,
-}
-
-impl From<RollupConfig> for Chain {
-    fn from(config: RollupConfig) -> Chain {
-        Chain {
-            genesis: config.genesis.l2.hash,
-            block_seconds: config.block_time,
-        }
-    }
+/// Returns the chain of the op-node at `endpoint`, or behind the op-conductor at `endpoint`.
+pub(super) fn query_chain(endpoint: &Endpoint, retry: Retry) -> Result<Chain, RpcError> {
+    let config: RollupConfig = endpoint.call("optimism_rollupConfig", &json!([]), retry)?;
+    let (Some(genesis), Some(block_time)) = (config.genesis_hash(), config.block_time()) else {
+        return Err(endpoint.redacted_response_error(JsonError::Part {
+            part: "the rollup configuration",
+            cause: serde_json::Error::custom(format!(
+                "expected a genesis block and a block time of at most {} s",
+                MAX_BLOCK_TIME.as_secs()
+            )),
+        }));
+    };
+    Ok(Chain {
+        genesis,
+        block_seconds: block_time.as_secs(),
+    })
 }
 
 /// A read-only client for op-node. Queries are repeated while a gateway is overloaded.
@@ -145,7 +97,7 @@ impl OpNodeClient {
     /// execution client no longer has the state of that block.
     pub(crate) fn block_at(&self, number: u64) -> Result<Block, RpcError> {
         let params = json!([format!("{number:#x}")]);
-        let output: Output =
+        let output: OutputAtBlock =
             self.endpoint
                 .call("optimism_outputAtBlock", &params, Retry::WhileOverloaded)?;
         Ok(Block {
@@ -156,8 +108,7 @@ impl OpNodeClient {
 
     /// Returns the chain in op-node's rollup configuration.
     pub(crate) fn chain(&self) -> Result<Chain, RpcError> {
-        self.query::<RollupConfig>("optimism_rollupConfig")
-            .map(Chain::from)
+        query_chain(&self.endpoint, Retry::WhileOverloaded)
     }
 
     /// Returns op-node's own p2p identity. The call fails if p2p is disabled.
@@ -165,10 +116,14 @@ impl OpNodeClient {
         self.query("opp2p_self")
     }
 
-    /// Returns whether the server lists the `admin` namespace. op-node does, and kona-node does
-    /// not.
-    pub(crate) fn lists_admin_namespace(&self) -> bool {
-        has_namespace(&self.endpoint, "admin", Retry::WhileOverloaded)
+    /// Returns which program serves op-node's API.
+    pub(crate) fn program(&self) -> NodeProgram {
+        let modules = self.query("rpc_modules").map_err(|error| {
+            error
+                .rpc_error_message()
+                .map_or(CallError::Other, CallError::from_message)
+        });
+        NodeProgram::recognize(&modules, self.sync_status().ok().as_ref())
     }
 
     fn query<T: DeserializeOwned>(&self, method: &str) -> Result<T, RpcError> {

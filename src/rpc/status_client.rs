@@ -15,14 +15,13 @@ use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, Body};
 
 use super::address::RpcAddress;
-use super::error::truncate_message;
+use super::error::{CallError, truncate_message};
+use super::identify_program::NodeProgram;
 use super::jsonrpc::request_object;
 use super::system_resolver::FixedResolver;
 use super::tls::TrustStore;
 use super::transport::base_config;
 
-/// A follower's error for a proxied call. (op-conductor/rpc/execution_proxy.go)
-const NOT_LEADER_MESSAGE: &str = "refusing to proxy request to non-leader sequencer";
 /// The most bytes that are read of a response. A block's list of transaction hashes is the largest.
 const MAX_RESPONSE_LEN: u64 = 8 << 20;
 
@@ -41,6 +40,7 @@ pub(crate) enum Query {
     SequencerActive,
     ConductorEnabled,
     PeerStats,
+    Modules,
     OutputAtBlock(u64),
     /// The latest block is the only one that a pruned execution client is sure to have.
     LatestBlock,
@@ -62,6 +62,7 @@ impl Query {
             Query::SequencerActive => "admin_sequencerActive",
             Query::ConductorEnabled => "admin_conductorEnabled",
             Query::PeerStats => "opp2p_peerStats",
+            Query::Modules => "rpc_modules",
             Query::OutputAtBlock(_) => "optimism_outputAtBlock",
             Query::LatestBlock | Query::Block(_) => "eth_getBlockByNumber",
         }
@@ -92,16 +93,6 @@ pub(crate) enum BatchError {
     InvalidResponse,
 }
 
-/// The reason why one call of a batch has no result.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CallError {
-    /// A follower refuses to pass on the result of a proxied call. op-conductor checks for
-    /// leadership only after forwarding the call, so this proves that the backend responded.
-    NotLeader,
-    UnknownMethod,
-    Other,
-}
-
 /// The results and errors of a batch.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct BatchResponse {
@@ -119,6 +110,16 @@ impl BatchResponse {
     /// Returns the error of `query`, if the server returned one.
     pub(crate) fn error(&self, query: Query) -> Option<CallError> {
         self.calls.get(&query)?.as_ref().err().copied()
+    }
+
+    /// Returns the program that has answered [`Query::Modules`] and [`Query::SyncStatus`]. The
+    /// batch must have been sent to the node itself, and not to its op-conductor.
+    pub(crate) fn node_program(&self) -> NodeProgram {
+        let modules = self
+            .calls
+            .get(&Query::Modules)
+            .unwrap_or(&Err(CallError::Other));
+        NodeProgram::recognize(modules, self.result(Query::SyncStatus).as_ref())
     }
 
     /// Decodes the response to `queries`. Returns `None` if it is not a list, or has an unknown id.
@@ -146,18 +147,6 @@ impl BatchResponse {
         BatchResponse {
             calls: calls.into_iter().collect(),
             clock: None,
-        }
-    }
-}
-
-impl CallError {
-    fn from_message(message: &str) -> CallError {
-        if message == NOT_LEADER_MESSAGE {
-            CallError::NotLeader
-        } else if message.contains("does not exist") {
-            CallError::UnknownMethod
-        } else {
-            CallError::Other
         }
     }
 }
@@ -288,6 +277,7 @@ mod tests {
             "optimism_outputAtBlock",
             "optimism_rollupConfig",
             "optimism_syncStatus",
+            "rpc_modules",
         ];
         let queries = [
             Query::Leader,
@@ -301,6 +291,7 @@ mod tests {
             Query::RollupConfig,
             Query::SequencerActive,
             Query::PeerStats,
+            Query::Modules,
             Query::OutputAtBlock(1),
             Query::ConductorEnabled,
             Query::LatestBlock,
@@ -326,7 +317,7 @@ mod tests {
         ];
         let body = json!([
             {"id": 3, "result": true},
-            {"id": 0, "error": {"message": NOT_LEADER_MESSAGE}},
+            {"id": 0, "error": {"message": "refusing to proxy request to non-leader sequencer"}},
             {"id": 1, "error": {"message": "the method opp2p_peerStats does not exist/is not available"}},
             {"id": 2, "error": {"message": "connection refused"}},
         ]);

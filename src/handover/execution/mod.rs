@@ -266,7 +266,7 @@ impl<'a> Handover<'a> {
         );
 
         // The block is dated by its timestamp, so that the reported gap includes the entire halt.
-        let observed_at = instant_from_unix_time(head.timestamp);
+        let observed_at = instant_from_unix_time(u64::try_from(head.timestamp).unwrap_or_default());
         Ok(ObservedBlock { block, observed_at })
     }
 

@@ -2,19 +2,7 @@
 
 use std::time::Duration;
 
-use crate::payload::Hash;
-
-/// A block of L1 or L2.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct BlockRef {
-    pub number: u64,
-    pub hash: Hash,
-    #[serde(default)]
-    pub parent_hash: Option<Hash>,
-    /// The time of the block, in seconds since the Unix epoch.
-    pub timestamp: i64,
-}
+pub(crate) use crate::rpc::responses::BlockInfo as BlockRef;
 
 /// The facts about the chain that follow from several op-nodes or several samples.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

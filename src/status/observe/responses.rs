@@ -1,13 +1,9 @@
 //! Decodes the responses of op-conductor and op-node into observations.
 
-use std::time::Duration;
-
-use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::Value;
 
 use crate::payload::Hash;
-use crate::raft::{Server, Suffrage};
+use crate::rpc::responses::{LeaderInfo, Member, Membership, PeerStats, SyncStatus};
 use crate::rpc::{BatchError, BatchResponse, CallError, Query};
 use crate::status::observation::{
     Backend, BlockRef, ConductorObservation, NoResponse, OpNodeObservation, ProxyState,
@@ -45,79 +41,6 @@ pub(super) const OP_NODE_QUERIES: [Query; 5] = [
 /// The leader id that op-conductor reports under an override. (op-conductor/conductor/service.go
 /// LeaderWithID)
 const OVERRIDDEN_LEADER_ID: &str = "N/A (Leader overridden)";
-/// Larger block times are ignored, because they would prolong the watch without bound.
-const MAX_BLOCK_TIME: Duration = Duration::from_secs(60);
-
-#[derive(Deserialize)]
-struct LeaderInfo {
-    id: String,
-}
-
-#[derive(Deserialize)]
-struct Membership {
-    /// Go encodes an empty list as `null`.
-    servers: Option<Vec<MemberInfo>>,
-}
-
-#[derive(Deserialize)]
-struct MemberInfo {
-    id: String,
-    addr: String,
-    suffrage: u8,
-}
-
-/// The result of `optimism_syncStatus`. The optional blocks are decoded separately, so that an
-/// invalid one does not hide the unsafe head.
-#[derive(Deserialize)]
-struct SyncStatus {
-    unsafe_l2: BlockRef,
-    #[serde(default)]
-    safe_l2: Value,
-    #[serde(default)]
-    head_l1: Value,
-}
-
-#[derive(Deserialize)]
-struct PeerStats {
-    connected: u64,
-}
-
-/// The part of the result of `optimism_rollupConfig` that `status` uses.
-#[derive(Debug, Clone, Copy, Default, Deserialize)]
-pub(super) struct RollupConfig {
-    block_time: Option<u64>,
-    genesis: Option<Genesis>,
-}
-
-#[derive(Debug, Clone, Copy, Deserialize)]
-struct Genesis {
-    l2: BlockHash,
-}
-
-/// Any result that has the hash of a block.
-#[derive(Debug, Clone, Copy, Deserialize)]
-pub(super) struct BlockHash {
-    pub(super) hash: Hash,
-}
-
-/// The result of `optimism_outputAtBlock`.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct OutputAtBlock {
-    pub(super) block_ref: BlockHash,
-}
-
-impl RollupConfig {
-    pub(super) fn block_time(&self) -> Option<Duration> {
-        self.block_time
-            .map(Duration::from_secs)
-            .filter(|time| *time <= MAX_BLOCK_TIME)
-    }
-
-    pub(super) fn genesis_hash(&self) -> Option<Hash> {
-        Some(self.genesis?.l2.hash)
-    }
-}
 
 impl From<BatchError> for NoResponse {
     fn from(error: BatchError) -> NoResponse {
@@ -151,14 +74,9 @@ pub(super) fn decode_conductor(
         || named_leader.as_deref() == Some(OVERRIDDEN_LEADER_ID);
 
     let members = membership
-        .servers
+        .into_members()
         .into_iter()
-        .flatten()
-        .map(|member| Server {
-            suffrage: Suffrage::from_byte(member.suffrage),
-            id: member.id,
-            address: member.addr,
-        });
+        .map(Member::into_server);
     Ok(ConductorObservation {
         is_leader: claims_leadership && !has_override,
         leader_id: named_leader.filter(|id| !id.is_empty() && !has_override),
@@ -175,8 +93,8 @@ pub(super) fn decode_op_node(response: &BatchResponse) -> Option<OpNodeObservati
     let status: SyncStatus = response.result(Query::SyncStatus)?;
     Some(OpNodeObservation {
         unsafe_head: Some(status.unsafe_l2).filter(is_set)?,
-        safe_head: BlockRef::deserialize(&status.safe_l2).ok().filter(is_set),
-        l1_head: BlockRef::deserialize(&status.head_l1).ok().filter(is_set),
+        safe_head: status.safe_l2.filter(is_set),
+        l1_head: status.head_l1.filter(is_set),
         clock: response.clock,
         is_conductor_enabled: response.result(Query::ConductorEnabled),
         is_sequencing: response.result(Query::SequencerActive),
@@ -232,14 +150,16 @@ fn proxied_backend<T>(status: Option<T>, error: Option<CallError>) -> Backend<T>
         (Some(status), _) => Backend::Responding(status),
         (None, Some(CallError::NotLeader)) => Backend::Reachable,
         (None, Some(CallError::UnknownMethod)) => Backend::NotVisible,
-        (None, Some(CallError::Other)) => Backend::Failed(NoResponse::BackendError),
+        (None, Some(CallError::MethodNotFound | CallError::Other)) => {
+            Backend::Failed(NoResponse::BackendError)
+        }
         (None, None) => Backend::Failed(NoResponse::InvalidResponse),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 

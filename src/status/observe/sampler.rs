@@ -10,12 +10,13 @@ use super::network::Network;
 use super::progress::{DEFAULT_BLOCK_TIME, ProgressTracker};
 use super::raft_log::LogExtent;
 use super::responses::{
-    BlockHash, FOLLOWER_PROXY_QUERIES, LEADER_PROXY_QUERIES, OP_NODE_QUERIES, OutputAtBlock,
-    ProxiedBackends, RollupConfig, decode_op_node, decode_proxied,
+    FOLLOWER_PROXY_QUERIES, LEADER_PROXY_QUERIES, OP_NODE_QUERIES, ProxiedBackends, decode_op_node,
+    decode_proxied,
 };
 use super::roster::{Contact, Roster};
 use crate::host::threads::{join, map_concurrently};
 use crate::payload::Hash;
+use crate::rpc::responses::{BlockHash, OutputAtBlock, RollupConfig};
 use crate::rpc::{BatchResponse, Query, RpcAddress};
 use crate::status::observation::{
     Backend, BlockRef, Branches, ChainObservation, ChainProgress, ConductorObservation, NoResponse,
