@@ -10,6 +10,9 @@ use crate::handover::{Cause, POLL_INTERVAL, Timeouts};
 use crate::payload::Hash;
 use crate::rpc::{RpcError, StartRejection};
 
+/// How often a stop or a start is repeated before the sequencer's state is queried again.
+const MAX_REPEAT_COUNT: usize = 3;
+
 /// Whether an op-node is sequencing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SequencerState {
@@ -94,7 +97,7 @@ impl Handover<'_> {
         let deadline = Instant::now() + self.timeouts.takeover;
         let mut may_have_had_effect = false;
         let error = loop {
-            let error = match self.try_stop(node) {
+            let error = match repeat_while_overloaded(|| self.try_stop(node)) {
                 Ok(last_hash) => return Ok(last_hash),
                 Err(error) => error,
             };
@@ -150,7 +153,9 @@ impl Handover<'_> {
         let cause = loop {
             let cause = match head_at_start_point(node, start_point) {
                 Ok(parent) => {
-                    let Err(error) = self.try_start(node, parent.block.hash) else {
+                    let result =
+                        repeat_while_overloaded(|| self.try_start(node, parent.block.hash));
+                    let Err(error) = result else {
                         return Ok(parent);
                     };
                     if !error.had_no_effect() {
@@ -288,6 +293,26 @@ impl Handover<'_> {
             sleep_until_next_poll(expected_at);
         }
     }
+}
+
+/// Repeats a stop or a start that an overloaded gateway rejects, with no query in between. Under a
+/// rate limit, such a query would take each free slot.
+///
+/// The error is that of the first attempt, because the gateway may have forwarded it.
+fn repeat_while_overloaded<T>(call: impl Fn() -> Result<T, RpcError>) -> Result<T, RpcError> {
+    let first_error = match call() {
+        Err(error) if error.is_retryable() => error,
+        result => return result,
+    };
+    for _ in 0..MAX_REPEAT_COUNT {
+        sleep(POLL_INTERVAL);
+        match call() {
+            Ok(result) => return Ok(result),
+            Err(error) if error.is_retryable() => {}
+            Err(_) => break,
+        }
+    }
+    Err(first_error)
 }
 
 /// Returns the unsafe head of an op-node, if its sequencer may be started there.
