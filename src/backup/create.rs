@@ -290,6 +290,7 @@ fn publish(
             findings: Vec::new(),
         });
     }
+    output.inherit_owner(manifest.files.iter().map(|file| file.uid))?;
     Ok(output.publish(staged_name, candidate_names(&name, extension))?)
 }
 

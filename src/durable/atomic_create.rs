@@ -19,6 +19,7 @@ use super::disk::{Disk, EntryRef};
 use super::error::{Error, IoError};
 use super::flock::{Flock, LockKind, try_flock};
 use super::names::has_prefix;
+use super::owner::Owners;
 use super::staged_tree::StagedTree;
 
 /// The prefix of the name of a hidden stage.
@@ -56,7 +57,7 @@ impl AtomicCreate {
         loop {
             match prepare_destination(&mut disk, path, &mut created_dirs) {
                 Ok((destination, stage)) => {
-                    let stage = StagedTree::new(stage, None);
+                    let stage = StagedTree::new(stage, Owners::default());
                     return Ok(AtomicCreate {
                         destination,
                         stage,
@@ -109,6 +110,20 @@ impl AtomicCreate {
     /// Removes a file, or a directory with its content, from the stage.
     pub(crate) fn remove(&mut self, path: impl AsRef<Path>) -> Result<(), Error> {
         self.stage.remove(&mut self.disk, path.as_ref())
+    }
+
+    /// Gives the content of the stage to the owner of the destination, if that user owns all the
+    /// files that were copied. Otherwise root could disclose a file that the user may not read.
+    pub(crate) fn inherit_owner(
+        &mut self,
+        mut source_uids: impl Iterator<Item = u32>,
+    ) -> Result<(), Error> {
+        let destination_uid = self.destination.stat()?.st_uid;
+        if source_uids.all(|uid| uid == destination_uid) {
+            let owners = Owners::new(&self.destination, None)?;
+            self.stage.reassign(&mut self.disk, &owners)?;
+        }
+        Ok(())
     }
 
     /// Syncs the stage, and moves its entry `staged_name` to the first of `candidate_names` that is
@@ -212,7 +227,7 @@ fn prepare_destination(
 /// abandoned and remove it. In that case a new stage is created.
 fn create_locked_stage(disk: &mut Disk, destination: &Directory) -> Result<Directory, Error> {
     for _ in 0..MAX_RETRIES {
-        let stage = match disk.create_temp_dir(destination, HIDDEN_PREFIX) {
+        let stage = match disk.create_temp_dir(destination, HIDDEN_PREFIX, 0o700) {
             Ok(stage) => stage,
             Err(error) if error.has_io_kind(io::ErrorKind::NotFound) && destination.is_linked() => {
                 continue;

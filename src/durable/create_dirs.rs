@@ -10,6 +10,7 @@ use super::DIRECTORY_MODE;
 use super::directory::Directory;
 use super::disk::{Disk, EntryRef, Owner};
 use super::error::{Error, IoError};
+use super::owner::Owners;
 
 /// The directories that were created to reach a path, outermost first.
 #[derive(Debug, Default)]
@@ -77,7 +78,7 @@ impl CreatedDirs {
             parent: entry.directory.try_clone()?,
             name: entry.name.to_owned(),
         });
-        disk.set_owner(entry, owner)?;
+        Owners::new(entry.directory, owner)?.assign(disk, entry, Path::new(entry.name), None)?;
         disk.set_mode(entry, DIRECTORY_MODE)?;
         Ok(Some(directory))
     }
@@ -89,6 +90,10 @@ impl CreatedDirs {
             disk.sync_directory(&created.parent)?;
         }
         Ok(())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Forgets the directories, so that [`CreatedDirs::remove`] leaves them in place.

@@ -6,13 +6,15 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::time::Instant;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
-use rustix::fs::{Mode, OFlags, openat};
+use rustix::fs::{Mode, OFlags, fchmod, openat};
 use rustix::io::Errno;
 
 use super::directory::Directory;
-use super::flock::{LockKind, flock_until};
+use super::error::{Error, IoError};
+use super::flock::{LockKind, RETRY_INTERVAL, flock_until, is_lock_unsupported};
 
 /// The name of the lock file. The file exists only while the lock is held. A crash leaves it behind
 /// unlocked, and the next process reuses it.
@@ -25,20 +27,25 @@ pub(super) struct LockFile {
     _file: File,
 }
 
-/// Another process held the lock until the deadline.
-#[derive(Debug)]
-pub(super) struct LockTimedOut;
-
 impl LockFile {
-    /// Waits until `deadline` for the lock file of `directory`. Returns `None` if files cannot be
-    /// created or locked there.
+    /// Waits for the lock file of `directory`. Returns `None` if no process can hold that lock,
+    /// because the file system has no locks, or the file is absent and cannot be created.
     pub(super) fn acquire(
         directory: &Directory,
-        deadline: Instant,
-    ) -> Result<Option<LockFile>, LockTimedOut> {
+        lock_timeout: Duration,
+    ) -> Result<Option<LockFile>, Error> {
+        let deadline = Instant::now() + lock_timeout;
+        let path = directory.path().join(LOCK_FILE);
         loop {
-            let Ok(file) = open_or_create(directory) else {
-                return Ok(None);
+            let file = match open_or_create(directory) {
+                Ok(Some(file)) => file,
+                Ok(None) => return Ok(None),
+                // The holder removes the file when it has finished.
+                Err(_) if Instant::now() < deadline => {
+                    sleep(RETRY_INTERVAL);
+                    continue;
+                }
+                Err(source) => return Err(Error::LockFileInaccessible { path, source }),
             };
             match flock_until(&file, LockKind::Exclusive, deadline) {
                 Ok(true) => {
@@ -53,13 +60,17 @@ impl LockFile {
                         }));
                     }
                 }
-                Ok(false) => return Err(LockTimedOut),
+                Ok(false) => {}
                 // The previous holder was on another host, and has removed the file.
                 Err(error) if Errno::from_io_error(&error) == Some(Errno::STALE) => {}
-                Err(_) => return Ok(None),
+                Err(error) if is_lock_unsupported(&error) => return Ok(None),
+                Err(error) => return Err(IoError::new("locking", &path, error).into()),
             }
-            if Instant::now() > deadline {
-                return Err(LockTimedOut);
+            if Instant::now() >= deadline {
+                return Err(Error::Locked {
+                    path: directory.path().to_owned(),
+                    lock_timeout,
+                });
             }
         }
     }
@@ -72,11 +83,32 @@ impl Drop for LockFile {
     }
 }
 
-fn open_or_create(directory: &Directory) -> io::Result<File> {
-    let flags =
-        OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC | OFlags::NONBLOCK;
-    let fd = openat(directory, LOCK_FILE, flags, Mode::RUSR | Mode::WUSR)?;
-    Ok(File::from(fd))
+/// Opens the lock file. Returns `None` if it is absent and nothing can be created in `directory`.
+/// No state can be replaced there either, but a dry run is still possible.
+fn open_or_create(directory: &Directory) -> io::Result<Option<File>> {
+    let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::CLOEXEC | OFlags::NONBLOCK;
+    // Every user must be able to reuse the file of a killed process, and NFS locks only a file that
+    // is open for writing. Any user who can read the directory can lock the directory anyway.
+    let mode = Mode::from_raw_mode(0o666);
+    match openat(
+        directory,
+        LOCK_FILE,
+        flags | OFlags::CREATE | OFlags::EXCL,
+        mode,
+    ) {
+        Ok(fd) => {
+            // This overrides the umask. Some file systems have no modes.
+            let _ = fchmod(&fd, mode);
+            Ok(Some(fd.into()))
+        }
+        Err(Errno::EXIST) => Ok(Some(openat(directory, LOCK_FILE, flags, mode)?.into())),
+        Err(Errno::ACCESS | Errno::PERM | Errno::ROFS | Errno::NOSPC | Errno::DQUOT)
+            if !directory.contains(LOCK_FILE)? =>
+        {
+            Ok(None)
+        }
+        Err(errno) => Err(errno.into()),
+    }
 }
 
 /// Returns whether the lock file's name still refers to `file`. The name is opened again, because
@@ -89,15 +121,10 @@ fn is_current_lock_file(file: &File, directory: &Directory) -> io::Result<bool> 
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
-    fn acquire(directory: &Directory, timeout_ms: u64) -> Result<Option<LockFile>, LockTimedOut> {
-        LockFile::acquire(
-            directory,
-            Instant::now() + Duration::from_millis(timeout_ms),
-        )
+    fn acquire(directory: &Directory, timeout_ms: u64) -> Result<Option<LockFile>, Error> {
+        LockFile::acquire(directory, Duration::from_millis(timeout_ms))
     }
 
     #[test]
@@ -126,10 +153,13 @@ mod tests {
     }
 
     #[test]
-    fn no_lock_is_taken_if_file_cannot_be_created() {
+    fn lock_file_that_cannot_be_opened_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join(LOCK_FILE)).unwrap();
         let directory = Directory::open(dir.path()).unwrap();
-        assert!(acquire(&directory, 0).unwrap().is_none());
+        assert!(matches!(
+            acquire(&directory, 0),
+            Err(Error::LockFileInaccessible { .. })
+        ));
     }
 }

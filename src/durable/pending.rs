@@ -94,7 +94,9 @@ impl PendingReplacement {
 }
 
 /// Returns the first stage in `directories` that may have left a mix of old and new entries.
-/// Directories that do not exist or cannot be read are skipped.
+///
+/// A directory that cannot be listed is skipped. A service user often cannot list the parent of its
+/// server's directory, and must still be able to work on that server.
 pub(crate) fn find_interrupted_stage<'a>(
     directories: impl IntoIterator<Item = &'a Path>,
 ) -> Result<Option<PathBuf>, Error> {
@@ -150,6 +152,16 @@ fn inspect_stage(root: &Directory, name: &OsStr) -> Result<Option<PendingReplace
         Ok(stage) => stage,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            // Another user's stage cannot be listed, but its entries can be looked up.
+            let is_uncommitted = [JOURNAL_FILE, OLD_DIR, ASIDE_DIR]
+                .iter()
+                .all(|entry| matches!(root.contains(Path::new(name).join(entry)), Ok(false)));
+            if is_uncommitted {
+                return Ok(Some(PendingReplacement {
+                    journal: JournalState::Absent,
+                    ..unreadable
+                }));
+            }
             return Ok(Some(unreadable));
         }
         Err(error) => return Err(error.into()),
@@ -201,7 +213,7 @@ fn has_trusted_owner(stat: &Stat) -> bool {
 /// `root` is sticky, that group can already rename and replace every entry of `root`. A journal
 /// cannot do more, because its names cannot escape from `root`.
 fn has_safe_mode(stage: &Stat, root: &Stat) -> bool {
-    let is_open_to_others = stage.st_mode & 0o007 != 0;
+    let is_open_to_others = stage.st_mode & 0o006 != 0;
     let is_group_writable = stage.st_mode & 0o020 != 0;
     let is_root_group_writable = root.st_mode & 0o020 != 0;
     let is_root_sticky = root.st_mode & 0o1000 != 0;

@@ -7,24 +7,24 @@ use std::path::{Path, PathBuf};
 use rustix::fs::FileType;
 
 use super::directory::Directory;
-use super::disk::{Disk, EntryRef, Owner};
+use super::disk::{Disk, EntryRef};
 use super::error::Error;
+use super::owner::Owners;
 
 /// A directory tree under construction. All paths are relative to its top directory.
 #[derive(Debug)]
 pub(super) struct StagedTree {
     top: Directory,
-    /// The owner of everything that is created, or `None` for the current user.
-    owner: Option<Owner>,
+    pub(super) owners: Owners,
     /// The paths that were created and not removed again.
     created: BTreeSet<PathBuf>,
 }
 
 impl StagedTree {
-    pub(super) fn new(top: Directory, owner: Option<Owner>) -> StagedTree {
+    pub(super) fn new(top: Directory, owners: Owners) -> StagedTree {
         StagedTree {
             top,
-            owner,
+            owners,
             created: BTreeSet::new(),
         }
     }
@@ -45,7 +45,7 @@ impl StagedTree {
         let entry = EntryRef::new(&parent, name);
         let directory = disk.create_dir(entry)?;
         // The owner is set first, because changing it can clear mode bits.
-        disk.set_owner(entry, self.owner)?;
+        self.owners.assign(disk, entry, path, None)?;
         disk.set_mode_by_handle(&directory, entry, mode)?;
         self.created.insert(path.to_owned());
         Ok(())
@@ -62,7 +62,7 @@ impl StagedTree {
         let (parent, name) = self.top.open_parent(path)?;
         let entry = EntryRef::new(&parent, name);
         let file = disk.write_new(entry, bytes)?;
-        disk.set_owner(entry, self.owner)?;
+        self.owners.assign(disk, entry, path, None)?;
         disk.set_mode_by_handle(&file, entry, mode)?;
         self.created.insert(path.to_owned());
         Ok(file)
@@ -73,6 +73,15 @@ impl StagedTree {
         let (parent, name) = self.top.open_parent(path)?;
         self.created.retain(|created| !created.starts_with(path));
         disk.remove_tree(EntryRef::new(&parent, name))
+    }
+
+    /// Assigns `owners` to everything that has been created.
+    pub(super) fn reassign(&self, disk: &mut Disk, owners: &Owners) -> Result<(), Error> {
+        for path in self.created.iter().rev() {
+            let (parent, name) = self.top.open_parent(path)?;
+            owners.assign(disk, EntryRef::new(&parent, name), path, None)?;
+        }
+        Ok(())
     }
 
     /// Syncs every file and directory in the tree, children before their parents.

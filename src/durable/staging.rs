@@ -14,6 +14,7 @@ use super::journal::{Journal, JournalEntry};
 use super::names::{
     JOURNAL_FILE, JOURNAL_TEMP_FILE, NEW_DIR, RECORD_FILE, STAGE_PREFIX, new_replaced_dir_name,
 };
+use super::owner::Owners;
 use super::replaceable::reject_link_or_mount;
 use super::staged_tree::StagedTree;
 use super::swap::{Swap, SwapOutcome};
@@ -21,6 +22,9 @@ use super::{DIRECTORY_MODE, LockRequest, Recovery, Root};
 
 /// The mode of the record. It holds no secret, and every user who can read the old state needs it.
 const RECORD_MODE: u32 = 0o644;
+/// The mode of a stage. Other users can test whether it has a journal, so that a command of root
+/// that is killed before its commit point does not block them. `new/` is closed to them.
+const STAGE_MODE: u32 = 0o711;
 
 /// A replacement that is being prepared.
 ///
@@ -62,10 +66,15 @@ pub struct Committed {
 impl Staging {
     /// Creates an empty stage in `root`.
     pub(super) fn begin(mut root: Root) -> Result<Staging, Error> {
-        let stage = root.disk.create_temp_dir(&root.directory, STAGE_PREFIX)?;
-        let new_dir = create_new_dir(&mut root.disk, &stage)
+        let owners = Owners::new(&root.directory, root.owner)?;
+        let stage = root
+            .disk
+            .create_temp_dir(&root.directory, STAGE_PREFIX, STAGE_MODE)?;
+        let new_dir = root
+            .disk
+            .create_dir(EntryRef::new(&stage, NEW_DIR))
             .inspect_err(|_| discard_stage(&mut root, &stage))?;
-        let new_tree = StagedTree::new(new_dir, root.owner);
+        let new_tree = StagedTree::new(new_dir, owners);
         Ok(Staging {
             root,
             stage,
@@ -79,6 +88,12 @@ impl Staging {
     /// Returns the output directory.
     pub fn root(&self) -> &Root {
         &self.root
+    }
+
+    /// Makes `owner` the default for what is staged at or below `path` from now on. Returns whether
+    /// that has any effect.
+    pub(crate) fn set_default_owner(&mut self, path: PathBuf, owner: Owner) -> bool {
+        self.new_tree.owners.set_default(path, owner)
     }
 
     /// Keeps the subdirectory `name` in place. From now on, a path that starts with `name` replaces
@@ -137,9 +152,9 @@ impl Staging {
         let (parent, name) = self.new_tree.top().open_parent(path)?;
         let link = EntryRef::new(&parent, name);
         self.root.disk.create_symlink(link, target)?;
-        self.root
-            .disk
-            .set_owner(link, self.root.owner.or(fallback_owner))
+        self.new_tree
+            .owners
+            .assign(&mut self.root.disk, link, path, fallback_owner)
     }
 
     /// Makes the commit remove the entry `name`, if it exists. The removed entry is preserved like
@@ -208,7 +223,15 @@ impl Staging {
         mode: u32,
         fallback_owner: Option<Owner>,
     ) -> Result<(), Error> {
-        self.set_owner_and_mode(path.as_ref(), self.root.owner.or(fallback_owner), mode)
+        let path = path.as_ref();
+        self.register_entry(path)?;
+        let (parent, name) = self.new_tree.top().open_parent(path)?;
+        let entry = EntryRef::new(&parent, name);
+        // The owner is set first, because changing it can clear mode bits.
+        self.new_tree
+            .owners
+            .assign(&mut self.root.disk, entry, path, fallback_owner)?;
+        self.root.disk.set_mode(entry, mode)
     }
 
     /// Gives a staged path the mode and the owner of `original`.
@@ -217,33 +240,7 @@ impl Staging {
         path: impl AsRef<Path>,
         original: &Metadata,
     ) -> Result<(), Error> {
-        let owner = Owner {
-            uid: original.uid(),
-            gid: original.gid(),
-        };
-        self.set_owner_and_mode(path.as_ref(), Some(owner), original.mode())
-    }
-
-    /// Sets the owner and then the mode, because changing the owner can clear mode bits.
-    fn set_owner_and_mode(
-        &mut self,
-        path: &Path,
-        owner: Option<Owner>,
-        mode: u32,
-    ) -> Result<(), Error> {
-        self.register_entry(path)?;
-        let (parent, name) = self.new_tree.top().open_parent(path)?;
-        let entry = EntryRef::new(&parent, name);
-
-        // `chown` can be denied even if it would change nothing, so it is skipped in that case.
-        let current_owner = parent.lstat(name)?.map(|stat| Owner {
-            uid: stat.st_uid,
-            gid: stat.st_gid,
-        });
-        if owner != current_owner {
-            self.root.disk.set_owner(entry, owner)?;
-        }
-        self.root.disk.set_mode(entry, mode)
+        self.set_attributes(path, original.mode(), Some(Owner::from_metadata(original)))
     }
 
     /// Syncs the stage, recovers interrupted replacements, writes the journal, and swaps the
@@ -358,7 +355,7 @@ impl Staging {
         if let Err(error) = write_journal(&mut self.root.disk, &self.stage, &journal) {
             // The rename may have succeeded although the sync failed. The caller is about to report
             // a failure, so the next command must not find a journal and roll it forward.
-            if self.stage.contains(JOURNAL_FILE).unwrap_or(false) {
+            if self.stage.contains(JOURNAL_FILE).unwrap_or(true) {
                 self.root
                     .disk
                     .remove_file(EntryRef::new(&self.stage, JOURNAL_FILE))?;
@@ -403,14 +400,6 @@ impl Drop for Staging {
             discard_stage(&mut self.root, &self.stage);
         }
     }
-}
-
-/// Creates the `new/` directory of `stage`.
-fn create_new_dir(disk: &mut Disk, stage: &Directory) -> Result<Directory, Error> {
-    let entry = EntryRef::new(stage, NEW_DIR);
-    let directory = disk.create_dir(entry)?;
-    disk.set_mode(entry, DIRECTORY_MODE)?;
-    Ok(directory)
 }
 
 /// Removes an uncommitted stage. A failure is ignored, because it would hide the error that led

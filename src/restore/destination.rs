@@ -1,12 +1,11 @@
 //! Maps the servers and the files of a backup to their paths in the state directory.
 
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::{Error, RestoreOptions};
 use crate::cluster::CLUSTER_FILE;
-use crate::durable::{self, IoError, Owner};
+use crate::durable::{self, IoError};
 use crate::state::dir::parent_and_name;
 use crate::state::{PathKind, ReplacementTargets, RootKind, ServerDirs, StateDir, is_server};
 
@@ -139,19 +138,6 @@ impl Destinations {
         Some(&server.directory_name)
     }
 
-    /// Returns the owner that the entry at `backup_path` inherits from the destination.
-    ///
-    /// That is the owner of the entry that it replaces, or else the owner of the root directory
-    /// unless that is root.
-    pub(super) fn inherited_owner(&self, backup_path: &str) -> Option<Owner> {
-        let (id, relative_path) = split_server_path(backup_path);
-        let replaced_owner = match self.directory_name(id) {
-            Some(name) => owner_in_server_dir(&self.targets.dir(name), relative_path),
-            None => read_owner(&self.targets.root.join(backup_path)),
-        };
-        replaced_owner.or_else(|| read_owner(&self.targets.root).filter(|owner| owner.uid != 0))
-    }
-
     /// Converts the error for a mount point to [`Error::MountedInside`], unless the mount point is
     /// a server's directory.
     ///
@@ -227,27 +213,6 @@ fn holds_cluster(directory: &Path) -> Result<bool, Error> {
 /// Splits a path of the backup into a server's id and the path inside that server's directory.
 fn split_server_path(backup_path: &str) -> (&str, &str) {
     backup_path.split_once('/').unwrap_or((backup_path, ""))
-}
-
-/// Returns the owner that the entry at `relative_path` inherits from an existing server directory.
-fn owner_in_server_dir(dir: &StateDir, relative_path: &str) -> Option<Owner> {
-    // op-conductor owns the log that it writes, but the system may have created the directory.
-    let log_owner = read_owner(&dir.log_path());
-    let directory_owner =
-        read_owner(dir.path()).filter(|owner| owner.uid != 0 || log_owner.is_some());
-    if PathKind::from_path(relative_path) == PathKind::Server {
-        directory_owner
-    } else {
-        log_owner.or(directory_owner)
-    }
-}
-
-fn read_owner(path: &Path) -> Option<Owner> {
-    let metadata = path.metadata().ok()?;
-    Some(Owner {
-        uid: metadata.uid(),
-        gid: metadata.gid(),
-    })
 }
 
 #[cfg(test)]

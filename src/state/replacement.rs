@@ -5,7 +5,6 @@
 //! 3. [`Stage`] collects the new files and commits them atomically. Dropping it discards them.
 
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -14,13 +13,16 @@ use super::copy::{CopiedAs, visit_state_files};
 use super::dir::{self, StateDir, is_backup, parent_and_name};
 use super::fingerprint::StateFingerprint;
 use super::lock::{StateLock, lock};
+use super::owner::{cluster_owner, restored_owner, server_owner};
 use super::path_kind::{SALVAGE_FILE, is_raft_storage};
 use super::replacement_record::{
     OldEntry, ReplacedEntry, ReplacementRecord, RootKind, ServerRecord, is_replaced_by,
 };
 use super::server_dirs::refuse_inside_server;
+use crate::cluster::CLUSTER_FILE;
 use crate::durable::{
-    self, Committed, IoError, LockRequest, Owner, Recovery, Root, Staging, open_file_no_follow,
+    self, Committed, IoError, LockRequest, Owner, Presence, Recovery, Root, Staging,
+    open_file_no_follow, presence,
 };
 use crate::host::Processes;
 
@@ -50,20 +52,6 @@ impl ReplacementTargets {
     /// Returns the directories of all servers.
     pub(crate) fn dirs(&self) -> Vec<StateDir> {
         self.names.iter().map(|name| self.dir(name)).collect()
-    }
-
-    /// Returns the owner of the first server directory that exists. Returns `None` unless this
-    /// process runs as root, because only root can assign files to another user.
-    pub(crate) fn owner(&self) -> Option<Owner> {
-        let metadata = self
-            .dirs()
-            .iter()
-            .find_map(|dir| dir.path().metadata().ok())?;
-        let owner = Owner {
-            uid: metadata.uid(),
-            gid: metadata.gid(),
-        };
-        rustix::process::geteuid().is_root().then_some(owner)
     }
 
     /// Returns the current location of the directory that will be the server's after the
@@ -272,8 +260,22 @@ impl Replacement {
             locks,
             recovered,
         } = self;
+        let dirs: Vec<StateDir> = targets
+            .names
+            .iter()
+            .map(|name| targets.dir_after_recovery(&root, name))
+            .collect();
+        let mut files = root.stage()?;
+        if let Some(owner) = cluster_owner(&targets.root, &dirs) {
+            files.set_default_owner(PathBuf::new(), owner);
+        }
+        for (name, dir) in targets.names.iter().zip(&dirs) {
+            if let Some(owner) = server_owner(dir) {
+                files.set_default_owner(targets.path(name, ""), owner);
+            }
+        }
         Ok(Stage {
-            files: root.stage()?,
+            files,
             targets,
             locks,
             recovered,
@@ -312,6 +314,28 @@ impl Stage {
     /// [`Stage::files`].
     pub(crate) fn path(&self, name: &str, inside: impl AsRef<Path>) -> PathBuf {
         self.targets.path(name, inside)
+    }
+
+    /// Gives the files that are staged for a copy of `source` the owner of that server.
+    pub(crate) fn inherit_owner(&mut self, source: &StateDir) {
+        if let Some(owner) = server_owner(source) {
+            self.files
+                .set_default_owner(self.path(source.id(), ""), owner);
+        }
+    }
+
+    /// Chooses the owner of the server `name`, whose backup has the `recorded` owner. Returns that
+    /// choice, or `None` if the backup has no influence on it.
+    pub(crate) fn restore_owner(&mut self, name: &str, recorded: Owner) -> Option<Owner> {
+        let root = self.files.root();
+        let dir = self.targets.dir_after_recovery(root, name);
+        let owner = restored_owner(root, &dir, recorded)?;
+        if !owner.is_superuser() {
+            self.files.set_default_owner(CLUSTER_FILE.into(), owner);
+        }
+        self.files
+            .set_default_owner(self.path(name, ""), owner)
+            .then_some(owner)
     }
 
     /// Keeps the directory of the server `name`, so that only the staged files in it are replaced.
@@ -353,20 +377,20 @@ impl Stage {
         visit_state_files(dir, &mut |kind, from, relative_path| {
             let to = self.path(name, relative_path);
             if !is_wanted(relative_path)
+                || kind == CopiedAs::Other
                 || relative_path == SALVAGE_FILE
-                || self.files.staged_path(&to).exists()
+                || presence(&self.files.staged_path(&to))? != Presence::Absent
+                || presence(from)? == Presence::Absent
             {
                 return Ok(());
             }
-            let Ok(metadata) = from.metadata() else {
-                return Ok(());
-            };
+
             match kind {
                 CopiedAs::Directory => {
-                    let owner = Owner {
-                        uid: metadata.uid(),
-                        gid: metadata.gid(),
-                    };
+                    let metadata = from
+                        .metadata()
+                        .map_err(IoError::context("inspecting", from))?;
+                    let owner = Owner::from_metadata(&metadata);
                     self.files.create_dir(&to, dir::DIR_MODE)?;
                     Ok(self.files.set_attributes(to, dir::DIR_MODE, Some(owner))?)
                 }

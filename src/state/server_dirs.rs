@@ -237,7 +237,7 @@ pub(crate) fn is_member_of_sibling(dir: &StateDir) -> bool {
 }
 
 /// Returns the paths in `directory` that have state or cannot be inspected.
-fn possible_servers(directory: &Path) -> impl Iterator<Item = PathBuf> {
+pub(super) fn possible_servers(directory: &Path) -> impl Iterator<Item = PathBuf> {
     readable_entries(directory)
         .map(|entry| entry.path())
         .filter(|path| has_server_name(path) && has_state(path).unwrap_or(true))

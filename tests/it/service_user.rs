@@ -88,3 +88,95 @@ fn backup_does_not_omit_a_member_whose_volume_is_not_mounted() {
     host.expect(0, "rm -r state/b; ln -s unmounted state/b");
     host.expect(2, "$SERVICE backup state backups");
 }
+
+/// A preparation, and a command that writes to `state` or `backups`.
+const WRITING_COMMANDS: [(&str, &str); 13] = [
+    ("rm -r state/*", "generate $CLUSTER"),
+    ("rm -r state; chown 4711 .", "generate $CLUSTER"),
+    (
+        "rm -r state/a; chown 0 state",
+        "generate $CLUSTER --if-absent --only a --first-start",
+    ),
+    ("", "generate $CLUSTER --force --initial-term 5"),
+    ("rmdir backups; chown 4711 .", "backup state backups"),
+    ("", "backup state backups --archive"),
+    ("./tool backup state old", "restore old state --force"),
+    (
+        "./tool backup state old; ./tool salvage state/a --output-dir disk
+         rm -r state/a; ln -s ../disk/a state/a",
+        "restore old state/a --node a --force",
+    ),
+    (
+        "./tool recover plan state --output plan --allow RECOVER-001",
+        "recover apply plan --state-dir state",
+    ),
+    ("", "compact state --in-place"),
+    ("", "salvage state/a --in-place"),
+    ("mv state/a .", "salvage a --output-dir state"),
+    (
+        "./tool log export state/b >log; rm -r state/b",
+        "log import state/b log",
+    ),
+];
+
+#[test]
+#[ignore = "extended: needs root"]
+fn service_user_owns_what_root_writes() {
+    for (preparation, command) in WRITING_COMMANDS {
+        let host = Host::new();
+        host.expect(
+            0,
+            &format!("umask 077; {preparation}\n./tool {command}\n{SERVICE_COMMANDS}"),
+        );
+        let foreign =
+            host.run("find -L state/* backups -name '.replaced-*' -prune -o ! -uid 4711 -print");
+        assert!(foreign.status.success(), "{command}: {foreign:?}");
+        assert_eq!(String::from_utf8_lossy(&foreign.stdout), "", "{command}");
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root and strace"]
+fn killed_command_of_root_blocks_the_service_user_only_after_its_commit_point() {
+    for (preparation, command) in WRITING_COMMANDS {
+        let mut kill_count = 0;
+        for (syscall, occurrence) in [
+            ("fsync", 1),
+            ("/^rename", 1),
+            ("renameat2", 1),
+            ("unlinkat", 2),
+        ] {
+            let host = Host::new();
+            host.expect(0, preparation);
+            let killed = host.run(&format!(
+                "umask 077; exec strace -f -o /dev/null -e trace={syscall} \
+                 -e inject={syscall}:signal=KILL:when={occurrence} ./tool {command}"
+            ));
+            kill_count += usize::from(killed.status.code().is_none());
+
+            let context = format!("# {command}, killed at {syscall}\n");
+            let is_committed = !host.run("find . -name journal.json").stdout.is_empty();
+            if is_committed {
+                host.expect(
+                    1,
+                    &format!("{context}$SERVICE generate $CLUSTER --if-absent --only a"),
+                );
+            } else if host.run("ls state/a state/b").status.success() {
+                host.expect(0, &format!("{context}{SERVICE_COMMANDS}"));
+            } else {
+                // The command was to create the missing state, which the service user now does.
+                let generate = "chown 4711 state; $SERVICE generate $CLUSTER";
+                host.expect(0, &format!("{context}{generate}\n{SERVICE_COMMANDS}"));
+            }
+        }
+        assert!(kill_count >= 3, "{command}");
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn backup_with_a_file_of_root_is_not_given_away() {
+    let host = Host::new();
+    host.expect(0, "chown 0 state/cluster.json; ./tool backup state backups");
+    assert_eq!(host.run("stat -c %u backups/*").stdout, b"0\n");
+}

@@ -67,7 +67,8 @@ fn modes_ignore_the_umask_and_the_stage_is_private() {
     staging.write_file("a/db", b"", 0o666).unwrap();
     staging.create_file("a/later").unwrap();
     staging.set_mode("a/later", 0o666).unwrap();
-    assert_eq!(mode_of(&first_stage(&root)), 0o700);
+    assert_eq!(mode_of(&first_stage(&root)), 0o711);
+    assert_eq!(mode_of(&first_stage(&root).join("new")), 0o700);
 
     let committed = staging.commit(&mut lock_nothing).unwrap();
     assert_eq!(committed.replaced, None, "there was nothing to replace");

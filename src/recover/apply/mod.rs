@@ -227,9 +227,8 @@ fn lock_and_inspect<'a>(
 ) -> Result<Vec<LockedGroup<'a>>, Error> {
     let mut locked_groups = Vec::new();
     for group in groups {
-        let owner = options.owner.or_else(|| group.default_owner());
         let mut replacement =
-            Replacement::begin(group.targets.clone(), owner, options.lock_timeout)?;
+            Replacement::begin(group.targets.clone(), options.owner, options.lock_timeout)?;
         replacement.lock(options.lock_timeout)?;
 
         // Inside a server's directory, files are replaced one by one, so an interruption can leave

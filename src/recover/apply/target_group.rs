@@ -7,7 +7,7 @@ use rustix::fs::{Access, access};
 
 use super::{Destination, ServerOutcome};
 use crate::cluster::find_member_id;
-use crate::durable::{self, IoError, Owner};
+use crate::durable::{self, IoError};
 use crate::recover::Error;
 use crate::recover::applied_state::{AppliedState, applied_state};
 use crate::recover::input::Input;
@@ -156,17 +156,6 @@ impl TargetGroup {
             [id] if has_file_name(root, id) => Some(durable::parent(root).to_owned()),
             _ => None,
         }
-    }
-
-    /// Returns the owner of the first existing server directory, or else the owner of the root.
-    /// The result is `None` unless this process runs as root.
-    pub(super) fn default_owner(&self) -> Option<Owner> {
-        // For a server root, `owner` examines the root and not its subdirectories.
-        let root_itself = ReplacementTargets {
-            root_kind: RootKind::Server,
-            ..self.targets.clone()
-        };
-        self.targets.owner().or_else(|| root_itself.owner())
     }
 
     /// Decides what to do with the server `id`, whose current state is in `current_dir`.

@@ -21,10 +21,9 @@ use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_unchanged,
 };
 use crate::cluster::Election;
-use crate::durable::Root;
+use crate::durable::{self, Presence, Root, presence};
 use crate::generate::{self, Error, Generated, WriteOptions};
 use crate::plan::Plan;
-use crate::state::{ReplacementTargets, RootKind};
 
 /// The usage lines. clap cannot express that one of two groups of flags is required.
 const USAGE: &str = "\
@@ -198,7 +197,7 @@ impl Options {
 
     /// Fails if a real run would be refused. A missing output directory is not created.
     fn check_without_writing(&self, plan: &Plan<'_>) -> Result<(), Error> {
-        if !self.output_dir.exists() {
+        if presence(&self.output_dir).map_err(durable::Error::from)? == Presence::Absent {
             return generate::check_new_cluster(plan);
         }
         let root = Root::open(&self.output_dir, None, self.lock_timeout.get())?;
@@ -208,13 +207,7 @@ impl Options {
     /// Writes the planned state. Without `--owner`, the files get the owner of the state that they
     /// replace.
     fn write(&self, plan: &Plan<'_>) -> Result<Generated, Error> {
-        let destination = ReplacementTargets {
-            root: self.output_dir.clone(),
-            root_kind: RootKind::Cluster,
-            names: plan.nodes().map(|node| node.server.id.clone()).collect(),
-        };
-        let owner = self.owner.get().or_else(|| destination.owner());
-        let root = Root::open(&self.output_dir, owner, self.lock_timeout.get())?;
+        let root = Root::open(&self.output_dir, self.owner.get(), self.lock_timeout.get())?;
         generate::write(plan, root, &self.write_options())
     }
 

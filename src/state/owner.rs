@@ -1,0 +1,57 @@
+//! Chooses the user who owns the new state of a server, for all commands that write state.
+//!
+//! That must be the user who runs op-conductor, because the databases have mode 0600. Root can
+//! read the files of any user, and `docker cp` or a volume driver often leaves directories that
+//! belong to root. Evidence for another user therefore outweighs evidence for root.
+
+use std::path::Path;
+
+use super::dir::StateDir;
+use super::server_dirs::possible_servers;
+use crate::durable::{Owner, Root};
+
+/// Returns the owner of the existing state in `dir`, or `None` if nothing there shows one.
+pub(super) fn server_owner(dir: &StateDir) -> Option<Owner> {
+    // op-conductor owns the databases that it writes, but the system may have made the directory.
+    let log = read_owner(&dir.log_path());
+    let stable = read_owner(&dir.stable_path());
+    first_service_user([log, stable, read_owner(dir.path())]).or(log)
+}
+
+/// Returns the owner of cluster.json and of a server without state: that of the servers `dirs`, or
+/// else that of the other servers in `root`.
+pub(super) fn cluster_owner(root: &Path, dirs: &[StateDir]) -> Option<Owner> {
+    first_service_user(dirs.iter().map(server_owner)).or_else(|| {
+        let mut siblings: Vec<_> = possible_servers(root).collect();
+        siblings.sort();
+        first_service_user(
+            siblings
+                .iter()
+                .map(|path| read_owner(&StateDir::new(path).log_path())),
+        )
+    })
+}
+
+/// Returns the owner of a server that is restored to `dir`, or `None` if there is no evidence
+/// against the default. The backup may come from a host with other user ids, so the destination
+/// takes precedence over the `recorded` owner.
+pub(super) fn restored_owner(root: &Root, dir: &StateDir, recorded: Owner) -> Option<Owner> {
+    let of_root = if root.is_new() {
+        None
+    } else {
+        read_owner(root.path())
+    };
+    let existing = server_owner(dir);
+    first_service_user([existing, of_root, Some(recorded)]).or(existing)
+}
+
+fn first_service_user(owners: impl IntoIterator<Item = Option<Owner>>) -> Option<Owner> {
+    owners
+        .into_iter()
+        .flatten()
+        .find(|owner| !owner.is_superuser())
+}
+
+fn read_owner(path: &Path) -> Option<Owner> {
+    path.metadata().ok().as_ref().map(Owner::from_metadata)
+}
