@@ -44,6 +44,8 @@ pub(crate) enum Relation {
 pub(crate) struct Ancestry {
     /// The number is part of the key, so forged hashes cannot form a cycle.
     parents: HashMap<(u64, Hash), Hash>,
+    /// Sets of blocks that are known to be on one branch, although they need not be adjacent.
+    branches: Vec<HashMap<u64, Hash>>,
 }
 
 impl Ancestry {
@@ -53,6 +55,16 @@ impl Ancestry {
         if let Some(parent_hash) = block.parent_hash {
             self.parents.insert((block.number, block.hash), parent_hash);
         }
+    }
+
+    /// Records that all `blocks` are on one branch, as those are that one client serves.
+    pub(crate) fn insert_branch(&mut self, blocks: impl IntoIterator<Item = BlockRef>) {
+        let mut branch = HashMap::new();
+        for block in blocks {
+            self.insert(block);
+            branch.insert(block.number, block.hash);
+        }
+        self.branches.push(branch);
     }
 
     /// Returns what `block` is to `other`. Neither needs to have been inserted.
@@ -68,8 +80,8 @@ impl Ancestry {
             Ordering::Equal => (block, other, Relation::Same),
             Ordering::Greater => (other, block, Relation::Descendant),
         };
-        match self.chain(higher).find(|link| link.number == lower.number) {
-            Some(link) if link.hash == lower.hash => relation,
+        match self.ancestor_at(higher, lower.number) {
+            Some(hash) if hash == lower.hash => relation,
             Some(_) => Relation::Diverged,
             None => Relation::Unknown,
         }
@@ -78,6 +90,23 @@ impl Ancestry {
     /// Returns `block` and its known ancestors, from the highest to the lowest.
     pub(crate) fn chain(&self, block: BlockRef) -> impl Iterator<Item = BlockRef> {
         std::iter::successors(Some(block), |child| self.parent(child))
+    }
+
+    /// Returns the hash at the height `number`, which must not be above `block`, on its branch.
+    fn ancestor_at(&self, block: BlockRef, number: u64) -> Option<Hash> {
+        for link in self.chain(block) {
+            if link.number == number {
+                return Some(link.hash);
+            }
+            for branch in &self.branches {
+                if branch.get(&link.number) == Some(&link.hash)
+                    && let Some(hash) = branch.get(&number)
+                {
+                    return Some(*hash);
+                }
+            }
+        }
+        None
     }
 
     fn parent(&self, child: &BlockRef) -> Option<BlockRef> {
