@@ -9,10 +9,13 @@ use std::time::Duration;
 
 use super::progress::DEFAULT_BLOCK_TIME;
 use super::sampler::Sampler;
+use crate::raft::Suffrage;
 use crate::status::classify::classify;
 use crate::status::cluster_status::State;
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::{BlockRef, ChainProgress, Observations, ServerObservation};
+use crate::status::observation::{
+    BlockRef, ChainProgress, Observations, PortState, ServerObservation,
+};
 use crate::status::problem::Problem;
 
 /// The pause between two samples.
@@ -62,7 +65,7 @@ fn may_have_resumed(earlier_log_heads: &[BlockRef], observations: &Observations)
 }
 
 /// Samples the cluster until a leader responds and the chain advances, or until a failover would
-/// have completed.
+/// have completed. There is no wait if no leader can be elected.
 pub(super) fn watch_for_leader(sampler: &mut Sampler<'_>) -> Observations {
     loop {
         let observations = sampler.sample();
@@ -73,11 +76,30 @@ pub(super) fn watch_for_leader(sampler: &mut Sampler<'_>) -> Observations {
                 .is_ok_and(|conductor| conductor.is_leader)
         });
         let is_working = has_leader && observations.chain.progress == ChainProgress::Advancing;
-        if is_working || sampler.elapsed() > sampler.timeouts().failover {
+        if is_working
+            || is_quorum_impossible(&observations)
+            || sampler.elapsed() > sampler.timeouts().failover
+        {
             return observations;
         }
         sleep(SAMPLE_INTERVAL);
     }
+}
+
+/// Returns whether so many voters refuse connections that the others are no quorum. A timeout
+/// proves nothing, because that server may be reachable from other hosts.
+fn is_quorum_impossible(observations: &Observations) -> bool {
+    let voters = observations.servers.iter().filter(|server| {
+        server
+            .member
+            .as_ref()
+            .is_some_and(|member| member.suffrage == Suffrage::Voter)
+    });
+    let stopped_count = voters
+        .clone()
+        .filter(|server| server.raft_port == PortState::Refused)
+        .count();
+    stopped_count > 0 && 2 * stopped_count >= voters.count()
 }
 
 /// For each problem of the latest sample, the time since which every sample has had it.
@@ -174,6 +196,25 @@ mod tests {
         observations.servers.push(server);
         observations.chain.progress = progress;
         observations
+    }
+
+    #[test]
+    fn only_refused_connections_rule_out_a_quorum() {
+        for (second_port, expected) in [(PortState::Refused, true), (PortState::Unknown, false)] {
+            let mut observations = Observations::default();
+            for raft_port in [PortState::Refused, second_port, PortState::Unknown] {
+                let member = crate::raft::Server {
+                    suffrage: Suffrage::Voter,
+                    id: "a".to_owned(),
+                    address: "a:1".to_owned(),
+                };
+                observations.servers.push(ServerObservation {
+                    raft_port,
+                    ..ServerObservation::new("a", Some(member), Default::default())
+                });
+            }
+            assert_eq!(is_quorum_impossible(&observations), expected);
+        }
     }
 
     #[test]
