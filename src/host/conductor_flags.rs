@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 /// The flags that are retained, each with op-conductor's default value. All other flags are
 /// discarded, because they may hold secrets. (op-conductor/flags/flags.go, op-service/rpc/cli.go)
-const RETAINED_FLAGS: [(&str, &str); 11] = [
+const RETAINED_FLAGS: [(&str, &str); 12] = [
     ("raft.server.id", ""),
     ("raft.storage.dir", ""),
     ("rpc.addr", "0.0.0.0"),
     ("rpc.port", "8545"),
     ("node.rpc", ""),
+    ("execution.rpc", ""),
     ("network", ""),
     ("rollup.config", ""),
     ("healthcheck.unsafe-interval", "0"),

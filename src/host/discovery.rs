@@ -90,6 +90,16 @@ impl Processes {
         self.discover().conductors
     }
 
+    /// Returns the op-conductors in this network namespace that use one of `dirs`, running or not.
+    pub(crate) fn conductors_using(&self, dirs: &[&std::path::Path]) -> Vec<ConductorProcess> {
+        let mut conductors = self.conductors();
+        conductors.retain(|conductor| {
+            conductor.netns_id == self.own_netns_id()
+                && dirs.iter().any(|dir| conductor.uses_directory(dir))
+        });
+        conductors
+    }
+
     /// Returns the running op-conductors in the network namespace of this process. Unlike
     /// [`Processes::discover`], this does not query systemd.
     pub(crate) fn conductors_in_own_netns(&self) -> Vec<ConductorProcess> {

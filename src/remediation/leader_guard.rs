@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::host::{ConductorProcess, Processes};
+use crate::host::Processes;
 use crate::raft::Server;
 use crate::status::observation::{Observations, PortState, ServerObservation};
 use crate::status::observe::{Timeouts, observe_leader};
@@ -30,7 +30,7 @@ pub(crate) fn find_other_leader(
     dirs: &[&Path],
     fallback_members: &[Arc<Server>],
 ) -> Option<OtherLeader> {
-    let conductors = local_conductors_using(dirs);
+    let conductors = Processes::local().conductors_using(dirs);
     let fallback_members: Vec<Server> = fallback_members
         .iter()
         .map(|member| Server::clone(member))
@@ -50,17 +50,6 @@ pub(crate) fn find_other_leader(
         leader_id: leader.id.clone(),
         leader_rpc: leader.rpc.display.clone(),
     })
-}
-
-/// Returns the op-conductors in this network namespace that use one of `dirs`.
-fn local_conductors_using(dirs: &[&Path]) -> Vec<ConductorProcess> {
-    let processes = Processes::local();
-    let mut conductors = processes.conductors();
-    conductors.retain(|conductor| {
-        conductor.netns_id == processes.own_netns_id()
-            && dirs.iter().any(|dir| conductor.uses_directory(dir))
-    });
-    conductors
 }
 
 /// Returns the only member that responds as the leader or, if none does, the member that most
