@@ -139,7 +139,7 @@ fn canonical_choice(arg: &Arg, value: &str) -> String {
 /// Splits the value of a flag that takes a list.
 ///
 /// Items may be separated by commas, semicolons or white space. But a path may contain spaces and a
-/// URL may contain semicolons, so those are split only if there is evidence of a list.
+/// URL may contain commas and semicolons, so those are split only if there is evidence of a list.
 pub(super) fn split_flag_value<'a>(arg: &Arg, text: &'a str) -> Vec<&'a str> {
     if takes_path(arg) && path_exists(text) {
         return vec![text];
@@ -148,7 +148,7 @@ pub(super) fn split_flag_value<'a>(arg: &Arg, text: &'a str) -> Vec<&'a str> {
     let is_list = if takes_path(arg) {
         text.contains([',', ';', '\n']) || items.iter().any(|item| path_exists(item))
     } else if takes_free_text(arg) {
-        text.contains(',')
+        (text.contains(',') && !text.contains("://"))
             || items
                 .iter()
                 .all(|item| item.contains("://") || item.starts_with('@'))
