@@ -11,9 +11,13 @@ use super::error::{Error, FormatError};
 use super::facts::ServerFacts;
 use super::input::{BlockLocation, Input, Origin};
 use super::rollback_check::mark_rolled_back;
-use super::stored_heads::WhichHead;
+use super::stored_heads::{LoggedBlock, WhichHead};
+use crate::payload::{Head, StoredHead};
 use crate::state::ServerDirs;
 use crate::text::{check_version, decode_text};
+
+/// Number of blocks at the end of a log whose identities are collected, which take about 300 KB.
+const MAX_COLLECTED_BLOCKS: usize = 1000;
 
 /// The output of `recover collect`: the facts about the servers of one host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +46,9 @@ pub struct CollectedServer {
     pub head_ssz: Option<String>,
     /// The envelope of the block that was stored last, if it differs from the highest.
     pub last_head_ssz: Option<String>,
+    /// The identities of the newest blocks. Releases up to 0.5.0 did not record them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    recent_blocks: Vec<LoggedBlock>,
 }
 
 /// Collects the facts about the servers in `path`, which is a server's directory or the parent of
@@ -71,7 +78,12 @@ impl CollectedServer {
         if input.facts.last_head.is_some() {
             last_head_ssz = input.read_head(WhichHead::Last)?.map(hex::encode_prefixed);
         }
+        let first = input
+            .recent_blocks
+            .len()
+            .saturating_sub(MAX_COLLECTED_BLOCKS);
         Ok(CollectedServer {
+            recent_blocks: input.recent_blocks[first..].to_vec(),
             origin: Some(input.origin),
             facts: input.facts,
             head_ssz,
@@ -88,15 +100,35 @@ impl CollectedServer {
             Some(Origin::Directory | Origin::Collected) | None => Origin::Collected,
         };
         let is_origin_unknown = matches!(self.origin, Some(Origin::Collected) | None);
-        Ok(Input {
+        let head = locate_head(&self.facts, highest.as_deref());
+        let mut input = Input {
+            recent_blocks: self.recent_blocks,
             origin,
             path: path.to_owned(),
             facts: self.facts,
             blocks: BlockLocation::Collected { highest, last },
             last_appended_at: None,
             is_origin_unknown,
-        })
+        };
+        if input.tip().is_none() {
+            input.recent_blocks.splice(..0, head);
+        }
+        Ok(input)
     }
+}
+
+/// Describes the head of a server whose file does not list it. The term of its entry is not
+/// recorded, so the last term stands in as an upper bound.
+fn locate_head(facts: &ServerFacts, bytes: Option<&[u8]>) -> Option<LoggedBlock> {
+    let index = facts.head.as_ref()?.index;
+    Some(LoggedBlock::from(StoredHead {
+        head: Head::peek(bytes?).ok()?,
+        index: index.0,
+        term: facts.last?.term.0,
+        in_snapshot: facts
+            .snapshot
+            .is_some_and(|snapshot| snapshot.index == index),
+    }))
 }
 
 fn decode_block(hex_digits: String) -> Result<Vec<u8>, FormatError> {

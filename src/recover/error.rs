@@ -13,7 +13,7 @@ use crate::text::{TextError, UnsupportedVersion};
 use crate::{backup, bolt, durable, plan};
 
 /// An error from planning or applying a recovery. No error changes any state, except
-/// [`durable::Error::Unfinished`].
+/// [`durable::Error::Unfinished`] and [`Error::Unverified`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages explain the fields")]
@@ -122,6 +122,9 @@ pub enum Error {
     /// The staged state differs from the planned one.
     #[error("{id}: the written state differs from the plan: {difference}")]
     Staged { id: String, difference: Difference },
+    /// The state was replaced, but it is not the planned state when it is read back.
+    #[error("{id}: the state was replaced, but differs from the plan: {difference}")]
+    Unverified { id: String, difference: Difference },
     /// A server's databases cannot be created.
     #[error("creating the databases of {id:?}")]
     Bolt { id: String, source: bolt::Error },
@@ -261,6 +264,7 @@ impl Error {
                 "pass a new directory, or use --state-dir to replace the state that the plan was \
                  created from"
             }
+            Error::Unverified { .. } => "do not start this server, and run `verify --expect PLAN`",
             Error::OneDirectory { .. } => "select the server with --only ID",
             Error::Read(state::Error::Bolt { .. }) => "run `verify` to diagnose the file",
             Error::State(error) => return error.hint(),

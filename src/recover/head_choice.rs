@@ -1,8 +1,10 @@
 //! Chooses the unsafe head that a recovered cluster starts from.
 
+use std::cmp::Reverse;
+
 use super::Error;
 use super::facts::ServerFacts;
-use super::input::Input;
+use super::seen_blocks::SeenBlocks;
 use super::source_server::SourceServer;
 use super::stored_heads::WhichHead;
 use crate::payload::{Envelope, EnvelopeError, Head};
@@ -10,8 +12,9 @@ use crate::payload::{Envelope, EnvelopeError, Head};
 /// Where the unsafe head of a recovery comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HeadChoice {
-    /// A block of the source server. With `None`, planning fails if the highest block is not also
-    /// the last.
+    /// A block of the source server. With `None`, the head is the highest block of any input that
+    /// provably continues the source's log, and planning fails if the source's highest block is
+    /// chosen but is not also its last.
     Base(Option<WhichHead>),
     /// A block that the caller provides.
     Given {
@@ -48,14 +51,14 @@ pub(super) struct ChosenHead {
     pub(super) description: String,
     /// The error that was found if the block's content does not match its hash.
     pub(super) hash_error: Option<EnvelopeError>,
+    /// Whether the only evidence for the block is a log that ends in an earlier term than the
+    /// source's.
+    pub(super) is_from_stale_term: bool,
 }
 
 /// Reads and decodes the block that `choice` selects.
-pub(super) fn choose_head(
-    source_server: &SourceServer<'_>,
-    inputs: &[Input],
-    choice: &HeadChoice,
-) -> Result<ChosenHead, Error> {
+pub(super) fn choose_head(seen: &SeenBlocks<'_>, choice: &HeadChoice) -> Result<ChosenHead, Error> {
+    let source_server = &seen.source;
     let source_id = source_server.id();
     match choice {
         HeadChoice::Given {
@@ -76,7 +79,7 @@ pub(super) fn choose_head(
             None => ChosenHead::decode(bytes.clone(), client.clone()),
         },
         HeadChoice::Base(Some(which)) => read_source_head(source_server, *which),
-        HeadChoice::Base(None) => choose_default_head(source_server, inputs),
+        HeadChoice::Base(None) => choose_default_head(seen),
     }
 }
 
@@ -90,6 +93,7 @@ impl ChosenHead {
             head,
             description,
             hash_error: None,
+            is_from_stale_term: false,
         })
     }
 
@@ -102,6 +106,7 @@ impl ChosenHead {
             head,
             description,
             hash_error,
+            is_from_stale_term: false,
         })
     }
 }
@@ -119,23 +124,41 @@ fn invalid_head(description: &str, cause: EnvelopeError) -> Error {
     }
 }
 
-/// Chooses the source server's highest block, unless that server is corrupt and may have lost a
-/// higher one.
-fn choose_default_head(
-    source_server: &SourceServer<'_>,
-    inputs: &[Input],
-) -> Result<ChosenHead, Error> {
-    if let Some(higher) = intact_input_above_corrupt_source(source_server, inputs) {
-        let description = format!(
-            "the highest block of {}, because {} is corrupt and has a lower block",
-            higher.facts.id,
-            source_server.id()
-        );
-        let bytes = higher.read_head(WhichHead::Highest)?.ok_or(Error::NoHead)?;
-        return ChosenHead::decode_and_verify(bytes, description);
+/// Chooses the highest block of any client or input that provably continues the source's log.
+///
+/// In a fork this choice is only a proposal, because the final check refuses to discard the other
+/// branch.
+fn choose_default_head(seen: &SeenBlocks<'_>) -> Result<ChosenHead, Error> {
+    let source = &seen.source;
+    let mut candidates = Vec::new();
+    for client in seen.clients {
+        if let Some(bytes) = &client.payload {
+            candidates.push(ChosenHead::decode(bytes.clone(), client.to_string())?);
+        }
     }
-    refuse_ambiguous_head(source_server.facts())?;
-    read_source_head(source_server, WhichHead::Highest)
+    for tip in seen.other_tips.iter().filter(|tip| !tip.is_uncommitted) {
+        let facts = &tip.input.facts;
+        if let Some(bytes) = &tip.payload
+            && Some(tip.block.number) > source.facts().head_number()
+        {
+            let description = format!("the highest block of {}", facts.id);
+            candidates.push(ChosenHead {
+                is_from_stale_term: facts.last.is_some_and(|last| last.term < source.term),
+                ..ChosenHead::decode(bytes.clone(), description)?
+            });
+        }
+    }
+
+    // Among equally high blocks, the first one wins: users have seen the block of a client.
+    let highest = candidates
+        .into_iter()
+        .filter(|candidate| seen.keeps_source_head((&candidate.head).into()))
+        .min_by_key(|candidate| Reverse(candidate.head.number));
+    if let Some(highest) = highest {
+        return Ok(highest);
+    }
+    refuse_ambiguous_head(source.facts())?;
+    read_source_head(source, WhichHead::Highest)
 }
 
 fn read_source_head(
@@ -151,24 +174,6 @@ fn read_source_head(
         bytes,
         format!("the {adjective} block of {}", source_server.id()),
     )
-}
-
-/// Returns the intact input with the highest block, if the source server is corrupt and has a lower
-/// block.
-///
-/// Only block numbers are compared. The input may be rolled back, or have an older term.
-fn intact_input_above_corrupt_source<'a>(
-    source_server: &SourceServer<'_>,
-    inputs: &'a [Input],
-) -> Option<&'a Input> {
-    if source_server.facts().is_intact() {
-        return None;
-    }
-    inputs
-        .iter()
-        .filter(|input| input.facts.is_intact())
-        .max_by_key(|input| input.facts.head_number())
-        .filter(|highest| highest.facts.head_number() > source_server.facts().head_number())
 }
 
 /// Returns the source server's highest block if it is the child of the encoded block `parent`.

@@ -1,5 +1,6 @@
 //! Reads one server's directory as an input of a recovery plan.
 
+use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
@@ -8,14 +9,18 @@ use serde::{Deserialize, Serialize};
 use super::content_hash::ContentHash;
 use super::facts::{Damage, History, Position, ServerFacts, StoredBlock, last_entry};
 use super::replacement_traces::ReplacementTraces;
-use super::stored_heads::{HeadTracker, WhichHead, read_head};
+use super::stored_heads::{HeadTracker, LoggedBlock, WhichHead, read_head};
 use super::{Error, copy_detection};
 use crate::durable;
-use crate::payload::Head;
+use crate::payload::StoredHead;
 use crate::raft::{Index, Log, LogType, Term};
 use crate::report::Severity;
-use crate::state::entries::{self, Entries};
+use crate::state::entries::block_head;
 use crate::state::{CheckLevel, Node, ServerDirs, StateDir, lock_shared, snapshots};
+
+/// Number of blocks at the end of a log whose identities are kept in memory. With op-conductor's
+/// defaults, a log has fewer than 20,000 entries.
+const MAX_RECENT_BLOCKS: usize = 50_000;
 
 /// Where an input was read from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +45,9 @@ pub struct Input {
     /// The summary of the state.
     pub facts: ServerFacts,
     pub(super) blocks: BlockLocation,
+    /// The newest blocks of the log in its order, after the snapshot's block. They include the
+    /// highest block.
+    pub(super) recent_blocks: Vec<LoggedBlock>,
     /// The time at which a leader appended the last entry of the log.
     pub(super) last_appended_at: Option<Timestamp>,
     /// Whether the facts were collected by a release that did not record if they came from a copy.
@@ -115,6 +123,7 @@ impl Input {
         Ok(Input {
             origin,
             path: given_path.to_owned(),
+            recent_blocks: builder.recent_blocks(&node),
             facts: builder.finish(&node),
             blocks: BlockLocation::Directory(dir.path().to_owned()),
             last_appended_at: node.log.times.map(|(_, last)| last),
@@ -143,23 +152,14 @@ impl Input {
         }
     }
 
-    /// Returns the first block in the log that satisfies `predicate`, with the index of its entry.
-    ///
-    /// The search ends at the first read error. Collected facts have no log, so nothing is found in
-    /// them.
-    pub(super) fn find_block(&self, predicate: impl Fn(&Head) -> bool) -> Option<(Index, Head)> {
-        let BlockLocation::Directory(directory) = &self.blocks else {
-            return None;
-        };
-        let mut log = Entries::open(directory, Index(0)).ok()?;
-        while let Ok(Some(entry)) = log.next_log() {
-            if let Some(block) = entries::block_head(&entry)
-                && predicate(&block)
-            {
-                return Some((entry.index, block));
-            }
+    /// Returns the server's head. If a corrupt snapshot has lost it, this is the log's last block.
+    pub(super) fn tip(&self) -> Option<LoggedBlock> {
+        let mut newest_first = self.recent_blocks.iter().rev().copied();
+        match &self.facts.head {
+            Some(head) => newest_first
+                .find(|block| block.index == head.index && block.hash.to_string() == head.hash),
+            None => newest_first.next(),
         }
-        None
     }
 }
 
@@ -168,6 +168,7 @@ struct FactsBuilder {
     hash: ContentHash,
     highest_log_term: Term,
     heads: HeadTracker,
+    log_blocks: VecDeque<LoggedBlock>,
 }
 
 impl FactsBuilder {
@@ -176,6 +177,7 @@ impl FactsBuilder {
             hash: ContentHash::default(),
             highest_log_term: Term(0),
             heads: HeadTracker::new(snapshot_index),
+            log_blocks: VecDeque::new(),
         }
     }
 
@@ -189,6 +191,31 @@ impl FactsBuilder {
                 entry.data.as_deref().unwrap_or_default(),
             );
         }
+        if let Some(head) = block_head(entry) {
+            if self.log_blocks.len() == MAX_RECENT_BLOCKS {
+                self.log_blocks.pop_front();
+            }
+            self.log_blocks.push_back(LoggedBlock::from(StoredHead {
+                head,
+                index: entry.index.0,
+                term: entry.term.0,
+                in_snapshot: false,
+            }));
+        }
+    }
+
+    /// Returns the value of [`Input::recent_blocks`].
+    fn recent_blocks(&self, node: &Node) -> Vec<LoggedBlock> {
+        let snapshot_head = node.head_of_snapshot();
+        let mut blocks = Vec::from_iter(snapshot_head.map(LoggedBlock::from));
+        blocks.extend(&self.log_blocks);
+        let highest = self.heads.finish(snapshot_head).highest;
+        if let Some(highest) = highest.map(LoggedBlock::from)
+            && !blocks.contains(&highest)
+        {
+            blocks.insert(0, highest);
+        }
+        blocks
     }
 
     /// Combines the results of the pass with the stable store and the snapshots of `node`.

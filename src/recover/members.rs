@@ -127,7 +127,7 @@ fn resolve_id<'a>(typed_id: &'a str, members: &'a Configuration) -> &'a str {
     find_member_id(typed_id, ids).unwrap_or(typed_id)
 }
 
-fn require_member(id: &str, members: &Configuration) -> Result<(), Error> {
+pub(super) fn require_member(id: &str, members: &Configuration) -> Result<(), Error> {
     if members.server(id).is_some() {
         return Ok(());
     }
@@ -145,11 +145,12 @@ fn require_member(id: &str, members: &Configuration) -> Result<(), Error> {
 pub(super) fn build_cluster_spec(
     members: &Configuration,
     requested_leader: Option<&str>,
+    ready_voters: &[&str],
     source: &SourceServer<'_>,
     inputs: &[Input],
     term: Term,
 ) -> Result<ClusterSpec, Error> {
-    let leader = choose_leader(members, requested_leader, source, inputs)?;
+    let leader = choose_leader(members, requested_leader, ready_voters, source, inputs)?;
     let spec = ClusterSpec::from_members(members, leader, term).map_err(Error::Members)?;
 
     let old_members = source.facts().members().unwrap_or_default();
@@ -161,10 +162,12 @@ pub(super) fn build_cluster_spec(
 }
 
 /// Returns the requested leader. The default is the source server or, if that will not be a voter,
-/// the best surviving voter.
+/// the best surviving voter. If there are `ready_voters`, whose clients can start sequencing, it is
+/// one of those.
 fn choose_leader<'a>(
     members: &'a Configuration,
     requested: Option<&'a str>,
+    ready_voters: &[&'a str],
     source: &SourceServer<'a>,
     inputs: &[Input],
 ) -> Result<&'a str, Error> {
@@ -173,12 +176,18 @@ fn choose_leader<'a>(
         require_member(leader, members)?;
         return Ok(leader);
     }
-    if members.voters().any(|voter| voter.id == source.id()) {
+    let mut candidates = ready_voters.to_vec();
+    if candidates.is_empty() {
+        candidates.extend(members.voters().map(|voter| voter.id.as_str()));
+    }
+    if candidates.contains(&source.id()) {
         return Ok(source.id());
     }
-    best_surviving_voter(members, inputs).ok_or_else(|| Error::NoLeader {
-        base: source.id().to_owned(),
-    })
+    best_surviving_voter(&candidates, inputs)
+        .or(ready_voters.first().copied())
+        .ok_or_else(|| Error::NoLeader {
+            base: source.id().to_owned(),
+        })
 }
 
 /// The sort key of candidates for the initial leader. The greatest wins, and earlier fields take
@@ -193,14 +202,14 @@ struct LeaderPreference<'a> {
 
 /// Returns the best voter that has an input: an intact one if possible, and then the one with the
 /// most up-to-date log.
-fn best_surviving_voter<'a>(members: &'a Configuration, inputs: &[Input]) -> Option<&'a str> {
+fn best_surviving_voter<'a>(voters: &[&'a str], inputs: &[Input]) -> Option<&'a str> {
     let mut candidates = Vec::new();
-    for voter in members.voters() {
-        for input in inputs.iter().filter(|input| input.facts.id == voter.id) {
+    for &voter in voters {
+        for input in inputs.iter().filter(|input| input.facts.id == voter) {
             candidates.push(LeaderPreference {
                 is_intact: input.facts.is_intact(),
                 last_log_id: input.facts.last_log_id(),
-                lowest_id: Reverse(&voter.id),
+                lowest_id: Reverse(voter),
             });
         }
     }

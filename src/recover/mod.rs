@@ -8,8 +8,8 @@
 //! 1. [`read_inputs`] reads the surviving state without changing it. [`collect()`] does so on a
 //!    host whose directories cannot be copied.
 //! 2. [`plan()`] decides once for all servers on the source server, the members, the initial leader
-//!    and the unsafe head. Its safety checks (RECOVER-001 to -008 and -012) are reported as
-//!    findings, and each can be overridden.
+//!    and the unsafe head. Its safety checks are reported as findings, and each can be overridden.
+//!    The last one names every block that was seen and is not kept.
 //! 3. [`apply()`] writes the state that a [`PlanFile`] describes. The file is self-contained, so
 //!    every host writes the same bytes.
 //! 4. [`compare_with_plan`] reports whether servers have the planned state or have been used since.
@@ -28,6 +28,8 @@
 mod applied_state;
 mod apply;
 mod backup_checksums;
+mod client_checks;
+mod clients;
 mod collect;
 mod compat;
 mod content_hash;
@@ -48,6 +50,7 @@ mod refused_plan;
 mod replacement_traces;
 mod rollback_check;
 mod safety_checks;
+mod seen_blocks;
 mod snapshot_position;
 mod source_server;
 mod stored_heads;
@@ -59,6 +62,10 @@ mod verify_expect;
 pub use applied_state::{AppliedState, applied_state};
 pub(crate) use apply::apply_with_details;
 pub use apply::{ApplyOptions, ApplyOutcome, Destination, ServerOutcome, apply};
+pub(crate) use client_checks::{ClientFit, check_clients_for_apply};
+pub(crate) use clients::{
+    ClientAddress, ClientKind, ObservedClient, find_local_clients, observe_clients,
+};
 pub use collect::{CollectedFile, collect};
 #[allow(deprecated)]
 pub use compat::{Applied, Base, Change, Client, Facts, Planned, compare};

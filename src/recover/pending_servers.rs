@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use super::applied_state::{AppliedState, applied_state};
 use super::apply::ApplyOutcome;
 use super::plan_file::PlanFile;
-use crate::state::{CheckLevel, Node, ServerDirs, StateDir};
+use crate::cluster::find_member_id;
+use crate::durable::{Presence, presence};
+use crate::state::{CheckLevel, Node, ServerDirs, StateDir, is_server};
 
 /// Returns the server directories in `directory` that applying the plan would write. With `only`,
 /// just that server is considered.
@@ -14,13 +16,15 @@ pub(crate) fn pending_directories(
     directory: &Path,
     only: Option<&str>,
 ) -> Vec<PathBuf> {
-    let ids = match only {
-        Some(id) => vec![id.to_owned()],
-        None => plan.ids(),
-    };
+    let mut ids = plan.ids();
+    if let Some(only) = only {
+        let id = find_member_id(only, ids.iter().map(String::as_str)).unwrap_or(only);
+        ids = vec![id.to_owned()];
+    }
     ids.iter()
-        .map(|id| server_directory(directory, id))
-        .filter(|dir| !is_plan_applied(plan, dir))
+        .map(|id| (id, server_directory(directory, id)))
+        .filter(|(id, dir)| !is_plan_applied(plan, id, dir))
+        .map(|(_, dir)| dir)
         .collect()
 }
 
@@ -61,7 +65,9 @@ pub(crate) fn has_readable_log(directory: &Path) -> bool {
 /// Returns the directory of the server `id`, which is either `directory` itself or a subdirectory.
 fn server_directory(directory: &Path, id: &str) -> PathBuf {
     let subdirectory = directory.join(id);
-    if directory.ends_with(id) && !subdirectory.exists() {
+    let is_named_after_server =
+        directory.ends_with(id) && matches!(presence(&subdirectory), Ok(Presence::Absent));
+    if is_named_after_server || matches!(is_server(directory), Ok(true)) {
         directory.to_owned()
     } else {
         subdirectory
@@ -69,10 +75,11 @@ fn server_directory(directory: &Path, id: &str) -> PathBuf {
 }
 
 /// Returns whether the server in `directory` has the planned state, or was started from it.
-fn is_plan_applied(plan: &PlanFile, directory: &Path) -> bool {
-    let Ok(node) = Node::load(&StateDir::new(directory), CheckLevel::Content) else {
+fn is_plan_applied(plan: &PlanFile, id: &str, directory: &Path) -> bool {
+    let Ok(mut node) = Node::load(&StateDir::new(directory), CheckLevel::Content) else {
         return false;
     };
+    node.id = id.to_owned();
     matches!(
         applied_state(plan, &node),
         Ok(AppliedState::Planned | AppliedState::GoneOn)

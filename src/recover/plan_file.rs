@@ -137,6 +137,11 @@ impl PlannedHead {
         }
     }
 
+    /// Returns the identity of the block, after the checks of [`PlannedHead::bytes`].
+    pub(crate) fn decode(&self) -> Result<Head, Error> {
+        Ok(Head::peek(&self.bytes()?).map_err(|error| Inconsistency::Head(error.into()))?)
+    }
+
     /// Returns the encoded envelope.
     ///
     /// # Errors

@@ -2,15 +2,18 @@
 
 use std::cmp::Reverse;
 
+use super::client_checks::{ClientComparison, ClientFit};
+use super::clients::{ClientKind, ObservedClient};
 use super::facts::Position;
 use super::foreign_inputs::find_foreign_inputs;
 use super::head_choice::{ChosenHead, ExecutionClient, HeadChoice, choose_head};
 use super::input::Input;
-use super::members::{Members, build_cluster_spec};
+use super::members::{Members, build_cluster_spec, require_member};
 use super::plan_file::{
     Override, PlanFile, PlannedBase, PlannedHead, PlannedInput, describe_servers,
 };
 use super::quorum_coverage::{Coverage, exclusion_reason};
+use super::seen_blocks::SeenBlocks;
 use super::snapshot_position::choose_snapshot_position;
 use super::source_server::SourceServer;
 use super::{Error, safety_checks};
@@ -37,6 +40,8 @@ pub struct PlanOptions<'a> {
     pub release: Option<Release>,
     /// The ids of the safety checks to override.
     pub allow: &'a [String],
+    /// The answers of the clients that the command line has queried.
+    pub(crate) clients: &'a [ObservedClient],
 }
 
 impl<'a> PlanOptions<'a> {
@@ -49,6 +54,7 @@ impl<'a> PlanOptions<'a> {
             client: None,
             release: None,
             allow: &[],
+            clients: &[],
         }
     }
 }
@@ -71,6 +77,8 @@ pub(crate) struct Assessment {
     /// Index of the first block that execution clients can replay, if the plan would lower the
     /// head needlessly.
     pub(crate) replay_from: Option<Index>,
+    /// Each client that was queried, and where it stands.
+    pub(crate) clients: Vec<(ObservedClient, ClientFit)>,
 }
 
 /// Plans the recovery of a cluster. The same inputs and options always give the same plan.
@@ -88,14 +96,24 @@ pub(crate) fn assess(
     options: &PlanOptions<'_>,
 ) -> Result<Assessment, Error> {
     sort_and_deduplicate(&mut inputs);
-    let draft = DraftPlan::new(&inputs, options)?;
+    let mut draft = DraftPlan::new(&inputs, options)?;
 
     let mut findings = draft.run_safety_checks(options);
     let refused_by = apply_allow_list(&mut findings, options.allow, |finding| {
         finding.severity == Severity::Error
     });
 
-    let replay_from = draft.replay_from;
+    let head = (&draft.chosen_head.head).into();
+    if !draft.seen.are_kept_by(head) {
+        draft.coverage.withdraw_promise();
+    }
+    let replay_from = draft.seen.first_replayable_index(head);
+    let comparison = ClientComparison::new(&draft.seen, &draft.chosen_head.head);
+    let clients = options
+        .clients
+        .iter()
+        .map(|client| (client.clone(), comparison.fit(client)))
+        .collect();
     let file = draft.into_file(
         options.release,
         recorded_overrides(&findings, options.allow),
@@ -107,6 +125,7 @@ pub(crate) fn assess(
             refused_by,
         },
         replay_from,
+        clients,
     })
 }
 
@@ -120,20 +139,42 @@ struct DraftPlan<'a> {
     snapshot: Position,
     spec: ClusterSpec,
     chosen_head: ChosenHead,
-    /// See [`Assessment::replay_from`].
-    replay_from: Option<Index>,
+    seen: SeenBlocks<'a>,
 }
 
 impl<'a> DraftPlan<'a> {
-    fn new(inputs: &'a [Input], options: &PlanOptions<'_>) -> Result<DraftPlan<'a>, Error> {
+    fn new(inputs: &'a [Input], options: &PlanOptions<'a>) -> Result<DraftPlan<'a>, Error> {
         let source = choose_source(inputs)?;
         let coverage = Coverage::new(&source, inputs);
         let foreign_inputs = find_foreign_inputs(inputs, &source)?;
         let snapshot = choose_snapshot_position(inputs, &source)?;
         let members = options.members.resolve(&source)?;
-        let spec = build_cluster_spec(&members, options.leader, &source, inputs, snapshot.term)?;
-        let chosen_head = choose_head(&source, inputs, options.head)?;
-        let replay_from = safety_checks::first_replayable_index(&source, &chosen_head.head);
+
+        // The client of a removed member still counts, but any other id is probably misspelled.
+        let old_members = source.facts().members().unwrap_or_default();
+        for client in options.clients {
+            if let (Some(id), ClientKind::ExecutionClient) = (&client.server, client.kind)
+                && old_members.server(id).is_none()
+            {
+                require_member(id, &members)?;
+            }
+        }
+
+        let seen = SeenBlocks::new(source, inputs, options.clients, &coverage);
+        let chosen_head = choose_head(&seen, options.head);
+        let ready_voters = match &chosen_head {
+            Ok(chosen) => ClientComparison::new(&seen, &chosen.head).ready_voters(&members),
+            // An error in the members is reported first, so that it is found without a head too.
+            Err(_) => Vec::new(),
+        };
+        let spec = build_cluster_spec(
+            &members,
+            options.leader,
+            &ready_voters,
+            &source,
+            inputs,
+            snapshot.term,
+        )?;
         Ok(DraftPlan {
             inputs,
             foreign_inputs,
@@ -141,8 +182,8 @@ impl<'a> DraftPlan<'a> {
             coverage,
             snapshot,
             spec,
-            chosen_head,
-            replay_from,
+            chosen_head: chosen_head?,
+            seen,
         })
     }
 
@@ -158,22 +199,26 @@ impl<'a> DraftPlan<'a> {
         let head = &self.chosen_head.head;
         let mut findings = Vec::new();
 
-        findings.extend(safety_checks::check_quorum(coverage, source));
+        findings.extend(safety_checks::check_quorum(
+            coverage,
+            source,
+            head,
+            options.clients,
+        ));
         findings.extend(safety_checks::check_split_brain(
             coverage, source, inputs, spec,
         ));
-        findings.extend(safety_checks::check_leader_has_state(inputs, spec));
-
-        findings.extend(safety_checks::check_head_not_lowered(
-            source,
-            head,
-            self.replay_from,
-        ));
-        // With a quorum, a block that the source lacks was never committed.
-        let uses_source_head = matches!(options.head, HeadChoice::Base(_));
-        if uses_source_head && !coverage.covered {
-            findings.extend(safety_checks::check_no_higher_block(source, head, inputs));
+        // A client that responds shows that the leader's host has survived.
+        let clients = ClientComparison::new(&self.seen, head);
+        let ready_voters = clients.ready_voters(spec.configuration());
+        if !ready_voters.contains(&spec.leader().id.as_str()) {
+            findings.extend(safety_checks::check_leader_has_state(inputs, spec));
         }
+
+        findings.extend(safety_checks::check_head_not_stale(
+            &self.chosen_head,
+            source,
+        ));
         findings.extend(safety_checks::check_release_decodes_head(
             head,
             options.release,
@@ -193,6 +238,10 @@ impl<'a> DraftPlan<'a> {
         for input in &self.foreign_inputs {
             findings.push(safety_checks::foreign_input_finding(source, input));
         }
+
+        // Whatever was decided above, no block that was seen is discarded silently.
+        findings.extend(self.seen.check_kept_by(head.into()));
+        findings.extend(clients.check_for_plan(spec.configuration()));
         findings
     }
 
@@ -267,8 +316,7 @@ fn sort_and_deduplicate(inputs: &mut Vec<Input>) {
 /// If that input is corrupt, rolled back, or recovered but unused, the best healthy input replaces
 /// it in two cases:
 ///
-/// - The healthy voters are a quorum. Entries that only the other input has were then never
-///   committed.
+/// - The healthy voters are a quorum. The head can still come from the other input.
 /// - The healthy input has advanced since the other was recovered. That recovery then did not reach
 ///   all servers, and the cluster continued without it.
 fn choose_source(inputs: &[Input]) -> Result<SourceServer<'_>, Error> {

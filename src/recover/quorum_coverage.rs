@@ -19,7 +19,8 @@ use crate::verify::{VoteRecord, VoteTally};
 /// The voters that have usable state among the inputs, and whether they are a quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
-    /// Whether the counted voters are a quorum, so that no committed entry can be lost.
+    /// Whether the counted voters are a quorum and the planned head provably keeps their blocks,
+    /// so that no committed entry can be lost.
     pub covered: bool,
     /// The index of the source server's latest configuration, or 0 if it has none.
     pub configuration: Index,
@@ -102,22 +103,41 @@ impl Coverage {
         unconfirmed
     }
 
+    /// Returns whether the counted voters are a quorum, whichever head is planned.
+    pub(crate) fn has_quorum(&self) -> bool {
+        self.voter_count > 0 && self.counted.len() >= self.quorum
+    }
+
+    /// Withdraws the promise that nothing can be lost, because the planned head does not keep it.
+    pub(super) fn withdraw_promise(&mut self) {
+        if self.covered {
+            self.covered = false;
+            self.sentence = format!(
+                "The planned head may discard committed blocks. {}",
+                self.tally()
+            );
+        }
+    }
+
+    fn tally(&self) -> String {
+        format!(
+            "Usable state: {} of {} voters, {} required.",
+            self.counted.len(),
+            self.voter_count,
+            self.quorum
+        )
+    }
+
     /// Returns the text of [`Coverage::sentence`].
     fn describe(&self, source: &SourceServer<'_>, inputs: &[Input]) -> String {
-        let Coverage {
-            voter_count,
-            quorum,
-            counted,
-            ..
-        } = self;
-        let tally = format!(
-            "Usable state: {} of {voter_count} voters, {quorum} required.",
-            counted.len()
-        );
+        let tally = self.tally();
         if self.covered {
             let unconfirmed = self.unconfirmed_voters(source, inputs).join(", ");
             if unconfirmed.is_empty() {
-                return format!("No committed entry can be lost. {tally}");
+                return format!(
+                    "No committed entry can be lost, provided that no usable input is an older \
+                     copy of its server's state. {tally}"
+                );
             }
             return format!(
                 "Committed entries are kept unless the `recover collect` output for {unconfirmed} \
@@ -125,7 +145,7 @@ impl Coverage {
             );
         }
         let loss = format!("Entries after index {} may be lost.", source.index);
-        if *voter_count == 0 {
+        if self.voter_count == 0 {
             return format!(
                 "{loss} The voters are unknown, because server {} has no configuration.",
                 source.id()
@@ -142,6 +162,8 @@ pub(super) enum Exclusion {
     Missing,
     #[error("a backup or copy, and the server may have run since it was made")]
     Copy,
+    #[error("another input has newer state of this server")]
+    Superseded,
     #[error("the server is running")]
     Running,
     #[error("the state is corrupt")]
@@ -172,6 +194,24 @@ pub(super) enum Exclusion {
 }
 
 impl Exclusion {
+    /// Returns whether the server's own log may be longer than this input shows.
+    pub(super) fn may_hide_entries(&self) -> bool {
+        match self {
+            Exclusion::Missing
+            | Exclusion::Copy
+            | Exclusion::Superseded
+            | Exclusion::Running
+            | Exclusion::Corrupt
+            | Exclusion::CorruptAndGenerated => true,
+            Exclusion::Empty
+            | Exclusion::Generated
+            | Exclusion::RecoveredButUnused { .. }
+            | Exclusion::NotRecovered { .. }
+            | Exclusion::RolledBack { .. }
+            | Exclusion::LostCandidacy { .. } => false,
+        }
+    }
+
     /// Returns whether the server may have lost entries or votes that it had acknowledged.
     pub(super) fn is_rollback(&self) -> bool {
         match self {
@@ -182,6 +222,7 @@ impl Exclusion {
             | Exclusion::LostCandidacy { .. } => true,
             Exclusion::Missing
             | Exclusion::Copy
+            | Exclusion::Superseded
             | Exclusion::Running
             | Exclusion::Corrupt
             | Exclusion::Empty
@@ -239,9 +280,23 @@ pub(super) fn exclusion_reason(
             Some(evidence) => Some(Exclusion::RolledBack {
                 evidence: evidence.clone(),
             }),
+            None if is_superseded(input, inputs) => Some(Exclusion::Superseded),
             None => lost_candidacy(input, inputs),
         },
     }
+}
+
+/// Returns whether another input, even a corrupt one or a backup, shows the same server at a later
+/// time. A server's term never decreases, and it loses an entry only to a leader of a later term.
+fn is_superseded(input: &Input, inputs: &[Input]) -> bool {
+    let facts = &input.facts;
+    inputs
+        .iter()
+        .map(|other| &other.facts)
+        .filter(|other| other.id == facts.id && other.has_been_used())
+        .any(|other| {
+            other.current_term > facts.current_term || other.last_log_id() > facts.last_log_id()
+        })
 }
 
 /// Detects that another server voted for this one in a term that this one no longer knows.

@@ -9,7 +9,7 @@ use crate::report::FindingId;
 pub(crate) enum PlanRemedy {
     /// Replay the blocks from this log index to the execution clients.
     ReplayBlocks { from: Index },
-    /// Stop every op-conductor. No override is suggested.
+    /// Stop every op-conductor and sequencer. No override is suggested.
     StopServers,
     /// Fix the errors, or accept the risks by overriding these safety checks.
     FixOrAllow { checks: Vec<&'static str> },

@@ -7,7 +7,9 @@ use jiff::Timestamp;
 
 use super::Error;
 use super::facts::{Damage, Position, ServerFacts, last_entry};
-use crate::durable::{self, PendingReplacement, REPLACED_PREFIX, list_replaced_dirs};
+use crate::durable::{
+    self, PendingReplacement, Presence, REPLACED_PREFIX, list_replaced_dirs, presence,
+};
 use crate::report::FindingId;
 use crate::state::entries::Entries;
 use crate::state::{CheckLevel, Node, ServerDirs, StateDir};
@@ -129,9 +131,12 @@ impl ReplacedState {
         let members = current.members().unwrap_or_default();
         let was_used_since = last_appended_at > replaced_at;
         was_used_since
-            && members
-                .voters()
-                .all(|voter| replaced_dir.join(&voter.id).is_dir())
+            && members.voters().all(|voter| {
+                matches!(
+                    presence(&replaced_dir.join(&voter.id)),
+                    Ok(Presence::Directory)
+                )
+            })
     }
 }
 

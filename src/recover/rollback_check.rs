@@ -2,11 +2,13 @@
 //!
 //! Such a server may have lost entries that it acknowledged, so it cannot count toward the quorum.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Error;
 use super::facts::{History, Position, ServerFacts};
 use super::input::{Input, Origin};
+use crate::payload::Hash;
+use crate::raft::{Index, Term};
 use crate::state::StateDir;
 use crate::verify;
 
@@ -23,10 +25,11 @@ struct Rollback {
 /// Fails if the directories belong to two clusters.
 pub(super) fn mark_rolled_back(inputs: &mut [Input]) -> Result<(), Error> {
     let mut rollbacks = compare_directories(inputs)?;
-    // Collected facts have no log, so only their terms and the ends of their logs and snapshots can
-    // be compared.
+    // Collected facts have no log, so these checks use only what `recover collect` records.
     rollbacks.extend(voters_lacking_leader_term(inputs));
     rollbacks.extend(voters_lacking_snapshot_entry(inputs));
+    rollbacks.extend(voters_lacking_committed_block(inputs));
+    rollbacks.extend(servers_with_conflicting_blocks(inputs));
 
     for Rollback {
         server_id,
@@ -120,6 +123,65 @@ fn voters_lacking_snapshot_entry(inputs: &[Input]) -> Vec<Rollback> {
     voters_contradicting_majority(inputs, newest, &description, |facts| {
         facts.last_log_id() >= Some(end.log_id())
     })
+}
+
+/// Finds voters that lack the parent of the newest block of any input, even of a corrupt one or a
+/// copy. op-node builds a block only after its parent is committed, so a majority had that entry.
+fn voters_lacking_committed_block(inputs: &[Input]) -> Vec<Rollback> {
+    let committed = inputs.iter().filter_map(|input| {
+        let tip = input.tip()?;
+        let mut in_log = input
+            .recent_blocks
+            .iter()
+            .filter(|block| !block.in_snapshot);
+        let parent = in_log.find(|block| block.hash == tip.parent_hash)?;
+        // The voters of a later configuration need not have the entry.
+        let members = input.facts.configuration.as_ref()?;
+        (members.index < parent.index).then_some((input, parent))
+    });
+    let Some((holder, block)) = committed.max_by_key(|(_, block)| (block.term, block.index)) else {
+        return Vec::new();
+    };
+
+    let description = format!("block {}", block.number);
+    voters_contradicting_majority(inputs, &holder.facts, &description, |facts| {
+        facts.last_log_id() >= Some((block.term, block.index))
+    })
+}
+
+/// Finds servers whose block at some index and term is not the one that most servers have there.
+fn servers_with_conflicting_blocks(inputs: &[Input]) -> Vec<Rollback> {
+    let mut entries: BTreeMap<(Index, Term), Vec<(&str, Hash)>> = BTreeMap::new();
+    for input in inputs {
+        if !is_restart_state(input) || !input.facts.is_intact() {
+            continue;
+        }
+        for block in input
+            .recent_blocks
+            .iter()
+            .filter(|block| !block.in_snapshot)
+        {
+            let versions = entries.entry((block.index, block.term)).or_default();
+            versions.push((&input.facts.id, block.hash));
+        }
+    }
+
+    let mut outvoted = BTreeSet::new();
+    for mut versions in entries.into_values() {
+        versions.sort_by_key(|(_, hash)| *hash);
+        for group in versions.chunk_by(|left, right| left.1 == right.1) {
+            if 2 * group.len() <= versions.len() {
+                outvoted.extend(group.iter().map(|(id, _)| *id));
+            }
+        }
+    }
+    outvoted
+        .into_iter()
+        .map(|id| Rollback {
+            server_id: id.to_owned(),
+            evidence: "the servers' logs conflict (CLUSTER-001)".to_owned(),
+        })
+        .collect()
 }
 
 /// Returns the voters that lack a term or an entry which a majority once had, if the remaining

@@ -1,19 +1,19 @@
 //! The safety checks of a recovery plan. Each reports a finding, and each error can be overridden
 //! by its id.
 
+use super::clients::ObservedClient;
 use super::facts::History;
-use super::head_choice::ExecutionClient;
+use super::head_choice::{ChosenHead, ExecutionClient};
 use super::input::Input;
 use super::quorum_coverage::{Coverage, Exclusion, exclusion_reason};
 use super::source_server::SourceServer;
 use crate::cluster::{ClusterSpec, unreachable_members};
 use crate::payload::{EnvelopeError, Head, Release};
-use crate::raft::Index;
 use crate::report::{Finding, FindingId};
 use crate::text::flag_with_value;
 
 /// The ids of the safety checks that refuse a plan unless they are overridden.
-pub const GUARDS: [&str; 9] = [
+pub const GUARDS: [&str; 10] = [
     FindingId::RecoveryMayLoseEntries.code(),
     FindingId::RecoveryRisksSplitBrain.code(),
     FindingId::RecoveryChangesHead.code(),
@@ -23,10 +23,8 @@ pub const GUARDS: [&str; 9] = [
     FindingId::RecoveryExecutionClientMismatch.code(),
     FindingId::RecoveryServerRunning.code(),
     FindingId::RecoveryForeignInput.code(),
+    FindingId::RecoveryDiscardsClientBlocks.code(),
 ];
-
-const ROLLBACK_HINT: &str = "first roll back every execution client to the planned block or its \
-                             parent. To keep the source server's head, do not pass another head";
 
 /// Returns the ids that output may suggest overriding. The check for a running server is never
 /// among them.
@@ -42,7 +40,12 @@ pub(crate) fn suggested_overrides(refused_by: &[&'static str]) -> Vec<&'static s
 ///
 /// Every committed entry is on a majority of the voters, so only a majority is certain to include a
 /// server that has all of them.
-pub(super) fn check_quorum(coverage: &Coverage, source: &SourceServer<'_>) -> Option<Finding> {
+pub(super) fn check_quorum(
+    coverage: &Coverage,
+    source: &SourceServer<'_>,
+    head: &Head,
+    clients: &[ObservedClient],
+) -> Option<Finding> {
     if coverage.covered {
         return None;
     }
@@ -57,9 +60,9 @@ pub(super) fn check_quorum(coverage: &Coverage, source: &SourceServer<'_>) -> Op
         uncounted.join(", ")
     };
     let message = match &source.facts().head {
-        Some(head) => format!(
+        Some(stored) => format!(
             "blocks after {} may have been committed by {voters}",
-            head.number
+            stored.number.max(head.number)
         ),
         None => format!(
             "entries after index {} may have been committed by {voters}",
@@ -68,10 +71,14 @@ pub(super) fn check_quorum(coverage: &Coverage, source: &SourceServer<'_>) -> Op
     };
     let hint = if source.facts().history == History::Generated {
         "none of this state has been used. To create a new cluster, run `generate` instead"
+    } else if clients.iter().any(|client| client.latest.is_ok()) {
+        "add the current state of these servers to this command, as directories or with `recover \
+         collect`. If that state is lost, and no other client has later blocks than those above, \
+         allow this check"
     } else {
         "add the current state of these servers to this command, as directories or with `recover \
-         collect`. If that state is lost, pass --execution-rpc URL to continue from an execution \
-         client's latest block"
+         collect`. If that state is lost, pass --execution-rpc ID=URL for every server, so that \
+         the plan keeps the blocks of their execution clients"
     };
     Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
 }
@@ -167,19 +174,6 @@ pub(super) fn check_members_reachable(spec: &ClusterSpec) -> Vec<Finding> {
     findings
 }
 
-/// Returns the index of the first block after `head`, if the source's log continues beyond it.
-///
-/// The execution clients can then replay those blocks, and the head need not be lowered.
-pub(super) fn first_replayable_index(source: &SourceServer<'_>, head: &Head) -> Option<Index> {
-    if source.facts().head_number()? <= head.number {
-        return None;
-    }
-    let (index, _) = source
-        .input
-        .find_block(|block| block.parent_hash == head.hash)?;
-    Some(index)
-}
-
 /// Warns if the quorum depends on facts that may have been collected from a backup (RECOVER-015).
 ///
 /// A backup does not count toward the quorum, because the server may have acknowledged entries
@@ -200,90 +194,25 @@ pub(super) fn check_origins_known(
         .collect()
 }
 
-/// Refuses a head below the source's head, and warns about a different block at the same height
-/// (RECOVER-003).
-///
-/// The plan would discard blocks that may be committed, and that execution clients may already
-/// have.
-pub(super) fn check_head_not_lowered(
+/// Refuses a head that only a log of an earlier term has, because a later leader may have replaced
+/// that block (RECOVER-003).
+pub(super) fn check_head_not_stale(
+    chosen: &ChosenHead,
     source: &SourceServer<'_>,
-    head: &Head,
-    replay_from: Option<Index>,
 ) -> Option<Finding> {
-    let stored = source.facts().head.as_ref()?;
-    let number = head.number;
-    let is_stored_head = number == stored.number && head.hash.to_string() == stored.hash;
-    if is_stored_head || number > stored.number {
-        return None;
-    }
-    if number == stored.number {
-        let message = format!(
-            "the planned block {number} is {}, but the source server has {}",
-            head.hash, stored.hash
-        );
-        return Some(Finding::warning(FindingId::RecoveryChangesHead, message).hint(ROLLBACK_HINT));
-    }
-    Some(lower_head_finding(source, head, stored.number, replay_from))
-}
-
-/// Describes the rollback from block `stored_number` to `head`. The hint depends on whether the
-/// source's log continues from `head`, is on another fork, or shows neither.
-fn lower_head_finding(
-    source: &SourceServer<'_>,
-    head: &Head,
-    stored_number: u64,
-    replay_from: Option<Index>,
-) -> Finding {
-    let number = head.number;
-    let rollback =
-        format!("the unsafe head would be rolled back from block {stored_number} to {number}");
-    if let Some(index) = replay_from {
-        let message =
-            format!("{rollback}, although the log has the missing blocks from index {index}");
-        let hint = format!(
-            "replay the blocks: read each with `log {index} --payload` and so on, and send it to \
-             every op-node with admin_postUnsafePayload. op-conductor sends the last block itself"
-        );
-        return Finding::error(FindingId::RecoveryChangesHead, message).hint(hint);
-    }
-    if let Some((index, other)) = source
-        .input
-        .find_block(|block| block.number == number && block.hash != head.hash)
-    {
-        let message = format!(
-            "{rollback} on another fork: block {number} at index {index} is {}, not {}",
-            other.hash, head.hash
-        );
-        let hint = "execution clients on that fork cannot reach the stored head. If that fork is \
-                    canonical, such as after a reorg, allow this check to discard the stored \
-                    blocks";
-        return Finding::error(FindingId::RecoveryChangesHead, message).hint(hint);
-    }
-    Finding::error(FindingId::RecoveryChangesHead, rollback).hint(ROLLBACK_HINT)
-}
-
-/// Refuses a head below the highest block of another input (RECOVER-003).
-///
-/// This applies to plans without a quorum, which cannot rule out that the block was committed.
-pub(super) fn check_no_higher_block(
-    source: &SourceServer<'_>,
-    head: &Head,
-    inputs: &[Input],
-) -> Option<Finding> {
-    let (id, highest) = inputs
-        .iter()
-        .filter(|input| !source.is_same_input(input))
-        .filter_map(|input| Some((&input.facts.id, input.facts.head_number()?)))
-        .max_by_key(|(_, number)| *number)?;
-    if highest <= head.number {
+    if !chosen.is_from_stale_term {
         return None;
     }
     let message = format!(
-        "the planned head is block {}, but server {id} has block {highest}, which may have been \
-         committed",
-        head.number
+        "the planned block {} is {}, whose log ends before term {} of the source server {}. The \
+         block may have been committed, or a later leader may have replaced it",
+        chosen.head.number,
+        chosen.description,
+        source.term,
+        source.id()
     );
-    let hint = "pass --execution-rpc URL to continue from an execution client's latest block";
+    let hint = "allow this check if no execution client has another block at that height. To use \
+                the source server's head instead, also pass --head highest";
     Some(Finding::error(FindingId::RecoveryChangesHead, message).hint(hint))
 }
 
@@ -341,11 +270,11 @@ pub(super) fn check_inputs_intact(source: &SourceServer<'_>, inputs: &[Input]) -
             continue;
         };
         let cause = format!("{} ({})", first.message, first.id);
-        let finding = if source.is_same_input(input) {
+        let mut finding = if source.is_same_input(input) {
             let message =
                 format!("the source server is corrupt, and may have had newer blocks: {cause}");
-            let hint = "if the other inputs are a quorum, or another backup exists, plan without \
-                        this input. Otherwise pass --execution-rpc URL";
+            let hint = "add intact state of a quorum, or another backup. If there is none, compare \
+                        the plan with every execution client, and allow this check";
             Finding::error(ID, message).hint(hint)
         } else {
             Finding::warning(
@@ -354,9 +283,25 @@ pub(super) fn check_inputs_intact(source: &SourceServer<'_>, inputs: &[Input]) -
             )
             .hint("no action is needed if the other inputs are a quorum")
         };
+        if is_salvaged(input)
+            && !inputs.iter().any(|other| {
+                other.facts.id == input.facts.id && !other.facts.is_intact() && !is_salvaged(other)
+            })
+        {
+            finding = finding.hint(
+                "also pass the corrupt directory that this state was salvaged from, because it \
+                 can have later blocks",
+            );
+        }
         findings.push(finding.in_node(&input.facts.id));
     }
     findings
+}
+
+/// Returns whether `salvage` wrote the input, and may have left entries out.
+fn is_salvaged(input: &Input) -> bool {
+    let id = FindingId::SalvagedState.code();
+    input.facts.damage.iter().any(|damage| damage.id == id)
 }
 
 /// Refuses a stored head whose content does not match its block hash (RECOVER-005).

@@ -3,11 +3,13 @@
 use super::Error;
 use super::facts::Position;
 use super::input::Input;
+use super::quorum_coverage::exclusion_reason;
 use super::source_server::SourceServer;
 use crate::raft::{Index, MAX_INDEX_OR_TERM, Term};
 use crate::state::TERM_DISTANCE;
 
-/// Distance between the highest known index and the snapshot's index, if a member has no input.
+/// Distance between the highest known index and the snapshot's index, if the inputs lack the
+/// current, intact state of a member.
 ///
 /// That member may have entries which no other server received, such as the last entries of a
 /// failed leader. If it had an entry at the snapshot's index, it would compare that entry with the
@@ -44,10 +46,13 @@ pub(super) fn choose_snapshot_position(
     }
 
     let members = source.facts().members().unwrap_or_default();
-    let has_all_members = members
-        .servers
-        .iter()
-        .all(|member| inputs.iter().any(|input| input.facts.id == member.id));
+    let has_all_members = members.servers.iter().all(|member| {
+        inputs.iter().any(|input| {
+            input.facts.id == member.id
+                && !exclusion_reason(input, source, inputs)
+                    .is_some_and(|reason| reason.may_hide_entries())
+        })
+    });
     let index_distance = if has_all_members {
         1
     } else {

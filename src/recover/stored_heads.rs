@@ -1,10 +1,12 @@
-//! Finds and reads the highest and the last block that a server has stored.
+//! Finds the blocks that a server has stored, and reads the highest and the last one.
 
 use std::path::Path;
 
+use serde::{Deserialize, Serialize};
+
 use super::Error;
 use crate::durable::read_file;
-use crate::payload::{Envelope, Head, StoredHead};
+use crate::payload::{BlockRef, Envelope, Hash, Head, StoredHead};
 use crate::raft::{Index, STATE_FILE, Term};
 use crate::state::entries::Entries;
 use crate::state::{StateDir, snapshots};
@@ -27,6 +29,48 @@ impl WhichHead {
         match self {
             WhichHead::Highest => highest,
             WhichHead::Last => last.or(highest),
+        }
+    }
+}
+
+/// The identity of a stored block, and the log entry or snapshot that holds it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct LoggedBlock {
+    pub(super) number: u64,
+    pub(super) hash: Hash,
+    pub(super) parent_hash: Hash,
+    pub(super) index: Index,
+    pub(super) term: Term,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) in_snapshot: bool,
+}
+
+impl LoggedBlock {
+    /// Returns whether Raft takes both for the same entry.
+    pub(super) fn is_same_entry(&self, other: &LoggedBlock) -> bool {
+        self.index == other.index && self.term == other.term
+    }
+}
+
+impl From<StoredHead> for LoggedBlock {
+    fn from(stored: StoredHead) -> LoggedBlock {
+        LoggedBlock {
+            number: stored.head.number,
+            hash: stored.head.hash,
+            parent_hash: stored.head.parent_hash,
+            index: Index(stored.index),
+            term: Term(stored.term),
+            in_snapshot: stored.in_snapshot,
+        }
+    }
+}
+
+impl From<LoggedBlock> for BlockRef {
+    fn from(block: LoggedBlock) -> BlockRef {
+        BlockRef {
+            number: block.number,
+            hash: block.hash,
+            parent_hash: Some(block.parent_hash),
         }
     }
 }

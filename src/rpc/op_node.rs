@@ -70,6 +70,12 @@ pub(crate) struct OpNodeClient {
 }
 
 impl OpNodeClient {
+    pub(crate) fn new(endpoint: Endpoint, timeout: Duration) -> OpNodeClient {
+        OpNodeClient {
+            endpoint: endpoint.with_timeout(timeout),
+        }
+    }
+
     pub(crate) fn endpoint(&self) -> &Endpoint {
         &self.endpoint
     }

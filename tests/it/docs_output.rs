@@ -283,7 +283,9 @@ impl Host {
 
         let mut shell = launcher("sh");
         shell.args(["-ec", &script]).current_dir(self.dir.path());
+        let clients = SERVERS.map(|id| format!("{id}={}", self.client_url));
         let status = shell
+            .env("CLIENTS", clients.join(","))
             .stdin(Stdio::null())
             .stdout(stdout)
             .stderr(stderr)
@@ -374,15 +376,9 @@ fn disaster_recovery_runbook_shows_the_output_of_its_commands() {
     for id in &SERVERS[1..] {
         fs::remove_dir_all(host.path("raft-state").join(id)).unwrap();
     }
-    assert_eq!(
-        host.run_shell("mkdir survivors; cp -Rp raft-state/sequencer-1 survivors")
-            .0,
-        0
-    );
-    runbook.run(&host, "recover plan survivors", 1);
+    runbook.run(&host, "recover plan raft-state", 1);
     runbook.run(&host, "--allow", 0);
     runbook.run(&host, "recover apply", 0);
-    runbook.run(&host, "--expect", 0);
 
     // Only a backup is left.
     let host = Host::with_used_cluster();

@@ -14,6 +14,7 @@ use crate::head::{
     BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, fetch_head, load,
 };
 use crate::payload::{EnvelopeError, HashMatch, Head};
+use crate::recover::{ClientAddress, ClientKind};
 
 const EXECUTION_RPC_FLAG: &str = "--execution-rpc";
 const HEADER_FLAG: &str = "--rpc-header";
@@ -25,7 +26,7 @@ const DEFAULT_BLOCK_SECONDS: u64 = 2;
 const MAX_BLOCK_SECONDS: u64 = 12;
 
 /// The flags that select the unsafe head to store.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Unsafe head")]
 pub(crate) struct HeadOptions {
     /// File to read the unsafe head from, or - for standard input. It must contain an SSZ
@@ -39,8 +40,9 @@ pub(crate) struct HeadOptions {
     /// 10 s. Credentials in the URL are sent as basic authentication, and @FILE reads the URL
     /// from a file. http_proxy, https_proxy, all_proxy and no_proxy apply, except to loopback
     /// addresses
-    #[arg(long, value_name = "URL")]
-    execution_rpc: Option<Secret>,
+    // Only `recover plan` makes this flag repeatable.
+    #[arg(long, value_name = "URL", action = clap::ArgAction::Set)]
+    execution_rpc: Vec<Secret>,
 
     /// Block to request from --execution-rpc: latest, a block number or a block hash [default:
     /// latest]
@@ -63,13 +65,42 @@ impl HeadOptions {
     /// Returns whether a source for the unsafe head was given.
     #[cfg(feature = "gate")]
     pub(crate) fn is_given(&self) -> bool {
-        self.unsafe_head.is_some() || self.execution_rpc.is_some()
+        self.unsafe_head.is_some() || !self.execution_rpc.is_empty()
+    }
+
+    /// Returns all execution clients, whether or not they have a server id.
+    pub(crate) fn clients(&self) -> Result<Vec<ClientAddress>, Failure> {
+        resolve_clients(&self.execution_rpc, &self.rpc_header)
+    }
+
+    /// Returns the values of `--rpc-header`.
+    pub(crate) fn headers(&self) -> &[Secret] {
+        &self.rpc_header
+    }
+
+    /// Returns these options without the clients of the form `ID=URL`, which do not dictate the
+    /// head.
+    pub(crate) fn without_named_clients(&self) -> Result<HeadOptions, Failure> {
+        let mut options = self.clone();
+        options
+            .execution_rpc
+            .retain(|value| split_server_id(value.expose()).0.is_none());
+        match options.execution_rpc.len() {
+            0 => options.rpc_header.clear(),
+            1 => {}
+            _ => {
+                let error =
+                    anyhow!("{EXECUTION_RPC_FLAG}: only one URL can be without a server id");
+                return Err(Failure::new(error).hint("pass each server's client as ID=URL"));
+            }
+        }
+        Ok(options)
     }
 
     /// Returns whether the selected block is the latest block of the execution client.
     pub(crate) fn selects_latest_block(&self) -> bool {
         self.unsafe_head.is_none()
-            && self.execution_rpc.is_some()
+            && !self.execution_rpc.is_empty()
             && matches!(self.block, None | Some(BlockId::Latest))
     }
 
@@ -132,7 +163,7 @@ impl HeadOptions {
 
     /// Returns the execution client, if one was given. Fails if other flags require a missing one.
     fn endpoint(&self) -> Result<Option<Endpoint>, Failure> {
-        if let Some(url) = &self.execution_rpc {
+        if let Some(url) = self.execution_rpc.first() {
             return resolve_endpoint(EXECUTION_RPC_FLAG, url, &self.rpc_header).map(Some);
         }
         let dependent_flag = if self.block.is_some() {
@@ -143,7 +174,7 @@ impl HeadOptions {
             return Ok(None);
         };
         Err(Failure::new(anyhow!(
-            "{dependent_flag} requires {EXECUTION_RPC_FLAG}"
+            "{dependent_flag} requires {EXECUTION_RPC_FLAG} URL"
         )))
     }
 
@@ -220,8 +251,7 @@ impl ClientListOptions {
     /// Fetches the latest block of each client, paired with the id of its server if one was given.
     pub(crate) fn fetch_latest(&self) -> Result<Vec<(Option<String>, Head)>, Failure> {
         let mut blocks = Vec::new();
-        for value in &self.execution_rpc {
-            let (server_id, url) = split_server_id(value.expose());
+        for (server_id, url) in self.execution_rpc.iter().flat_map(split_clients) {
             let block = fetch_latest_block(&Secret::from(url.to_owned()), &self.rpc_header)?;
             blocks.push((server_id.map(str::to_owned), block));
         }
@@ -229,11 +259,47 @@ impl ClientListOptions {
     }
 }
 
+/// Resolves the `[ID=]URL` values of `--execution-rpc`.
+pub(crate) fn resolve_clients(
+    values: &[Secret],
+    headers: &[Secret],
+) -> Result<Vec<ClientAddress>, Failure> {
+    let mut clients = Vec::new();
+    for (server_id, url) in values.iter().flat_map(split_clients) {
+        let url = Secret::from(url.to_owned());
+        clients.push(ClientAddress {
+            server: server_id.map(str::to_owned),
+            kind: ClientKind::ExecutionClient,
+            endpoint: Ok(resolve_endpoint(EXECUTION_RPC_FLAG, &url, headers)?),
+        });
+    }
+    Ok(clients)
+}
+
+/// Splits a value into server ids and URLs. A URL can contain commas, so they separate clients only
+/// if every part has the form `ID=URL`.
+fn split_clients(value: &Secret) -> Vec<(Option<&str>, &str)> {
+    let parts = value
+        .expose()
+        .split(',')
+        .map(str::trim)
+        .filter(|part| !part.is_empty());
+    let clients: Vec<_> = parts.map(split_server_id).collect();
+    let is_list = !clients.is_empty()
+        && clients
+            .iter()
+            .all(|(id, url)| id.is_some() && (url.contains("://") || url.starts_with('@')));
+    if is_list {
+        return clients;
+    }
+    vec![split_server_id(value.expose())]
+}
+
 /// Splits `[ID=]URL` into the server id and the URL.
 fn split_server_id(value: &str) -> (Option<&str>, &str) {
     match value.split_once('=') {
-        // A URL can also contain `=`, but only after the colon of its scheme.
-        Some((id, url)) if !id.contains(':') => (Some(id), url),
+        // A URL or an `@FILE` can also contain `=`.
+        Some((id, url)) if !id.contains([':', '/', '?']) && !id.starts_with('@') => (Some(id), url),
         _ => (None, value),
     }
 }

@@ -6,7 +6,7 @@ mod target_group;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use staging::stage_group;
+use staging::{find_difference, stage_group};
 use target_group::{TargetGroup, TargetServer, is_mount_point};
 
 use super::Error;
@@ -92,7 +92,8 @@ pub(crate) struct ApplyDetails {
 /// # Errors
 /// Fails, among other reasons, if a server has state that was not an input of the plan. State may
 /// have changed only after [`crate::durable::Error::Unfinished`], or if the error occurs on a later
-/// volume after an earlier one was replaced. In both cases, repeat the call.
+/// volume after an earlier one was replaced. In both cases, repeat the call. The result is read
+/// back at the end, and [`Error::Unverified`] reports a difference.
 pub fn apply(
     file: &PlanFile,
     destination: Destination<'_>,
@@ -144,6 +145,14 @@ pub(super) fn apply_with_mount_points(
         let committed = group.commit()?;
         replaced_dirs.extend(committed.replaced);
         crash_recoveries.extend(committed.recovered);
+    }
+
+    // The stage was verified, but op-conductor reads the final directory, with whatever stayed in it.
+    for server in servers.iter().filter(|server| server.needs_write()) {
+        let id = server.id.clone();
+        if let Some(difference) = find_difference(&selection.targets.dir(&id), &id, file)? {
+            return Err(Error::Unverified { id, difference });
+        }
     }
 
     // Splitting by volume changed the order of the servers.

@@ -3,9 +3,9 @@
 use super::target_group::TargetGroup;
 use crate::cluster::{CLUSTER_FILE, ClusterFile};
 use crate::plan::{NodePlan, Plan};
-use crate::recover::Error;
 use crate::recover::applied_state::{AppliedState, applied_state};
 use crate::recover::plan_file::{PlanFile, build_server_files};
+use crate::recover::{Difference, Error};
 use crate::state::dir::{DIR_MODE, FILE_MODE, SNAPSHOTS_DIR, StateDir};
 use crate::state::{CheckLevel, Node, Replacement, SALVAGE_FILE, SalvageMark, Stage};
 
@@ -80,15 +80,27 @@ fn stage_server(
 /// Reads a staged server back, and fails if its state differs from the plan.
 fn verify_staged_server(stage: &Stage, id: &str, file: &PlanFile) -> Result<(), Error> {
     let dir = StateDir::new(stage.files.staged_path(stage.path(id, "")));
-    let node = Node {
-        id: id.to_owned(),
-        ..Node::load(&dir, CheckLevel::Pages)?
-    };
-    match applied_state(file, &node)? {
-        AppliedState::Planned | AppliedState::GoneOn => Ok(()),
-        AppliedState::Other(difference) => Err(Error::Staged {
+    match find_difference(&dir, id, file)? {
+        Some(difference) => Err(Error::Staged {
             id: id.to_owned(),
             difference,
         }),
+        None => Ok(()),
     }
+}
+
+/// Reads the server `id` from `dir`, and returns how its state differs from the plan.
+pub(super) fn find_difference(
+    dir: &StateDir,
+    id: &str,
+    file: &PlanFile,
+) -> Result<Option<Difference>, Error> {
+    let node = Node {
+        id: id.to_owned(),
+        ..Node::load(dir, CheckLevel::Pages)?
+    };
+    Ok(match applied_state(file, &node)? {
+        AppliedState::Planned | AppliedState::GoneOn => None,
+        AppliedState::Other(difference) => Some(difference),
+    })
 }

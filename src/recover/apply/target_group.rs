@@ -7,7 +7,7 @@ use rustix::fs::{Access, access};
 
 use super::{Destination, ServerOutcome};
 use crate::cluster::find_member_id;
-use crate::durable::{self, IoError};
+use crate::durable::{self, IoError, Presence, presence};
 use crate::recover::Error;
 use crate::recover::applied_state::{AppliedState, applied_state};
 use crate::recover::input::Input;
@@ -57,10 +57,15 @@ impl TargetGroup {
 
         // An empty or missing directory can be recognized as a server's only by its name.
         let is_named_after_server = match ids.as_slice() {
-            [id] => !is_new_destination && has_file_name(path, id) && !path.join(id).exists(),
+            [id] => {
+                !is_new_destination
+                    && has_file_name(path, id)
+                    && presence(&path.join(id))? == Presence::Absent
+            }
             _ => false,
         };
-        let is_server_dir = is_named_after_server || (path.exists() && is_server(path)?);
+        let is_server_dir =
+            is_named_after_server || (presence(path)? != Presence::Absent && is_server(path)?);
         if is_server_dir && is_new_destination {
             return Err(Error::Existing {
                 path: path.to_owned(),
@@ -168,7 +173,8 @@ impl TargetGroup {
         id: &str,
         current_dir: &StateDir,
     ) -> Result<TargetServer, Error> {
-        let has_state = current_dir.path().exists() && has_state(current_dir.path())?;
+        let has_state =
+            presence(current_dir.path())? != Presence::Absent && has_state(current_dir.path())?;
         let outcome = if has_state {
             self.check_existing_state(file, id, current_dir)?
         } else {
@@ -249,7 +255,7 @@ fn has_file_name(path: &Path, name: &str) -> bool {
 
 /// Returns whether `path` is a directory on which a volume is mounted.
 pub(super) fn is_mount_point(path: &Path) -> Result<bool, Error> {
-    if !path.is_dir() {
+    if presence(path)? != Presence::Directory {
         return Ok(false);
     }
     let Some(name) = path.file_name() else {

@@ -144,10 +144,9 @@ fn hash_is_checked_for_a_stored_head_but_not_for_a_given_one() {
     cluster.write_server("b", &log, 5, None);
     let mut inputs = cluster.inputs(&["a", "b"]);
     mark_corrupt(&mut inputs[0]);
-    assert!(
-        reports_wrong_hash(inputs, &SOURCE_HEAD),
-        "the head is the higher block of b"
-    );
+    let outcome = default_plan(inputs);
+    assert_eq!(outcome.file.head.number, 100, "the block of b is not used");
+    assert!(outcome.refused_by.contains(&"RECOVER-003"));
 
     cluster.write_server("a", &log, 5, None);
     let inputs = cluster.inputs(&["a", "b"]);

@@ -128,13 +128,13 @@ fn blocks_above_a_lower_head_can_be_replayed_only_on_the_same_fork() {
 
 /// Execution clients that have the source's head would have to reorg.
 #[test]
-fn different_block_at_the_same_height_is_a_warning() {
+fn different_block_at_the_same_height_is_refused() {
     let cluster = TestCluster::with_three_voters();
     let other_fork = with_wrong_hash(BLOCK_100);
     for (ssz, expected) in [
         (BLOCK_100, None),
         (BLOCK_101, None),
-        (&other_fork, Some(Severity::Warning)),
+        (&other_fork, Some(Severity::Error)),
     ] {
         let head = given_head(ssz);
         let findings = plan(cluster.inputs(ABC), &options_with_head(&head))

@@ -14,7 +14,7 @@ fn source_has_the_highest_last_term_rather_than_the_highest_index() {
             noop(2, 2),
             noop(3, 2),
             noop(4, 2),
-            noop(9, 2),
+            noop(5, 2),
         ],
         5,
         None,
@@ -25,7 +25,7 @@ fn source_has_the_highest_last_term_rather_than_the_highest_index() {
     assert_eq!((file.base.term, file.base.index), (Term(5), Index(3)));
     assert_eq!(
         (file.index, file.term),
-        (Index(10), Term(5 + TERM_DISTANCE)),
+        (Index(6), Term(5 + TERM_DISTANCE)),
         "the snapshot is also above the log of c"
     );
     assert_eq!(file.leader, "a");

@@ -230,6 +230,9 @@ finding_ids! {
     PlannedLeaderHasNoState = "RECOVER-013", RecoveryPlan, Other;
     ClusterAdvancedAfterPlan = "RECOVER-014", RecoveryPlan, Other;
     RecoveryFactsOriginUnknown = "RECOVER-015", RecoveryPlan, Other;
+    RecoveryDiscardsClientBlocks = "RECOVER-016", RecoveryCheck, Other;
+    RecoveryDiscardsUncommittedBlock = "RECOVER-017", RecoveryPlan, Other;
+    RecoveryNotChecked = "RECOVER-018", RecoveryPlan, Other;
 
     SalvageLastStateUnknown = "SALVAGE-001", Salvage, Other;
     SalvageNewerMetaLost = "SALVAGE-002", Salvage, Other;

@@ -3,6 +3,7 @@
 
 mod apply;
 mod evidence;
+mod kept_blocks;
 mod output;
 mod plan;
 

@@ -26,7 +26,10 @@ pub(super) fn find_incompatibilities(old: &Value, new: &Value) -> Vec<String> {
     match (old, new) {
         (Value::Object(old_fields), Value::Object(new_fields)) => {
             for (key, old_value) in old_fields {
-                let Some(new_value) = new_fields.get(key) else {
+                let new_field = new_fields
+                    .iter()
+                    .find(|(new_key, _)| is_same_key(key, new_key));
+                let Some((_, new_value)) = new_field else {
                     messages.push(format!(".{key} is gone"));
                     continue;
                 };
@@ -59,6 +62,15 @@ pub(super) fn find_incompatibilities(old: &Value, new: &Value) -> Vec<String> {
         )),
     }
     messages
+}
+
+/// Compares two keys. A plan lists its files by path, and the name of a snapshot's directory is
+/// made of the planned term and index, which are values.
+fn is_same_key(old: &str, new: &str) -> bool {
+    if old.starts_with("snapshots/") && new.starts_with("snapshots/") {
+        return old.rsplit('/').next() == new.rsplit('/').next();
+    }
+    old == new
 }
 
 /// Reduces a value to its keys and types. Only the strings of [`ENUM_KEYS`] keep their values.

@@ -5,7 +5,11 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::path_string;
-use crate::recover::{ApplyOutcome, CollectedFile, PlanFile, PlanOutcome, ServerOutcome};
+use crate::payload::Hash;
+use crate::recover::{
+    ApplyOutcome, ClientFit, ClientKind, CollectedFile, ObservedClient, PlanFile, PlanOutcome,
+    ServerOutcome,
+};
 use crate::report::Finding;
 
 /// The output of `recover plan`.
@@ -16,24 +20,53 @@ pub(crate) struct PlanOutput<'a> {
     /// The ids of the safety checks that refused the plan.
     refused_by: &'a [&'static str],
     findings: &'a [Finding],
+    clients: Vec<ClientOutput<'a>>,
     plan: &'a PlanFile,
     /// The file that the plan was written to.
     output: Option<String>,
 }
 
 impl<'a> PlanOutput<'a> {
-    pub(crate) fn new(planned: &'a PlanOutcome, output: Option<&Path>) -> Self {
+    pub(crate) fn new(
+        planned: &'a PlanOutcome,
+        clients: &'a [(ObservedClient, ClientFit)],
+        output: Option<&Path>,
+    ) -> Self {
         let is_refused = !planned.refused_by.is_empty();
         PlanOutput {
             status: if is_refused { "refused" } else { "planned" },
             refused_by: &planned.refused_by,
             findings: &planned.findings,
+            clients: clients.iter().map(ClientOutput::new).collect(),
             plan: &planned.file,
             output: if is_refused {
                 None
             } else {
                 output.map(path_string)
             },
+        }
+    }
+}
+
+/// A client that was compared with a plan, and its latest block.
+#[derive(Serialize)]
+struct ClientOutput<'a> {
+    server: Option<&'a str>,
+    kind: ClientKind,
+    status: ClientFit,
+    number: Option<u64>,
+    hash: Option<Hash>,
+}
+
+impl<'a> ClientOutput<'a> {
+    fn new((client, fit): &'a (ObservedClient, ClientFit)) -> Self {
+        let latest = client.latest.as_ref().ok();
+        ClientOutput {
+            server: client.server.as_deref(),
+            kind: client.kind,
+            status: *fit,
+            number: latest.map(|block| block.number),
+            hash: latest.map(|block| block.hash),
         }
     }
 }
@@ -47,11 +80,18 @@ pub(crate) struct ApplyOutput<'a> {
     servers: Vec<ServerChange<'a>>,
     /// The directory that holds the old state, if any was replaced.
     replaced: Option<String>,
+    findings: &'a [Finding],
 }
 
 impl<'a> ApplyOutput<'a> {
-    pub(crate) fn new(plan: &'a PlanFile, applied: &'a ApplyOutcome, directory: &Path) -> Self {
+    pub(crate) fn new(
+        plan: &'a PlanFile,
+        applied: &'a ApplyOutcome,
+        directory: &Path,
+        findings: &'a [Finding],
+    ) -> Self {
         ApplyOutput {
+            findings,
             directory: path_string(directory),
             leader: &plan.leader,
             servers: applied

@@ -7,10 +7,12 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 use clap::ArgGroup;
 
+use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
+use crate::cli::args::unsafe_head::resolve_clients;
 use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::leader_guard;
-use crate::cli::render::findings::findings_text;
+use crate::cli::render::findings::{findings_text, set_quiet_findings};
 use crate::cli::render::json::recover::ApplyOutput;
 use crate::cli::render::output::{notice, notice_paragraph};
 use crate::cli::render::replacement_notices::{
@@ -18,12 +20,19 @@ use crate::cli::render::replacement_notices::{
 };
 use crate::cli::render::shell::{move_aside_command, plan_command};
 use crate::cli::render::text::name_list;
-use crate::durable::read_input;
+use crate::durable::{Presence, presence, read_input};
 use crate::recover::{self, ApplyOptions, ApplyOutcome, Destination, FormatError, PlanFile};
-use crate::report::{FindingId, apply_allow_list};
+use crate::remediation::find_other_leader;
+use crate::report::{Finding, FindingId, apply_allow_list};
 
 /// The maximum size of a plan file. The unsafe head takes a few MiB, and twice that in hexadecimal.
 const MAX_PLAN_LEN: u64 = 1 << 30;
+
+/// The safety checks that `--allow` overrides.
+const GUARDS: [&str; 2] = [
+    FindingId::RestoreClusterHasLeader.code(),
+    FindingId::RecoveryDiscardsClientBlocks.code(),
+];
 
 const USAGE: &str = "\
 op-conductor-init recover apply [OPTIONS] <PLAN> <DIR>
@@ -40,6 +49,8 @@ Examples:
 
 The old state is kept in .replaced-<time>. The command refuses to replace state
 that has changed since the plan was created, or that comes from another plan.
+It also refuses if an execution client has blocks that the plan discards. The
+new state is read back and compared with the plan.
 
 Applying the same plan again changes nothing. However, if a server loses its
 disk after the recovered cluster has started, do not apply the plan to it again.
@@ -74,9 +85,19 @@ pub(crate) struct Options {
     #[arg(long, value_name = "ID")]
     only: Option<String>,
 
-    /// Override the safety check with this id
-    #[arg(long, value_name = "ID", value_parser = [FindingId::RestoreClusterHasLeader.code()], ignore_case = true)]
-    allow: Option<String>,
+    /// Execution client to compare with the plan, as URL or ID=URL. A client with an id may be
+    /// down. Repeatable [default: the client in the settings of the local op-conductor]
+    #[arg(long, value_name = "URL")]
+    execution_rpc: Vec<Secret>,
+
+    /// HTTP header for --execution-rpc. Pass 'Name: value', or @FILE with one header per line.
+    /// Repeatable
+    #[arg(long, value_name = "HEADER", requires = "execution_rpc")]
+    rpc_header: Vec<Secret>,
+
+    /// Override the safety check with this id. Repeatable
+    #[arg(long, value_name = "ID", value_parser = GUARDS, ignore_case = true, value_delimiter = ',')]
+    allow: Vec<String>,
 
     #[command(flatten)]
     owner: OwnerOption,
@@ -96,6 +117,8 @@ struct ApplyReport<'a> {
     directory: &'a Path,
     /// The directories that hold the old state. Servers on separate volumes each have their own.
     replaced: Vec<&'a PathBuf>,
+    /// The warnings of the safety checks, including those that `--allow` has overridden.
+    findings: &'a [Finding],
 }
 
 impl Options {
@@ -110,9 +133,10 @@ impl Options {
                 )));
             }
         };
-        self.refuse_if_cluster_has_leader(&plan, directory)?;
+        let findings = self.run_live_checks(&plan, directory)?;
 
-        let creates_state_dir = self.state_dir.is_some() && !directory.exists();
+        let creates_state_dir =
+            self.state_dir.is_some() && matches!(presence(directory), Ok(Presence::Absent));
         let options = ApplyOptions {
             only: self.only.as_deref(),
             owner: self.owner.get(),
@@ -126,11 +150,13 @@ impl Options {
             applied: &applied.outcome,
             directory,
             replaced: applied.replaced_dirs.iter().collect(),
+            findings: &findings,
         };
+        set_quiet_findings(&findings, "");
         self.print_notices(&outcome);
         self.format.print(
             || text::render(self, &outcome),
-            || ApplyOutput::new(&plan, &applied.outcome, directory),
+            || ApplyOutput::new(&plan, &applied.outcome, directory, &findings),
         )?;
         // This warning comes last so that it is not overlooked.
         if creates_state_dir {
@@ -139,35 +165,58 @@ impl Options {
         Ok(Verdict::Passed)
     }
 
-    /// Refuses to replace a server's state while its cluster has a leader. Servers that already
-    /// have the plan are exempt.
-    fn refuse_if_cluster_has_leader(
-        &self,
-        plan: &PlanFile,
-        directory: &Path,
-    ) -> Result<(), Failure> {
+    /// Refuses to replace a server's state while its cluster has a leader, or if that discards the
+    /// blocks of a client. Servers that already have the plan are exempt.
+    fn run_live_checks(&self, plan: &PlanFile, directory: &Path) -> Result<Vec<Finding>, Failure> {
+        let given_clients = resolve_clients(&self.execution_rpc, &self.rpc_header)?;
         let pending_dirs = recover::pending_directories(plan, directory, self.only.as_deref());
         let pending_dirs: Vec<&Path> = pending_dirs.iter().map(PathBuf::as_path).collect();
+        if pending_dirs.is_empty() {
+            return Ok(Vec::new());
+        }
+        let leader = find_other_leader(&pending_dirs, &plan.members);
 
-        let mut findings = Vec::from_iter(leader_guard::check_no_other_leader(
-            &pending_dirs,
-            &plan.members,
+        let mut addresses = recover::find_local_clients(&pending_dirs);
+        addresses.retain(|local| {
+            given_clients
+                .iter()
+                .all(|given| given.server != local.server)
+        });
+        addresses.extend(given_clients);
+        let head = plan.head.decode()?;
+        let clients = recover::observe_clients(&addresses, &[], Some(&head));
+        for client in &clients {
+            if let (None, Err(reason)) = (&client.server, &client.latest) {
+                return Err(Failure::new(anyhow!("--execution-rpc: {reason}")));
+            }
+        }
+
+        let leader_id = leader.as_ref().map(|leader| leader.leader_id.as_str());
+        let mut findings = recover::check_clients_for_apply(&clients, &head, leader_id);
+        findings.extend(leader.map(leader_guard::other_leader_finding));
+        let refused_by = apply_allow_list(&mut findings, &self.allow, |finding| {
+            GUARDS.contains(&finding.id)
+        });
+        if refused_by.is_empty() {
+            return Ok(findings);
+        }
+
+        let hint = if refused_by.contains(&FindingId::RestoreClusterHasLeader.code()) {
+            leader_guard::other_leader_hint()
+        } else {
+            format!(
+                "create a new plan with --execution-rpc ID=URL for every server. If the recovered \
+                 cluster has produced these blocks, or to discard them, add --allow {}",
+                refused_by.join(",")
+            )
+            .into()
+        };
+        let error = Message::from_rendered(&format!(
+            "refused by {}: nothing was changed\n\n{}",
+            refused_by.join(", "),
+            findings_text(&findings).trim_end()
         ));
-        let refused_by = apply_allow_list(&mut findings, self.allow.as_slice(), |_| true);
-        let text = findings_text(&findings);
-        if let Some(id) = refused_by.first() {
-            let error = Message::from_rendered(&format!(
-                "refused by {id}: nothing was changed\n\n{}",
-                text.trim_end()
-            ));
-            return Err(Failure::refused(error).hint(leader_guard::other_leader_hint()));
-        }
-
-        // A finding that --allow overrides is still shown.
-        for line in text.lines() {
-            notice(line);
-        }
-        Ok(())
+        Err(Failure::refused(error).hint(hint))
     }
 
     /// Prints the notes and warnings about interrupted commands, other servers and the old state.
@@ -180,7 +229,7 @@ impl Options {
             let had_state = outcome
                 .replaced
                 .iter()
-                .any(|replaced| replaced.join(id).exists());
+                .any(|replaced| !matches!(presence(&replaced.join(id)), Ok(Presence::Absent)));
             if !had_state && outcome.applied.storage_dir.as_deref() == Some(outcome.directory) {
                 warn_about_unrecovered_servers(outcome);
             }

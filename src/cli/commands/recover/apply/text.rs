@@ -1,12 +1,14 @@
 //! The text output of `recover apply`.
 
 use super::{ApplyReport, Options};
+use crate::cli::render::findings::findings_text;
 use crate::cli::render::next_steps::{NextStep, next_steps};
 use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::text::{
     ResultWord, narrow_table, paragraph, pluralize, result_line, shell_quote_path,
 };
 use crate::recover::ServerOutcome;
+use crate::report::Severity;
 
 /// Renders the result, the effect on each server, and the next steps.
 pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
@@ -28,10 +30,22 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
     let rows = servers
         .iter()
         .map(|(id, change)| vec![id.clone(), describe_change(*change).to_owned()]);
+    let has_warnings = outcome
+        .findings
+        .iter()
+        .any(|finding| finding.severity >= Severity::Warning);
+    let result_word = if has_warnings {
+        ResultWord::Warning
+    } else {
+        ResultWord::Ok
+    };
     let mut sections = vec![
-        result_line(ResultWord::Ok, &summary),
+        result_line(result_word, &summary),
         narrow_table(&["SERVER", "STATE"], rows),
     ];
+    if !outcome.findings.is_empty() {
+        sections.push(format!("{}\n", findings_text(outcome.findings).trim_end()));
+    }
     for replaced in &outcome.replaced {
         sections.push(
             undo_instructions(replaced)
@@ -71,27 +85,26 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
 
 fn describe_change(change: ServerOutcome) -> &'static str {
     match change {
-        ServerOutcome::Written => "written",
+        ServerOutcome::Written => "written and verified",
         ServerOutcome::Unchanged => "unchanged (already has the planned state)",
         ServerOutcome::GoneOn => "unchanged (has been used, and is consistent with this plan)",
     }
 }
 
-/// Returns the steps that check the state, put it where op-conductor expects it, and start the
-/// cluster.
+/// Returns the steps that put the state where op-conductor expects it, and start the cluster.
 fn remaining_steps(options: &Options, outcome: &ApplyReport<'_>) -> Vec<NextStep> {
-    let verify = format!(
-        "op-conductor-init verify {} --expect {}",
-        shell_quote_path(outcome.directory),
-        shell_quote_path(&options.plan)
-    );
-    let mut steps = vec![NextStep::new("Check the state.").with_command(verify)];
-
+    let mut steps = Vec::new();
     if options.output_dir.is_some() {
-        steps.push(NextStep::new(
-            "Copy each server's directory into --raft.storage.dir on its host, in place of the \
-             old directory.",
-        ));
+        steps.push(
+            NextStep::new(
+                "Copy each server's directory into --raft.storage.dir on its host, in place of the \
+             old directory, and check the copy.",
+            )
+            .with_command(format!(
+                "op-conductor-init verify DIR --expect {}",
+                shell_quote_path(&options.plan)
+            )),
+        );
     } else if let Some(storage_dir) = &outcome.applied.storage_dir {
         steps.push(NextStep::new(format!(
             "Check that op-conductor uses --raft.storage.dir={}",

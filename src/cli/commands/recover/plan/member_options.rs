@@ -1,13 +1,13 @@
 //! The flags of `recover plan` that set the members of the recovered cluster.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::anyhow;
 
 use crate::cli::args::{members_file, values};
 use crate::cli::failure::Failure;
-use crate::cluster::{check_address, check_new_id};
+use crate::cluster::{MemberList, MembersError, MembersFile, check_address, check_new_id};
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::recover::{Input, MemberChanges, Members};
 
@@ -53,9 +53,9 @@ pub(super) struct MemberOptions {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["set", "add", "remove"])]
     members: Option<PathBuf>,
 
-    /// Network to use if --members lists several [default: the network that contains the input
-    /// servers]
-    #[arg(long, value_name = "NAME", requires = "members")]
+    /// Network to use if --members or --op-nodes lists several [default: the network that
+    /// contains the input servers]
+    #[arg(long, value_name = "NAME", requires = "network_file")]
     network: Option<String>,
 }
 
@@ -70,7 +70,11 @@ impl MemberOptions {
         let mut servers = if let (Some(ids), Some(addresses)) = (&self.server_ids, &self.nodes) {
             voters_from_lists(ids, addresses)?
         } else if let Some(path) = &self.members {
-            self.read_members_file(path, inputs)?
+            let file = members_file::read("--members", path)?;
+            let list = self
+                .select_network(&file, inputs)
+                .map_err(|error| members_file::to_failure("--members", path, error))?;
+            list.servers.clone()
         } else {
             return Ok(Members::Changed(MemberChanges {
                 set: self.set.clone(),
@@ -85,21 +89,18 @@ impl MemberOptions {
         Ok(Members::List(Configuration { servers }))
     }
 
-    /// Reads the members of `--network`, or by default of the network that contains the input
+    /// Returns the members of `--network`, or by default of the network that contains the input
     /// servers.
-    fn read_members_file(
+    pub(super) fn select_network<'a>(
         &self,
-        path: &Path,
+        file: &'a MembersFile,
         inputs: &[Input],
-    ) -> Result<Vec<Arc<Server>>, Failure> {
-        let file = members_file::read("--members", path)?;
+    ) -> Result<&'a MemberList, MembersError> {
         let input_ids: Vec<&str> = inputs.iter().map(|input| input.facts.id.as_str()).collect();
-        let list = match &self.network {
+        match &self.network {
             Some(network) => file.list_of_network(Some(network)),
             None => file.list_of(&input_ids),
-        };
-        let list = list.map_err(|error| members_file::to_failure("--members", path, error))?;
-        Ok(list.servers.clone())
+        }
     }
 }
 

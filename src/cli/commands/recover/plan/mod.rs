@@ -8,13 +8,14 @@ mod text;
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
-use clap::ValueEnum;
 use clap::builder::PossibleValuesParser;
+use clap::{ArgAction, ArgGroup, ValueEnum};
 
 use self::member_options::MemberOptions;
 use super::output_file;
+use crate::cli::args::members_file;
 use crate::cli::args::shared::FormatOption;
-use crate::cli::args::unsafe_head::HeadOptions;
+use crate::cli::args::unsafe_head::{HeadOptions, resolve_endpoint};
 use crate::cli::commands::backups::report_skipped;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::leader_guard;
@@ -23,10 +24,11 @@ use crate::cli::render::json::recover::PlanOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::stray_files;
 use crate::cli::render::text::name_list;
-use crate::payload::Release;
+use crate::durable::{Presence, presence};
+use crate::payload::{Head, Release};
 use crate::recover::{
-    self, Assessment, ExecutionClient, GUARDS, HeadChoice, Inputs, PlanOptions, PlanRemedy,
-    WhichHead,
+    self, Assessment, ClientAddress, ClientKind, ExecutionClient, GUARDS, HeadChoice, Inputs,
+    PlanOptions, PlanRemedy, WhichHead,
 };
 use crate::report::Severity;
 
@@ -35,9 +37,11 @@ Examples:
   Preview a recovery and its possible data loss, without writing a plan:
     op-conductor-init recover plan ./old/sequencer-1 ./old/sequencer-3
 
-  Write a plan that uses an execution client's latest block as the unsafe head:
+  Write a plan that also keeps the blocks of the execution clients:
     op-conductor-init recover plan ./old --output plan.json \\
-      --execution-rpc http://localhost:8545
+      --execution-rpc sequencer-1=http://seq-1.example:8545 \\
+      --execution-rpc sequencer-2=http://seq-2.example:8545 \\
+      --execution-rpc sequencer-3=http://seq-3.example:8545
 
   Shrink a cluster to one server:
     op-conductor-init recover plan ./old --output plan.json \\
@@ -53,9 +57,11 @@ Examples:
       --execution-rpc http://localhost:8545 --output plan.json \\
       --allow RECOVER-001,RECOVER-002
 
-By default, the members and the unsafe head come from the source server: the
-server with the most up-to-date log, as Raft defines it. If that log is corrupt
-or obsolete, the plan may use another server, and reports why.
+By default, the members come from the source server: the server with the most
+up-to-date log, as Raft defines it. If that log is corrupt or obsolete, the plan
+may use another server, and reports why. The unsafe head is the highest block of
+any input or client that provably continues that log. The plan names every block
+that it has seen and does not keep.
 
 A backup can be the source, but never counts toward the quorum. The same applies
 to salvaged state and to .replaced-<time> directories.
@@ -68,12 +74,26 @@ Exit status:
   1  refused by a safety check; no plan was written
   2  failed: no state, no unsafe head, invalid usage, or an I/O error";
 
+const EXECUTION_RPC_HELP: &str = "\
+Execution client of a server, as ID=URL. Repeat it for every server, or separate the servers with \
+commas. A client that does not \
+respond is listed as not checked. One URL without an id makes that client's block the unsafe head, \
+and that client must respond. Requests time out after 10 s. Credentials in the URL are sent as \
+basic authentication, and @FILE reads the URL from a file. http_proxy, https_proxy, all_proxy and \
+no_proxy apply, except to loopback addresses";
+
+const OP_NODES_FLAG: &str = "--op-nodes";
+
 /// Create a recovery plan from the surviving state, and report possible data loss
 ///
 /// The inputs are only read. With --output, the plan is written to a file that holds everything
 /// `recover apply` needs. The same inputs and flags always produce the same plan.
 #[derive(Debug, clap::Args)]
-#[command(after_help = HELP)]
+#[command(
+    after_help = HELP,
+    group = ArgGroup::new("network_file").multiple(true).args(["members", "op_nodes"]),
+    mut_arg("execution_rpc", |arg| arg.action(ArgAction::Append).help(EXECUTION_RPC_HELP)),
+)]
 pub(crate) struct Options {
     /// Server directories, storage directories, backups, or files written by `recover collect`
     #[arg(value_name = "DIR", required = true)]
@@ -110,6 +130,11 @@ pub(crate) struct Options {
 
     #[command(flatten)]
     head_options: HeadOptions,
+
+    /// op-conductor-ops' config.toml. Compare the plan with the head of each node_rpc_url, and
+    /// check that none is sequencing. --rpc-header applies. The members are not changed
+    #[arg(long, value_name = "FILE", help_heading = "Unsafe head")]
+    op_nodes: Option<PathBuf>,
 }
 
 /// The values of `--head`.
@@ -141,6 +166,7 @@ impl Options {
         let Assessment {
             mut planned,
             replay_from,
+            clients,
         } = self.create_plan(&inputs)?;
         let is_accepted = planned.refused_by.is_empty();
         let output = self.output.as_deref();
@@ -155,8 +181,8 @@ impl Options {
         }
         set_quiet_findings(&planned.findings, "");
         self.format.print(
-            || text::render(&planned, output),
-            || PlanOutput::new(&planned, output),
+            || text::render(&planned, &clients, output),
+            || PlanOutput::new(&planned, &clients, output),
         )?;
         if is_accepted {
             return Ok(Verdict::Passed);
@@ -190,7 +216,11 @@ impl Options {
                 name_list(&names)
             ));
         }
-        for path in self.inputs.iter().filter(|path| path.is_dir()) {
+        for path in self
+            .inputs
+            .iter()
+            .filter(|path| matches!(presence(path), Ok(Presence::Directory)))
+        {
             stray_files::note_strays_in(path);
         }
     }
@@ -199,21 +229,73 @@ impl Options {
     fn create_plan(&self, inputs: &Inputs) -> Result<Assessment, Failure> {
         let members = self.members.choose_members(&inputs.list)?;
         let (head, client) = self.choose_head()?;
+        let given_head = match &head {
+            HeadChoice::Given { bytes, .. } | HeadChoice::Client { bytes, .. } => {
+                Head::peek(bytes).ok()
+            }
+            HeadChoice::Base(_) => None,
+        };
+        let mut addresses = self.head_options.clients()?;
+        addresses.extend(self.read_op_nodes(inputs)?);
+        if addresses.is_empty() && !self.head_options.headers().is_empty() {
+            return Err(Failure::new(anyhow!(
+                "--rpc-header requires --execution-rpc or --op-nodes"
+            )));
+        }
+        let clients = recover::observe_clients(&addresses, &inputs.list, given_head.as_ref());
+
         let mut options = PlanOptions::new(&members, &head);
         options.leader = self.members.initial_leader();
         options.client = client;
+        options.clients = &clients;
         options.release = self.release;
         options.allow = &self.allow;
         Ok(recover::assess(inputs.list.clone(), &options)?)
     }
 
+    /// Returns the op-nodes that the file of `--op-nodes` lists.
+    fn read_op_nodes(&self, inputs: &Inputs) -> Result<Vec<ClientAddress>, Failure> {
+        let Some(path) = &self.op_nodes else {
+            return Ok(Vec::new());
+        };
+        let file = members_file::read(OP_NODES_FLAG, path)?;
+        let list = self
+            .members
+            .select_network(&file, &inputs.list)
+            .map_err(|error| members_file::to_failure(OP_NODES_FLAG, path, error))?;
+
+        let headers = self.head_options.headers();
+        let mut addresses = Vec::new();
+        for server in &list.servers {
+            let endpoint = match file.sequencer_setting(&server.id, "node_rpc_url") {
+                Some(url) => Ok(resolve_endpoint(
+                    OP_NODES_FLAG,
+                    &url.to_owned().into(),
+                    headers,
+                )?),
+                None => Err("the file has no node_rpc_url for it".to_owned()),
+            };
+            addresses.push(ClientAddress {
+                server: Some(server.id.clone()),
+                kind: ClientKind::OpNode,
+                endpoint,
+            });
+        }
+        if addresses.iter().all(|address| address.endpoint.is_err()) {
+            let error = anyhow!("{OP_NODES_FLAG}: {} has no node_rpc_url", path.display());
+            return Err(Failure::new(error).hint("give the config.toml of op-conductor-ops"));
+        }
+        Ok(addresses)
+    }
+
     /// Returns the choice of unsafe head, and the execution client's latest block if one was given.
     fn choose_head(&self) -> Result<(HeadChoice, Option<ExecutionClient>), Failure> {
-        let source = self.head_options.describe_source();
-        // The client is queried only once, because its latest block can change.
+        let head_options = self.head_options.without_named_clients()?;
+        let source = head_options.describe_source();
+        // One response gives both results, because the latest block can change.
         if self.head.is_none()
-            && self.head_options.selects_latest_block()
-            && let Some(latest) = self.head_options.load()?
+            && head_options.selects_latest_block()
+            && let Some(latest) = head_options.load()?
         {
             let client = ExecutionClient { head: latest.head };
             return Ok((
@@ -225,14 +307,13 @@ impl Options {
             ));
         }
 
-        let client = self
-            .head_options
+        let client = head_options
             .fetch_latest()?
             .map(|head| ExecutionClient { head });
         if let Some(block) = self.head {
             return Ok((HeadChoice::Base(Some(block.into())), client));
         }
-        let choice = match self.head_options.load()? {
+        let choice = match head_options.load()? {
             Some(given) => HeadChoice::Given {
                 bytes: given.bytes,
                 source,
@@ -248,7 +329,9 @@ fn remedy_hint(remedy: &PlanRemedy) -> String {
         PlanRemedy::ReplayBlocks { from } => format!(
             "replay the blocks from index {from} to the execution clients, and run this command again"
         ),
-        PlanRemedy::StopServers => "stop every op-conductor, and run this command again".to_owned(),
+        PlanRemedy::StopServers => {
+            "stop every op-conductor and sequencer, and run this command again".to_owned()
+        }
         PlanRemedy::FixOrAllow { checks } => format!(
             "fix the errors above. To accept these risks instead, add --allow {}",
             checks.join(",")

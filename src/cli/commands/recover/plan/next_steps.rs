@@ -4,13 +4,17 @@ use std::path::Path;
 
 use crate::cli::render::next_steps::NextStep;
 use crate::cli::render::output_file::unused_plan_name;
-use crate::cli::render::text::{shell_quote, shell_quote_path};
+use crate::cli::render::text::{name_list, shell_quote, shell_quote_path};
 use crate::raft::Suffrage;
-use crate::recover::PlanFile;
+use crate::recover::{ClientFit, ObservedClient, PlanFile};
 use crate::text::flag_with_value;
 
 /// Returns the steps that carry out a plan. `output` is the file that the plan was written to.
-pub(super) fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<NextStep> {
+pub(super) fn plan_steps(
+    file: &PlanFile,
+    clients: &[(ObservedClient, ClientFit)],
+    output: Option<&Path>,
+) -> Vec<NextStep> {
     let plan_path = output.map_or_else(unused_plan_name, shell_quote_path);
     let mut steps = Vec::new();
     if output.is_none() {
@@ -21,7 +25,7 @@ pub(super) fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<NextStep
     steps.push(NextStep::new(
         "Stop sequencing and stop every op-conductor. Never start a server on its old state again.",
     ));
-    if !file.coverage.covered {
+    if !file.coverage.has_quorum() {
         steps.push(NextStep::new(
             "Stop the sequencers of the lost servers. Wipe those servers, or isolate them from \
              every address in this plan.",
@@ -29,10 +33,8 @@ pub(super) fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<NextStep
     }
 
     steps.extend(missing_members_step(file));
-    steps.push(execution_client_step(file));
+    steps.extend(unchecked_clients_step(file, clients));
     steps.push(apply_step(file, &plan_path));
-    let verify = format!("op-conductor-init verify DIR --expect {plan_path}");
-    steps.push(NextStep::new("Check the state on every host.").with_command(verify));
     steps.push(start_step(file));
 
     // A cluster needs three servers to tolerate a failure.
@@ -59,23 +61,26 @@ fn missing_members_step(file: &PlanFile) -> Option<NextStep> {
     )))
 }
 
-/// Returns the step that checks the execution clients. Clients must be rolled back if the planned
-/// head is below the source server's head.
-fn execution_client_step(file: &PlanFile) -> NextStep {
-    let number = file.head.number;
-    let source = file
-        .inputs
-        .iter()
-        .find(|input| input.facts.id == file.base.id);
-    let stored_head = source.and_then(|input| input.facts.head.as_ref());
-    let consequence = if stored_head.is_some_and(|stored| stored.number > number) {
-        "Roll back any client that is ahead."
-    } else {
-        "If a client is ahead, its op-conductor cannot sequence."
-    };
-    NextStep::new(format!(
-        "Check that every execution client is at block {number} or at its parent. {consequence}"
-    ))
+/// Returns a step if the client of some member was not compared with the plan.
+fn unchecked_clients_step(
+    file: &PlanFile,
+    clients: &[(ObservedClient, ClientFit)],
+) -> Option<NextStep> {
+    let mut unchecked = file.ids();
+    unchecked.retain(|id| {
+        !clients
+            .iter()
+            .any(|(client, _)| client.server.as_ref() == Some(id) && client.latest.is_ok())
+    });
+    if unchecked.is_empty() {
+        return None;
+    }
+    Some(NextStep::new(format!(
+        "The plan discards any block after {} that the execution clients of {} have. To check \
+         them, plan again with --execution-rpc ID=URL for each.",
+        file.head.number,
+        name_list(&unchecked)
+    )))
 }
 
 /// Returns the step that applies the plan, with one command per member.

@@ -10,24 +10,38 @@ use crate::cli::render::text::{
     ResultWord, name_list, narrow_table, or_dash, paragraph, result_line, wrap,
 };
 use crate::raft::{Server, Suffrage};
-use crate::recover::{Origin, PlanFile, PlanOutcome, PlannedHead, PlannedInput};
+use crate::recover::{
+    ClientFit, ObservedClient, Origin, PlanFile, PlanOutcome, PlannedHead, PlannedInput,
+};
 use crate::report::Severity;
 
 /// Renders the result, the inputs and the findings, and for an accepted plan also the new cluster
 /// and the next steps.
-pub(super) fn render(planned: &PlanOutcome, output: Option<&Path>) -> String {
+pub(super) fn render(
+    planned: &PlanOutcome,
+    clients: &[(ObservedClient, ClientFit)],
+    output: Option<&Path>,
+) -> String {
     let file = &planned.file;
     let mut text = headline(planned, output);
     text += &paragraph(&file.coverage.sentence);
     text += &paragraph(&source_line(file));
     text += &format!("\n{}\n", inputs_table(file));
+    if !clients.is_empty() {
+        let header = ["SERVER", "CLIENT", "LATEST BLOCK", "STATUS"];
+        text += &format!(
+            "{}\n",
+            narrow_table(&header, clients.iter().map(client_row))
+        );
+    }
+    text += &format!("{}\n", head_text(&file.head));
     if !planned.refused_by.is_empty() {
         return text + &findings_text(&planned.findings);
     }
 
-    text += &format!("{}\n{}\n", head_text(&file.head), members_table(file));
+    text += &format!("{}\n", members_table(file));
     text += &findings_text(&planned.findings);
-    text + &next_steps(&plan_steps(file, output))
+    text + &next_steps(&plan_steps(file, clients, output))
 }
 
 /// Renders the first line, which states whether the plan was refused, written or only previewed.
@@ -127,6 +141,22 @@ fn input_row(input: &PlannedInput) -> Vec<String> {
         or_dash(facts.last.map(|last| last.term)),
         or_dash(facts.head.as_ref().map(|head| head.number)),
         usable,
+    ]
+}
+
+fn client_row((client, fit): &(ObservedClient, ClientFit)) -> Vec<String> {
+    let status = match fit {
+        ClientFit::Ready => "ready",
+        ClientFit::Behind => "behind",
+        ClientFit::Ahead => "ahead of the plan",
+        ClientFit::OtherBranch => "on another branch",
+        ClientFit::NotChecked => "not checked",
+    };
+    vec![
+        or_dash(client.server.as_ref()),
+        client.kind.to_string(),
+        or_dash(client.latest.as_ref().ok().map(|block| block.number)),
+        status.to_owned(),
     ]
 }
 

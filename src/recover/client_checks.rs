@@ -1,0 +1,204 @@
+//! Compares the execution clients and op-nodes with the head of a plan.
+
+use serde::Serialize;
+
+use super::clients::{ClientKind, ObservedClient};
+use super::seen_blocks::{Fate, SeenBlocks, describe_discarded, fate};
+use crate::payload::{Ancestry, Head, Relation};
+use crate::raft::Configuration;
+use crate::report::{Finding, FindingId};
+
+/// Where a client stands, relative to the planned head.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ClientFit {
+    /// The client is at the head or at its parent, so its op-conductor can start sequencing.
+    Ready,
+    Behind,
+    Ahead,
+    OtherBranch,
+    NotChecked,
+}
+
+/// The clients, and the head that they are compared with.
+pub(super) struct ClientComparison<'a> {
+    clients: &'a [ObservedClient],
+    ancestry: &'a Ancestry,
+    head: &'a Head,
+}
+
+impl<'a> ClientComparison<'a> {
+    pub(super) fn new(seen: &'a SeenBlocks<'_>, head: &'a Head) -> ClientComparison<'a> {
+        ClientComparison {
+            clients: seen.clients,
+            ancestry: &seen.ancestry,
+            head,
+        }
+    }
+
+    pub(super) fn fit(&self, client: &ObservedClient) -> ClientFit {
+        let Ok(latest) = client.latest else {
+            return ClientFit::NotChecked;
+        };
+        match fate(self.ancestry, latest, self.head.into()) {
+            Fate::Kept if self.head.number - latest.number <= 1 => ClientFit::Ready,
+            Fate::Kept | Fate::Unknown => ClientFit::Behind,
+            Fate::Above => ClientFit::Ahead,
+            Fate::OtherBranch => ClientFit::OtherBranch,
+        }
+    }
+
+    /// Returns the voters that are known to be able to start sequencing on the head.
+    pub(super) fn ready_voters<'m>(&self, members: &'m Configuration) -> Vec<&'m str> {
+        let mut ready = Vec::new();
+        for voter in members.voters() {
+            let fits: Vec<ClientFit> = self
+                .clients
+                .iter()
+                .filter(|client| client.server.as_ref() == Some(&voter.id))
+                .map(|client| self.fit(client))
+                .filter(|fit| *fit != ClientFit::NotChecked)
+                .collect();
+            if !fits.is_empty() && fits.iter().all(|fit| *fit == ClientFit::Ready) {
+                ready.push(voter.id.as_str());
+            }
+        }
+        ready
+    }
+
+    /// Returns the findings of `recover plan` about the clients of named servers. The client of a
+    /// bare URL has a stricter check of its own.
+    pub(super) fn check_for_plan(&self, members: &Configuration) -> Vec<Finding> {
+        let can_start = !self.ready_voters(members).is_empty();
+        let mut findings = Vec::new();
+        for client in self.clients {
+            let Some(id) = &client.server else { continue };
+            findings.extend(check_not_sequencing(client));
+            let Some(mut finding) = self.check(client) else {
+                continue;
+            };
+            let is_voter = members.voters().any(|voter| voter.id == *id);
+            if self.fit(client) == ClientFit::Behind && is_voter && !can_start {
+                finding = Finding::error(
+                    FindingId::RecoveryExecutionClientMismatch,
+                    format!(
+                        "{}, and no other voter is known to be ready",
+                        finding.message
+                    ),
+                )
+                .hint(
+                    "replay the missing blocks from the Raft log, or let the client sync, and run \
+                     this command again (\"Replay blocks\" in docs/guides/operations.md)",
+                );
+            }
+            findings.push(finding);
+        }
+        findings
+    }
+
+    /// Reports a client that has blocks which the head discards (RECOVER-016), that is behind
+    /// (RECOVER-007), or that was not checked (RECOVER-018).
+    fn check(&self, client: &ObservedClient) -> Option<Finding> {
+        let latest = match &client.latest {
+            Ok(latest) => *latest,
+            Err(reason) => {
+                let message = format!("{client} was not checked: {reason}");
+                let hint =
+                    "if that client has later blocks than the plan, the recovery discards them";
+                return Some(Finding::warning(FindingId::RecoveryNotChecked, message).hint(hint));
+            }
+        };
+        match self.fit(client) {
+            ClientFit::Ready | ClientFit::NotChecked => None,
+            ClientFit::Behind => {
+                let mut message = format!(
+                    "{client} is at block {}, so it cannot start sequencing on block {}",
+                    latest.number, self.head.number
+                );
+                if self.ancestry.relation(latest, self.head) == Relation::Unknown {
+                    message += " (its branch was not checked)";
+                }
+                let hint = format!(
+                    "if no other client has the missing blocks, replay them from block {} of the \
+                     old Raft log, which `recover apply` keeps in .replaced-<time> (\"Replay \
+                     blocks\" in docs/guides/operations.md)",
+                    latest.number + 1
+                );
+                Some(
+                    Finding::warning(FindingId::RecoveryExecutionClientMismatch, message)
+                        .hint(hint),
+                )
+            }
+            ClientFit::Ahead | ClientFit::OtherBranch => {
+                let message = format!(
+                    "the plan discards what {client} has: {}. The planned head is block {}",
+                    describe_discarded(self.ancestry, latest, self.head.into()),
+                    self.head.number
+                );
+                let hint = "to keep these blocks, create the plan with a bare --execution-rpc URL \
+                            for that server's execution client. To discard them, roll the client \
+                            back to the planned block";
+                Some(Finding::error(FindingId::RecoveryDiscardsClientBlocks, message).hint(hint))
+            }
+        }
+    }
+}
+
+/// Returns the findings of `recover apply` about the clients. `running_leader` is the leader that
+/// the cluster already has, if any.
+pub(crate) fn check_clients_for_apply(
+    clients: &[ObservedClient],
+    head: &Head,
+    running_leader: Option<&str>,
+) -> Vec<Finding> {
+    if clients.is_empty() {
+        let message = "no execution client was found, so none was compared with the plan";
+        return vec![Finding::note(FindingId::RecoveryNotChecked, message)];
+    }
+    let mut ancestry = Ancestry::default();
+    for client in clients {
+        ancestry.insert_branch(client.blocks());
+    }
+    let comparison = ClientComparison {
+        clients,
+        ancestry: &ancestry,
+        head,
+    };
+
+    let mut findings = Vec::new();
+    for client in clients {
+        // On the last host, the recovered cluster may already be producing blocks. op-conductor's
+        // RPC shows no term or index, so the chain is the only evidence of the leader's state.
+        if let (Some(leader), Ok(latest)) = (running_leader, &client.latest)
+            && ancestry.relation(*latest, head) == Relation::Descendant
+        {
+            let message = format!(
+                "{client} has continued from the planned head to block {}. These blocks are kept \
+                 only if the leader {leader} was started from this plan",
+                latest.number
+            );
+            findings.push(Finding::warning(FindingId::RecoveryNotChecked, message));
+        } else {
+            findings.extend(comparison.check(client));
+        }
+    }
+    findings
+}
+
+/// Refuses a plan while an op-node is sequencing, because its head would be outdated (RECOVER-008).
+fn check_not_sequencing(client: &ObservedClient) -> Option<Finding> {
+    match client.is_sequencing {
+        Some(true) => {
+            let message =
+                format!("{client} is the active sequencer, so the chain can still advance");
+            let hint = "call admin_stopSequencer on that op-node";
+            Some(Finding::error(FindingId::RecoveryServerRunning, message).hint(hint))
+        }
+        None if client.kind == ClientKind::OpNode && client.latest.is_ok() => {
+            let message = format!("{client} did not answer admin_sequencerActive");
+            let hint = "make sure that this op-node is not sequencing";
+            Some(Finding::warning(FindingId::RecoveryNotChecked, message).hint(hint))
+        }
+        Some(false) | None => None,
+    }
+}

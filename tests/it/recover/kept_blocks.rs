@@ -1,0 +1,359 @@
+//! Tests that a recovery keeps the blocks of all inputs and clients, or names those it discards.
+
+use std::net::TcpListener;
+
+use serde_json::json;
+
+use super::*;
+use crate::common::command::command;
+use crate::common::state::run_in;
+use crate::fixtures::execution_client::start_rpc_server;
+
+const CLIENT_BEHIND: &str = "RECOVER-007";
+const CLIENT_BLOCKS_DISCARDED: &str = "RECOVER-016";
+const UNCOMMITTED_BLOCK_DISCARDED: &str = "RECOVER-017";
+const NOT_CHECKED: &str = "RECOVER-018";
+
+/// Returns the blocks from 100 to `last`, which include those of a [`StoppedCluster`].
+fn main_branch(last: u64) -> Vec<Envelope> {
+    extend(vec![Envelope::decode(V3_PAYLOAD).unwrap()], last)
+}
+
+/// Returns the blocks from 100 to `last` of a branch that has another block 101.
+fn other_branch(last: u64) -> Vec<Envelope> {
+    let mut blocks = main_branch(100);
+    blocks.push(Envelope::decode(include_bytes!("../../vectors/payload/v4.ssz")).unwrap());
+    extend(blocks, last)
+}
+
+fn extend(mut blocks: Vec<Envelope>, last: u64) -> Vec<Envelope> {
+    while let Some(parent) = blocks.last().filter(|block| block.head().number < last) {
+        blocks.push(parent.child().unwrap());
+    }
+    blocks
+}
+
+fn find_block<'a>(blocks: &'a [Envelope], selector: &Value) -> Option<&'a Envelope> {
+    blocks
+        .iter()
+        .rfind(|block| selector == "latest" || *selector == format!("{:#x}", block.head().number))
+}
+
+fn start_client(blocks: Vec<Envelope>) -> String {
+    start_rpc_server(move |call| match find_block(&blocks, &call["params"][0]) {
+        Some(block) if call["params"][1] == true => block.to_json().unwrap(),
+        Some(block) => {
+            let head = block.head();
+            let number = format!("{:#x}", head.number);
+            json!({"number": number, "hash": head.hash, "parentHash": head.parent_hash})
+        }
+        None => Value::Null,
+    })
+}
+
+/// Starts an op-node. `sequencer_active` is its result of `admin_sequencerActive`.
+fn start_op_node(blocks: Vec<Envelope>, sequencer_active: Value) -> String {
+    start_rpc_server(move |call| match call["method"].as_str().unwrap() {
+        "admin_sequencerActive" => sequencer_active.clone(),
+        "optimism_syncStatus" => json!({"unsafe_l2": blocks.last().unwrap().head()}),
+        "optimism_rollupConfig" => json!({"genesis": {"l2": blocks[0].head()}, "block_time": 2}),
+        _ => json!({"blockRef": find_block(&blocks, &call["params"][0]).map(Envelope::head)}),
+    })
+}
+
+/// Returns the URL of a server that closes every connection without a response.
+fn start_dead_client() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || listener.incoming().for_each(drop));
+    url
+}
+
+fn severity<'a>(output: &'a Value, id: &str) -> Option<&'a str> {
+    let findings = output["findings"].as_array().unwrap();
+    findings.iter().find(|finding| finding["id"] == id)?["severity"].as_str()
+}
+
+impl StoppedCluster {
+    /// Stores the blocks after 100 in a server's log, in [`LEADER_TERM`].
+    fn store_blocks(&self, id: &str, blocks: &[Envelope]) {
+        let log = self.state.join(id).join(LOG_FILE);
+        for (index, block) in (5..).zip(&blocks[1..]) {
+            append_log_entry(
+                &log,
+                index,
+                LEADER_TERM,
+                LogType::Command,
+                Some(&block.encode()),
+            );
+        }
+    }
+
+    /// Lets `b` and `c` elect a leader in [`LATER_TERM`], after block 101.
+    fn elect_without_a(&self) {
+        for id in ["b", "c"] {
+            self.store_blocks(id, &main_branch(101));
+            let dir = self.state.join(id);
+            append_log_entry(&dir.join(LOG_FILE), 6, LATER_TERM, LogType::Noop, None);
+            let term = LATER_TERM.to_be_bytes();
+            put_store_value(
+                &dir.join(STABLE_FILE),
+                CONF_BUCKET,
+                CURRENT_TERM.as_bytes(),
+                &term,
+            );
+        }
+    }
+
+    /// Runs `recover` with these arguments, and returns its exit status and its JSON output.
+    fn recover(&self, arguments: &str) -> (i32, Value) {
+        let line = format!("recover {arguments} --format json");
+        let (code, stdout, stderr) = run_in(self.dir.path(), &line.split(' ').collect::<Vec<_>>());
+        (code, serde_json::from_str(&stdout).expect(&stderr))
+    }
+
+    /// Plans from all directories, and checks that their collected files give the same verdict.
+    fn plan_both_ways(&self) -> Value {
+        for id in ["a", "b", "c"] {
+            assert_eq!(
+                self.recover(&format!("collect state/{id} --output {id}.json"))
+                    .0,
+                0
+            );
+        }
+        let (_, direct) = self.recover("plan state");
+        let (_, collected) = self.recover("plan a.json b.json c.json");
+        for key in ["/refused_by", "/plan/head/hash", "/plan/coverage/covered"] {
+            assert_eq!(direct.pointer(key), collected.pointer(key), "{key}");
+        }
+        direct
+    }
+}
+
+#[test]
+fn blocks_of_a_corrupt_input_are_kept_and_can_disprove_the_quorum() {
+    for (last, is_covered) in [(102, true), (103, false), (120, false)] {
+        let cluster = StoppedCluster::new();
+        cluster.store_blocks("a", &main_branch(last));
+        fs::remove_file(cluster.state.join("a").join(STABLE_FILE)).unwrap();
+
+        let plan = &cluster.plan_both_ways()["plan"];
+        assert_eq!(plan["head"]["number"], last);
+        assert_eq!(plan["coverage"]["covered"], is_covered, "{last}");
+    }
+}
+
+#[test]
+fn older_copy_does_not_count_beside_the_corrupt_disk() {
+    let cluster = StoppedCluster::new();
+    let copy = StoppedCluster::new();
+    cluster.store_blocks("b", &main_branch(102));
+    fs::remove_file(cluster.state.join("b").join(STABLE_FILE)).unwrap();
+
+    let (_, output) = cluster.recover(&format!("plan state/b state/c {}", copy.server("b")));
+    assert_eq!(output["plan"]["coverage"]["counted"], json!(["c"]));
+}
+
+#[test]
+fn last_proposal_of_a_replaced_leader_is_named_and_needs_no_override() {
+    let cluster = StoppedCluster::new();
+    cluster.store_blocks("a", &main_branch(102));
+    cluster.elect_without_a();
+
+    let output = cluster.plan_both_ways();
+    assert_eq!(output["refused_by"], json!([]));
+    assert_eq!(output["plan"]["head"]["number"], 101);
+    assert_eq!(severity(&output, UNCOMMITTED_BLOCK_DISCARDED), Some("note"));
+}
+
+#[test]
+fn head_from_a_stale_term_is_refused() {
+    let cluster = StoppedCluster::new();
+    cluster.store_blocks("a", &main_branch(105));
+    cluster.elect_without_a();
+
+    for flags in ["", " --head highest"] {
+        let (_, output) = cluster.recover(&format!("plan state/a state/b{flags}"));
+        assert_eq!(severity(&output, HEAD_REPLACED), Some("error"), "{flags}");
+    }
+}
+
+#[test]
+fn higher_head_on_another_branch_is_refused() {
+    let cluster = StoppedCluster::new();
+    fs::write(cluster.path("head"), other_branch(102)[2].encode()).unwrap();
+    let client = format!("--execution-rpc {}", start_client(other_branch(150)));
+
+    for flag in ["--unsafe-head head", &client] {
+        let (_, output) = cluster.recover(&format!("plan state {flag}"));
+        assert_eq!(output["refused_by"], json!([HEAD_REPLACED]));
+        assert_eq!(output["plan"]["coverage"]["covered"], false);
+    }
+}
+
+#[test]
+fn head_of_unknown_ancestry_is_accepted_without_a_promise() {
+    let cluster = StoppedCluster::new();
+    fs::write(cluster.path("head"), main_branch(110)[10].encode()).unwrap();
+
+    let (code, output) = cluster.recover("plan state --unsafe-head head");
+    assert_eq!((code, severity(&output, NOT_CHECKED)), (0, Some("warning")));
+    assert_eq!(output["plan"]["coverage"]["covered"], false);
+}
+
+#[test]
+fn backup_of_a_missing_member_keeps_the_index_margin() {
+    let cluster = StoppedCluster::new();
+    assert_eq!(
+        run_in(cluster.dir.path(), &["backup", "state/c", "backups"]).0,
+        0
+    );
+    let (_, without) = cluster.recover("plan state/a state/b");
+    let (_, with) = cluster.recover("plan state/a state/b backups");
+    assert_eq!(with["plan"]["index"], without["plan"]["index"]);
+}
+
+#[test]
+fn highest_client_gives_the_head_and_the_leader() {
+    let (code, output) = StoppedCluster::new().recover(&format!(
+        "plan state --execution-rpc a={},b={} --execution-rpc c={}",
+        start_client(main_branch(101)),
+        start_dead_client(),
+        start_client(main_branch(108)),
+    ));
+    assert_eq!(code, 0, "{output}");
+    assert_eq!(output["plan"]["head"]["number"], 108);
+    assert_eq!(output["plan"]["leader"], "c");
+    let statuses = [0, 1, 2].map(|row| output["clients"][row]["status"].clone());
+    assert_eq!(statuses, ["behind", "not_checked", "ready"]);
+}
+
+#[test]
+fn plan_is_refused_if_no_client_can_start() {
+    let cluster = StoppedCluster::new();
+    for id in ["a", "b"] {
+        cluster.store_blocks(id, &main_branch(105));
+    }
+    let client = start_client(main_branch(101));
+    let (_, output) = cluster.recover(&format!("plan state --execution-rpc a={client}"));
+    assert_eq!(output["refused_by"], json!([CLIENT_BEHIND]));
+    assert_eq!(output["plan"]["head"]["number"], 105);
+}
+
+#[test]
+fn operator_chooses_the_branch_of_a_fork() {
+    let cluster = StoppedCluster::new();
+    let main = start_client(main_branch(104));
+    let other = start_client(other_branch(109));
+    let plan = format!("plan state --execution-rpc a={main},b={other}");
+    assert_eq!(
+        cluster.recover(&plan).1["refused_by"],
+        json!([CLIENT_BLOCKS_DISCARDED])
+    );
+
+    let (code, output) = cluster.recover(&format!(
+        "{plan} --execution-rpc {other} --allow {CLIENT_BLOCKS_DISCARDED},{HEAD_REPLACED}"
+    ));
+    assert_eq!(code, 0, "{output}");
+    assert_eq!(output["plan"]["head"]["number"], 109);
+    assert_eq!(output["plan"]["leader"], "b");
+}
+
+#[test]
+fn dead_bare_url_second_bare_url_and_unknown_id_are_errors() {
+    let cluster = StoppedCluster::new();
+    let url = start_client(main_branch(101));
+    for (value, expected) in [
+        (start_dead_client(), 2),
+        (format!("{url} --execution-rpc {url}/2"), 2),
+        (format!("d={url}"), 2),
+        (format!("{url}/?key=one,two"), 0),
+    ] {
+        assert_eq!(
+            cluster
+                .recover(&format!("plan state --execution-rpc {value}"))
+                .0,
+            expected,
+            "{value}"
+        );
+    }
+}
+
+#[test]
+fn op_nodes_of_the_same_chain_are_checked_and_do_not_change_the_members() {
+    let cluster = StoppedCluster::new();
+    let stopped = start_op_node(main_branch(101), json!(false));
+    let other_chain = other_branch(120).split_off(5);
+    for (blocks, is_active, refused_by) in [
+        (main_branch(101), false, json!([])),
+        (main_branch(101), true, json!([SERVER_RUNNING])),
+        (main_branch(104), false, json!([CLIENT_BLOCKS_DISCARDED])),
+        (other_branch(101), false, json!([CLIENT_BLOCKS_DISCARDED])),
+        (other_chain, true, json!([])),
+    ] {
+        let mut config = "[networks.main]\nsequencers = ['a', 'b']\n".to_owned();
+        for (id, url) in [
+            ("a", &stopped),
+            ("b", &start_op_node(blocks, json!(is_active))),
+        ] {
+            config += &format!("[sequencers.{id}]\nraft_addr = '{id}:1'\nnode_rpc_url = '{url}'\n");
+        }
+        fs::write(cluster.path("config.toml"), config).unwrap();
+
+        let (_, output) = cluster.recover("plan state --op-nodes config.toml");
+        assert_eq!(output["refused_by"], refused_by, "{output}");
+        assert_eq!(output["plan"]["members"], output["plan"]["members_before"]);
+    }
+}
+
+#[test]
+fn apply_refuses_to_discard_the_blocks_of_the_local_client() {
+    let cluster = StoppedCluster::new();
+    // Loopback addresses keep the search for a leader on this host.
+    let members = "--set a=127.0.0.1:1,b=127.0.0.1:2,c=127.0.0.1:3";
+    assert_eq!(
+        cluster
+            .recover(&format!("plan state --output plan.json {members}"))
+            .0,
+        0
+    );
+    fs::remove_dir_all(cluster.server("a")).unwrap();
+    let client = start_client(main_branch(107));
+
+    // The last run finds the plan applied.
+    for (flags, expected) in [
+        (&[][..], 1),
+        (&["--allow", CLIENT_BLOCKS_DISCARDED], 0),
+        (&[], 0),
+    ] {
+        let output = command(
+            cluster.dir.path(),
+            &["recover", "apply", "plan.json", "state", "--only", "a"],
+        )
+        .args(flags)
+        .env("OP_CONDUCTOR_RAFT_SERVER_ID", "a")
+        .env("OP_CONDUCTOR_RAFT_STORAGE_DIR", &cluster.state)
+        .env("OP_CONDUCTOR_RPC_PORT", "1")
+        .env("OP_CONDUCTOR_EXECUTION_RPC", &client)
+        .output()
+        .unwrap();
+        assert_eq!(output.status.code(), Some(expected), "{output:?}");
+        assert_eq!(fs::exists(cluster.server("a")).unwrap(), expected == 0);
+    }
+}
+
+#[test]
+fn apply_warns_about_clients_that_are_behind_or_down() {
+    let cluster = StoppedCluster::new();
+    cluster.store_blocks("a", &main_branch(102));
+    assert_eq!(cluster.recover("plan state --output plan.json").0, 0);
+    let dead = start_dead_client();
+    let apply = "apply plan.json state --execution-rpc";
+    assert_eq!(cluster.recover(&format!("{apply} {dead}")).0, 2);
+
+    let behind = start_client(main_branch(100));
+    let (code, output) = cluster.recover(&format!("{apply} a={behind},b={dead}"));
+    assert_eq!(code, 0);
+    assert_eq!(severity(&output, CLIENT_BEHIND), Some("warning"));
+    assert_eq!(severity(&output, NOT_CHECKED), Some("warning"));
+}
