@@ -132,3 +132,28 @@ tests:
         exp_alerts:
           - exp_labels: { directory: /empty, severity: warning }
             exp_annotations: { summary: There is no usable backup in /empty. }
+
+  - name: a backup is invalid, another is unreadable, and the verification stops
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_backup_valid{directory="/backups",backup="old"}', values: 0x10 }
+      - { series: 'op_conductor_init_backup_valid{directory="/backups",backup="new"}', values: 1x10 }
+      - { series: 'op_conductor_init_backups_not_checked{directory="/backups"}', values: 0x10 }
+      - { series: 'op_conductor_init_backups_verify_timestamp_seconds{directory="/backups"}', values: 0x10 }
+      - { series: 'op_conductor_init_backups_not_checked{directory="/nfs"}', values: 1x10 }
+    alert_rule_test:
+      - alertname: OpConductorBackupInvalid
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { directory: /backups, backup: old, severity: warning }
+            exp_annotations: { summary: The backup old in /backups fails verification. }
+      - alertname: OpConductorBackupNotVerified
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { directory: /nfs, severity: warning }
+            exp_annotations: { summary: Some backups in /nfs are not being verified. }
+      - alertname: OpConductorBackupNotVerified
+        eval_time: 26h1m
+        exp_alerts:
+          - exp_labels: { directory: /backups, severity: warning }
+            exp_annotations: { summary: Some backups in /backups are not being verified. }

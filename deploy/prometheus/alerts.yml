@@ -95,3 +95,21 @@ groups:
           severity: warning
         annotations:
           summary: The metrics of `op-conductor-init backups list` are missing.
+
+  - name: op-conductor-backup-verification
+    rules:
+      - alert: OpConductorBackupInvalid
+        expr: op_conductor_init_backup_valid == 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup {{ $labels.backup }} in {{ $labels.directory }} fails verification.
+
+      - alert: OpConductorBackupNotVerified
+        expr: |
+          op_conductor_init_backups_not_checked > 0
+          or time() - last_over_time(op_conductor_init_backups_verify_timestamp_seconds[7d]) > 26 * 60 * 60
+        labels:
+          severity: warning
+        annotations:
+          summary: Some backups in {{ $labels.directory }} are not being verified.

@@ -7,8 +7,8 @@
 #[deprecated(since = "0.5.0", note = "renamed to `BackupFormat`")]
 pub use super::BackupFormat as Form;
 pub use super::create::NewBackup as Outcome;
-pub use super::legacy::GO_TOOL_FILE as ANCESTORS_FILE;
 pub use super::manifest::DirectoryEntry as FolderEntry;
+pub use super::names::GO_TOOL_FILE as ANCESTORS_FILE;
 use super::{Backup, BackupFormat, BackupInfo, PruneReport};
 
 /// The former name of [`BackupInfo`].

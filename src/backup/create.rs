@@ -8,11 +8,11 @@ use std::time::Duration;
 use super::archive::{self, EXTENSION};
 use super::error::Error;
 use super::manifest::{Layout, MANIFEST_FILE, Manifest, SUMS_FILE};
-use super::names::{backup_name, candidate_names};
+use super::names::{backup_name, candidate_names, holds_live_state};
 use super::open::{Backup, BackupFormat};
 use super::writer::{BackupWriter, STAGED_DIR};
 use super::{BACKUP_DIR_MODE, METADATA_FILE_MODE, NO_PROGRESS};
-use crate::durable::{self, AtomicCreate, Directory, Flock, IoError, sha256};
+use crate::durable::{self, AtomicCreate, Directory, Flock, IoError, Presence, presence, sha256};
 use crate::report::{Finding, Progress};
 use crate::state::{CLUSTER_FILE, Node, PathKind, ServerDirs, StateDir, Store};
 
@@ -54,19 +54,16 @@ pub(crate) fn backup_all(
     lock_timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<(NewBackup, bool), Error> {
-    let sources = state_dirs
-        .iter()
-        .map(|path| ServerDirs::find(path))
-        .collect::<Result<Vec<_>, _>>()?;
+    let _locks = lock_sources(&find_sources(state_dirs)?, lock_timeout)?;
+    // The command that held a lock may have added servers, so they are searched again.
+    let sources = find_sources(state_dirs)?;
     let server_dirs: Vec<StateDir> = sources.iter().flat_map(ServerDirs::dirs).cloned().collect();
     for servers in &sources {
         servers.refuse_uninspected_members(&[])?;
     }
     check_unique_ids(&server_dirs)?;
     check_outside_state(backup_dir, state_dirs, &server_dirs)?;
-    check_holds_no_state(backup_dir)?;
-
-    let _locks = lock_sources(&sources, lock_timeout)?;
+    check_holds_no_state(backup_dir, &server_dirs)?;
     check_not_interrupted(&sources)?;
 
     let total_len = server_dirs.iter().map(estimate_backup_len).sum();
@@ -74,7 +71,7 @@ pub(crate) fn backup_all(
     let output = begin_output(backup_dir, format, total_len)?;
 
     let mut writer = BackupWriter::new(output, empty_manifest(state_dirs, &sources), progress);
-    if let Some(cluster_file) = find_cluster_file(&sources) {
+    if let Some(cluster_file) = find_cluster_file(&sources)? {
         writer.add_file(&cluster_file, CLUSTER_FILE)?;
     }
     let report = writer.add_servers(&server_dirs)?;
@@ -94,6 +91,13 @@ pub(crate) fn backup_all(
         },
         has_run,
     ))
+}
+
+fn find_sources(state_dirs: &[&Path]) -> Result<Vec<ServerDirs>, Error> {
+    state_dirs
+        .iter()
+        .map(|path| Ok(ServerDirs::find(path)?))
+        .collect()
 }
 
 /// Fails if two of the directories belong to the same server id.
@@ -134,16 +138,9 @@ fn check_outside_state(
 }
 
 /// Fails if `backup_dir` contains Raft state, which suggests that the user swapped the arguments.
-fn check_holds_no_state(backup_dir: &Path) -> Result<(), Error> {
-    let Ok(servers) = ServerDirs::find(backup_dir) else {
-        return Ok(());
-    };
-    // The Go tool's backup of one server looks like a server's directory, but is not live state.
-    if servers
-        .dirs()
-        .iter()
-        .any(|dir| Backup::open(dir.path()).is_err())
-    {
+fn check_holds_no_state(backup_dir: &Path, server_dirs: &[StateDir]) -> Result<(), Error> {
+    let ids: Vec<&str> = server_dirs.iter().map(StateDir::id).collect();
+    if holds_live_state(backup_dir, &ids)? {
         return Err(Error::HoldsState {
             path: backup_dir.to_owned(),
         });
@@ -151,8 +148,9 @@ fn check_holds_no_state(backup_dir: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Locks the state directories, so that no replacement begins during the backup. A directory that
-/// this user cannot read, such as the parent of a single server's directory, is not locked.
+/// Locks the state directories, so that no replacement begins during the backup. The parent of a
+/// single server's directory is not locked if this user cannot read it. The locks of the databases
+/// still keep the copy of that server consistent.
 fn lock_sources(
     sources: &[ServerDirs],
     lock_timeout: Duration,
@@ -161,7 +159,9 @@ fn lock_sources(
     for servers in sources {
         match durable::lock_shared(servers.root(), lock_timeout) {
             Ok(lock) => locks.push(lock),
-            Err(durable::Error::Io(error)) if error.kind() == io::ErrorKind::PermissionDenied => {}
+            Err(durable::Error::Io(error))
+                if servers.is_single_server()
+                    && error.kind() == io::ErrorKind::PermissionDenied => {}
             Err(error) => return Err(error.into()),
         }
     }
@@ -247,14 +247,14 @@ fn empty_manifest(state_dirs: &[&Path], sources: &[ServerDirs]) -> Manifest {
 
 /// Returns the first `cluster.json` that is a regular file. A symbolic link is ignored, because it
 /// could expose a file that only the current user is allowed to read.
-fn find_cluster_file(sources: &[ServerDirs]) -> Option<PathBuf> {
-    sources
-        .iter()
-        .map(|servers| servers.root().join(CLUSTER_FILE))
-        .find(|path| {
-            path.symlink_metadata()
-                .is_ok_and(|metadata| metadata.is_file())
-        })
+fn find_cluster_file(sources: &[ServerDirs]) -> Result<Option<PathBuf>, IoError> {
+    for servers in sources {
+        let path = servers.root().join(CLUSTER_FILE);
+        if !path.is_symlink() && presence(&path)? == Presence::File {
+            return Ok(Some(path));
+        }
+    }
+    Ok(None)
 }
 
 /// Adds the manifest and the checksum file, reads the backup back, and gives it its final name.
@@ -337,7 +337,10 @@ fn find_excluded_files(servers: &ServerDirs) -> Vec<PathBuf> {
             continue;
         };
         for name in names {
-            if PathKind::from_path(&name) == PathKind::Foreign {
+            if matches!(
+                PathKind::from_path(&name),
+                PathKind::Foreign | PathKind::OtherStore
+            ) {
                 excluded.push(dir.path().join(name));
             }
         }

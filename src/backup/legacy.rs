@@ -3,22 +3,19 @@
 //! That applies to backups of the Go version of op-conductor-init, which contain only databases,
 //! and to `.replaced-*` directories.
 
-use std::fs::Metadata;
 use std::path::Path;
 
 use jiff::Timestamp;
 
 use super::error::{Error, NoBackup};
 use super::manifest::{DirectoryEntry, FileEntry, Layout, Manifest, NodeEntry};
-use super::names::sorted_entries;
-use crate::durable::{IoError, read_file};
+use super::names::{GO_TOOL_FILE, sorted_entries, time_from_name};
+use crate::durable::{IoError, Presence, presence, read_file};
 use crate::report::{Finding, FindingId};
 use crate::state::copy::{CopiedAs, visit_state_files};
-use crate::state::{CLUSTER_FILE, StateDir};
+use crate::state::{CLUSTER_FILE, PathKind, StateDir};
 
-/// The file that the Go tool writes into each of its backups.
-pub const GO_TOOL_FILE: &str = "backup-metadata.txt";
-/// The size limit of that file, which normally has a few lines.
+/// The size limit of [`GO_TOOL_FILE`], which normally has a few lines.
 const MAX_GO_TOOL_FILE_LEN: u64 = 1 << 20;
 
 /// Returns a manifest for a backup of the Go tool, which copied each `*.db` file under its path in
@@ -34,9 +31,14 @@ pub(super) fn describe_go_backup(path: &Path) -> Result<Manifest, Error> {
         .trim();
 
     let mut manifest = synthesize_manifest(path, Path::new(source))?;
-    if let Some(modified) = modification_time(&metadata_path) {
-        manifest.created = modified;
-    }
+    // A copy can lose the modification time, so that is the last resort.
+    let recorded = text
+        .lines()
+        .find_map(|line| line.strip_prefix("Backup created:")?.trim().parse().ok());
+    manifest.created = recorded
+        .or_else(|| time_from_name(path.file_name()?.to_str()?))
+        .or_else(|| modification_time(&metadata_path))
+        .unwrap_or(Timestamp::UNIX_EPOCH);
     Ok(manifest)
 }
 
@@ -72,11 +74,17 @@ pub(super) fn synthesize_manifest(path: &Path, source: &Path) -> Result<Manifest
 
     manifest.layout = Layout::Nodes;
     for (name, entry) in sorted_entries(path)? {
-        add_server(&mut manifest, &entry.path(), &name)?;
+        let is_system_entry = matches!(
+            PathKind::from_path(&name),
+            PathKind::LostFound | PathKind::Hidden
+        );
+        if !is_system_entry && presence(&entry.path())? == Presence::Directory {
+            add_server(&mut manifest, &entry.path(), &name)?;
+        }
     }
     manifest
         .files
-        .extend(describe_file(&path.join(CLUSTER_FILE), CLUSTER_FILE));
+        .extend(describe_file(&path.join(CLUSTER_FILE), CLUSTER_FILE)?);
     if manifest.nodes.is_empty() {
         return Err(Error::no_backup(path, NoBackup::NoDatabase));
     }
@@ -86,7 +94,9 @@ pub(super) fn synthesize_manifest(path: &Path, source: &Path) -> Result<Manifest
 /// Adds the server in `directory` to the manifest, if it has at least one database.
 fn add_server(manifest: &mut Manifest, directory: &Path, id: &str) -> Result<(), Error> {
     let dir = StateDir::new(directory);
-    if !dir.log_path().is_file() && !dir.stable_path().is_file() {
+    if presence(&dir.log_path())? != Presence::File
+        && presence(&dir.stable_path())? != Presence::File
+    {
         return Ok(());
     }
     manifest.nodes.push(NodeEntry::new(id));
@@ -100,20 +110,25 @@ fn add_server(manifest: &mut Manifest, directory: &Path, id: &str) -> Result<(),
                 .directories
                 .push(DirectoryEntry::new(path.trim_end_matches('/'), &metadata));
         }
-        manifest.files.extend(describe_file(source, &path));
+        manifest.files.extend(describe_file(source, &path)?);
         Ok(())
     })
 }
 
 /// Returns an entry called `path`, without a checksum, if `source` is a regular file.
-fn describe_file(source: &Path, path: &str) -> Option<FileEntry> {
-    let metadata = source.metadata().ok().filter(Metadata::is_file)?;
-    Some(FileEntry::new(
+fn describe_file(source: &Path, path: &str) -> Result<Option<FileEntry>, IoError> {
+    if presence(source)? != Presence::File {
+        return Ok(None);
+    }
+    let metadata = source
+        .metadata()
+        .map_err(IoError::context("inspecting", source))?;
+    Ok(Some(FileEntry::new(
         path,
         &metadata,
         metadata.len(),
         String::new(),
-    ))
+    )))
 }
 
 #[cfg(test)]

@@ -1,22 +1,17 @@
-//! The retention policy of `backups prune`, which removes old backups but keeps the last valid one.
+//! The retention policy of `backups prune`, which removes old backups but keeps the last valid one
+//! and the most advanced one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::Duration;
 
-use jiff::Timestamp;
 use serde::Serialize;
 
-use super::condition::{Condition, Grade};
+use super::catalog::{Catalog, CatalogEntry, ManifestStatus};
+use super::condition::Grade;
 use super::error::Error;
-use super::listing::creation_time;
-use super::manifest::{Manifest, NodeEntry};
-use super::names::names_in;
-use super::open::Backup;
-use crate::durable::{self, AtomicCreate, LOCK_TIMEOUT, utc_now};
-
-/// The maximum difference between the clocks of the hosts that create and prune backups.
-const MAX_CLOCK_SKEW: Duration = Duration::from_secs(300);
+use super::manifest::NodeEntry;
+use super::names::Naming;
+use crate::durable::{self, AtomicCreate, LOCK_TIMEOUT};
 
 /// The actions that [`prune`] took in a directory, or would take in a dry run. All fields hold
 /// names.
@@ -30,6 +25,9 @@ pub struct PruneReport {
     /// The backups that are kept beyond the limit, because every newer backup of their servers is
     /// in worse condition.
     pub last_sound: Vec<String>,
+    /// The backups that are kept beyond the limit, because a server is more advanced in them than
+    /// in its newer backups.
+    pub most_advanced: Vec<String>,
     /// The backups that are kept beyond the limit, because Raft cannot start from any backup of
     /// their servers.
     pub none_sound: Vec<String>,
@@ -39,26 +37,29 @@ pub struct PruneReport {
     /// The backups that a wrong clock dated in the future. They are kept but not counted, because
     /// they would otherwise displace the backups that really are the newest.
     pub from_the_future: Vec<String>,
-    /// The entries that were not touched, because they have no valid manifest of this tool.
+    /// The entries that were not touched, because they are symbolic links or have no valid
+    /// manifest of this tool.
     pub left: Vec<String>,
     /// The removed staging directories of processes that were killed.
     pub cleaned: Vec<String>,
 }
 
 impl PruneReport {
-    /// Adds a backup to the lists that apply to it. `best_grade` is the best grade among the
-    /// backups of its servers.
-    fn record(&mut self, name: String, verdict: Retention, best_grade: Grade) {
-        match verdict {
+    /// Adds a backup to the lists that apply to it.
+    fn record(&mut self, decision: &Decision<'_>) {
+        let name = decision.entry.info.name.clone();
+        match decision.retention {
             Retention::Remove => {
                 self.removed.push(name);
                 return;
             }
             Retention::KeepWithinLimit => {}
+            Retention::KeepFromFuture => self.from_the_future.push(name.clone()),
+            Retention::KeepMostAdvanced => self.most_advanced.push(name.clone()),
             Retention::KeepBetterThanNewer => self.last_sound.push(name.clone()),
             Retention::KeepBecauseAllUnusable => self.none_sound.push(name.clone()),
         }
-        if best_grade != Grade::Valid {
+        if decision.lacks_valid_backup {
             self.none_valid.push(name.clone());
         }
         self.kept.push(name);
@@ -66,7 +67,7 @@ impl PruneReport {
 }
 
 /// The decision of the retention policy about one backup.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Retention {
     Remove,
     /// The backup is one of the newest `keep`.
@@ -77,48 +78,18 @@ enum Retention {
     /// Raft cannot start from any backup of these servers, so any of them may be needed for
     /// salvage.
     KeepBecauseAllUnusable,
+    /// The backup is the most advanced one of a server.
+    KeepMostAdvanced,
+    /// The age of the backup is unknown.
+    KeepFromFuture,
 }
 
-/// The result of verifying the backups of one set of servers.
-struct Ranking {
-    best_grade: Grade,
-    /// The positions of the usable backups that are in better condition than every newer one.
-    better_than_newer: Vec<usize>,
-}
-
-impl Ranking {
-    /// Verifies backups from newest to oldest, until one is valid. `names` is sorted oldest first.
-    fn verify(directory: &Path, names: &[String]) -> Result<Ranking, Error> {
-        let mut best_grade = Grade::Unusable;
-        let mut better_than_newer = Vec::new();
-        for (position, name) in names.iter().enumerate().rev() {
-            let grade = Condition::check(&directory.join(name))?.grade;
-            if grade > best_grade {
-                best_grade = grade;
-                better_than_newer.push(position);
-            }
-            if best_grade == Grade::Valid {
-                break;
-            }
-        }
-        Ok(Ranking {
-            best_grade,
-            better_than_newer,
-        })
-    }
-
-    /// Decides about the backup at `position`. The oldest `excess_count` backups exceed the limit.
-    fn decide(&self, position: usize, excess_count: usize) -> Retention {
-        if position >= excess_count {
-            Retention::KeepWithinLimit
-        } else if self.best_grade == Grade::Unusable {
-            Retention::KeepBecauseAllUnusable
-        } else if self.better_than_newer.contains(&position) {
-            Retention::KeepBetterThanNewer
-        } else {
-            Retention::Remove
-        }
-    }
+/// A backup, and what happens to it.
+struct Decision<'a> {
+    entry: &'a CatalogEntry,
+    retention: Retention,
+    /// Whether all backups of the same servers fail verification.
+    lacks_valid_backup: bool,
 }
 
 /// The id and the address of a server. Ids alone do not distinguish two clusters.
@@ -131,15 +102,9 @@ struct ServerIdentity {
 /// The servers in a backup.
 type ServerSet = BTreeSet<ServerIdentity>;
 
-/// A backup to which the retention policy applies.
-struct PruneCandidate {
-    name: String,
-    created: Timestamp,
-    servers: ServerSet,
-}
-
 /// Removes all but the newest `keep` backups of each set of servers, but never the newest one of a
-/// set that passes [`verify`](super::verify). With `dry_run`, only reports what would be removed.
+/// set that passes [`verify`](super::verify), nor the most advanced valid backup of any server of
+/// any cluster. With `dry_run`, only reports what would be removed.
 ///
 /// # Errors
 /// Fails without removing anything if a backup cannot be read because of an I/O error. A corrupt
@@ -151,12 +116,7 @@ pub fn prune(directory: &Path, keep: usize, dry_run: bool) -> Result<PruneReport
         Some(durable::lock_exclusive(directory, LOCK_TIMEOUT)?)
     };
 
-    let mut report = PruneReport::default();
-    for names in group_by_servers(directory, &mut report)?.into_values() {
-        plan_retention(directory, names, keep, &mut report)?;
-    }
-    report.kept.extend_from_slice(&report.from_the_future);
-
+    let mut report = plan_retention(&Catalog::read(directory)?, keep)?;
     if dry_run {
         report.cleaned = AtomicCreate::list_abandoned(directory)?;
         return Ok(report);
@@ -168,51 +128,138 @@ pub fn prune(directory: &Path, keep: usize, dry_run: bool) -> Result<PruneReport
     Ok(report)
 }
 
-/// Returns the names of the backups of each set of servers, oldest first. The backups that are
-/// exempt from retention are added to `report` instead.
-fn group_by_servers(
-    directory: &Path,
-    report: &mut PruneReport,
-) -> Result<BTreeMap<ServerSet, Vec<String>>, Error> {
-    let latest_plausible = utc_now()
-        .saturating_add(MAX_CLOCK_SKEW)
-        .unwrap_or(Timestamp::MAX);
-    let mut candidates = Vec::new();
-    for name in names_in(directory)? {
-        match Backup::open(&directory.join(&name)) {
-            Ok(backup) if !backup.has_checksums() => report.left.push(name),
-            Ok(backup) => {
-                let created = creation_time(&name, &backup);
-                if created > latest_plausible {
-                    report.from_the_future.push(name);
-                } else {
-                    candidates.push(PruneCandidate {
-                        name,
-                        created,
-                        servers: server_set(backup.manifest()),
-                    });
-                }
-            }
-            Err(error) if error.is_corruption() => report.left.push(name),
-            Err(error) => return Err(error),
+/// Decides about every backup, and removes nothing.
+fn plan_retention(catalog: &Catalog, keep: usize) -> Result<PruneReport, Error> {
+    let mut report = PruneReport::default();
+    let mut groups: BTreeMap<_, Vec<&CatalogEntry>> = BTreeMap::new();
+    let mut from_future = Vec::new();
+    for entry in &catalog.entries {
+        if entry.naming == Naming::Renamed {
+            continue;
+        }
+        if entry.naming == Naming::Standard && entry.manifest == ManifestStatus::Unreadable {
+            // Verification fails with the I/O error, so that nothing is removed.
+            entry.condition()?;
+        }
+        if entry.naming == Naming::Linked || entry.info.by_go_tool || entry.info.problem.is_some() {
+            report.left.push(entry.info.name.clone());
+        } else if entry.is_from_future {
+            from_future.push(Decision {
+                entry,
+                retention: Retention::KeepFromFuture,
+                lacks_valid_backup: false,
+            });
+        } else {
+            // Empty backups are counted separately, so that they displace no others.
+            let group = (server_set(entry), entry.cluster, entry.is_empty(None));
+            groups.entry(group).or_default().push(entry);
         }
     }
 
-    // The sort is stable, so backups with the same time stay in the order of their names.
-    candidates.sort_by_key(|candidate| candidate.created);
-    let mut groups: BTreeMap<ServerSet, Vec<String>> = BTreeMap::new();
-    for candidate in candidates {
-        groups
-            .entry(candidate.servers)
-            .or_default()
-            .push(candidate.name);
+    let mut decisions = Vec::new();
+    for entries in groups.values() {
+        decisions.extend(apply_limit(entries, keep)?);
     }
-    Ok(groups)
+    decisions.append(&mut from_future);
+    keep_most_advanced(&mut decisions)?;
+    for decision in &decisions {
+        report.record(decision);
+    }
+    Ok(report)
 }
 
-fn server_set(manifest: &Manifest) -> ServerSet {
-    manifest
-        .nodes
+/// Decides about the backups of one set of servers, which are sorted oldest first.
+fn apply_limit<'a>(entries: &[&'a CatalogEntry], keep: usize) -> Result<Vec<Decision<'a>>, Error> {
+    let excess_count = entries.len().saturating_sub(keep);
+    let mut best_grade = Grade::Unusable;
+    let mut better_than_newer = Vec::new();
+    for (position, entry) in entries.iter().enumerate().rev() {
+        if excess_count == 0 || best_grade == Grade::Valid {
+            break;
+        }
+        let grade = entry.condition()?.grade;
+        if grade > best_grade {
+            best_grade = grade;
+            better_than_newer.push(position);
+        }
+    }
+
+    let lacks_valid_backup = excess_count > 0 && best_grade != Grade::Valid;
+    let mut decisions = Vec::new();
+    for (position, &entry) in entries.iter().enumerate() {
+        let retention = if position >= excess_count {
+            Retention::KeepWithinLimit
+        } else if best_grade == Grade::Unusable {
+            Retention::KeepBecauseAllUnusable
+        } else if better_than_newer.contains(&position) {
+            Retention::KeepBetterThanNewer
+        } else {
+            Retention::Remove
+        };
+        decisions.push(Decision {
+            entry,
+            retention,
+            lacks_valid_backup,
+        });
+    }
+    Ok(decisions)
+}
+
+/// Keeps at most one more backup for each server of each cluster, regardless of dates and limits.
+///
+/// That is the most advanced valid backup. If it is kept anyway or there is none, it is the most
+/// advanced backup from which Raft can start.
+fn keep_most_advanced(decisions: &mut [Decision<'_>]) -> Result<(), Error> {
+    let mut positions_by_server: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+    for (position, &Decision { entry, .. }) in decisions.iter().enumerate() {
+        for server in &entry.servers {
+            positions_by_server
+                .entry((entry.cluster, server.id.as_str()))
+                .or_default()
+                .push(position);
+        }
+    }
+
+    // The limit's decisions are fixed first, so that the order of the servers does not matter.
+    let is_kept: Vec<bool> = decisions
+        .iter()
+        .map(|decision| decision.retention != Retention::Remove)
+        .collect();
+    for ((_, id), mut positions) in positions_by_server {
+        if positions.iter().all(|&position| is_kept[position]) {
+            continue;
+        }
+        positions.sort_by_cached_key(|&position| {
+            (
+                decisions[position].entry.advancement(Some(id)),
+                is_kept[position],
+            )
+        });
+
+        let mut best = None;
+        for position in positions.into_iter().rev() {
+            match decisions[position].entry.condition()?.grade {
+                Grade::Unusable => {}
+                Grade::WrongBlockHash | Grade::ClusterError => best = best.or(Some(position)),
+                Grade::Valid if is_kept[position] => break,
+                Grade::Valid => {
+                    best = Some(position);
+                    break;
+                }
+            }
+        }
+        if let Some(position) = best
+            && !is_kept[position]
+        {
+            decisions[position].retention = Retention::KeepMostAdvanced;
+        }
+    }
+    Ok(())
+}
+
+fn server_set(entry: &CatalogEntry) -> ServerSet {
+    entry
+        .servers
         .iter()
         .map(|node| ServerIdentity {
             id: node.id.clone(),
@@ -226,29 +273,4 @@ fn own_address(node: &NodeEntry) -> Option<String> {
     let members = &node.info.configuration.as_ref()?.servers;
     let member = members.iter().find(|member| member.id == node.id)?;
     Some(member.address.clone())
-}
-
-/// Adds the decision about each backup of one set of servers to `report`, and removes nothing.
-/// `names` is sorted oldest first.
-fn plan_retention(
-    directory: &Path,
-    names: Vec<String>,
-    keep: usize,
-    report: &mut PruneReport,
-) -> Result<(), Error> {
-    let excess_count = names.len().saturating_sub(keep);
-    if excess_count == 0 {
-        report.kept.extend(names);
-        return Ok(());
-    }
-
-    let ranking = Ranking::verify(directory, &names)?;
-    for (position, name) in names.into_iter().enumerate() {
-        report.record(
-            name,
-            ranking.decide(position, excess_count),
-            ranking.best_grade,
-        );
-    }
-    Ok(())
 }

@@ -1,299 +1,375 @@
 //! Chooses the backups to restore or recover from, given a directory of backups.
 
-use std::collections::{BTreeSet, HashMap};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::slice;
 
 use serde::Serialize;
 
-use super::condition::{Condition, Corruption, Grade};
+use super::catalog::{Catalog, CatalogEntry, ManifestStatus};
+use super::condition::{Corruption, Grade};
 use super::error::{Error, NoBackup};
-use super::listing::{BackupInfo, list};
 use crate::cluster::find_member_id;
-use crate::raft::Suffrage;
-use crate::report::lossy_path;
+use crate::report::{lossy_path, with_sources};
 
 /// The backups that were chosen from a directory.
 #[derive(Debug)]
 pub(crate) struct Selection {
     /// The chosen backups, newest first. There are several if each host backed up its own server.
     pub(crate) backups: Vec<PathBuf>,
-    /// The corrupt backups that would otherwise have been chosen, newest first.
+    /// The backups that the user may have expected instead.
     pub(crate) skipped: Vec<SkippedBackup>,
 }
 
-/// A backup that was not chosen because it is corrupt.
+/// A backup that was not chosen, although it is or may be later or more advanced.
 #[derive(Debug, Serialize)]
 pub(crate) struct SkippedBackup {
     #[serde(serialize_with = "lossy_path")]
     pub(crate) backup: PathBuf,
-    /// The id of the first finding that shows corruption, or `None` if the backup cannot be read.
+    pub(crate) cause: SkipCause,
+    /// The id of the first finding that shows corruption, if there is one.
     pub(crate) finding: Option<&'static str>,
     pub(crate) reason: String,
     /// The number of blocks by which its unsafe head is ahead of the chosen backups, if known.
     pub(crate) blocks_lost: Option<u64>,
 }
 
-/// A corrupt backup that was passed over.
-struct RejectedBackup<'a> {
-    backup: &'a BackupInfo,
-    corruption: Corruption,
+/// The reason why a backup was not chosen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum SkipCause {
+    Corrupt,
+    /// The backup was made after its servers had lost their state.
+    Empty,
+    /// The backup is the latest one of another cluster.
+    OtherCluster,
+    /// The backup or a chosen one is dated in the future, so the more advanced one was chosen.
+    FutureDate,
+    /// The backup is more advanced than the chosen ones, but has an earlier date.
+    EarlierDate,
+    /// The backup is older than the chosen ones, and could not be compared with them.
+    Unreadable,
 }
 
-/// The backups that were chosen and rejected, both newest first.
-#[derive(Default)]
-struct BackupChoice<'a> {
-    chosen: Vec<&'a BackupInfo>,
-    rejected: Vec<RejectedBackup<'a>>,
-}
-
-/// Chooses the newest backups in `directory` that together hold all voters, or `only_server`.
+/// Chooses the latest backups in `directory` that together hold all voters, or `only_server`. They
+/// all belong to the cluster of the latest backup.
 ///
 /// An unusable backup is always skipped. One whose only corruption is a wrong block hash is skipped
 /// only if an older backup of the same servers is intact. An error about the cluster is not
 /// corruption, and is left to the safety checks of the caller.
 pub(crate) fn select(directory: &Path, only_server: Option<&str>) -> Result<Selection, Error> {
-    let mut candidates = list(directory)?;
-    candidates.reverse();
-    if only_server.is_none() {
-        retain_newest_cluster(&mut candidates);
-    }
-
-    let BackupChoice { chosen, rejected } = choose_backups(directory, &candidates, only_server)?;
-    if chosen.is_empty() {
-        return Err(no_usable_backup_error(directory, rejected));
-    }
-
-    let chosen_head = chosen
-        .iter()
-        .filter_map(|backup| highest_unsafe_head(backup, only_server))
-        .max();
-    let mut skipped = Vec::new();
-    for RejectedBackup { backup, corruption } in rejected {
-        let heads = highest_unsafe_head(backup, only_server).zip(chosen_head);
-        skipped.push(SkippedBackup {
-            backup: directory.join(&backup.name),
-            finding: corruption.finding,
-            reason: corruption.description,
-            blocks_lost: heads.map(|(head, chosen_head)| head.saturating_sub(chosen_head)),
-        });
-    }
-    let backups = chosen
-        .iter()
-        .map(|backup| directory.join(&backup.name))
-        .collect();
-    Ok(Selection { backups, skipped })
-}
-
-/// Goes through `candidates`, which are sorted newest first, until all wanted servers are covered.
-fn choose_backups<'a>(
-    directory: &Path,
-    candidates: &'a [BackupInfo],
-    only_server: Option<&str>,
-) -> Result<BackupChoice<'a>, Error> {
-    let mut chooser = BackupChooser {
-        directory,
+    let catalog = Catalog::read(directory)?;
+    let mut choice = Choice {
+        candidates: catalog
+            .entries
+            .iter()
+            .rev()
+            .filter(|entry| only_server.is_none_or(|id| may_hold(entry, id)))
+            .collect(),
         only_server,
-        remaining: candidates.iter(),
-        conditions: HashMap::new(),
-        choice: BackupChoice::default(),
+        chosen: Vec::new(),
+        skipped: Vec::new(),
     };
-
-    let wanted_ids = if let Some(id) = only_server {
-        vec![id.to_owned()]
-    } else if let Some(newest) = chooser.choose_newest()? {
-        let mut voters = voter_ids(newest);
-        voters.retain(|id| !holds_server(newest, id));
-        voters
-    } else {
-        Vec::new()
-    };
-    chooser.cover_servers(wanted_ids)?;
-    Ok(chooser.choice)
+    choice.keep_one_cluster(directory)?;
+    choice.choose_latest()?;
+    choice.report_contradictions();
+    choice.into_selection(directory)
 }
 
-/// Makes one pass over the backups of a directory, from newest to oldest.
-struct BackupChooser<'a, 'b> {
-    directory: &'b Path,
-    only_server: Option<&'b str>,
-    /// The backups that have not been considered yet.
-    remaining: slice::Iter<'a, BackupInfo>,
-    /// The conditions of the backups that have been verified, by name.
-    conditions: HashMap<String, Condition>,
-    choice: BackupChoice<'a>,
+/// A selection in progress.
+struct Choice<'a> {
+    /// The backups to choose from, newest first.
+    candidates: Vec<&'a CatalogEntry>,
+    only_server: Option<&'a str>,
+    chosen: Vec<&'a CatalogEntry>,
+    skipped: Vec<(&'a CatalogEntry, SkippedBackup)>,
 }
 
-impl<'a> BackupChooser<'a, '_> {
-    /// Chooses the newest acceptable backup, whichever servers it holds.
-    fn choose_newest(&mut self) -> Result<Option<&'a BackupInfo>, Error> {
-        while let Some(backup) = self.remaining.next() {
-            if let Some(corruption) = self.reason_to_skip(backup)? {
-                self.choice
-                    .rejected
-                    .push(RejectedBackup { backup, corruption });
-            } else {
-                self.choice.chosen.push(backup);
-                return Ok(Some(backup));
-            }
+impl<'a> Choice<'a> {
+    /// Removes the candidates of all clusters but that of the latest backup, even if it is corrupt.
+    fn keep_one_cluster(&mut self, directory: &Path) -> Result<(), Error> {
+        let mut with_state = self.candidates.clone();
+        with_state.retain(|entry| !entry.is_empty(self.only_server));
+        let is_latest_identified = with_state
+            .first()
+            .is_some_and(|entry| entry.cluster.is_some());
+        let mut clusters = BTreeSet::new();
+        let latest_of_each: Vec<_> = with_state
+            .into_iter()
+            .filter(|entry| {
+                entry
+                    .cluster
+                    .is_some_and(|cluster| clusters.insert(cluster))
+            })
+            .collect();
+        let Some((latest, others)) = latest_of_each.split_first() else {
+            return Ok(());
+        };
+        if !others.is_empty() && !is_latest_identified {
+            return Err(Error::SeveralClusters {
+                path: directory.to_owned(),
+                names: latest_of_each
+                    .iter()
+                    .map(|entry| entry.info.name.clone())
+                    .collect(),
+            });
         }
-        Ok(None)
-    }
 
-    /// Chooses the newest acceptable backup of each of the servers `wanted_ids`.
-    fn cover_servers(&mut self, mut wanted_ids: Vec<String>) -> Result<(), Error> {
-        while !wanted_ids.is_empty()
-            && let Some(backup) = self.remaining.next()
-        {
-            if let Some(problem) = &backup.problem {
-                // Without its manifest, we cannot rule out that the backup holds a wanted server.
-                let corruption = Corruption {
-                    finding: None,
-                    description: problem.clone(),
-                };
-                self.choice
-                    .rejected
-                    .push(RejectedBackup { backup, corruption });
-                continue;
-            }
-            if !wanted_ids.iter().any(|id| holds_server(backup, id)) {
-                continue;
-            }
-
-            if let Some(corruption) = self.reason_to_skip(backup)? {
-                self.choice
-                    .rejected
-                    .push(RejectedBackup { backup, corruption });
-            } else {
-                wanted_ids.retain(|id| !holds_server(backup, id));
-                self.choice.chosen.push(backup);
-            }
+        for other in others {
+            let reason = format!(
+                "it belongs to the cluster of {}, but the latest backup belongs to the cluster of {}",
+                other.first_address().unwrap_or_default(),
+                latest.first_address().unwrap_or_default()
+            );
+            self.skip(other, SkipCause::OtherCluster, &reason);
         }
+        self.candidates.retain(|entry| {
+            entry.cluster.is_none()
+                || entry.cluster == latest.cluster
+                || entry.is_empty(self.only_server)
+        });
         Ok(())
     }
 
-    /// Returns the corruption of `backup` if it is unusable, or if an older backup is a better
-    /// choice.
-    fn reason_to_skip(&mut self, backup: &BackupInfo) -> Result<Option<Corruption>, Error> {
-        let condition = self.verify_once(backup)?;
-        let Some(corruption) = condition.corruption else {
-            return Ok(None);
-        };
-        if condition.grade == Grade::Unusable || self.has_intact_substitute(backup)? {
-            return Ok(Some(corruption));
+    /// Goes through the candidates until all wanted servers are covered.
+    fn choose_latest(&mut self) -> Result<(), Error> {
+        let candidates = self.candidates.clone();
+        let are_all_empty = candidates
+            .iter()
+            .all(|entry| entry.is_empty(self.only_server));
+        let mut unreadable = None;
+        let mut missing_ids: Vec<&str> = Vec::new();
+
+        for (position, &entry) in candidates.iter().enumerate() {
+            if !self.chosen.is_empty() && !missing_ids.iter().any(|id| may_hold(entry, id)) {
+                continue;
+            }
+            if entry.manifest == ManifestStatus::Unreadable {
+                unreadable.get_or_insert(entry);
+            } else if let Some(corruption) =
+                self.disqualifying_corruption(entry, &candidates[position + 1..])?
+            {
+                self.skip_corrupt(entry, corruption);
+            } else if entry.is_empty(self.only_server) && !are_all_empty {
+                self.skip(
+                    entry,
+                    SkipCause::Empty,
+                    "it was made of empty state, without any block",
+                );
+            } else if let Some(later) = unreadable {
+                // The later backup may be intact, so this one must not take its place.
+                return Err(unreadable_error(later));
+            } else {
+                self.chosen.push(entry);
+                missing_ids = self.missing_voters();
+            }
+        }
+        match unreadable {
+            Some(entry) if self.chosen.is_empty() => Err(unreadable_error(entry)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the ids of the voters of which no backup has been chosen yet.
+    fn missing_voters(&self) -> Vec<&'a str> {
+        if self.only_server.is_some() {
+            return Vec::new();
+        }
+        // The latest backup may be that of a server which has missed a change of members, or has
+        // bootstrapped a cluster of its own. The members of a backup with blocks count as well.
+        let latest = self.chosen.first();
+        let most_advanced = self
+            .chosen
+            .iter()
+            .rev()
+            .max_by_key(|entry| entry.advancement(None));
+        let with_blocks = most_advanced
+            .into_iter()
+            .chain(&self.candidates)
+            .find(|entry| entry.advancement(None).head_number.is_some());
+        latest
+            .into_iter()
+            .chain(with_blocks)
+            .flat_map(|entry| entry.voter_ids())
+            .filter(|id| self.chosen.iter().all(|entry| entry.server(id).is_none()))
+            .collect()
+    }
+
+    /// Returns the corruption of `entry` if it is unusable, or if one of `older` is intact and can
+    /// take its place.
+    fn disqualifying_corruption(
+        &self,
+        entry: &'a CatalogEntry,
+        older: &[&CatalogEntry],
+    ) -> Result<Option<&'a Corruption>, Error> {
+        let condition = entry.condition()?;
+        if condition.grade != Grade::WrongBlockHash {
+            return Ok(condition.corruption.as_ref());
+        }
+        for other in older {
+            let is_substitute = other.manifest == ManifestStatus::Intact
+                && !other.is_empty(self.only_server)
+                && (self.only_server.is_some() || can_substitute_for(other, entry));
+            if is_substitute && other.condition()?.grade.is_intact() {
+                return Ok(condition.corruption.as_ref());
+            }
         }
         Ok(None)
     }
 
-    /// Returns whether one of the remaining backups is intact and can take the place of `corrupt`.
-    fn has_intact_substitute(&mut self, corrupt: &BackupInfo) -> Result<bool, Error> {
-        for older in self.remaining.as_slice() {
-            let is_substitute = match self.only_server {
-                Some(id) => holds_server(older, id),
-                None => can_substitute_for(older, corrupt),
-            };
-            if is_substitute && self.verify_once(older)?.grade.is_intact() {
-                return Ok(true);
+    /// Compares the result with all other candidates, regardless of how it was chosen, and records
+    /// those that are more advanced, that dates cannot order, or that cannot be compared.
+    fn report_contradictions(&mut self) {
+        let only_server = self.only_server;
+        let Some(reached) = self
+            .chosen
+            .iter()
+            .map(|entry| entry.advancement(only_server))
+            .max()
+        else {
+            return;
+        };
+        let mut others = self.candidates.clone();
+        others.retain(|entry| self.chosen.iter().all(|chosen| chosen.path != entry.path));
+
+        let mut ahead = others.clone();
+        ahead.retain(|entry| entry.advancement(only_server) > reached && !self.is_skipped(entry));
+        ahead.sort_by_key(|entry| Reverse(entry.advancement(only_server)));
+        for entry in ahead {
+            match entry.condition().map(|condition| &condition.corruption) {
+                Ok(Some(corruption)) => self.skip_corrupt(entry, corruption),
+                Err(error) => self.skip(entry, SkipCause::Unreadable, &with_sources(&error)),
+                Ok(None) => {
+                    let reason = "it is more advanced than the chosen backup, but has an earlier \
+                                  date. Either a clock was wrong, or the state was moved back";
+                    self.skip(entry, SkipCause::EarlierDate, reason);
+                    break;
+                }
             }
         }
-        Ok(false)
+
+        let is_choice_from_future = self.chosen.iter().any(|entry| entry.is_from_future);
+        let on_other_clock = others.iter().find(|entry| {
+            entry.manifest == ManifestStatus::Intact
+                && entry.is_from_future != is_choice_from_future
+        });
+        if let Some(entry) = on_other_clock {
+            let reason = if is_choice_from_future {
+                "a backup that is dated in the future is more advanced"
+            } else {
+                "it is dated in the future, and is not ahead of the chosen backup"
+            };
+            self.skip(entry, SkipCause::FutureDate, reason);
+        }
+
+        for entry in others {
+            if entry.manifest == ManifestStatus::Unreadable {
+                self.skip(
+                    entry,
+                    SkipCause::Unreadable,
+                    entry.info.problem.as_deref().unwrap_or_default(),
+                );
+            }
+        }
     }
 
-    /// Returns the condition of `backup`, and verifies it if that has not happened yet.
-    fn verify_once(&mut self, backup: &BackupInfo) -> Result<Condition, Error> {
-        if let Some(condition) = self.conditions.get(&backup.name) {
-            return Ok(condition.clone());
+    fn is_skipped(&self, entry: &CatalogEntry) -> bool {
+        self.skipped
+            .iter()
+            .any(|(other, _)| other.path == entry.path)
+    }
+
+    /// Records that `entry` is skipped, unless it already is for another reason.
+    fn skip(&mut self, entry: &'a CatalogEntry, cause: SkipCause, reason: &str) {
+        if !self.is_skipped(entry) {
+            self.skipped
+                .push((entry, SkippedBackup::new(entry, cause, reason)));
         }
-        let condition = Condition::check(&self.directory.join(&backup.name))?;
-        self.conditions
-            .insert(backup.name.clone(), condition.clone());
-        Ok(condition)
+    }
+
+    fn skip_corrupt(&mut self, entry: &'a CatalogEntry, corruption: &Corruption) {
+        let mut skipped = SkippedBackup::new(entry, SkipCause::Corrupt, &corruption.description);
+        skipped.finding = corruption.finding;
+        self.skipped.push((entry, skipped));
+    }
+
+    /// Returns the result, or the reason why no backup could be chosen.
+    fn into_selection(self, directory: &Path) -> Result<Selection, Error> {
+        let Some(reached) = self
+            .chosen
+            .iter()
+            .map(|entry| entry.advancement(self.only_server))
+            .max()
+        else {
+            let backups: Vec<_> = self
+                .skipped
+                .into_iter()
+                .filter(|(_, skipped)| skipped.cause == SkipCause::Corrupt)
+                .map(|(entry, skipped)| (entry.info.name.clone(), skipped.reason))
+                .collect();
+            if backups.is_empty() {
+                return Err(Error::no_backup(directory, NoBackup::NoneSound));
+            }
+            return Err(Error::AllCorrupt {
+                path: directory.to_owned(),
+                backups,
+            });
+        };
+
+        let mut selection = Selection {
+            backups: self.chosen.iter().map(|entry| entry.path.clone()).collect(),
+            skipped: Vec::new(),
+        };
+        for (entry, mut skipped) in self.skipped {
+            if skipped.cause != SkipCause::OtherCluster {
+                let heads = entry
+                    .advancement(self.only_server)
+                    .head_number
+                    .zip(reached.head_number);
+                skipped.blocks_lost = heads.map(|(head, chosen)| head.saturating_sub(chosen));
+            }
+            selection.skipped.push(skipped);
+        }
+        Ok(selection)
     }
 }
 
-/// Removes the backups that share no server with the newest one, so that a corrupt backup is never
-/// replaced by the backup of another cluster. `backups` is sorted newest first.
-fn retain_newest_cluster(backups: &mut Vec<BackupInfo>) {
-    let Some(newest) = backups.iter().find(|backup| backup.problem.is_none()) else {
-        return;
-    };
-    let cluster = server_ids(newest);
-    backups.retain(|backup| backup.problem.is_some() || !server_ids(backup).is_disjoint(&cluster));
+impl SkippedBackup {
+    fn new(entry: &CatalogEntry, cause: SkipCause, reason: &str) -> SkippedBackup {
+        SkippedBackup {
+            backup: entry.path.clone(),
+            cause,
+            finding: None,
+            reason: reason.to_owned(),
+            blocks_lost: None,
+        }
+    }
+}
+
+/// Returns whether a backup holds the server `id`, or has no manifest to rule that out.
+fn may_hold(entry: &CatalogEntry, id: &str) -> bool {
+    let listed_ids = entry.info.nodes.iter().map(|node| node.id.as_str());
+    entry.info.problem.is_some() || find_member_id(id, listed_ids).is_some()
 }
 
 /// Returns whether `older` can be restored in place of `newer`.
 ///
 /// It must hold at least one server of `newer`. It may lack the others only if they were not voters
 /// yet when it was created.
-fn can_substitute_for(older: &BackupInfo, newer: &BackupInfo) -> bool {
-    let voters = voter_ids(older);
-    let shares_a_server = newer.nodes.iter().any(|node| holds_server(older, &node.id));
-    let lacks_a_voter = newer
-        .nodes
+fn can_substitute_for(older: &CatalogEntry, newer: &CatalogEntry) -> bool {
+    let shares_a_server = newer
+        .servers
         .iter()
-        .any(|node| voters.contains(&node.id) && !holds_server(older, &node.id));
+        .any(|server| older.server(&server.id).is_some());
+    let lacks_a_voter = older
+        .voter_ids()
+        .any(|id| newer.server(id).is_some() && older.server(id).is_none());
     shares_a_server && !lacks_a_voter
 }
 
-/// Returns whether `backup` has the state of the server that `id` refers to.
-fn holds_server(backup: &BackupInfo, id: &str) -> bool {
-    find_member_id(id, backup.nodes.iter().map(|node| node.id.as_str())).is_some()
-}
-
-/// Returns the ids of the voters in the newest configuration of a backup.
-fn voter_ids(backup: &BackupInfo) -> Vec<String> {
-    let configurations = backup
-        .nodes
-        .iter()
-        .filter_map(|node| node.info.configuration.as_ref());
-    let Some(newest) = configurations.max_by_key(|configuration| configuration.index) else {
-        return Vec::new();
-    };
-    newest
-        .servers
-        .iter()
-        .filter(|server| server.suffrage == Suffrage::Voter)
-        .map(|server| server.id.clone())
-        .collect()
-}
-
-/// Returns the ids of the servers that a backup holds, and of their voters.
-fn server_ids(backup: &BackupInfo) -> BTreeSet<String> {
-    backup
-        .nodes
-        .iter()
-        .map(|node| node.id.clone())
-        .chain(voter_ids(backup))
-        .collect()
-}
-
-/// Returns the highest block number in the manifest, among all servers or for `only_server`.
-fn highest_unsafe_head(backup: &BackupInfo, only_server: Option<&str>) -> Option<u64> {
-    let server_ids = backup.nodes.iter().map(|node| node.id.as_str());
-    let only_id = only_server.and_then(|id| find_member_id(id, server_ids));
-    backup
-        .nodes
-        .iter()
-        .filter(|node| only_id.is_none_or(|id| node.id == id))
-        .filter_map(|node| Some(node.info.unsafe_head.as_ref()?.number))
-        .max()
-}
-
-/// Returns the error for a directory from which no backup could be chosen.
-fn no_usable_backup_error(directory: &Path, rejected: Vec<RejectedBackup<'_>>) -> Error {
-    if rejected.is_empty() {
-        return Error::no_backup(directory, NoBackup::NoneSound);
-    }
-    let backups = rejected
-        .into_iter()
-        .map(|rejected| {
-            (
-                rejected.backup.name.clone(),
-                rejected.corruption.description,
-            )
-        })
-        .collect();
-    Error::AllCorrupt {
-        path: directory.to_owned(),
-        backups,
+fn unreadable_error(entry: &CatalogEntry) -> Error {
+    Error::LatestUnreadable {
+        path: entry.path.clone(),
+        reason: entry.info.problem.clone().unwrap_or_default(),
     }
 }

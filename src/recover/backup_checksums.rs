@@ -8,8 +8,8 @@ use super::copy_detection::real_locations;
 use super::error::Error;
 use super::facts::{Damage, ServerFacts};
 use super::input::Input;
-use crate::backup::{Backup, BackupContent};
-use crate::durable::parent;
+use crate::backup::{self, Backup, BackupContent, MANIFEST_FILE};
+use crate::durable::{Presence, parent, presence};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::{ServerDirs, StateDir};
@@ -44,12 +44,18 @@ impl BackupChecksums {
     }
 }
 
-/// Compares the backup in `root` with its manifest. Without a readable manifest, there are no
+/// Compares the backup in `root` with its manifest. Without a valid manifest, there are no
 /// findings.
 fn verify_checksums(root: &Path) -> Result<Vec<Finding>, Error> {
     match Backup::open(root) {
         Ok(backup) if !backup.by_go_tool() => {
             Ok(BackupContent::read(&backup, "recover", &())?.findings)
+        }
+        // The checksums exist but are unreadable, so the servers must not pass as unchanged.
+        Err(error @ backup::Error::Io(_))
+            if presence(&root.join(MANIFEST_FILE))? != Presence::Absent =>
+        {
+            Err(error.into())
         }
         _ => Ok(Vec::new()),
     }

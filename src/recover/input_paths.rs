@@ -11,10 +11,10 @@ use super::collect::CollectedFile;
 use super::error::{Error, FormatError};
 use super::input::{Input, Origin};
 use super::rollback_check::mark_rolled_back;
-use crate::backup::{self, Backup, BackupContent};
-use crate::durable::{IoError, open_file, parent, read_input};
+use crate::backup::{self, Backup, BackupContent, Catalog};
+use crate::durable::{IoError, Presence, open_file, parent, presence, read_input};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::state::{self, ServerDirs, StateDir, is_server};
+use crate::state::{ServerDirs, StateDir, is_server};
 use crate::text::TextError;
 
 /// Size limit for a `recover collect` file, which has a block of up to a few MiB for each server.
@@ -30,7 +30,7 @@ pub struct Inputs {
     /// Files that were ignored because they hold no server state. A shell's `*` often matches such
     /// files.
     pub left_out: Vec<PathBuf>,
-    /// Corrupt backups that were skipped in a directory of backups.
+    /// Backups that were skipped in a directory of backups.
     pub(crate) skipped_backups: Vec<backup::SkippedBackup>,
     checksums: BackupChecksums,
     _unpacked_archives: Vec<TempDir>,
@@ -87,7 +87,9 @@ impl Inputs {
         }
         match Backup::open(path) {
             Ok(backup) => self.add_backup(&backup),
-            Err(error) if path.is_dir() => self.add_directory(path, &error),
+            Err(error) if presence(path)? == Presence::Directory => {
+                self.add_directory(path, &error)
+            }
             Err(backup::Error::NoBackup { .. }) => Err(Error::Unknown {
                 path: path.to_owned(),
             }),
@@ -97,15 +99,14 @@ impl Inputs {
 
     /// Adds the servers in a directory that failed to open as a backup with `open_error`.
     fn add_directory(&mut self, path: &Path, open_error: &backup::Error) -> Result<(), Error> {
-        let holds_backups = matches!(open_error, backup::Error::Parent { .. });
-        match ServerDirs::find(path) {
-            Ok(servers) => {
-                self.list.extend(self.checksums.read_servers(&servers)?);
-                Ok(())
-            }
-            Err(state::Error::NoState { .. }) if holds_backups => self.add_newest_backups(path),
-            Err(error) => Err(error.into()),
+        if matches!(open_error, backup::Error::Parent { .. })
+            && Catalog::read(path)?.has_only_backups()?
+        {
+            return self.add_newest_backups(path);
         }
+        let servers = ServerDirs::find(path)?;
+        self.list.extend(self.checksums.read_servers(&servers)?);
+        Ok(())
     }
 
     /// Adds the newest backup of each server from a directory of backups.
@@ -152,7 +153,8 @@ fn read_collected_file(path: &Path) -> Result<Vec<Input>, Error> {
 
 /// Returns the server's directory if `path` is one of its databases, and otherwise `path` itself.
 fn resolve_database_path(path: &Path) -> &Path {
-    let is_database = (path.ends_with(LOG_FILE) || path.ends_with(STABLE_FILE)) && path.is_file();
+    let is_database = (path.ends_with(LOG_FILE) || path.ends_with(STABLE_FILE))
+        && matches!(presence(path), Ok(Presence::File));
     if is_database && is_server(parent(path)).unwrap_or(false) {
         parent(path)
     } else {

@@ -9,7 +9,7 @@ use crate::backup::{self, Selection, SkippedBackup};
 #[derive(Debug)]
 pub(crate) struct BackupChoice {
     pub latest: LatestBackup,
-    /// The corrupt backups that were skipped in favor of older ones.
+    /// The backups that the user may have expected instead.
     pub skipped: Vec<SkippedBackup>,
 }
 

@@ -1,4 +1,4 @@
-//! The alert rules in deploy/prometheus, and the metrics of `backups list`.
+//! The alert rules in deploy/prometheus, and the metrics of `backups list` and `backups verify`.
 //!
 //! `tests/oracle/cluster_status` checks the metrics of `status` on a running cluster.
 
@@ -43,6 +43,14 @@ fn backup_metrics_are_valid_for_any_directory_name() {
     .unwrap();
 
     assert_metrics_serve_alert_group(&backup_metrics(&backups), "op-conductor-backups");
+    let (_, metrics, _) = run(&[
+        "backups",
+        "verify",
+        backups.to_str().unwrap(),
+        "--format",
+        "prometheus",
+    ]);
+    assert_metrics_serve_alert_group(&metrics, "op-conductor-backup-verification");
 }
 
 #[test]

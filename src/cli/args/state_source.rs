@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use crate::backup::{self, Backup, EXTENSION};
+use crate::backup::{Backup, Catalog, EXTENSION};
 use crate::cli::failure::Failure;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::shell_quote_path;
 use crate::durable::temp_dir;
 use crate::report::FindingId;
 use crate::restore::{self, RestoreOptions, RestorePlan};
-use crate::state::{Error, Node, ServerDirs};
+use crate::state::Node;
 
 /// The safety checks that do not apply to a temporary copy. No server starts on that copy, and the
 /// subcommand that inspects it reports such problems itself.
@@ -117,11 +117,11 @@ fn find_backup(path: &Path) -> Option<PathBuf> {
             || Backup::open(path).is_ok();
         return is_archive.then(|| path.to_owned());
     }
-    let Err(Error::NoState { .. }) = ServerDirs::find(path) else {
+    let catalog = Catalog::read(path).ok()?;
+    if !catalog.has_only_backups().ok()? {
         return None;
-    };
-    let latest = backup::list(path).ok()?.pop()?;
-    Some(path.join(latest.name))
+    }
+    Some(catalog.latest()?.path.clone())
 }
 
 /// Restores a backup to a new temporary directory.

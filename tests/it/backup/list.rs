@@ -5,7 +5,7 @@ use std::fs;
 use op_conductor_init::backup::{Error, NoBackup};
 use serde_json::Value;
 
-use super::{UNREADABLE_ARCHIVE, back_up, cluster_with_snapshots, create_backup, has_hint_of};
+use super::{UNREADABLE_ARCHIVE, back_up, cluster_with_snapshots, create_backup};
 use crate::common::state::run;
 
 #[test]
@@ -26,21 +26,6 @@ fn list_shows_the_name_and_server_count_of_each_backup() {
         .map(|row| row.split_whitespace().nth(2).unwrap())
         .collect();
     assert_eq!(server_counts, ["3/3", "1/3"], "{stdout}");
-
-    // `backups verify` needs a single backup, and prints a hint if it is given their parent
-    // directory.
-    let (code, _, stderr) = run(&["backups", "verify", backups.to_str().unwrap()]);
-    assert_eq!(code, 1, "the parent directory is not a backup");
-    assert!(
-        has_hint_of(
-            &stderr,
-            &Error::Parent {
-                path: backups,
-                names: Vec::new()
-            }
-        ),
-        "{stderr}"
-    );
 }
 
 /// Returns the value of `key` for each backup in the output of `backups list`.

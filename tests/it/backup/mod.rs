@@ -1,5 +1,6 @@
 //! Tests of `backup` and `backups`, and the fixtures that they share.
 
+mod catalog;
 mod create;
 pub(crate) mod finding_ids;
 mod list;
@@ -9,6 +10,7 @@ mod result_word;
 mod running_servers;
 mod selection;
 mod verify;
+mod verify_many;
 
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;

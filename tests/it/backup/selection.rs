@@ -16,7 +16,7 @@ use crate::fixtures::cluster::{ABC, Cluster, block_chain, encode_members, identi
 use crate::schemas::assert_matches_schema;
 
 /// Returns a cluster whose unsafe head is `head`, which is at least 100.
-fn cluster_at(head: usize) -> Cluster {
+pub(super) fn cluster_at(head: usize) -> Cluster {
     identical_servers(&block_chain(head - 100))
 }
 
@@ -46,17 +46,17 @@ fn cluster_with_unreachable_member(head: usize) -> Cluster {
 }
 
 /// A working directory with a directory `backups` in it.
-struct Backups {
+pub(super) struct Backups {
     dir: TempDir,
 }
 
 impl Backups {
-    fn new() -> Backups {
+    pub(super) fn new() -> Backups {
         Backups { dir: temp_dir() }
     }
 
     /// Runs a command with JSON output. Returns its exit status, its output and its standard error.
-    fn run(&self, command: &str) -> (i32, Value, String) {
+    pub(super) fn run(&self, command: &str) -> (i32, Value, String) {
         let args: Vec<&str> = command.split(' ').chain(["--format", "json"]).collect();
         let (code, stdout, stderr) = run_in(self.dir.path(), &args);
         (
@@ -66,13 +66,19 @@ impl Backups {
         )
     }
 
-    fn exit_status(&self, command: &str) -> i32 {
+    pub(super) fn stdout(&self, command: &str) -> String {
+        let args: Vec<&str> = command.split(' ').collect();
+        let (_, stdout, _) = run_in(self.dir.path(), &args);
+        stdout
+    }
+
+    pub(super) fn exit_status(&self, command: &str) -> i32 {
         let (code, _, _) = self.run(command);
         code
     }
 
     /// Backs up a cluster, and returns the relative path of the backup.
-    fn add(&self, cluster: &Cluster) -> String {
+    pub(super) fn add(&self, cluster: &Cluster) -> String {
         self.add_directory(cluster.0.path())
     }
 
@@ -82,12 +88,12 @@ impl Backups {
         format!("backups/{}", file_name(output["backup"].as_str().unwrap()))
     }
 
-    fn path(&self, backup: &str, file: &str) -> PathBuf {
+    pub(super) fn path(&self, backup: &str, file: &str) -> PathBuf {
         self.dir.path().join(backup).join(file)
     }
 
     /// Changes a file of a backup, so that its checksum no longer matches.
-    fn break_checksum(&self, backup: &str) {
+    pub(super) fn break_checksum(&self, backup: &str) {
         let path = self.path(backup, "a/raft-log.db");
         let mut bytes = fs::read(&path).unwrap();
         *bytes.last_mut().unwrap() ^= 1;
@@ -95,14 +101,14 @@ impl Backups {
     }
 
     /// Prunes all but one backup, and returns the `pruned` object and the standard error.
-    fn prune(&self) -> (Value, String) {
+    pub(super) fn prune(&self) -> (Value, String) {
         let (code, output, stderr) = self.run("backups prune backups --keep 1");
         assert_eq!(code, 0, "{stderr}");
         (output["pruned"].clone(), stderr)
     }
 }
 
-fn file_name(backup: &str) -> &str {
+pub(super) fn file_name(backup: &str) -> &str {
     backup.rsplit('/').next().unwrap()
 }
 

@@ -1,13 +1,14 @@
 //! `backups list`, which shows the backups in a directory.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::anyhow;
-use clap::{Args, ValueEnum};
+use clap::Args;
 use jiff::Timestamp;
 
-use super::metrics::render_metrics;
-use crate::backup::{self, Backup, BackupInfo};
+use super::BackupsFormat;
+use super::metrics::render_list_metrics;
+use crate::backup::{Backup, BackupInfo, Catalog};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::BackupListOutput;
 use crate::cli::render::output::{print, print_json};
@@ -26,25 +27,14 @@ pub(super) struct ListOptions {
     backup_dir: PathBuf,
 
     /// Output format
-    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = ListFormat::Text)]
-    format: ListFormat,
-}
-
-/// The output formats of `backups list`.
-#[derive(Debug, Clone, Copy, ValueEnum)]
-enum ListFormat {
-    /// Human-readable text
-    Text,
-    /// JSON, for scripts
-    Json,
-    /// Gauges for the textfile collector of node_exporter
-    Prometheus,
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = BackupsFormat::Text)]
+    format: BackupsFormat,
 }
 
 impl ListOptions {
     pub(super) fn run(&self) -> Result<Verdict, Failure> {
-        let backups = backup::list(&self.backup_dir)?;
-        if backups.is_empty() && Backup::open(&self.backup_dir).is_ok() {
+        let catalog = Catalog::read(&self.backup_dir)?;
+        if catalog.entries.is_empty() && Backup::open(&self.backup_dir).is_ok() {
             let error = anyhow!(
                 "{} is a single backup, not a directory of backups",
                 self.backup_dir.display()
@@ -53,48 +43,62 @@ impl ListOptions {
                 .hint("pass its parent directory, or check this backup with `backups verify`"));
         }
         match self.format {
-            ListFormat::Text => print(&render_list(&self.backup_dir, &backups))?,
-            ListFormat::Json => print_json(&BackupListOutput::new(&self.backup_dir, &backups))?,
-            ListFormat::Prometheus => print(&render_metrics(
-                &self.backup_dir,
-                &backups,
-                Timestamp::now(),
-            ))?,
+            BackupsFormat::Text => print(&render_list(&catalog))?,
+            BackupsFormat::Json => print_json(&BackupListOutput::new(&catalog))?,
+            BackupsFormat::Prometheus => print(&render_list_metrics(&catalog))?,
         }
         Ok(Verdict::Passed)
     }
 }
 
-/// Renders the table of backups, and a warning for each one that is unreadable.
-fn render_list(backup_dir: &Path, backups: &[BackupInfo]) -> String {
+/// Renders the table of backups, and a warning for each one that `restore` treats specially.
+fn render_list(catalog: &Catalog) -> String {
+    let backups = &catalog.entries;
     let mut warnings = Vec::new();
     for backup in backups {
-        if let Some(problem) = &backup.problem {
-            let name = &backup.name;
-            warnings.push(paragraph(&format!(
-                "warning: {name} is unreadable: {problem}"
-            )));
-        }
+        let problem = if let Some(problem) = &backup.info.problem {
+            format!("is unreadable: {problem}")
+        } else if backup.is_empty(None) {
+            "was made of empty state, without any block".to_owned()
+        } else if backup.is_from_future {
+            "is dated in the future, so it is sorted by its unsafe head".to_owned()
+        } else {
+            continue;
+        };
+        warnings.push(paragraph(&format!(
+            "warning: {} {problem}",
+            backup.info.name
+        )));
+    }
+    let cluster_count = catalog.cluster_count();
+    if cluster_count > 1 {
+        warnings.push(paragraph(&format!(
+            "warning: these backups belong to {cluster_count} clusters. Give each cluster a \
+             directory of its own, because `restore` uses the cluster of the latest backup"
+        )));
     }
 
     let summary = format!(
         "{} in {}",
         pluralize(backups.len() as u64, "backup", "backups"),
-        backup_dir.display()
+        catalog.directory.display()
     );
     let result = if warnings.is_empty() {
         result_line(ResultWord::Ok, &summary)
     } else {
         result_line(
             ResultWord::Warning,
-            &format!("{summary}, {} unreadable", warnings.len()),
+            &format!(
+                "{summary}, {}",
+                pluralize(warnings.len() as u64, "warning", "warnings")
+            ),
         )
     };
 
     let mut sections = vec![result];
     if !backups.is_empty() {
         let now = Timestamp::now();
-        let rows = backups.iter().map(|backup| backup_row(backup, now));
+        let rows = backups.iter().map(|backup| backup_row(&backup.info, now));
         sections.push(narrow_table(
             &["NAME", "AGE", "SERVERS", "UNSAFE HEAD", "SIZE"],
             rows,

@@ -5,12 +5,12 @@ mod metrics;
 mod prune;
 mod verify;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 
 use self::list::ListOptions;
 use self::prune::PruneOptions;
 use self::verify::VerifyOptions;
-use crate::backup::SkippedBackup;
+use crate::backup::{SkipCause, SkippedBackup};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output::notice;
 use crate::cli::render::text::pluralize;
@@ -18,6 +18,7 @@ use crate::cli::render::text::pluralize;
 const HELP: &str = "\
 Examples:
   op-conductor-init backups list /backups
+  op-conductor-init backups verify /backups
   op-conductor-init backups verify /backups/raft-backup-20260131-235959
   op-conductor-init backups prune /backups --keep 14
 
@@ -41,6 +42,17 @@ enum BackupsCommand {
     Prune(PruneOptions),
 }
 
+/// The output formats of `backups list` and `backups verify`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum BackupsFormat {
+    /// Human-readable text
+    Text,
+    /// JSON, for scripts
+    Json,
+    /// Gauges for the textfile collector of node_exporter
+    Prometheus,
+}
+
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         match &self.command {
@@ -51,18 +63,30 @@ impl Options {
     }
 }
 
-/// Warns about each corrupt backup that was skipped in a directory of backups.
+/// Warns about each backup that was skipped in a directory of backups.
 pub(crate) fn report_skipped(skipped_backups: &[SkippedBackup]) {
     for skipped in skipped_backups {
-        let consequence = match skipped.blocks_lost {
-            Some(block_count) => format!(
-                "Using an older backup loses {}.",
-                pluralize(block_count, "block", "blocks")
+        let subject = match skipped.cause {
+            SkipCause::Corrupt => "corrupt backup",
+            SkipCause::Unreadable => "unreadable backup",
+            _ => "backup",
+        };
+        let consequence = match (skipped.cause, skipped.blocks_lost) {
+            (SkipCause::Corrupt, Some(count)) => format!(
+                "Using another backup loses {}.",
+                pluralize(count, "block", "blocks")
             ),
-            None => "Using an older backup may lose blocks.".to_owned(),
+            (SkipCause::Corrupt | SkipCause::Unreadable, _) => {
+                "Using another backup may lose blocks.".to_owned()
+            }
+            (_, Some(count @ 1..)) => format!(
+                "The skipped backup is {} ahead. To use it, pass its path.",
+                pluralize(count, "block", "blocks")
+            ),
+            _ => "To use the skipped backup, pass its path.".to_owned(),
         };
         notice(format_args!(
-            "warning: skipped the corrupt backup {}: {}. {consequence}",
+            "warning: skipped the {subject} {}: {}. {consequence}",
             skipped.backup.display(),
             skipped.reason
         ));

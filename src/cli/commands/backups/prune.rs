@@ -14,6 +14,8 @@ use crate::text::one_line;
 
 /// Remove old backups, but always keep the latest valid backup
 ///
+/// The most advanced valid backup of each server is kept too, even if it is not the latest.
+///
 /// The command ignores symbolic links and directories that have no backup manifest. If a backup
 /// cannot be read because of an I/O error, nothing is removed.
 #[derive(Debug, Args)]
@@ -67,6 +69,11 @@ impl PruneOptions {
                  verification"
             ));
         }
+        for name in &pruned.most_advanced {
+            notice(format_args!(
+                "note: also kept {name}, because it is more advanced than the newer backups"
+            ));
+        }
         report_names(
             "warning: these backups were kept, but no backup of their servers passes `backups \
              verify`",
@@ -89,7 +96,7 @@ impl PruneOptions {
         };
         report_names(cleanup_note, &pruned.cleaned);
         report_names(
-            "note: these entries were ignored, because they have no readable manifest",
+            "note: these entries were ignored, because they are links or have no readable manifest",
             &pruned.left,
         );
     }

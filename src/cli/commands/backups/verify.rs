@@ -1,38 +1,74 @@
-//! `backups verify`, which checks the checksums of a backup and the Raft state in it.
+//! `backups verify`, which checks the checksums of backups and the Raft state in them.
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
+use jiff::Timestamp;
 
-use crate::backup::{self, Verified};
-use crate::cli::args::shared::FormatOption;
+use super::BackupsFormat;
+use super::metrics::render_verify_metrics;
+use crate::backup::{self, AuditResult, AuditedBackup, Verified};
 use crate::cli::commands::backup::UNUSED_STATE_NOTE;
 use crate::cli::commands::backup::text::server_table;
 use crate::cli::commands::verify::result_word;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::{findings_text, set_quiet_findings};
-use crate::cli::render::json::backups::BackupVerifyOutput;
-use crate::cli::render::output::notice;
+use crate::cli::render::json::backups::{AuditOutput, BackupVerifyOutput};
+use crate::cli::render::output::{notice, print, print_json};
 use crate::cli::render::progress::ProgressBar;
-use crate::cli::render::text::{ResultWord, fields, format_bytes, pluralize, result_line};
+use crate::cli::render::text::{
+    ResultWord, fields, format_bytes, paragraph, pluralize, result_line, table,
+};
+use crate::report::{Finding, Severity};
 use crate::state::{Node, Validity};
 
-/// Verify the checksums of a backup and the Raft state in it
+/// Verify the checksums of backups and the Raft state in them
+///
+/// For a directory of backups or several arguments, the command prints one row for each backup. A
+/// backup that is pruned during the run is skipped.
 ///
 /// To verify an archive, the command unpacks it into the temporary directory (TMPDIR).
 #[derive(Debug, Args)]
 pub(super) struct VerifyOptions {
-    /// Backup directory or .tar.zst archive to verify
-    #[arg(value_name = "BACKUP")]
-    backup: PathBuf,
+    /// Backup, .tar.zst archive, or directory of backups to verify
+    #[arg(value_name = "BACKUP", required = true)]
+    backup: Vec<PathBuf>,
 
-    #[command(flatten)]
-    format: FormatOption,
+    /// Output format
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = BackupsFormat::Text)]
+    format: BackupsFormat,
 }
 
 impl VerifyOptions {
     pub(super) fn run(&self) -> Result<Verdict, Failure> {
-        let verified = backup::verify(&self.backup, None, &ProgressBar::bytes("verify"))?;
+        if let [path] = self.backup.as_slice()
+            && self.format != BackupsFormat::Prometheus
+            && !backup::holds_backups(path)
+        {
+            return self.verify_one(path);
+        }
+
+        let backups = backup::audit(&self.backup, &ProgressBar::bytes("verify"))?;
+        let verdict = match AuditResult::overall(&backups) {
+            AuditResult::Valid => Verdict::Passed,
+            AuditResult::Invalid => Verdict::Failed,
+            AuditResult::NotChecked => Verdict::Inconclusive,
+        };
+        match self.format {
+            BackupsFormat::Text => print(&render_many(&backups, verdict))?,
+            BackupsFormat::Json => print_json(&AuditOutput {
+                verdict,
+                backups: &backups,
+            })?,
+            BackupsFormat::Prometheus => print(&render_verify_metrics(&backups, Timestamp::now()))?,
+        }
+        Ok(verdict)
+    }
+
+    /// Verifies a single backup, and prints all details.
+    fn verify_one(&self, path: &Path) -> Result<Verdict, Failure> {
+        let verified = backup::verify(path, None, &ProgressBar::bytes("verify"))?;
         let report = &verified.report;
         let verdict = if Validity::new(&report.findings).passes() {
             Verdict::Passed
@@ -46,28 +82,96 @@ impl VerifyOptions {
         let server_count = verified.backup.manifest().nodes.len();
         let result = verification_result(result_word(report, verdict), server_count);
         set_quiet_findings(&report.findings, &result);
-        self.format.print(
-            || self.render_text(&result, &verified),
-            || BackupVerifyOutput::new(&self.backup, &verified, verdict),
-        )?;
+        if self.format == BackupsFormat::Json {
+            print_json(&BackupVerifyOutput::new(path, &verified, verdict))?;
+        } else {
+            print(&render_one(&result, &verified))?;
+        }
         Ok(verdict)
     }
+}
 
-    /// Renders the `result` line, followed by the backup's details, servers and findings.
-    fn render_text(&self, result: &str, verified: &Verified) -> String {
-        let manifest = verified.backup.manifest();
-        let created = manifest.created.strftime("%Y-%m-%d %H:%M:%S UTC");
-        let details = fields(&[
-            ("Backup", self.backup.display().to_string()),
-            ("Created", created.to_string()),
-            ("Source", manifest.source.clone()),
-            ("Size", format_bytes(manifest.total_size())),
-        ]);
-        let servers = server_table(&manifest.nodes);
-        let findings = findings_text(&verified.report.findings);
-        let text = format!("{result}\n{details}\n{servers}\n{findings}");
-        format!("{}\n", text.trim_end())
+/// Renders one row for each backup, and the first error of each backup that has one.
+fn render_many(backups: &[AuditedBackup], verdict: Verdict) -> String {
+    let mut rows = Vec::new();
+    let mut errors = Vec::new();
+    let mut has_warnings = false;
+    for audited in backups {
+        let path = audited.backup.display().to_string();
+        let first_error = audited
+            .findings
+            .iter()
+            .find(|finding| finding.severity == Severity::Error);
+        if let Some(problem) = &audited.problem {
+            errors.push(paragraph(&format!("{path}: {problem}")));
+        } else if let Some(Finding {
+            id, place, message, ..
+        }) = first_error
+        {
+            errors.push(paragraph(&format!("{path}: {id} in {place}: {message}")));
+        }
+
+        let ids: BTreeSet<&str> = audited
+            .findings
+            .iter()
+            .filter(|finding| finding.severity > Severity::Note)
+            .map(|finding| finding.id)
+            .collect();
+        has_warnings |= !ids.is_empty();
+        let result = match audited.result {
+            AuditResult::Valid => "valid",
+            AuditResult::Invalid => "invalid",
+            AuditResult::NotChecked => "not checked",
+        };
+        let findings = if ids.is_empty() {
+            "-".to_owned()
+        } else {
+            Vec::from_iter(ids).join(", ")
+        };
+        rows.push(vec![path, result.to_owned(), findings]);
     }
+
+    let word = match verdict {
+        Verdict::Failed => ResultWord::Failed,
+        Verdict::Inconclusive => ResultWord::Incomplete,
+        Verdict::Passed if has_warnings => ResultWord::Warning,
+        Verdict::Passed => ResultWord::Ok,
+    };
+    let valid_count = backups
+        .iter()
+        .filter(|audited| audited.result == AuditResult::Valid)
+        .count();
+    let total = pluralize(backups.len() as u64, "backup", "backups");
+    let mut sections = vec![
+        result_line(
+            word,
+            &format!("{valid_count} of {total} passed verification"),
+        ),
+        table(&["BACKUP", "RESULT", "FINDINGS"], rows),
+    ];
+    sections.extend(errors);
+    if word != ResultWord::Ok {
+        sections.push(paragraph(
+            "To see all findings of a backup, run `backups verify BACKUP`.",
+        ));
+    }
+    sections.join("\n")
+}
+
+/// Renders the `result` line, followed by the backup's details, servers and findings.
+fn render_one(result: &str, verified: &Verified) -> String {
+    let manifest = verified.backup.manifest();
+    let created = manifest.created.strftime("%Y-%m-%d %H:%M:%S UTC");
+    let details = fields(&[
+        ("Backup", verified.backup.path().display().to_string()),
+        ("Created", created.to_string()),
+        ("Source", manifest.source.clone()),
+        ("Size", format_bytes(manifest.total_size())),
+    ]);
+    let servers = server_table(&manifest.nodes);
+    let findings = findings_text(&verified.report.findings);
+    let text = format!("{result}\n{details}\n{servers}\n{findings}");
+    format!("{}\n", text.trim_end())
 }
 
 /// Renders the first line of `backups verify`.

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::backup::ManifestJson;
 use super::path_string;
-use crate::backup::{BackupInfo, PruneReport, Verified};
+use crate::backup::{AuditedBackup, BackupInfo, Catalog, PruneReport, Verified};
 use crate::cli::failure::Verdict;
 use crate::report::Finding;
 use crate::verify::Counts;
@@ -15,19 +15,29 @@ use crate::verify::Counts;
 #[derive(Serialize)]
 pub(crate) struct BackupListOutput<'a> {
     backup_dir: String,
-    backups: &'a [BackupInfo],
+    backups: Vec<&'a BackupInfo>,
+    /// The name of the latest backup that is not empty.
+    latest: Option<&'a str>,
 }
 
 impl<'a> BackupListOutput<'a> {
-    pub(crate) fn new(backup_dir: &Path, backups: &'a [BackupInfo]) -> Self {
+    pub(crate) fn new(catalog: &'a Catalog) -> Self {
         BackupListOutput {
-            backup_dir: path_string(backup_dir),
-            backups,
+            backup_dir: path_string(&catalog.directory),
+            backups: catalog.entries.iter().map(|entry| &entry.info).collect(),
+            latest: catalog.latest().map(|entry| entry.info.name.as_str()),
         }
     }
 }
 
-/// The output of `backups verify`.
+/// The output of `backups verify` for a directory of backups or several arguments.
+#[derive(Serialize)]
+pub(crate) struct AuditOutput<'a> {
+    pub(crate) verdict: Verdict,
+    pub(crate) backups: &'a [AuditedBackup],
+}
+
+/// The output of `backups verify` for one backup.
 #[derive(Serialize)]
 pub(crate) struct BackupVerifyOutput<'a> {
     /// The path of the backup.

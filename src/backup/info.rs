@@ -1,6 +1,4 @@
-//! Lists the backups in a directory, based on their manifests.
-
-use std::path::Path;
+//! The summary of a backup that `backups list` shows, based on its manifest.
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -8,7 +6,7 @@ use serde::Serialize;
 use super::archive::EXTENSION;
 use super::error::Error;
 use super::manifest::NodeEntry;
-use super::names::{find_backup_names, time_from_name};
+use super::names::time_from_name;
 use super::open::{Backup, BackupFormat};
 use crate::report::with_sources;
 
@@ -40,20 +38,17 @@ pub struct BackupInfo {
 }
 
 impl BackupInfo {
-    /// Summarizes the backup `name` in `directory`. An error is recorded in `problem`.
-    fn read(directory: &Path, name: String) -> BackupInfo {
-        match Backup::open(&directory.join(&name)) {
-            Ok(backup) => BackupInfo::from_backup(name, &backup),
-            Err(error) => BackupInfo {
-                archive: name.ends_with(EXTENSION),
-                name,
-                problem: Some(with_sources(&error)),
-                ..BackupInfo::default()
-            },
+    /// Describes a backup that failed to open.
+    pub(super) fn from_error(name: String, error: &Error) -> BackupInfo {
+        BackupInfo {
+            archive: name.ends_with(EXTENSION),
+            name,
+            problem: Some(with_sources(error)),
+            ..BackupInfo::default()
         }
     }
 
-    fn from_backup(name: String, backup: &Backup) -> BackupInfo {
+    pub(super) fn from_backup(name: String, backup: &Backup) -> BackupInfo {
         let manifest = backup.manifest();
         BackupInfo {
             created: Some(creation_time(&name, backup)),
@@ -70,30 +65,9 @@ impl BackupInfo {
 }
 
 /// Returns when a backup was created. If its manifest is corrupt, the time in its name is used.
-pub(super) fn creation_time(name: &str, backup: &Backup) -> Timestamp {
+fn creation_time(name: &str, backup: &Backup) -> Timestamp {
     match time_from_name(name) {
         Some(time) if backup.has_modified_manifest() => time,
         _ => backup.manifest().created,
     }
-}
-
-/// Lists the backups in `directory`, oldest first, without verifying them.
-///
-/// A backup that cannot be opened is sorted by the time in its name. A backup that a user has
-/// renamed is listed only if it can be opened. [`prune`](super::prune) never removes a renamed one.
-pub fn list(directory: &Path) -> Result<Vec<BackupInfo>, Error> {
-    let names = find_backup_names(directory)?;
-    let mut backups = Vec::new();
-    for name in names.standard {
-        backups.push(BackupInfo::read(directory, name));
-    }
-    for name in names.renamed {
-        let backup = BackupInfo::read(directory, name);
-        if backup.problem.is_none() {
-            backups.push(backup);
-        }
-    }
-    // The sort is stable, so backups with the same time stay in the order of their names.
-    backups.sort_by_key(|backup| backup.created.or_else(|| time_from_name(&backup.name)));
-    Ok(backups)
 }
