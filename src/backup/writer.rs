@@ -6,7 +6,7 @@ mod running;
 
 use std::collections::HashSet;
 use std::fs::{File, Metadata};
-use std::io::{ErrorKind, Read};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::Duration;
@@ -16,10 +16,12 @@ use super::copy::{FileDigest, copy_and_hash, hash_content};
 use super::error::Error;
 use super::manifest::{DirectoryEntry, FileEntry, Manifest, NodeEntry, NodeInfo, permission_bits};
 use super::verification::ignore_log_ends_of_running_servers;
-use crate::durable::{AtomicCreate, IoError, open_file, open_file_no_follow, try_reflink};
+use crate::durable::{
+    AtomicCreate, IoError, Presence, open_file, open_file_no_follow, presence, try_reflink,
+};
 use crate::report::Progress;
 use crate::state::copy::{CopiedAs, visit_state_files};
-use crate::state::{CheckLevel, StateDir, Store, Validity, lock_shared};
+use crate::state::{self, CheckLevel, StateDir, Store, Validity, lock_shared};
 use crate::verify::{Report, verify_copies};
 
 /// The name of the backup's directory in the stage.
@@ -143,7 +145,14 @@ impl<'a> BackupWriter<'a> {
         let manifest = &mut self.manifest;
         for entry in &mut manifest.nodes {
             let node = report.nodes.iter().find(|node| node.id == entry.id);
-            entry.info = node.map(NodeInfo::from).unwrap_or_default();
+            // Verification does not see a server whose copy has no state at all.
+            let Some(node) = node else {
+                return Err(state::Error::NoState {
+                    path: PathBuf::from(&entry.id),
+                }
+                .into());
+            };
+            entry.info = NodeInfo::from(node);
         }
         ignore_log_ends_of_running_servers(&manifest.nodes, &mut report);
 
@@ -209,7 +218,7 @@ impl<'a> BackupWriter<'a> {
     /// Discards the complete or partial copy of the server `id`.
     fn remove_server(&mut self, id: &str) -> Result<(), Error> {
         self.manifest.remove_server(id);
-        if self.staged_path(id).exists() {
+        if presence(&self.staged_path(id))? != Presence::Absent {
             self.output.remove(Path::new(STAGED_DIR).join(id))?;
         }
         Ok(())
@@ -254,13 +263,12 @@ impl<'a> BackupWriter<'a> {
     /// Copies the used part of a stopped server's database, if it exists. A symbolic link is
     /// followed, because the database may be on another disk.
     fn add_database(&mut self, source: &Path, path: &str) -> Result<(), Error> {
-        let opened = match open_file(source) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-            opened => opened,
-        };
+        if presence(source)? == Presence::Absent {
+            return Ok(());
+        }
         // An unreadable database is copied in full, so that verification can report the problem.
         let max_len = Store::read(source).map_or(u64::MAX, |store| store.copied_len());
-        let file = opened.map_err(IoError::context("reading", source))?;
+        let file = open_file(source).map_err(IoError::context("reading", source))?;
         self.add_open_file(file, max_len, source, path)
     }
 

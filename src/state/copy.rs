@@ -1,15 +1,16 @@
 //! Lists and copies the state files of a server: everything that Raft reads, and the salvage mark.
 
 use std::fs::{self, DirEntry};
-#[cfg(feature = "gate")]
 use std::io;
 use std::path::Path;
 #[cfg(feature = "gate")]
 use std::path::PathBuf;
 
 use super::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
+use super::snapshots::parse_snapshot_name;
 use super::{PathKind, SALVAGE_FILE, StateDir};
-use crate::durable::IoError;
+use crate::durable::{IoError, Presence, open_file, presence};
+use crate::raft::META_FILE;
 
 /// The way in which a path in a server directory is copied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,7 +21,8 @@ pub(crate) enum CopiedAs {
     Database,
     /// A snapshot file or the salvage mark.
     File,
-    /// A path in the snapshots directory that is neither a regular file nor a directory.
+    /// A path in the snapshots directory that is neither a regular file nor a directory, or a file
+    /// in place of that directory.
     Other,
 }
 
@@ -30,6 +32,9 @@ pub(crate) type StateFileVisitor<'a, E> =
     &'a mut dyn FnMut(CopiedAs, &Path, &Path) -> Result<(), E>;
 
 /// Calls `visit` for every path in `dir` that belongs in a copy. A directory precedes its content.
+///
+/// # Errors
+/// Fails if a part of the state may exist but cannot be reached, as behind a dangling link.
 pub(crate) fn visit_state_files<E: From<IoError>>(
     dir: &StateDir,
     visit: StateFileVisitor<'_, E>,
@@ -39,17 +44,31 @@ pub(crate) fn visit_state_files<E: From<IoError>>(
         visit(CopiedAs::Database, &dir.path().join(name), Path::new(name))?;
     }
     let mark = dir.path().join(SALVAGE_FILE);
-    if mark.is_file() {
+    if presence(&mark)? == Presence::File {
         visit(CopiedAs::File, &mark, Path::new(SALVAGE_FILE))?;
     }
     let snapshots = dir.snapshots_path();
-    if snapshots.is_dir() {
-        visit_directory(&snapshots, Path::new(SNAPSHOTS_DIR), visit)?;
+    match presence(&snapshots)? {
+        Presence::Absent => Ok(()),
+        Presence::Directory => visit_directory(&snapshots, Path::new(SNAPSHOTS_DIR), visit),
+        Presence::File | Presence::Other => {
+            visit(CopiedAs::Other, &snapshots, Path::new(SNAPSHOTS_DIR))
+        }
     }
-    Ok(())
 }
 
-/// Visits `directory` and its content recursively, in the order of names. Skips `lost+found`.
+/// Returns whether an entry of the snapshots directory belongs to the volume or to another program,
+/// like `.snapshot` on NFS. Raft skips an entry whose meta.json it cannot open.
+/// (hashicorp/raft file_snapshot.go getSnapshots)
+fn is_unrelated_to_snapshots(entry: &DirEntry) -> bool {
+    let name = entry.file_name().to_string_lossy().into_owned();
+    parse_snapshot_name(&name).is_none()
+        && open_file(&entry.path().join(META_FILE)).is_err_and(|error| {
+            name.starts_with('.') || error.kind() == io::ErrorKind::PermissionDenied
+        })
+}
+
+/// Visits `directory` and its content recursively, in the order of names.
 fn visit_directory<E: From<IoError>>(
     directory: &Path,
     relative_dir: &Path,
@@ -63,7 +82,9 @@ fn visit_directory<E: From<IoError>>(
     for entry in entries {
         let path = entry.path();
         let relative_path = relative_dir.join(entry.file_name());
-        if PathKind::from_path(&relative_path) == PathKind::LostFound {
+        if PathKind::from_path(&relative_path) == PathKind::LostFound
+            || (relative_dir == SNAPSHOTS_DIR && is_unrelated_to_snapshots(&entry))
+        {
             continue;
         }
         let file_type = entry
@@ -100,14 +121,10 @@ pub(crate) fn copy_state(from: &StateDir, to: &Path) -> Result<(), IoError> {
 /// Copies `from` if it is a regular file, and does nothing if it is missing or of another type.
 #[cfg(feature = "gate")]
 fn copy_file(from: &Path, to: &Path) -> Result<(), IoError> {
-    match fs::metadata(from) {
-        Ok(metadata) if metadata.is_file() => fs::copy(from, to)
-            .map(drop)
-            .map_err(IoError::context("copying", from)),
-        Ok(_) => Ok(()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(IoError::context("copying", from)(error)),
+    if presence(from)? == Presence::File {
+        fs::copy(from, to).map_err(IoError::context("copying", from))?;
     }
+    Ok(())
 }
 
 #[cfg(all(test, feature = "gate"))]

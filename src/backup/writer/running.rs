@@ -6,7 +6,7 @@
 //! An inconsistent copy fails with [`Error::Moving`], and the caller tries again.
 
 use std::fs::File;
-use std::io::{ErrorKind, Read, Seek};
+use std::io::{self, ErrorKind, Read, Seek};
 use std::path::{Path, PathBuf};
 
 use super::{BackupWriter, STAGED_DIR};
@@ -14,10 +14,11 @@ use crate::backup::NO_PROGRESS;
 use crate::backup::copy::{copy_and_hash, hash_content};
 use crate::backup::error::{ConcurrentChange, Error};
 use crate::bolt::{self, BulkWriter, Retry, RetryPolicy};
-use crate::durable::{IoError, open_file};
+use crate::durable::{IoError, Presence, open_file, presence};
 use crate::raft::{CONF_BUCKET, Index, LOGS_BUCKET, META_FILE, STATE_FILE};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::entries::{self, Entries};
+use crate::state::snapshots::{Ignored, Snapshots, parse_snapshot_name};
 use crate::state::{SALVAGE_FILE, StateDir, Store, read_committed, snapshots};
 
 impl BackupWriter<'_> {
@@ -27,7 +28,7 @@ impl BackupWriter<'_> {
         let id = dir.id();
         self.add_directory(dir.path(), id)?;
         let salvage_marker = dir.path().join(SALVAGE_FILE);
-        if salvage_marker.is_file() {
+        if presence(&salvage_marker)? == Presence::File {
             self.add_file(&salvage_marker, &format!("{id}/{SALVAGE_FILE}"))?;
         }
 
@@ -79,7 +80,10 @@ impl BackupWriter<'_> {
             });
             let reader = match attempt {
                 Ok(reader) => reader,
-                Err(bolt::Error::Open(error)) if error.kind() == ErrorKind::NotFound => {
+                Err(bolt::Error::Open(error))
+                    if error.kind() == ErrorKind::NotFound
+                        && presence(source)? == Presence::Absent =>
+                {
                     return Ok(());
                 }
                 Err(error) => return Err(classify_open_error(source, error)),
@@ -136,15 +140,30 @@ impl BackupWriter<'_> {
     /// Copies the finished snapshots, and returns the highest index that one of them covers.
     fn copy_snapshots(&mut self, dir: &StateDir, path: &str) -> Result<Option<Index>, Error> {
         let source = dir.snapshots_path();
-        if !source.is_dir() {
+        if presence(&source)? == Presence::Absent {
             return Ok(None);
         }
         self.add_directory(&source, path)?;
 
         // A listing is not atomic. If one snapshot replaces another meanwhile, both can be missed.
-        let listed = snapshots::list(&source)?.listed;
+        let Snapshots { listed, ignored } = snapshots::list(&source)?;
         if listed.is_empty() && !snapshots::list(&source)?.listed.is_empty() {
             return Err(changed_during_copy(ConcurrentChange::Replaced));
+        }
+
+        // A snapshot that cannot be read now may be one that the server relies on.
+        for (name, reason) in ignored {
+            if let Ignored::Unreadable(error) = reason
+                && parse_snapshot_name(&name).is_some()
+                && presence(&error.path)? != Presence::Absent
+            {
+                return Err(IoError::new(
+                    "reading",
+                    &error.path,
+                    io::Error::new(error.kind(), error.source.to_string()),
+                )
+                .into());
+            }
         }
 
         for snapshot in &listed {
@@ -268,17 +287,13 @@ fn has_entry(log: &Path, index: Index) -> Result<bool, Error> {
 
 /// Returns the highest index that a finished snapshot of the server covers.
 fn highest_snapshot_index(dir: &StateDir) -> Result<Option<Index>, Error> {
-    let path = dir.snapshots_path();
-    if !path.is_dir() {
-        return Ok(None);
-    }
-    let listed = snapshots::list(&path)?.listed;
+    let listed = snapshots::list(&dir.snapshots_path())?.listed;
     Ok(listed.iter().map(|snapshot| snapshot.index).max())
 }
 
 /// Returns the last index in the database `log`, or `None` if it is missing or empty.
 fn read_last_index(log: &Path) -> Result<Option<Index>, Error> {
-    if !log.exists() {
+    if presence(log)? == Presence::Absent {
         return Ok(None);
     }
     let bounds = Entries::open_file(log, Index(0))?.bounds()?;

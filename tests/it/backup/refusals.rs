@@ -151,3 +151,49 @@ fn file_that_cannot_be_opened_is_an_error_and_is_not_skipped_or_retried() {
         }
     }
 }
+
+#[test]
+fn state_behind_a_dangling_link_is_never_left_out() {
+    for is_running in [false, true] {
+        for name in [
+            "snapshots",
+            "snapshots/1-2-1/meta.json",
+            "raft-stable.db",
+            "salvage.json",
+        ] {
+            let (dir, state, backups) = cluster_with_snapshots();
+            let node = state.join("a");
+            let path = node.join(name);
+            let _locks = is_running.then(|| lock(&[StateDir::new(node)], Duration::ZERO).unwrap());
+            if path.exists() {
+                fs::rename(&path, dir.path().join("unmounted")).unwrap();
+            }
+            symlink(dir.path().join("volume"), &path).unwrap();
+
+            let (code, _, stderr) = run_backup(&state, &backups, &[]);
+            assert_eq!(code, 2, "{name}: {stderr}");
+            assert!(stderr.contains(name), "{stderr}");
+            assert!(!backups.exists());
+        }
+    }
+}
+
+#[test]
+fn hidden_directory_of_the_snapshot_volume_is_not_refused() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let hidden = state.join("a/snapshots/.snapshot");
+    fs::create_dir(&hidden).unwrap();
+    create_fifo(&hidden.join("pipe"));
+    let (code, _, stderr) = run_backup(&state, &backups, &[]);
+    assert_eq!(code, 0, "{stderr}");
+}
+
+#[test]
+fn unreadable_entry_does_not_hide_the_state_in_the_target() {
+    let (_dir, state, _) = cluster_with_snapshots();
+    let (_other_dir, target, _) = cluster_with_snapshots();
+    symlink("loop", target.join("loop")).unwrap();
+    let (code, _, stderr) = run_backup(&state, &target, &[]);
+    assert_eq!(code, 1, "{stderr}");
+    assert!(has_hint_of(&stderr, &Error::HoldsState { path: target }));
+}
