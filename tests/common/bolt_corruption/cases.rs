@@ -166,6 +166,19 @@ pub(crate) const CORRUPTION_CASES: &[CorruptionCase] = &[
             file.set_free_page(0, file.freelist_page());
         },
     ),
+    (
+        "the freelist holds itself out of order",
+        &["BOLT-011"],
+        |file| {
+            let freelist = file.freelist_page();
+            let last = file.last_element(freelist);
+            let highest = file.meta().high_water;
+            file.append_pages(1);
+            file.set_header(freelist, |header| header.count += 2);
+            file.set_free_page(last + 1, highest);
+            file.set_free_page(last + 2, freelist);
+        },
+    ),
     ("a free page is forgotten", &["BOLT-012"], |file| {
         file.set_header(file.freelist_page(), |header| header.count -= 1);
     }),
