@@ -89,6 +89,25 @@ impl PlannedChanges {
         })
     }
 
+    /// Repeats the comparison once the servers to write are locked, because a server may have
+    /// changed its state while this command waited for the lock.
+    pub(super) fn confirm(
+        self,
+        plan: &Plan<'_>,
+        root: &Root,
+        options: &WriteOptions<'_>,
+    ) -> Result<PlannedChanges, Error> {
+        if !self.servers.contains(&Change::Written) {
+            return Ok(self);
+        }
+        let current = PlannedChanges::new(plan, root, options)?;
+        if current.servers != self.servers {
+            let path = root.path().to_owned();
+            return Err(durable::Error::Changed { path }.into());
+        }
+        Ok(current)
+    }
+
     /// Returns the servers of `plan` whose directories are to be written.
     pub(super) fn servers_to_write<'p>(&self, plan: &'p Plan<'_>) -> Vec<(&'p Server, Role)> {
         plan.roles()
@@ -157,7 +176,8 @@ impl PlanComparer<'_> {
         Ok(Change::Written)
     }
 
-    /// Compares a server's directory with the plan and, if it differs, with the legacy plan.
+    /// Compares a server's directory with the plan and, if it differs, with the plan that earlier
+    /// releases made. If it matches neither, the differences from the current plan are returned.
     fn compare_with_either_plan(
         &self,
         directory: &Path,

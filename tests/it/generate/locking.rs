@@ -89,3 +89,44 @@ fn init_containers_can_run_concurrently_on_a_shared_volume() {
     let expected = ["cluster.json", "sequencer-1", "sequencer-2", "sequencer-3"];
     assert_eq!(file_names(&dir.path().join("a/b/c")), expected);
 }
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+fn log_that_is_written_during_the_wait_for_its_lock_is_kept() {
+    let dir = temp_dir();
+    run_generate(dir.path(), &[]);
+    let state = dir.path().canonicalize().unwrap().join("raft-state");
+    // Two servers are incomplete, so they need no --force.
+    fs::remove_file(state.join("sequencer-1/raft-stable.db")).unwrap();
+    fs::remove_file(state.join("sequencer-2/raft-stable.db")).unwrap();
+    let path = state.join("sequencer-2/raft-log.db");
+    let log = File::open(&path).unwrap();
+    log.lock().unwrap();
+
+    let args = [
+        &["generate", "--lock-timeout", "60s"],
+        &THREE_SERVER_FLAGS[..],
+    ]
+    .concat();
+    let mut child = command(dir.path(), &args)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    // The comparison is over when the command holds two locks: the directory and the first log.
+    let pid = format!(" {} ", child.id());
+    while fs::read_to_string("/proc/locks")
+        .unwrap()
+        .matches(&pid)
+        .count()
+        < 2
+    {
+        assert!(child.try_wait().unwrap().is_none());
+        thread::sleep(std::time::Duration::from_millis(10));
+    }
+    fs::write(&path, "new entries").unwrap();
+    log.unlock().unwrap();
+
+    assert_eq!(child.wait().unwrap().code(), Some(1));
+    assert_eq!(fs::read(&path).unwrap(), b"new entries");
+}
