@@ -1,9 +1,10 @@
 //! Relations between paths: the parent directory, and containment.
 
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path};
 
-use super::directory::Directory;
+use super::directory::{Directory, DirectoryId};
 
 /// Returns the directory that contains `path`. That is `.` for a bare name, and `/` for `/`.
 pub(crate) fn parent(path: &Path) -> &Path {
@@ -18,16 +19,30 @@ pub(crate) fn parent(path: &Path) -> &Path {
 ///
 /// Directories are compared by device and inode, so symbolic links, `..` and bind mounts cannot
 /// hide the relation. The last components of `path` need not exist. Those of `directories` that
-/// cannot be opened for reading are ignored.
+/// do not exist are ignored, and so are those below a directory that this user cannot enter.
 pub(crate) fn is_within<'a>(
     path: &Path,
     directories: impl IntoIterator<Item = &'a Path>,
 ) -> io::Result<bool> {
     let existing = open_deepest_existing(path)?;
-    let ids: Vec<_> = directories
-        .into_iter()
-        .filter_map(|path| Directory::open(path).ok()?.id().ok())
-        .collect();
+    let mut ids = Vec::new();
+    for directory in directories {
+        // This needs no permission on the directory itself.
+        match directory.metadata() {
+            Ok(metadata) => ids.push(DirectoryId {
+                device: metadata.dev(),
+                inode: metadata.ino(),
+            }),
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::NotFound
+                        | io::ErrorKind::NotADirectory
+                        | io::ErrorKind::PermissionDenied
+                ) => {}
+            Err(error) => return Err(error),
+        }
+    }
     existing.is_within(&ids)
 }
 

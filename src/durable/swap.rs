@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use rustix::io::Errno;
 
 use super::DIRECTORY_MODE;
-use super::directory::Directory;
+use super::directory::{Directory, is_directory};
 use super::disk::{Disk, EntryRef};
 use super::error::{Error, IoError};
 use super::fingerprint::EntryFingerprint;
@@ -169,21 +169,14 @@ impl<'a> Swap<'a> {
         Ok(self.stage.path().join(NEW_DIR).join(name))
     }
 
-    /// Finds the version of the entry `name` that running the swap in `direction` would leave in
+    /// Finds the version of `entry` that running the swap in `direction` would leave in
     /// place. If there is no such version, the returned path does not exist.
-    ///
-    /// Returns `None` if the journal does not list the entry, or the entry cannot be inspected.
     pub(super) fn locate_surviving_version(
         &self,
-        name: &str,
+        entry: &JournalEntry,
         direction: SwapDirection,
-    ) -> Option<PathBuf> {
-        let entry = self
-            .journal
-            .entries
-            .iter()
-            .find(|entry| entry.name == name)?;
-        let state = self.inspect_entry(entry).ok()?;
+    ) -> Result<PathBuf, Error> {
+        let state = self.inspect_entry(entry)?;
         let is_new_live = state.occupant() == Occupant::New;
         let is_old_moved = state.in_old.is_some();
 
@@ -200,7 +193,7 @@ impl<'a> Swap<'a> {
             }
             SwapDirection::RollBack => self.live_path(entry),
         };
-        Some(path)
+        Ok(path)
     }
 
     /// Swaps in all entries and makes the renames durable.
@@ -341,7 +334,7 @@ impl<'a> Swap<'a> {
             };
             let area_path = Path::new(area.dir_name());
             for subdir in &retained_dirs {
-                if area_dir.child(subdir).is_ok() {
+                if area_dir.lstat(subdir)?.as_ref().is_some_and(is_directory) {
                     stage_dirs.push(area_path.join(subdir));
                 }
             }

@@ -7,7 +7,7 @@ use super::dir::{self, StateDir};
 use super::replacement::{Replacement, ReplacementTargets};
 use super::replacement_record::RootKind;
 use super::server_dirs::ServerDirs;
-use crate::durable::{self, IoError, Root};
+use crate::durable::{self, IoError, Presence, Root, presence};
 
 /// The location to which the new databases of servers are written.
 #[derive(Debug, Clone, Copy)]
@@ -153,7 +153,7 @@ fn refuse_output_inside_server(directory: &Path, dirs: &[StateDir]) -> Result<()
 fn refuse_existing_servers(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> {
     for dir in dirs {
         let path = directory.join(dir.id());
-        if path.symlink_metadata().is_ok() {
+        if path.is_symlink() || presence(&path)? != Presence::Absent {
             return Err(dir::Error::Existing { path });
         }
     }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use super::path_kind::{FOREIGN_STORE_NAMES, PathKind, is_empty_dir, readable_entries};
-use crate::durable::open_file;
+use crate::durable::{Presence, open_file, presence};
 use crate::raft::{LOG_FILE, STABLE_FILE};
 use crate::report::{Finding, FindingId};
 
@@ -237,7 +237,8 @@ pub(super) fn is_named_store(path: &Path) -> bool {
     let has_store_name = path
         .file_name()
         .is_some_and(|name| PathKind::from_path(name) == PathKind::OtherStore);
-    if !has_store_name || !path.exists() {
+    // A link to a volume that is not mounted still marks a store.
+    if !has_store_name || path.symlink_metadata().is_err() {
         return false;
     }
 
@@ -248,7 +249,7 @@ pub(super) fn is_named_store(path: &Path) -> bool {
 
     // An empty store may be the mount point of a missing volume, unless the log is next to it.
     if is_empty_file_or_dir(path) {
-        return !path.with_file_name(LOG_FILE).exists();
+        return !matches!(presence(&path.with_file_name(LOG_FILE)), Ok(Presence::File));
     }
     true
 }
@@ -264,12 +265,12 @@ fn is_empty_file_or_dir(path: &Path) -> bool {
 fn has_database(path: &Path) -> bool {
     [LOG_FILE, STABLE_FILE]
         .iter()
-        .any(|name| path.join(name).exists())
+        .any(|name| path.join(name).symlink_metadata().is_ok())
 }
 
 /// Identifies the software that wrote the file or directory `path`.
 fn identify_writer(path: &Path) -> Option<StoreWriter> {
-    if path.is_dir() {
+    if presence(path).ok()? == Presence::Directory {
         return STORE_SUBDIRS
             .iter()
             .find_map(|subdir| writer_from_file_names(&list_names(&path.join(subdir))));

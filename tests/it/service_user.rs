@@ -180,3 +180,17 @@ fn backup_with_a_file_of_root_is_not_given_away() {
     host.expect(0, "chown 0 state/cluster.json; ./tool backup state backups");
     assert_eq!(host.run("stat -c %u backups/*").stdout, b"0\n");
 }
+
+#[test]
+#[ignore = "extended: needs root"]
+fn backup_into_a_server_directory_that_cannot_be_listed_is_refused() {
+    let host = Host::new();
+    host.expect(0, "mv backups state/a; chmod 311 state/a");
+    assert!(
+        !host
+            .run("$SERVICE backup state/a state/a/backups")
+            .status
+            .success()
+    );
+    assert_eq!(host.run("ls -A state/a/backups").stdout, b"");
+}

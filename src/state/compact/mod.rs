@@ -14,7 +14,7 @@ use rewrite::rewrite;
 pub(crate) use rewrite::{KEEP_ALL, copy_pairs, index_after, open_for_rewrite, verify_copy};
 use serde::Serialize;
 
-use crate::durable::{Committed, IoError, Recovery, Root};
+use crate::durable::{Committed, IoError, Presence, Recovery, Root, presence};
 use crate::report::Progress;
 pub use crate::state::Destination;
 #[doc(hidden)]
@@ -203,8 +203,9 @@ fn copy_other_files(
         let target = to.join(entry.file_name());
         // A link to snapshots on another disk is followed, because the log may be unusable without
         // them.
-        let is_linked_snapshots =
-            file_type.is_symlink() && kind == PathKind::Snapshots && source.is_dir();
+        let is_linked_snapshots = file_type.is_symlink()
+            && kind == PathKind::Snapshots
+            && presence(&source)? == Presence::Directory;
         if file_type.is_dir() || is_linked_snapshots {
             copy_other_files(&source, &target, &relative_path, stage)?;
             stage

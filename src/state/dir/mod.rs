@@ -33,11 +33,11 @@ pub struct StateDir {
 /// The files that every backup of this tool has next to its server directories.
 pub(crate) const BACKUP_MARKER_FILES: [&str; 2] = ["manifest.json", "SHA256SUMS"];
 
-/// Returns whether the directory `path` is a backup.
+/// Returns whether the directory `path` is a backup. Its marker files need not be readable.
 pub(crate) fn is_backup(path: &Path) -> bool {
     BACKUP_MARKER_FILES
         .iter()
-        .all(|file| path.join(file).is_file())
+        .all(|file| path.join(file).symlink_metadata().is_ok())
 }
 
 impl From<&StateDir> for StateDir {

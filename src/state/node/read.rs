@@ -6,7 +6,7 @@
 use std::io;
 
 use super::{Node, consistency};
-use crate::durable::IoError;
+use crate::durable::{IoError, Presence, presence};
 use crate::raft::Log;
 use crate::report::{Finding, FindingId};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
@@ -107,7 +107,7 @@ impl Node {
     /// Creates a placeholder for a server whose log is in a foreign `store`. Its bolt databases are
     /// not read, because they may be outdated.
     pub(crate) fn from_foreign_store(dir: &StateDir, store: &ForeignStore) -> Node {
-        let log_remark = if !dir.log_path().exists() {
+        let log_remark = if matches!(presence(&dir.log_path()), Ok(Presence::Absent)) {
             ""
         } else if store.is_at_least_as_new_as_log(dir.path()) {
             ". The older raft-log.db was not checked"

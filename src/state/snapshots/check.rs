@@ -4,7 +4,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use super::PEEK_LEN;
-use crate::durable::open_file;
+use crate::durable::{Presence, open_file, presence};
 use crate::payload::{Head, NotAPayload};
 use crate::raft::codec::decode_peers;
 use crate::raft::{CRC64, META_FILE, SNAPSHOTS_DIR, STATE_FILE, SnapshotMeta};
@@ -56,7 +56,10 @@ pub(crate) fn check_all(directory: &Path, listed: &[SnapshotMeta]) -> Vec<Findin
     let mut findings = Vec::new();
     for (position, meta) in listed.iter().take(MAX_CHECKED_SNAPSHOTS).enumerate() {
         let snapshot_findings = check(directory, meta, position == 0);
-        if directory.join(&meta.directory).is_dir() {
+        if !matches!(
+            presence(&directory.join(&meta.directory)),
+            Ok(Presence::Absent)
+        ) {
             findings.extend(snapshot_findings);
         }
     }

@@ -208,3 +208,13 @@ fn output_file_replaces_a_link_and_not_its_target() {
     assert_eq!(code, 0, "{stderr}");
     assert_unchanged(&fixture.state, &before);
 }
+
+#[test]
+fn compacted_copy_does_not_omit_snapshots_on_an_unmounted_volume() {
+    let fixture = Fixture::new();
+    symlink("unmounted", fixture.state.join("a/snapshots")).unwrap();
+    let output = fixture.path("compacted");
+    let (code, _, stderr) = fixture.compact(&["--output-dir", output.to_str().unwrap()]);
+    assert_eq!(code, 2, "{stderr}");
+    assert!(!output.exists());
+}

@@ -174,12 +174,12 @@ fn volume_text(forecast: &VolumeForecast) -> String {
         .file_system
         .as_deref()
         .unwrap_or("unknown file system");
-    let mut text = format!(
-        "Volume: {file_system}, {} free.",
-        format_bytes(forecast.volume.free)
-    );
+    let Some(free) = forecast.volume.reported_free() else {
+        return paragraph(&format!("Volume: {file_system}, free space unknown."));
+    };
+    let mut text = format!("Volume: {file_system}, {} free.", format_bytes(free));
     if let Some(growth) = forecast.growth {
-        text += &format!(" {}.", growth_text(growth, forecast.volume.free));
+        text += &format!(" {}.", growth_text(growth, free));
     }
     paragraph(&text)
 }

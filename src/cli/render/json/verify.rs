@@ -156,11 +156,11 @@ impl<'a> VolumeJson<'a> {
         VolumeJson {
             nodes: &forecast.nodes,
             file_system: volume.file_system.as_deref(),
-            free_bytes: volume.free,
+            free_bytes: volume.reported_free().unwrap_or(0),
             bytes_per_hour: forecast.growth.map(|growth| growth.bytes_per_hour),
             hours_to_fill: forecast
                 .growth
-                .and_then(|growth| growth.hours_to_fill(volume.free)),
+                .and_then(|growth| growth.hours_to_fill(volume.reported_free()?)),
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::log_stats::{StatsOutput, TermTotals};
 use crate::cli::render::progress::ProgressBar;
-use crate::durable::{free_space, parent};
+use crate::durable::{Volume, parent};
 use crate::raft::Index;
 use crate::report::Progress;
 use crate::state::entries::{Entries, LogStatistics};
@@ -43,7 +43,9 @@ impl Options {
         let growth = Store::read(entries.path())
             .ok()
             .and_then(|store| statistics.growth(&store));
-        let free_bytes = free_space(parent(entries.path())).ok();
+        let free_bytes = Volume::from_path(parent(entries.path()))
+            .ok()
+            .and_then(|volume| volume.reported_free());
         self.format.print(
             || text::render(&statistics, growth, free_bytes),
             || json_output(&statistics, growth, free_bytes),
