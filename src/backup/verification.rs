@@ -5,14 +5,12 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use tempfile::TempDir;
-
 use super::NO_PROGRESS;
 use super::copy::{CopyError, copy_and_hash};
 use super::error::Error;
 use super::manifest::{FileEntry, Manifest, NodeEntry, NodeInfo};
 use super::open::{Backup, BackupFormat};
-use crate::durable::{IoError, ensure_free_space, temp_dir};
+use crate::durable::{IoError, TempDir, ensure_free_space, temp_dir};
 use crate::payload::Release;
 use crate::report::{Finding, FindingId, Progress};
 use crate::state::CheckLevel;

@@ -160,7 +160,7 @@ impl AtomicCreate {
 
     /// Returns the names of the stages that killed processes left in `directory`.
     pub(crate) fn list_abandoned(directory: &Path) -> Result<Vec<String>, Error> {
-        let stages = lock_abandoned_stages(&open_directory(directory)?)?;
+        let stages = lock_abandoned_stages(&open_directory(directory)?, HIDDEN_PREFIX)?;
         Ok(stages
             .into_iter()
             .map(|stage| stage.name.to_string_lossy().into_owned())
@@ -169,7 +169,11 @@ impl AtomicCreate {
 
     /// Removes the stages that killed processes left in `directory`, and returns their names.
     pub(crate) fn remove_abandoned(directory: &Path) -> Result<Vec<String>, Error> {
-        remove_abandoned_stages(&mut Disk::default(), &open_directory(directory)?)
+        remove_abandoned_stages(
+            &mut Disk::default(),
+            &open_directory(directory)?,
+            HIDDEN_PREFIX,
+        )
     }
 
     /// Removes the entry `name` from `directory` atomically. A crash leaves either the complete
@@ -218,7 +222,7 @@ fn prepare_destination(
     created_dirs: &mut CreatedDirs,
 ) -> Result<(Directory, Directory), Error> {
     let destination = created_dirs.open_or_create(disk, path, None)?;
-    remove_abandoned_stages(disk, &destination)?;
+    remove_abandoned_stages(disk, &destination, HIDDEN_PREFIX)?;
     let stage = create_locked_stage(disk, &destination)?;
     Ok((destination, stage))
 }
@@ -252,12 +256,15 @@ struct AbandonedStage {
 }
 
 /// Finds and locks the abandoned stages in `directory`. Stages of other users are ignored.
-fn lock_abandoned_stages(directory: &Directory) -> Result<Vec<AbandonedStage>, Error> {
+fn lock_abandoned_stages(
+    directory: &Directory,
+    prefix: &str,
+) -> Result<Vec<AbandonedStage>, Error> {
     let current = CreatorProcess::current(directory)
         .map_err(IoError::context("reading", directory.path()))?;
     let mut abandoned = Vec::new();
     for (name, file_type) in directory.entries()? {
-        if file_type != FileType::Directory || !has_prefix(&name, HIDDEN_PREFIX) {
+        if file_type != FileType::Directory || !has_prefix(&name, prefix) {
             continue;
         }
         // A stage that cannot be inspected is skipped, because another process may have removed it.
@@ -280,9 +287,13 @@ fn lock_abandoned_stages(directory: &Directory) -> Result<Vec<AbandonedStage>, E
 }
 
 /// Removes the abandoned stages in `directory`. Returns the names of those that could be removed.
-fn remove_abandoned_stages(disk: &mut Disk, directory: &Directory) -> Result<Vec<String>, Error> {
+pub(super) fn remove_abandoned_stages(
+    disk: &mut Disk,
+    directory: &Directory,
+    prefix: &str,
+) -> Result<Vec<String>, Error> {
     let mut removed = Vec::new();
-    for stage in lock_abandoned_stages(directory)? {
+    for stage in lock_abandoned_stages(directory, prefix)? {
         if disk
             .remove_tree(EntryRef::new(directory, &stage.name))
             .is_ok()

@@ -7,11 +7,19 @@ use std::path::Path;
 use tempfile::TempDir;
 
 use super::labels::{host_identity, is_owner_alive};
-use crate::durable::{self, IoError, Sha256};
+use crate::durable::{IoError, Sha256};
 
 /// Creates a temporary directory. If this process is killed, a later run removes the directory.
 pub(super) fn create_temp_dir() -> Result<TempDir, IoError> {
-    durable::temp_dir(&format!("{}oci{}", host_prefix(), std::process::id()))
+    let prefix = format!(
+        "op-conductor-init-{}oci{}-",
+        host_prefix(),
+        std::process::id()
+    );
+    TempDir::with_prefix(prefix).map_err(IoError::context(
+        "creating a directory in",
+        &std::env::temp_dir(),
+    ))
 }
 
 /// Removes the temporary directories in `parent` that killed runs on this host left behind.

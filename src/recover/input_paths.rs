@@ -4,15 +4,13 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use tempfile::TempDir;
-
 use super::backup_checksums::{BackupChecksums, add_checksum_mismatches};
 use super::collect::CollectedFile;
 use super::error::{Error, FormatError};
 use super::input::{Input, Origin};
 use super::rollback_check::mark_rolled_back;
 use crate::backup::{self, Backup, BackupContent, Catalog};
-use crate::durable::{IoError, Presence, open_file, parent, presence, read_input};
+use crate::durable::{IoError, Presence, TempDir, open_file, parent, presence, read_input};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::{ServerDirs, StateDir, is_server};
 use crate::text::TextError;

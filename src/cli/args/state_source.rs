@@ -4,13 +4,11 @@
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use tempfile::TempDir;
-
 use crate::backup::{Backup, Catalog, EXTENSION};
 use crate::cli::failure::Failure;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::shell_quote_path;
-use crate::durable::temp_dir;
+use crate::durable::{TempDir, temp_dir};
 use crate::report::FindingId;
 use crate::restore::{self, RestoreOptions, RestorePlan};
 use crate::state::Node;

@@ -6,10 +6,9 @@
 //! another program is opened.
 
 use jammdb::{DB, OpenOptions};
-use tempfile::TempDir;
 
 pub use super::Error;
-use crate::durable::temp_dir;
+use crate::durable::{TempDir, temp_dir};
 
 /// The size at which the buffered pairs are written in one transaction.
 const MAX_BUFFERED_LEN: usize = 8 << 20;

@@ -1,0 +1,82 @@
+//! Directories in `TMPDIR`. Each is locked while it is in use, so that a later command can remove
+//! those of a killed process.
+
+use std::io;
+use std::path::Path;
+
+use super::atomic_create::remove_abandoned_stages;
+use super::directory::Directory;
+use super::disk::Disk;
+use super::error::IoError;
+use super::flock::{LockKind, try_flock};
+
+/// The prefix of the names. Earlier releases did not lock their directories, and used another one.
+const PREFIX: &str = "op-conductor-init~tmp-";
+/// The maximum number of attempts, if other processes remove a directory before it is locked.
+const MAX_ATTEMPTS: u32 = 100;
+
+/// A temporary directory that is removed on drop.
+#[derive(Debug)]
+pub(crate) struct TempDir {
+    dir: tempfile::TempDir,
+    _lock: Directory,
+}
+
+impl TempDir {
+    pub(crate) fn path(&self) -> &Path {
+        self.dir.path()
+    }
+
+    fn new_in(parent: &Path, purpose: &str) -> io::Result<TempDir> {
+        // A failed cleanup must not prevent the current command.
+        if let Ok(parent) = Directory::open(parent) {
+            let _ = remove_abandoned_stages(&mut Disk::default(), &parent, PREFIX);
+        }
+        for _ in 0..MAX_ATTEMPTS {
+            let dir = tempfile::TempDir::with_prefix_in(format!("{PREFIX}{purpose}-"), parent)?;
+            let lock = match Directory::open(dir.path()) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                result => result?,
+            };
+            // If the file system has no locks, no other process can lock and remove the directory.
+            let is_ours = try_flock(&lock, LockKind::Exclusive).unwrap_or(true);
+            if is_ours && dir.path().try_exists()? {
+                return Ok(TempDir { dir, _lock: lock });
+            }
+        }
+        Err(io::Error::other("another process keeps removing it"))
+    }
+}
+
+impl AsRef<Path> for TempDir {
+    fn as_ref(&self) -> &Path {
+        self.path()
+    }
+}
+
+/// Creates a directory in `TMPDIR`. `purpose` becomes part of its name.
+pub(crate) fn temp_dir(purpose: &str) -> Result<TempDir, IoError> {
+    let parent = std::env::temp_dir();
+    TempDir::new_in(&parent, purpose).map_err(IoError::context("creating a directory in", &parent))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn only_abandoned_directories_are_removed() {
+        let parent = tempfile::tempdir().unwrap();
+        let in_use = TempDir::new_in(parent.path(), "first").unwrap();
+        let abandoned = parent.path().join(format!("{PREFIX}killed"));
+        let foreign = parent.path().join("op-conductor-init-0.5.0");
+        fs::create_dir_all(abandoned.join("a")).unwrap();
+        fs::create_dir(&foreign).unwrap();
+
+        TempDir::new_in(parent.path(), "second").unwrap();
+        assert!(!abandoned.exists());
+        assert!(in_use.path().exists() && foreign.exists());
+    }
+}
