@@ -94,3 +94,13 @@ fn logs_that_differ_at_their_first_index_are_not_called_disjoint() {
     assert_eq!(status, 1);
     assert_snapshot!(stdout);
 }
+
+#[test]
+fn logs_without_a_common_index_are_inconclusive() {
+    let dir = server_with_log(10, 10);
+    fs::create_dir(dir.path().join("later")).unwrap();
+    write_log(&dir.path().join("later/raft-log.db"), 31..=40, 10);
+    let output = run_line(dir.path(), "log diff node later --format json");
+    assert_eq!(output.status.code(), Some(2));
+    assert_eq!(stdout_json(&output).get("equal"), Some(&Value::Null));
+}

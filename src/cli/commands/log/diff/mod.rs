@@ -27,7 +27,7 @@ starts later than the other one does not count as different.
 Exit status:
   0  the logs match at every index that both contain
   1  the logs differ
-  2  the logs could not be compared")]
+  2  the logs could not be compared, or have no index in common")]
 pub(crate) struct Options {
     /// Directory of the first server
     a: PathBuf,
@@ -78,10 +78,12 @@ impl Options {
             || text::render(a, b, &comparison),
             || json_output(a, b, &comparison),
         )?;
-        Ok(if logs_match {
+        Ok(if !logs_match {
+            Verdict::Failed
+        } else if comparison.matching.is_some() {
             Verdict::Passed
         } else {
-            Verdict::Failed
+            Verdict::Inconclusive
         })
     }
 }

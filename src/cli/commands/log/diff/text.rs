@@ -42,11 +42,16 @@ fn headline(comparison: &Comparison) -> String {
             &format!("the logs diverge at index {}", divergence.index),
         );
     }
-    let summary = match comparison.matching {
-        Some(matching) => format!("the logs match {}", range_text(matching)),
-        None => "nothing to compare, because the logs have no index in common".to_owned(),
-    };
-    result_line(ResultWord::Ok, &summary)
+    match comparison.matching {
+        Some(matching) => result_line(
+            ResultWord::Ok,
+            &format!("the logs match {}", range_text(matching)),
+        ),
+        None => result_line(
+            ResultWord::Incomplete,
+            "nothing to compare, because the logs have no index in common",
+        ),
+    }
 }
 
 fn log_row(name: &str, log: ComparedLog<'_>) -> Vec<String> {
