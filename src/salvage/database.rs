@@ -11,7 +11,8 @@ use super::tolerant_file::{DEFAULT_PAGE_SIZE, TolerantFile};
 use crate::bolt::{
     self, Check, LeafReader, Metas, PageId, ProblemKind, Reader, TreeLeaves, TxId, guess_page_size,
 };
-use crate::report::Progress;
+use crate::raft::{Index, LOGS_BUCKET, LogChecker};
+use crate::report::{Finding, Progress};
 
 /// The number of bytes that are scanned between two checks for a hole in the file.
 const HOLE_CHECK_INTERVAL: u64 = 1 << 20;
@@ -106,6 +107,24 @@ impl<'p> CorruptDatabase<'p> {
         self.current = Some(current);
         self.page_size = Some(metas.page_size);
         Ok(())
+    }
+
+    /// Checks the entries of the current version before index `end`, as `verify` does. The pages of
+    /// that version must be valid.
+    pub(super) fn check_entries_before(&self, end: Index) -> Result<Vec<Finding>, bolt::Error> {
+        let mut checker = LogChecker::default();
+        if let Some(current) = &self.current {
+            current
+                .reader
+                .check_and_visit(LOGS_BUCKET, &mut |key, value| {
+                    // The entry at `end` is included, because a term is checked against the next one.
+                    if key <= end.to_key().as_slice() {
+                        checker.push(key, value);
+                    }
+                })?;
+        }
+        let (_, findings) = checker.finish();
+        Ok(findings)
     }
 
     /// Returns the page size, or the default if it is unknown.

@@ -8,7 +8,7 @@ use super::snapshot_repair::RebuiltFile;
 use crate::bolt::{Check, Problem};
 use crate::raft::Index;
 use crate::report::{Category, Finding, FindingId, Severity};
-use crate::state::dir::SNAPSHOTS_DIR;
+use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
 use crate::state::{corruption_finding, describe_corruption};
 
 /// Number of problems that are shown for each database. Beyond it, only the first of each id is
@@ -33,6 +33,17 @@ pub(super) fn corruption(check: &Check) -> Vec<Finding> {
         findings.push(corruption_finding(problem, severity));
     }
     findings
+}
+
+/// Converts the errors about entries that a snapshot covers into warnings. A gap there is normal.
+pub(super) fn corrupt_entries(findings: Vec<Finding>) -> impl Iterator<Item = Finding> {
+    findings
+        .into_iter()
+        .filter(|finding| finding.severity == Severity::Error && !finding.is(FindingId::LogGap))
+        .map(|mut finding| {
+            finding.severity = Severity::Warning;
+            finding.in_file(LOG_FILE)
+        })
 }
 
 /// Returns whether `problem` concerns only the allocation of pages, and leaves the content intact.

@@ -166,10 +166,27 @@ fn stage_newest_log(
     let mut losses = selected.possible_losses;
     losses.extend(findings::block_defects(&block_report));
     losses.extend(conflict.map(findings::conflicting_entry));
+
+    // A corrupt entry that the snapshot covers is dropped with all earlier ones. That loses
+    // nothing, but the operator must learn that the disk has corrupted data.
+    let mut dropped = Vec::new();
+    if findings::losses_from_corruption(&database.check).is_empty()
+        && let Some(kept) = selected.ranges.first()
+        && let LogBounds::Entries { first, .. } = LogBounds::read(database.current.as_ref())
+        && first.index < kept.first
+    {
+        dropped = database
+            .check_entries_before(kept.first)
+            .map_err(&bolt_error)?;
+    }
+    let mut log_findings = DatabaseFindings::new(LOG_FILE, Some(&database), losses);
+    log_findings
+        .corruption
+        .extend(findings::corrupt_entries(dropped));
     Ok(StagedLog {
         spans: group_by_origin(&selected.ranges),
         last_entry: selected.ranges.last().map(EntryRange::last_entry),
-        findings: DatabaseFindings::new(LOG_FILE, Some(&database), losses),
+        findings: log_findings,
     })
 }
 

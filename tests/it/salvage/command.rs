@@ -17,6 +17,8 @@ use super::finding_ids::{
 use crate::backup::permission_bits;
 use crate::common::state::{add_snapshot, append_log_entry, create_test_cluster, run};
 use crate::common::temp_dir;
+use crate::fixtures::command_line::{run_line, stdout_json};
+use crate::fixtures::sample_state::server_with_log;
 
 const PAGE_SIZE: usize = 4096;
 
@@ -400,4 +402,26 @@ fn linked_directory_is_salvaged_in_place() {
     );
     assert!(fs::symlink_metadata(&server).unwrap().is_symlink());
     assert!(!disk.join("a").exists());
+}
+
+#[test]
+fn corrupt_entry_that_the_snapshot_covers_is_reported() {
+    let dir = server_with_log(40, 10);
+    add_snapshot(&dir.path().join("node"), 30, 3);
+    let log = dir.path().join("node/raft-log.db");
+    let mut bytes = fs::read(&log).unwrap();
+    let entry_start = [&20_u64.to_be_bytes()[..], b"\x86"].concat();
+    let offset = bytes
+        .windows(9)
+        .position(|window| window == entry_start)
+        .unwrap();
+    bytes[offset + 8] = 0xc1;
+    fs::write(log, bytes).unwrap();
+
+    let report = stdout_json(&run_line(
+        dir.path(),
+        "salvage node --output-dir out --format json",
+    ));
+    assert_eq!(report["entries"][0]["first_index"], 21, "{report}");
+    assert_eq!(report["damage"][0]["id"], "RAFT-002", "{report}");
 }

@@ -36,7 +36,7 @@ and `recover` check.
 
 If data was lost and a quorum of the other servers is healthy, remove the server
 from the cluster and re-add it with an empty directory. If there is no quorum,
-include the salvaged state when you run `recover plan`.
+pass both the salvaged state and its corrupt original to `recover plan`.
 
 Exit status:
   0  no data was lost
@@ -109,7 +109,10 @@ impl Options {
         }
         set_quiet_findings(salvaged.damage.iter().chain(&salvaged.doubts), "");
         self.format
-            .print(|| text::render(&salvaged), || SalvageOutput::new(&salvaged))
+            .print(
+                || text::render(&salvaged, self.state_dir.path()),
+                || SalvageOutput::new(&salvaged),
+            )
             .map_err(|failure| failure.after_success("the state was salvaged"))?;
         Ok(if salvaged.nothing_lost {
             Verdict::Passed

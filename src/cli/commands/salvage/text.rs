@@ -1,14 +1,16 @@
 //! The text output of `salvage`.
 
+use std::path::Path;
+
 use crate::cli::render::findings::finding_text;
 use crate::cli::render::next_steps::{NextStep, next_steps};
 use crate::cli::render::replacement_notices::undo_instructions;
-use crate::cli::render::text::{ResultWord, fields, result_line, table};
+use crate::cli::render::text::{ResultWord, fields, result_line, shell_quote_path, table};
 use crate::report::Finding;
 use crate::salvage::{Origin, Salvaged, Span};
 
 /// Renders the result, the salvaged data, the findings, and the next steps after a data loss.
-pub(super) fn render(salvaged: &Salvaged) -> String {
+pub(super) fn render(salvaged: &Salvaged, original: &Path) -> String {
     let mut sections = vec![
         outcome_line(salvaged),
         detail_fields(salvaged),
@@ -30,7 +32,7 @@ pub(super) fn render(salvaged: &Salvaged) -> String {
         sections.push(undo_instructions(replaced));
     }
     if !salvaged.nothing_lost {
-        sections.push(steps_after_data_loss());
+        sections.push(steps_after_data_loss(salvaged, original));
     }
     sections.join("\n")
 }
@@ -38,7 +40,7 @@ pub(super) fn render(salvaged: &Salvaged) -> String {
 /// Renders the first line, which states whether data was lost and whether anything was written.
 fn outcome_line(salvaged: &Salvaged) -> String {
     let id = &salvaged.id;
-    if salvaged.nothing_lost && salvaged.damage.is_empty() {
+    if salvaged.nothing_lost && salvaged.damage.is_empty() && salvaged.doubts.is_empty() {
         result_line(
             ResultWord::Ok,
             &format!("salvaged all data of server {id}. No corruption was found."),
@@ -107,16 +109,28 @@ fn findings_section(title: &str, findings: &[Finding]) -> String {
     format!("{title}:\n{}\n", text.trim_end())
 }
 
-fn steps_after_data_loss() -> String {
+fn steps_after_data_loss(salvaged: &Salvaged, original: &Path) -> String {
+    let original = shell_quote_path(original);
+    let mut recovery = NextStep::new(
+        "If there is no quorum, plan a recovery from both the salvaged state and its corrupt \
+         original, which may hold later blocks. Add the state of all other servers to the plan. \
+         See docs/runbooks/disaster-recovery.md",
+    );
+    let copy = if let Some(directory) = &salvaged.directory {
+        shell_quote_path(directory)
+    } else {
+        recovery = recovery.with_command(format!(
+            "op-conductor-init salvage {original} --output-dir salvaged"
+        ));
+        "salvaged".to_owned()
+    };
+
     next_steps(&[
         NextStep::new("Do not start op-conductor on this state."),
         NextStep::new(
             "If a quorum of the other servers is healthy, remove this server from the cluster and \
              re-add it with an empty directory. See docs/runbooks/replace-server.md",
         ),
-        NextStep::new(
-            "If there is no quorum, recover the cluster from the remaining state with `recover \
-             plan`. See docs/runbooks/disaster-recovery.md",
-        ),
+        recovery.with_command(format!("op-conductor-init recover plan {copy} {original}")),
     ])
 }
