@@ -20,12 +20,7 @@ const SEPARATORS: [char; 8] = [' ', ':', '/', '?', '&', '=', ';', ','];
 
 /// The parts of a request that no message may show.
 #[derive(Default)]
-pub(super) struct Secrets {
-    /// Secrets that are removed wherever they appear.
-    long: Vec<String>,
-    /// Secrets that are removed only where they are not part of a longer word.
-    short: Vec<String>,
-}
+pub(super) struct Secrets(Vec<String>);
 
 impl Secrets {
     /// Adds the user information, the path and the query of a URL.
@@ -68,7 +63,7 @@ impl Secrets {
 
     /// Adds the parts of `text` that are long enough to be keys.
     fn add_long_parts(&mut self, text: &str) {
-        self.long.extend(
+        self.0.extend(
             text.split(SEPARATORS)
                 .filter(|part| part.len() >= MIN_KEY_LEN)
                 .map(str::to_owned),
@@ -77,10 +72,11 @@ impl Secrets {
 
     /// Adds text that is known to be secret, however short it is.
     fn add(&mut self, secret: &str) {
-        if secret.len() >= MIN_KEY_LEN {
-            self.long.push(secret.to_owned());
-        } else if !secret.is_empty() {
-            self.short.push(secret.to_owned());
+        if !secret.is_empty() {
+            self.0.push(secret.to_owned());
+            // A server repeats a part of the URL as it has decoded it.
+            self.0
+                .push(String::from_utf8_lossy(&percent_decode(secret)).into_owned());
         }
     }
 
@@ -88,13 +84,11 @@ impl Secrets {
     /// secret is not recognised.
     pub(super) fn redact(mut self, text: &str) -> String {
         // One secret may contain another.
-        self.long.sort_by_key(|secret| Reverse(secret.len()));
+        self.0.sort_by_key(|secret| Reverse(secret.len()));
+        self.0.dedup();
         let mut text = text.to_owned();
-        for secret in &self.long {
-            text = text.replace(secret, REDACTED);
-        }
-        for secret in &self.short {
-            text = redact_standalone(&text, secret);
+        for secret in &self.0 {
+            text = redact_secret(&text, secret);
         }
         text
     }
@@ -106,19 +100,83 @@ fn is_secret_name(name: &str) -> bool {
     SECRET_NAMES.iter().any(|part| name.contains(part))
 }
 
-/// Redacts the occurrences of `secret` that are not part of a longer word.
-fn redact_standalone(text: &str, secret: &str) -> String {
+/// Redacts each occurrence of `secret`, even if some of its characters are escaped. A short secret
+/// is redacted only where it is not part of a longer word.
+fn redact_secret(text: &str, secret: &str) -> String {
     let mut redacted = String::new();
-    let mut copied_len = 0;
-    for (start, _) in text.match_indices(secret) {
-        let end = start + secret.len();
-        if !text[..start].ends_with(char::is_alphanumeric)
-            && !text[end..].starts_with(char::is_alphanumeric)
+    let mut rest = text;
+    while let Some(next) = rest.chars().next() {
+        if let Some(after) = rest
+            .strip_prefix(secret)
+            .or_else(|| strip_escaped(rest, secret))
         {
-            redacted += &text[copied_len..start];
-            redacted += REDACTED;
-            copied_len = end;
+            let is_in_word = redacted.ends_with(char::is_alphanumeric)
+                || after.starts_with(char::is_alphanumeric);
+            if secret.len() >= MIN_KEY_LEN || !is_in_word {
+                redacted += REDACTED;
+                rest = after;
+                continue;
+            }
+        }
+        redacted.push(next);
+        rest = &rest[next.len_utf8()..];
+    }
+    redacted
+}
+
+/// Returns the text after `secret`, if `text` starts with some spelling of it.
+fn strip_escaped<'a>(mut text: &'a str, secret: &str) -> Option<&'a str> {
+    for expected in secret.chars() {
+        text = strip_escape(text, expected).or_else(|| text.strip_prefix(expected))?;
+    }
+    Some(text)
+}
+
+/// Returns the text after an escape sequence of JSON, a URL or HTML that stands for `character`.
+fn strip_escape(text: &str, character: char) -> Option<&str> {
+    let code = u32::from(character);
+    let spellings = match text.chars().next()? {
+        // A gateway may quote the JSON of another server, which escapes it twice.
+        '\\' => vec![
+            format!(r"\u{code:04x}"),
+            format!(r"\\u{code:04x}"),
+            format!(r"\\\{character}"),
+            format!(r"\\{character}"),
+            format!(r"\{character}"),
+        ],
+        '%' => vec![format!("%{code:02x}")],
+        '&' if character == '&' && text.starts_with("&amp;") => return text.strip_prefix("&amp;"),
+        '&' => vec![format!("&#{code};"), format!("&#x{code:x};")],
+        // A server that decodes a query turns a plus sign into a space.
+        ' ' if character == '+' => return text.strip_prefix(' '),
+        _ => return None,
+    };
+    spellings.iter().find_map(|spelling| {
+        let (start, rest) = text.split_at_checked(spelling.len())?;
+        start.eq_ignore_ascii_case(spelling).then_some(rest)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn escaped_secret_is_redacted_entirely() {
+        for spelling in [
+            "ab/cd+efg=",
+            r"ab\/cd\u002Befg\u003d",
+            r"ab\\\/cd+efg=",
+            "ab%2Fcd%2befg%3D",
+            "ab&#x2F;cd&#43;efg=",
+            "ab/cd efg=",
+        ] {
+            let mut secrets = Secrets::default();
+            secrets.add_url(&Uri::from_static("http://host/?key=ab%2Fcd%2Befg%3D"));
+            assert_eq!(
+                secrets.redact(&format!("bad key {spelling}.")),
+                format!("bad key {REDACTED}.")
+            );
         }
     }
-    redacted + &text[copied_len..]
 }
