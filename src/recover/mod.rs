@@ -25,6 +25,8 @@
 //! | `set_back` | rolled back |
 //! | `Ran`, `GoneOn` | the state has been used |
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 mod applied_state;
 mod apply;
 mod backup_checksums;

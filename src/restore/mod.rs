@@ -6,6 +6,8 @@
 //! 3. [`PreparedRestore::commit`] swaps the directories in, using the journal of
 //!    [`durable`](crate::durable). If the value is dropped instead, nothing changes.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 mod backup_choice;
 mod comparison;
 mod compat;

@@ -21,6 +21,8 @@
 //! in another directory gets a [`SalvageMark`], because a server that has lost a vote or an
 //! entry can help to elect a second leader, or a leader that lacks a committed entry.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 mod block_check;
 mod database;
 mod entry_ranges;

@@ -6,6 +6,7 @@ use anyhow::Context;
 
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
+use crate::durable::{Presence, presence};
 use crate::state;
 
 /// Deletes the Raft files in the directory `replaced`. Returns the directory if other files remain
@@ -30,5 +31,6 @@ pub(super) fn discard_replaced(
             path.display()
         ));
     }
-    Ok(replaced.exists().then_some(replaced))
+    let may_remain = !matches!(presence(&replaced), Ok(Presence::Absent));
+    Ok(may_remain.then_some(replaced))
 }

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::Node;
+use crate::durable::{Presence, parent, presence};
 use crate::raft::{Index, check_stable};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::corruption::REJOIN_HINT;
@@ -105,7 +106,12 @@ fn check_dangling_link(directory: &Path, name: &str) -> Option<Finding> {
 
     // bbolt creates the file that a link points to, but not its parent directory.
     let is_database = name != SNAPSHOTS_DIR;
-    if is_database && directory.join(&target).parent().is_some_and(Path::is_dir) {
+    if is_database
+        && matches!(
+            presence(parent(&directory.join(&target))),
+            Ok(Presence::Directory)
+        )
+    {
         return None;
     }
 
