@@ -18,6 +18,11 @@ const OMITTED_MEMBER_HINT: &str = "list every op-conductor of the old cluster, b
     paused could start a second sequencer. If a server has failed, make sure that it cannot start \
     again, remove it with conductor_removeServer on the old leader, and run `handover` without it";
 
+/// The next step if the old cluster has an active sequencer whose URL is not known.
+const TWO_SEQUENCERS_HINT: &str = "two active sequencers fork the chain. Pause the op-conductors, and \
+    call admin_stopSequencer on the op-node whose blocks the other nodes do not receive. Then run \
+    `handover` again, with the op-node of the old leader as --from";
+
 /// The failure that ended a handover after its preconditions had been checked.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -71,6 +76,12 @@ pub enum Cause {
     /// call that starts the new sequencer at `url`.
     #[error("{cause}. A failed call may still start {url} as a second sequencer")]
     StartPending { url: String, cause: Box<Cause> },
+    /// The new sequencer is active, but it is not that of the leader at `url`.
+    #[error("op-conductor at {url} does not confirm that the leader's op-node is sequencing")]
+    LeaderNotSequencing { url: String },
+    /// The old cluster, whose leader is at `url`, has an active sequencer beside the new one.
+    #[error("op-conductor at {url} reports that the old cluster has an active sequencer too")]
+    OldLeaderSequencing { url: String },
 }
 
 impl Cause {
@@ -86,15 +97,16 @@ impl Cause {
                  chain. Then run `handover` again"
             }
             Cause::Unpublished { .. } => {
-                "restart the new op-node with the same --p2p.sequencer.key as the old op-node, and \
-                 run `handover` again. If the key is wrong, the other op-nodes log \"invalid block \
+                "shut down the new op-node now, because it may still publish its abandoned blocks. \
+                 Start it with the same --p2p.sequencer.key or signer as the old op-node, and run \
+                 `handover` again. If the key is wrong, the other op-nodes log \"invalid block \
                  signature\""
             }
-            Cause::NotEnabled { .. } => start_hint(Some(StartRejection::NotEnabled)),
+            Cause::NotEnabled { .. } => start_hint(StartRejection::NotEnabled),
             Cause::Fenced { .. } => {
-                "restart the new op-node to stop its sequencer, which would otherwise resume as \
-                 soon as its op-conductor becomes the leader. Then transfer leadership back to \
-                 that op-conductor, and run `handover` again"
+                "shut down the new op-node now, because it may still publish queued blocks, and \
+                 resumes sequencing if its op-conductor becomes the leader. Then start it again, \
+                 transfer leadership back to that op-conductor, and run `handover` again"
             }
             Cause::StartPending { .. } => {
                 "shut down the new op-node now, because two active sequencers fork the chain. Fix \
@@ -104,7 +116,17 @@ impl Cause {
                 "watch the chain for a minute, because the failed RPC call may still take effect. \
                  Run `handover` again after you have fixed the cause, or if the chain halts"
             }
-            _ => "fix the cause, and run `handover` again",
+            Cause::LeaderNotSequencing { .. } => {
+                "set --to to the op-node in the --node.rpc of the leader's op-conductor, and run \
+                 `handover` again"
+            }
+            Cause::Interrupted
+            | Cause::Rpc(_)
+            | Cause::NoBlock { .. }
+            | Cause::Unhealthy { .. }
+            | Cause::NotFollowing { .. }
+            | Cause::NoFallback { .. }
+            | Cause::OldLeaderSequencing { .. } => "fix the cause, and run `handover` again",
         }
     }
 }
@@ -213,6 +235,40 @@ pub enum Error {
     Forked { from: String, to: String },
     /// The sequencer at `url` should be active after the switch or its rollback, but has stopped.
     StoppedUnexpectedly { url: String },
+    /// The op-conductor at `leader` reports an active sequencer that is neither of the two
+    /// op-nodes. `beside` is the URL of the new op-node, if that is active too.
+    ThirdSequencer {
+        leader: String,
+        beside: Option<String>,
+    },
+    /// The sequencer at `from` was stopped, but the old cluster's `leader` still has an active one.
+    WrongSequencerStopped { from: String, leader: String },
+    /// The chain is halted, and `heads`, those of `from` and `to`, are on different branches.
+    Diverged {
+        from: String,
+        to: String,
+        heads: Box<[Block; 2]>,
+    },
+    /// The chain is halted, and only the op-node of the leader at `url` has `block`.
+    LeaderHasOtherBlock { url: String, block: Block },
+    /// The new node is not known to be op-node, and the leader at `url` does not report whether its
+    /// sequencer is active.
+    NoProxy { url: String },
+    /// The new node started on the hash of a trial start, which op-node always rejects.
+    TrialStartAccepted { url: String, is_stopped: bool },
+}
+
+/// The state in which an error leaves the servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum EndState {
+    /// Nothing was changed, because a precondition is not met.
+    Refused,
+    /// Nothing was changed, but a server cannot be used or needs the operator's attention.
+    Faulty,
+    /// The handover has begun, and the sequencer of this side is active.
+    Active(Side),
+    /// The handover has begun, and the operator must inspect the sequencers.
+    Unsettled,
 }
 
 impl fmt::Display for Error {
@@ -235,6 +291,56 @@ impl From<RpcError> for Error {
 }
 
 impl Error {
+    /// Classifies this error. The result decides the exit status, and which op-conductors may be
+    /// resumed.
+    #[deny(clippy::wildcard_enum_match_arm)]
+    fn end_state(&self) -> EndState {
+        match self {
+            Error::OneNode { .. }
+            | Error::OnePeer { .. }
+            | Error::OneConductor { .. }
+            | Error::OtherChain { .. }
+            | Error::OtherSequencer
+            | Error::BothHaveConductor
+            | Error::BothWait { .. }
+            | Error::NoneHasConductor
+            | Error::ConductorNeeded { .. }
+            | Error::NoLeader { .. }
+            | Error::NotLeader { .. }
+            | Error::OtherLeader { .. }
+            | Error::NoQuorum { .. }
+            | Error::NotAll { .. }
+            | Error::Unhealthy { .. }
+            | Error::NoClient { .. }
+            | Error::NoStart { .. }
+            | Error::SameMembers { .. }
+            | Error::NoOldCluster { .. }
+            | Error::NoProxy { .. }
+            | Error::ThirdSequencer { beside: None, .. } => EndState::Refused,
+            Error::Node { .. }
+            | Error::Conductor { .. }
+            | Error::NoMethod { .. }
+            | Error::OtherProgram { .. }
+            | Error::BothActive { .. }
+            | Error::Diverged { .. }
+            | Error::LeaderHasOtherBlock { .. }
+            | Error::ThirdSequencer {
+                beside: Some(_), ..
+            } => EndState::Faulty,
+            Error::Kept { .. } | Error::Returned { .. } => EndState::Active(Side::Old),
+            Error::Silent { .. } | Error::Paused { .. } => EndState::Active(Side::New),
+            Error::StoppedElsewhere { .. }
+            | Error::Unclear { .. }
+            | Error::Stuck { .. }
+            | Error::Halted { .. }
+            | Error::LeftPaused { .. }
+            | Error::Forked { .. }
+            | Error::StoppedUnexpectedly { .. }
+            | Error::WrongSequencerStopped { .. }
+            | Error::TrialStartAccepted { .. } => EndState::Unsettled,
+        }
+    }
+
     /// Returns whether the handover was refused or undone cleanly. Otherwise a server could not be
     /// used, or the sequencers need the operator's attention.
     pub fn is_refusal(&self) -> bool {
@@ -244,22 +350,10 @@ impl Error {
         if let Error::Returned { cause, .. } = self {
             return !matches!(**cause, Cause::StartPending { .. });
         }
-        !matches!(
-            self,
-            Error::Node { .. }
-                | Error::Conductor { .. }
-                | Error::NoMethod { .. }
-                | Error::OtherProgram { .. }
-                | Error::BothActive { .. }
-                | Error::Forked { .. }
-                | Error::StoppedUnexpectedly { .. }
-                | Error::StoppedElsewhere { .. }
-                | Error::Unclear { .. }
-                | Error::Stuck { .. }
-                | Error::Halted { .. }
-                | Error::Silent { .. }
-                | Error::Paused { .. }
-        )
+        match self.end_state() {
+            EndState::Refused | EndState::Active(Side::Old) => true,
+            EndState::Faulty | EndState::Active(Side::New) | EndState::Unsettled => false,
+        }
     }
 
     /// Returns whether the watcher interrupted the handover, and the handover has not moved
@@ -277,10 +371,9 @@ impl Error {
 
     /// Returns the side whose sequencer is active according to this error of the switch, if any.
     pub(super) fn active_side(&self) -> Option<Side> {
-        match self {
-            Error::Kept { .. } | Error::Returned { .. } => Some(Side::Old),
-            Error::Silent { .. } | Error::Paused { .. } => Some(Side::New),
-            _ => None,
+        match self.end_state() {
+            EndState::Active(side) => Some(side),
+            EndState::Refused | EndState::Faulty | EndState::Unsettled => None,
         }
     }
 
@@ -319,20 +412,10 @@ impl Error {
     /// Returns whether the error occurred after all preconditions were met, when the handover may
     /// have paused an op-conductor, or stopped or started a sequencer.
     fn may_have_changed_servers(&self) -> bool {
-        matches!(
-            self,
-            Error::Kept { .. }
-                | Error::StoppedElsewhere { .. }
-                | Error::Returned { .. }
-                | Error::Unclear { .. }
-                | Error::Stuck { .. }
-                | Error::Halted { .. }
-                | Error::Silent { .. }
-                | Error::Paused { .. }
-                | Error::LeftPaused { .. }
-                | Error::Forked { .. }
-                | Error::StoppedUnexpectedly { .. }
-        )
+        match self.end_state() {
+            EndState::Refused | EndState::Faulty => false,
+            EndState::Active(_) | EndState::Unsettled => true,
+        }
     }
 
     /// Returns the sentence that describes this error.
@@ -462,6 +545,46 @@ impl Error {
             Error::NoOldCluster { from } => {
                 format!("--old-conductor was given, but {from} does not use an op-conductor")
             }
+            Error::ThirdSequencer {
+                leader,
+                beside: None,
+            } => format!(
+                "op-conductor at {leader} reports an active sequencer that is neither --from nor --to"
+            ),
+            Error::ThirdSequencer {
+                leader,
+                beside: Some(to),
+            } => {
+                format!("{to} and the op-node of the leader at {leader} are both active sequencers")
+            }
+            Error::WrongSequencerStopped { from, leader } => format!(
+                "the sequencer at {from} was stopped, but op-conductor at {leader} reports another \
+                 active one. The new sequencer was not started, and the op-conductors are paused"
+            ),
+            Error::Diverged { from, to, heads } => format!(
+                "the chain is halted and has forked: {from} is at block {} ({}), and {to} is at \
+                 block {} ({}) of another branch",
+                heads[0].number, heads[0].hash, heads[1].number, heads[1].hash
+            ),
+            Error::LeaderHasOtherBlock { url, block } => format!(
+                "the chain is halted, and the op-node of the leader at {url} has block {} ({}), \
+                 which the handover would discard",
+                block.number, block.hash
+            ),
+            Error::NoProxy { url } => format!(
+                "--to is not known to be op-node, and op-conductor at {url} does not report whether \
+                 its sequencer is active, so the handover could not be confirmed"
+            ),
+            Error::TrialStartAccepted { url, is_stopped } => {
+                let state = if *is_stopped {
+                    "was stopped again"
+                } else {
+                    "could not be stopped"
+                };
+                format!(
+                    "{url} started sequencing on the invalid hash of a trial start, and {state}"
+                )
+            }
             Error::LeftPaused { urls, error } => {
                 format!(
                     "{}. The handover has left these op-conductors paused: {}",
@@ -579,8 +702,9 @@ impl Error {
             Error::Halted { url, block, .. } => {
                 let start = calls.command(url, "admin_startSequencer", &json!([block]));
                 return format!(
-                    "run `handover` again to resume the handover, or start the old sequencer \
-                     manually, which abandons any blocks that only the new op-node has:\n{start}"
+                    "run `handover` again to resume the handover. Or shut down the new op-node and \
+                     start the old sequencer, which abandons any blocks that only the new op-node \
+                     has:\n{start}"
                 );
             }
             Error::Silent { url, cause } => match &**cause {
@@ -600,6 +724,11 @@ impl Error {
                     "keep this sequencer, and do not start the old one, which would discard blocks. \
                      Run `handover` again when the old op-node responds and has caught up"
                 }
+                Cause::LeaderNotSequencing { .. } => {
+                    "transfer leadership to the op-conductor of this sequencer with \
+                     conductor_transferLeaderToServer, and run `handover` again with that \
+                     op-conductor as --conductor"
+                }
                 Cause::Interrupted => "run the command again to complete the handover",
                 _ => {
                     "check the logs of this op-node and of its op-conductor, and run `handover` \
@@ -607,6 +736,9 @@ impl Error {
                      restart this op-node with --sequencer.stopped, and swap --from and --to"
                 }
             },
+            Error::Paused { cause, .. } if matches!(**cause, Cause::OldLeaderSequencing { .. }) => {
+                TWO_SEQUENCERS_HINT
+            }
             Error::Paused { .. } => "run the command again to complete the handover",
             Error::SameMembers { .. } => {
                 "if two clusters use the same member names, pass every op-conductor of the old cluster \
@@ -614,6 +746,39 @@ impl Error {
                  listed twice, and that conductor_overrideLeader is not set"
             }
             Error::NoOldCluster { .. } => "check --from, or omit --old-conductor",
+            Error::ThirdSequencer { beside: None, .. } | Error::WrongSequencerStopped { .. } => {
+                "run `handover` again with the op-node of that leader, as --from if its cluster is \
+                 the old one, and as --to if it is the new one"
+            }
+            Error::ThirdSequencer {
+                beside: Some(_), ..
+            } => TWO_SEQUENCERS_HINT,
+            Error::Diverged { from, to, heads } => {
+                let [start_old, start_new] =
+                    [(from, heads[0]), (to, heads[1])].map(|(url, head)| {
+                        calls.command(url, "admin_startSequencer", &json!([head.hash]))
+                    });
+                return format!(
+                    "choose the branch that the other nodes of the chain follow, and run only one of \
+                     these commands while all op-conductors are paused. To discard the branch of --to, \
+                     which ends at block {}:\n{start_old}\nTo discard the branch of --from, which ends \
+                     at block {}:\n{start_new}\nRun `handover` again when both op-nodes follow the \
+                     chosen branch",
+                    heads[1].number, heads[0].number
+                );
+            }
+            Error::LeaderHasOtherBlock { .. } => {
+                "pass the op-node of that leader as --from or --to, or wait until the new op-node has \
+                 received the block. Then run `handover` again"
+            }
+            Error::NoProxy { .. } => {
+                "check that the leader runs with --rpc.enable-proxy, that it reaches its node, and that \
+                 no gateway blocks admin_sequencerActive"
+            }
+            Error::TrialStartAccepted { .. } => {
+                "shut down that node now, because any block that it publishes forks the chain. Replace \
+                 it with op-node, and run `handover` again"
+            }
             Error::LeftPaused { error, .. } => {
                 return format!(
                     "{}. Paused op-conductors do not fail over. If you abandon the handover, call \
@@ -627,19 +792,24 @@ impl Error {
 }
 
 /// Returns the fix for an op-node that rejects `admin_startSequencer`.
-pub(super) fn start_hint(rejection: Option<StartRejection>) -> &'static str {
+pub(super) fn start_hint(rejection: StartRejection) -> &'static str {
     match rejection {
-        Some(StartRejection::NotEnabled) => {
+        StartRejection::NotEnabled => {
             "restart the new op-node with --sequencer.enabled and --sequencer.stopped, and run \
              `handover` again"
         }
-        Some(StartRejection::NotLeader) => {
+        StartRejection::NotLeader => {
             "set --conductor to the op-conductor that the new op-node uses in its --conductor.rpc"
         }
-        Some(StartRejection::NoUnsafeHead) => {
+        StartRejection::NoUnsafeHead => {
             "the new op-node has only just started, so wait until it is in sync with the chain"
         }
-        _ => "check that the new op-node can reach its op-conductor at the URL in --conductor.rpc",
+        StartRejection::LeaderCheckFailed => {
+            "check that the new op-node can reach its op-conductor at the URL in --conductor.rpc"
+        }
+        StartRejection::AlreadyRunning | StartRejection::HashMismatch => {
+            "the state of the new op-node has just changed, so run `handover` again"
+        }
     }
 }
 

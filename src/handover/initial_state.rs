@@ -12,6 +12,8 @@ use crate::rpc::{Endpoint, NodeProgram, Program, RpcError, StartRejection, resol
 const ENABLE_ADMIN_HINT: &str = "restart op-node with --rpc.enable-admin. If it is the active \
                                  sequencer, do not add --conductor.* flags, because op-node would \
                                  then start with sequencing stopped";
+const OTHER_PROGRAM_HINT: &str = "check that the node runs with --rpc.enable-admin, and that no \
+                                  gateway blocks the method. kona-node also needs --mode=Sequencer";
 const UPGRADE_HINT: &str = "upgrade op-node to v1.9.4 or later";
 
 /// Timeout for resolving the host name of an op-node.
@@ -39,6 +41,7 @@ pub(super) enum Side {
 #[derive(Debug)]
 pub(super) struct OpNodeState {
     pub(super) url: String,
+    pub(super) program: NodeProgram,
     /// Whether the op-node is an active sequencer.
     pub(super) is_active: bool,
     /// Whether the op-node uses an op-conductor.
@@ -50,9 +53,15 @@ pub(super) struct OpNodeState {
     /// Whether the URL leads to the op-node's own host. Only then does a refused connection prove
     /// that the op-node has exited.
     pub(super) is_reached_directly: bool,
-    /// Why the op-node would reject a start. This is probed on the new op-node if it has to be
-    /// started, and on both op-nodes if both are active.
+    /// Why the op-node would reject a start. The old op-node is probed only if it is active and
+    /// has an op-conductor.
     pub(super) start_obstacle: Option<StartObstacle>,
+}
+
+impl OpNodeState {
+    pub(super) fn start_rejection(&self) -> Option<StartRejection> {
+        Some(self.start_obstacle.as_ref()?.rejection)
+    }
 }
 
 /// The reason why an op-node would not start its sequencer.
@@ -60,9 +69,7 @@ pub(super) struct OpNodeState {
 pub(super) struct StartObstacle {
     /// The error of the attempt, for messages.
     pub(super) message: String,
-    /// The kind of error. It is `None` for an unknown one, which typically means that op-node
-    /// cannot reach its op-conductor.
-    pub(super) rejection: Option<StartRejection>,
+    pub(super) rejection: StartRejection,
 }
 
 /// The state that an op-conductor reports.
@@ -83,8 +90,10 @@ pub(super) struct ConductorState {
     pub(super) members: Configuration,
     /// The chain of its op-node. Only a leader reports it.
     pub(super) chain: Option<Chain>,
-    /// Whether its op-node is known to be an active sequencer. Only a leader reports it.
-    pub(super) has_active_sequencer: bool,
+    /// The unsafe head of its op-node. Only a leader reports it.
+    pub(super) unsafe_head: Option<Block>,
+    /// Whether its op-node is an active sequencer. Only a leader reports it.
+    pub(super) is_sequencer_active: Option<bool>,
     /// The error that op-conductor gets from its execution client, if any.
     pub(super) execution_client_error: Option<String>,
 }
@@ -103,13 +112,12 @@ impl InitialState {
         let mut from = query_op_node(&nodes.from)?;
         let mut to = query_op_node(&nodes.to)?;
 
-        // If both sequencers are active, their obstacles show which one has lost leadership.
-        let are_both_active = from.is_active && to.is_active;
-        if !to.is_active || are_both_active {
-            to.start_obstacle = find_obstacle_by_trial_start(&nodes.to);
+        // For an active sequencer, the obstacle shows whether its op-conductor is the leader.
+        if !to.is_active || to.has_conductor {
+            to.start_obstacle = find_obstacle_by_trial_start(&nodes.to, &to)?;
         }
-        if are_both_active {
-            from.start_obstacle = find_obstacle_by_trial_start(&nodes.from);
+        if from.is_active && from.has_conductor {
+            from.start_obstacle = find_obstacle_by_trial_start(&nodes.from, &from)?;
         }
         Ok(InitialState {
             from,
@@ -201,6 +209,7 @@ fn query_op_node(node: &OpNode) -> Result<OpNodeState, Error> {
 
     Ok(OpNodeState {
         url: node.to_string(),
+        program: client.program(),
         is_active,
         has_conductor,
         unsafe_head: client.unsafe_head()?,
@@ -228,24 +237,38 @@ fn leads_to_own_host(endpoint: &Endpoint, peer: &PeerInfo) -> bool {
 /// rejection reveals.
 ///
 /// `None` means that no obstacle is known. It does not prove that a real start will succeed.
-fn find_obstacle_by_trial_start(node: &OpNode) -> Option<StartObstacle> {
+fn find_obstacle_by_trial_start(
+    node: &OpNode,
+    state: &OpNodeState,
+) -> Result<Option<StartObstacle>, Error> {
     // Only op-node is tried, because some releases of kona-node start on any hash.
-    if node.client().program() != NodeProgram::OpNode {
-        return None;
+    if state.program != NodeProgram::OpNode {
+        return Ok(None);
     }
-    let Err(error) = node.control.start_on_nonexistent_block() else {
-        // op-node never accepts this hash, and a server that does has reported no obstacle.
-        return None;
-    };
+    let result = node.control.start_on_nonexistent_block();
+    if let Err(error) = &result
+        && let Some(rejection) = error.start_rejection()
+    {
+        if rejection == StartRejection::HashMismatch {
+            return Ok(None);
+        }
+        return Ok(Some(StartObstacle {
+            message: error.to_string(),
+            rejection,
+        }));
+    }
+    if state.is_active {
+        return Ok(None);
+    }
+    // An error that is not op-node's own says nothing about its sequencer.
+    result?;
 
-    let rejection = error.start_rejection();
-    let is_only_hash_wrong = rejection == Some(StartRejection::HashMismatch);
-    if is_only_hash_wrong {
-        return None;
-    }
-    Some(StartObstacle {
-        message: error.to_string(),
-        rejection,
+    // The server has passed for op-node, but has ignored the hash.
+    let is_stopped = node.control.stop_sequencer().is_ok()
+        || matches!(node.client().is_sequencer_active(), Ok(false));
+    Err(Error::TrialStartAccepted {
+        url: node.to_string(),
+        is_stopped,
     })
 }
 
@@ -257,7 +280,8 @@ fn query_conductor(conductor: &Conductor) -> Result<ConductorState, RpcError> {
     let is_paused = client.is_paused()?;
     let is_healthy = client.is_sequencer_healthy()?;
     let members = client.unvalidated_members()?;
-    let proxied_chain = client.proxied_chain().ok();
+    // A follower refuses to proxy calls.
+    let proxy = is_leader.then_some(client);
 
     Ok(ConductorState {
         url: conductor.to_string(),
@@ -268,8 +292,9 @@ fn query_conductor(conductor: &Conductor) -> Result<ConductorState, RpcError> {
         is_paused,
         is_healthy,
         members,
-        chain: if is_leader { proxied_chain } else { None },
-        has_active_sequencer: is_leader && client.is_proxied_sequencer_active().unwrap_or(false),
+        chain: proxy.and_then(|proxy| proxy.proxied_chain().ok()),
+        unsafe_head: proxy.and_then(|proxy| proxy.proxied_unsafe_head().ok()),
+        is_sequencer_active: proxy.and_then(|proxy| proxy.is_proxied_sequencer_active().ok()),
         execution_client_error: client
             .check_execution_client()
             .err()
@@ -287,7 +312,10 @@ fn admin_method_error(node: &OpNode, cause: RpcError, hint: &'static str) -> Err
     }
     detect_wrong_program(node.endpoint(), Program::OpNode).unwrap_or_else(|| Error::NoMethod {
         cause: cause.to_string(),
-        hint,
+        hint: match node.client().program() {
+            NodeProgram::OpNode => hint,
+            NodeProgram::Other | NodeProgram::Unknown => OTHER_PROGRAM_HINT,
+        },
     })
 }
 

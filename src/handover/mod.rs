@@ -80,6 +80,14 @@ pub struct Timeouts {
     pub health: Duration,
 }
 
+impl Timeouts {
+    /// op-conductor checks the health every few seconds, and needs several blocks after a halt.
+    pub(crate) const DEFAULT: Timeouts = Timeouts {
+        takeover: Duration::from_secs(5),
+        health: Duration::from_secs(60),
+    };
+}
+
 /// A call that a handover made, or an event that it observed.
 #[derive(Debug, Clone)]
 pub struct Step {
@@ -96,6 +104,10 @@ pub struct Step {
 impl Step {
     /// The event whose result names the blocks that a rollback has abandoned.
     pub(crate) const ABANDONED: &str = "abandoned";
+    /// The event whose result names a check that could not be made.
+    pub(crate) const NOT_CHECKED: &str = "not checked";
+    /// The event whose result names a risk, before anything is changed.
+    pub(crate) const WARNING: &str = "warning";
 }
 
 /// Receives the progress of a handover, and can interrupt it.
@@ -105,6 +117,17 @@ pub trait Watcher {
 
     /// Returns whether the handover should be cancelled, so that the old sequencer continues.
     fn is_interrupted(&self) -> bool;
+}
+
+/// A watcher that ignores all steps.
+struct NoWatcher;
+
+impl Watcher for NoWatcher {
+    fn step(&self, _: &Step) {}
+
+    fn is_interrupted(&self) -> bool {
+        false
+    }
 }
 
 /// The result of a successful handover.
@@ -133,15 +156,25 @@ pub fn hand_over(
     execute(nodes, &InitialState::query(nodes)?, timeouts, watcher)
 }
 
-/// Checks all preconditions, and returns the calls that [`hand_over`] would make. Nothing is
-/// changed.
+/// Makes all read-only checks of [`hand_over`], and returns the calls that it would make. Nothing
+/// is changed. The checks watch the chain for a few blocks, with the command's default timeouts.
 pub fn dry_run(nodes: &Nodes) -> Result<PlannedCalls, Error> {
-    plan_calls(nodes, &InitialState::query(nodes)?)
+    plan_calls(
+        nodes,
+        &InitialState::query(nodes)?,
+        Timeouts::DEFAULT,
+        &NoWatcher,
+    )
 }
 
 /// Does the same as [`dry_run`] for servers that have been queried already.
-pub(crate) fn plan_calls(nodes: &Nodes, initial: &InitialState) -> Result<PlannedCalls, Error> {
-    let work = initial.check_preconditions()?;
+pub(crate) fn plan_calls(
+    nodes: &Nodes,
+    initial: &InitialState,
+    timeouts: Timeouts,
+    watcher: &dyn Watcher,
+) -> Result<PlannedCalls, Error> {
+    let work = execution::check_without_changes(nodes, initial, timeouts, watcher)?;
     let mut calls = PlannedCalls::new();
 
     if initial.must_pause_conductors(work) {

@@ -6,7 +6,7 @@ use super::initial_state::{ConductorState, InitialState, OpNodeState, Side};
 use super::way_back::WayBack;
 use super::{Cause, Error, ManualCalls};
 use crate::raft::Server;
-use crate::rpc::StartRejection;
+use crate::rpc::{NodeProgram, StartRejection};
 
 /// The part of a handover that remains to be done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,8 +26,10 @@ impl InitialState {
     pub(super) fn check_preconditions(&self) -> Result<RemainingWork, Error> {
         self.check_same_chain()?;
         let work = self.remaining_work()?;
-        let must_stop_old = work == RemainingWork::StopAndStart;
-        let must_start_new = work != RemainingWork::Confirm;
+        let must_start_new = match work {
+            RemainingWork::StopAndStart | RemainingWork::Start => true,
+            RemainingWork::Confirm => false,
+        };
 
         let mut old_cluster = self.cluster(Side::Old);
         if self.to.has_conductor {
@@ -40,9 +42,7 @@ impl InitialState {
         check_single_leader(&new_cluster)?;
         self.check_conductors_match_op_nodes(&old_cluster, work)?;
 
-        if must_stop_old {
-            self.check_no_second_sequencer(&new_cluster)?;
-        }
+        self.check_no_third_sequencer()?;
         if must_start_new {
             // Only a move between two clusters requires every old member. In a rollback to a single
             // sequencer, the op-conductor of the server that is kept has been stopped.
@@ -53,6 +53,7 @@ impl InitialState {
         }
         check_cluster_can_commit(&new_cluster, work)?;
         check_execution_clients(&new_cluster)?;
+        self.check_leader_can_confirm(&new_cluster)?;
         if must_start_new {
             self.check_no_start_obstacle()?;
         }
@@ -85,18 +86,62 @@ impl InitialState {
         Ok(())
     }
 
-    /// Checks that the new cluster has no active sequencer besides the old one. Its leader may
-    /// manage another op-node than `to`.
-    fn check_no_second_sequencer(&self, new_cluster: &[&ConductorState]) -> Result<(), Error> {
-        for conductor in new_cluster {
-            if conductor.has_active_sequencer {
+    /// Checks that each active sequencer that a leader reports can be the op-node of its side.
+    fn check_no_third_sequencer(&self) -> Result<(), Error> {
+        for leader in &self.conductors {
+            if leader.is_sequencer_active != Some(true) {
+                continue;
+            }
+            let side = self.side_of(leader);
+            let (node, other) = match side {
+                Side::Old => (&self.from, &self.to),
+                Side::New => (&self.to, &self.from),
+            };
+            if node.is_active && node.start_rejection() != Some(StartRejection::NotLeader) {
+                continue;
+            }
+            if side == Side::New && other.is_active {
                 return Err(Error::BothActive {
-                    from: self.from.url.clone(),
-                    to: conductor.url.clone(),
+                    from: other.url.clone(),
+                    to: leader.url.clone(),
                 });
             }
+            return Err(Error::ThirdSequencer {
+                leader: leader.url.clone(),
+                beside: other.is_active.then(|| other.url.clone()),
+            });
         }
         Ok(())
+    }
+
+    /// Checks that the new leader reports the state of its sequencer, unless the new node is
+    /// op-node. Nothing else shows that the blocks of another program reach Raft.
+    fn check_leader_can_confirm(&self, new_cluster: &[&ConductorState]) -> Result<(), Error> {
+        if self.to.program != NodeProgram::OpNode
+            && let Some(leader) = new_cluster.first()
+            && leader.is_sequencer_active.is_none()
+        {
+            return Err(Error::NoProxy {
+                url: leader.url.clone(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Returns the reason why a transfer of leadership cannot keep the new sequencer from
+    /// publishing blocks, as a clause for a message. Returns `None` if it can.
+    pub(super) fn fencing_obstacle(&self) -> Option<&'static str> {
+        if !self.to.has_conductor {
+            return Some("it has no op-conductor");
+        }
+        if self.cluster(Side::New).len() < 2 {
+            return Some("its cluster has no other server to become the leader");
+        }
+        match self.to.program {
+            NodeProgram::OpNode => None,
+            NodeProgram::Other => Some("it is not op-node, and may ignore its op-conductor"),
+            NodeProgram::Unknown => Some("its responses do not show that it is op-node"),
+        }
     }
 
     /// Checks that the trial start of the new sequencer has revealed no obstacle.
@@ -199,9 +244,7 @@ impl InitialState {
     pub(crate) fn specific_hint(&self, error: &Error, calls: ManualCalls<'_>) -> Option<String> {
         match error {
             Error::BothActive { .. } => Some(stop_hint(&[self.sequencer_to_stop()?], calls)),
-            Error::NoStart { .. } => {
-                Some(start_hint(self.to.start_obstacle.as_ref()?.rejection).to_owned())
-            }
+            Error::NoStart { .. } => Some(start_hint(self.to.start_rejection()?).to_owned()),
             Error::NotAll { .. } => {
                 let leader = self
                     .cluster(Side::Old)
@@ -253,10 +296,7 @@ impl InitialState {
     /// Returns whether `node` should yield to `other`. The network receives the blocks of the
     /// sequencer whose op-conductor is the leader.
     fn is_superseded(&self, node: &OpNodeState, other: &OpNodeState) -> bool {
-        let own_conductor_is_follower = node
-            .start_obstacle
-            .as_ref()
-            .is_some_and(|obstacle| obstacle.rejection == Some(StartRejection::NotLeader));
+        let own_conductor_is_follower = node.start_rejection() == Some(StartRejection::NotLeader);
         let first_conductor_is_leader = self
             .conductors
             .first()
@@ -406,6 +446,7 @@ mod tests {
     fn op_node(url: &str) -> OpNodeState {
         OpNodeState {
             url: url.to_owned(),
+            program: NodeProgram::OpNode,
             is_active: false,
             has_conductor: false,
             unsafe_head: Block {
@@ -439,7 +480,8 @@ mod tests {
             is_healthy: true,
             members: members.collect(),
             chain: None,
-            has_active_sequencer: false,
+            unsafe_head: None,
+            is_sequencer_active: None,
             execution_client_error: None,
         }
     }
@@ -520,7 +562,7 @@ mod tests {
     #[test]
     fn old_sequencer_must_stop_if_another_member_of_the_new_cluster_is_active() {
         let mut state = migration_state();
-        state.conductors[0].has_active_sequencer = true;
+        state.conductors[0].is_sequencer_active = Some(true);
         assert!(
             matches!(state.check_preconditions(), Err(Error::BothActive { from, .. }) if from == "old")
         );

@@ -3,7 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::nodes::{Block, Conductor, OpNode};
+use super::nodes::{Conductor, OpNode};
 use super::{Nodes, POLL_INTERVAL};
 
 /// The block time of most OP Stack chains. It is assumed if neither op-node reports its own.
@@ -26,12 +26,24 @@ impl SequencingStatus {
         let mut unsafe_head = None;
         // Each failed query can take seconds, during which the operator waits for the next step.
         let mut reachable = Vec::new();
+        let mut watched = Vec::new();
         for node in [&nodes.from, &nodes.to] {
             let Ok(head) = node.client().unsafe_head() else {
                 servers.push((node.to_string(), "unreachable".to_owned()));
                 continue;
             };
-            servers.push((node.to_string(), describe_op_node(node, head)));
+            let state = match node.client().is_sequencer_active() {
+                Ok(true) => {
+                    watched.push((node, head.number));
+                    "active sequencer"
+                }
+                Ok(false) => "not sequencing",
+                Err(_) => "sequencer state unknown",
+            };
+            servers.push((
+                node.to_string(),
+                format!("{state}, unsafe head {}", head.number),
+            ));
             unsafe_head = unsafe_head.max(Some(head.number));
             reachable.push(node);
         }
@@ -41,9 +53,16 @@ impl SequencingStatus {
 
         // The second block time allows for a block that is late.
         let timeout = query_block_time(&reachable).unwrap_or(DEFAULT_BLOCK_TIME) * 2;
-        let chain = unsafe_head.map(|number| {
-            let is_producing = wait_for_block_after(&reachable, number, timeout);
-            (number, is_producing)
+        let chain = unsafe_head.map(|highest| {
+            // After a rollback, the highest head is abandoned. It is the reference only if neither
+            // op-node is a sequencer.
+            if watched.is_empty() {
+                watched.extend(reachable.iter().map(|node| (*node, highest)));
+            }
+            match wait_for_progress(&watched, timeout) {
+                Some(number) => (number, true),
+                None => (highest, false),
+            }
         });
         SequencingStatus { servers, chain }
     }
@@ -65,36 +84,27 @@ impl SequencingStatus {
 /// Returns the block time that one of the op-nodes reports.
 fn query_block_time(nodes: &[&OpNode]) -> Option<Duration> {
     let chain = nodes.iter().find_map(|node| node.client().chain().ok())?;
-    Some(Duration::from_secs(chain.block_seconds))
+    Some(Duration::from_secs(chain.block_seconds.max(1)))
 }
 
-/// Returns the highest block number that one of the op-nodes reports.
-fn highest_unsafe_head(nodes: &[&OpNode]) -> Option<u64> {
-    nodes
-        .iter()
-        .filter_map(|node| node.client().unsafe_head().ok())
-        .map(|block| block.number)
-        .max()
-}
-
-/// Returns whether one of the op-nodes reports a block above `number` within `timeout`.
-fn wait_for_block_after(nodes: &[&OpNode], number: u64, timeout: Duration) -> bool {
+/// Waits until one of the op-nodes has passed the block number that is listed with it, and returns
+/// that number.
+fn wait_for_progress(heads: &[(&OpNode, u64)], timeout: Duration) -> Option<u64> {
     let deadline = Instant::now() + timeout;
-    while highest_unsafe_head(nodes).is_none_or(|highest| highest <= number) {
+    loop {
+        for &(node, number) in heads {
+            if node
+                .client()
+                .unsafe_head()
+                .is_ok_and(|head| head.number > number)
+            {
+                return Some(number);
+            }
+        }
         if Instant::now() > deadline {
-            return false;
+            return None;
         }
         sleep(POLL_INTERVAL);
-    }
-    true
-}
-
-/// Queries an op-node, and describes its status. Any failed query counts as "unreachable".
-fn describe_op_node(node: &OpNode, head: Block) -> String {
-    match node.client().is_sequencer_active() {
-        Ok(true) => format!("active sequencer, unsafe head {}", head.number),
-        Ok(false) => format!("not sequencing, unsafe head {}", head.number),
-        Err(_) => "unreachable".to_owned(),
     }
 }
 

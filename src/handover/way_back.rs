@@ -43,7 +43,8 @@ impl WayBack<'_> {
              Go back to {from} only if it is still at block {number}, and no node other than {to} \
              has a later block. This discards every block that only {to} has. Make sure that no \
              op-conductor restarts that sequencer, and run each command only if the previous one \
-             has returned no error. If the start fails, run `handover` again:\n{}",
+             has returned no error. Then shut down {to} at once, because it may still publish the \
+             discarded blocks. If the start fails, run `handover` again:\n{}",
             commands.join("\n")
         )
     }

@@ -10,8 +10,8 @@ use super::endpoint::{Endpoint, Retry};
 use super::error::RpcError;
 use super::identify_program::has_namespace;
 use super::jsonrpc::decode_result;
-use super::op_node::{Chain, query_chain};
-use super::responses::{LeaderInfo, Member, Membership};
+use super::op_node::{Block, Chain, query_chain};
+use super::responses::{LeaderInfo, Member, Membership, SyncStatus};
 use crate::cluster::{MembersError, MembersFile};
 use crate::raft::Configuration;
 
@@ -99,6 +99,13 @@ impl ConductorClient {
     /// `--rpc.enable-proxy=false`.
     pub(crate) fn proxied_chain(&self) -> Result<Chain, RpcError> {
         query_chain(&self.endpoint, self.retry)
+    }
+
+    /// Returns the unsafe head of op-conductor's op-node. The call fails on a follower, and with
+    /// `--rpc.enable-proxy=false`.
+    pub(crate) fn proxied_unsafe_head(&self) -> Result<Block, RpcError> {
+        let status: SyncStatus = self.call("optimism_syncStatus")?;
+        Ok(status.unsafe_l2.into())
     }
 
     /// Returns whether op-conductor's op-node is the active sequencer. The call fails on a

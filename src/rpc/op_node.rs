@@ -11,7 +11,7 @@ use super::identify_program::NodeProgram;
 use super::responses::{
     BlockInfo, MAX_BLOCK_TIME, OutputAtBlock, PeerInfo, RollupConfig, SyncStatus,
 };
-use crate::payload::Hash;
+use crate::payload::{BlockRef, Hash};
 
 /// A block number that no chain has reached.
 const NONEXISTENT_BLOCK: &str = "0x7fffffff";
@@ -34,6 +34,16 @@ pub struct Chain {
     pub genesis: Hash,
     /// The block time in seconds.
     pub block_seconds: u64,
+}
+
+impl From<Block> for BlockRef {
+    fn from(block: Block) -> BlockRef {
+        BlockRef {
+            number: block.number,
+            hash: block.hash,
+            parent_hash: None,
+        }
+    }
 }
 
 impl From<BlockInfo> for Block {

@@ -11,6 +11,8 @@ pub(crate) enum StartRejection {
     NotEnabled,
     /// op-node's op-conductor is not the leader.
     NotLeader,
+    /// op-node cannot ask its op-conductor whether it is the leader.
+    LeaderCheckFailed,
     /// op-node does not know its unsafe head yet.
     NoUnsafeHead,
     /// The hash in the call is not that of op-node's unsafe head.
@@ -28,6 +30,8 @@ impl StartRejection {
             Some(StartRejection::NotEnabled)
         } else if message.contains("sequencer is not the leader") {
             Some(StartRejection::NotLeader)
+        } else if message.contains("sequencer leader check failed") {
+            Some(StartRejection::LeaderCheckFailed)
         } else if message.contains("no prestate") {
             Some(StartRejection::NoUnsafeHead)
         } else {
@@ -39,7 +43,5 @@ impl StartRejection {
 /// Returns whether `message` is one with which op-node refuses to start or stop its sequencer.
 /// (op-node/rollup/sequencing/sequencer.go `Start`, `Stop`)
 pub(super) fn is_sequencer_rejection(message: &str) -> bool {
-    StartRejection::from_message(message).is_some()
-        || message.contains("sequencer leader check failed")
-        || message.contains("sequencer not running")
+    StartRejection::from_message(message).is_some() || message.contains("sequencer not running")
 }

@@ -6,9 +6,9 @@ use std::time::Instant;
 
 use super::{Handover, poll_until};
 use crate::handover::initial_state::Side;
-use crate::handover::nodes::Conductor;
-use crate::handover::{Cause, Error, POLL_INTERVAL};
-use crate::rpc::RpcError;
+use crate::handover::nodes::{Block, Conductor};
+use crate::handover::{Cause, Error, POLL_INTERVAL, Step};
+use crate::rpc::{NodeProgram, RpcError};
 
 impl<'a> Handover<'a> {
     /// Returns the op-conductors of one side.
@@ -43,12 +43,21 @@ impl<'a> Handover<'a> {
     /// Resumes the op-conductors in `paused` that belong to the old cluster, after the handover has
     /// failed with `error`. Those of the new cluster would start a second sequencer.
     ///
-    /// Returns `error`, together with the op-conductors that could not be resumed.
+    /// Returns `error`, together with the op-conductors that stay paused. One that was paused from
+    /// the beginning is not resumed, because the operator may have paused it.
     pub(super) fn resume_old_cluster(&self, paused: &[&Conductor], error: Error) -> Error {
         let mut urls = Vec::new();
-        for conductor in self.conductors(Side::Old) {
-            let was_paused = paused.iter().any(|other| other.is_same_server(conductor));
-            if was_paused && self.resume(conductor).is_err() {
+        for (conductor, initial) in self
+            .conductors(Side::Old)
+            .into_iter()
+            .zip(self.initial.cluster(Side::Old))
+        {
+            let stays_paused = if paused.iter().any(|other| other.is_same_server(conductor)) {
+                self.resume(conductor).is_err()
+            } else {
+                initial.is_paused
+            };
+            if stays_paused {
                 urls.push(conductor.to_string());
             }
         }
@@ -61,11 +70,56 @@ impl<'a> Handover<'a> {
         }
     }
 
+    /// Confirms through the new cluster's leader that its op-node sequences, and otherwise rolls
+    /// back. A resumed follower would stop the new sequencer, and the leader could not replace it
+    /// if Raft lacks its blocks.
+    pub(super) fn confirm_leader_sequences(&self, last_old_block: Block) -> Result<(), Error> {
+        let Some(&leader) = self.conductors(Side::New).first() else {
+            return Ok(());
+        };
+        let is_confirmed = match leader.client().is_proxied_sequencer_active() {
+            Ok(is_active) => is_active,
+            // op-node has published a block, so a leader has committed that block.
+            Err(error) if self.initial.to.program == NodeProgram::OpNode => {
+                self.report(
+                    leader,
+                    Step::NOT_CHECKED,
+                    format!("whether the leader's op-node is the new sequencer ({error})"),
+                );
+                return Ok(());
+            }
+            Err(_) if matches!(leader.client().is_leader(), Ok(false)) => false,
+            Err(error) => return Err(self.incomplete_error(error.into())),
+        };
+        if is_confirmed {
+            return Ok(());
+        }
+        // The leader gives the same response if another process has stopped the new sequencer.
+        self.check_sequencers(Some(Side::New))?;
+        Err(self.roll_back(
+            last_old_block,
+            Cause::LeaderNotSequencing {
+                url: leader.to_string(),
+            },
+        ))
+    }
+
+    /// Returns the leader of the old cluster, if it reports that its op-node is sequencing.
+    pub(super) fn find_old_leader_with_sequencer(&self) -> Option<&'a Conductor> {
+        self.conductors(Side::Old)
+            .into_iter()
+            .find(|conductor| matches!(conductor.client().is_proxied_sequencer_active(), Ok(true)))
+    }
+
     /// Waits until the new cluster can be resumed. All of its op-conductors must report a healthy
-    /// sequencer, because they would stop an unhealthy one, and the old cluster must be paused.
-    pub(super) fn prepare_conductors(&self, paused: &mut Vec<&'a Conductor>) -> Result<(), Cause> {
-        // An op-conductor that was restarted in the meantime is no longer paused.
-        self.pause_cluster(Side::Old, paused)?;
+    /// sequencer, because they would stop an unhealthy one, and the old cluster must have no active
+    /// sequencer.
+    pub(super) fn wait_until_resumable(&self) -> Result<(), Cause> {
+        if let Some(leader) = self.find_old_leader_with_sequencer() {
+            return Err(Cause::OldLeaderSequencing {
+                url: leader.to_string(),
+            });
+        }
         let deadline = Instant::now() + self.timeouts.health;
         for conductor in self.conductors(Side::New) {
             self.wait_until_healthy(conductor, deadline)?;
@@ -143,6 +197,9 @@ impl<'a> Handover<'a> {
     /// succeeded. op-node publishes no block that its op-conductor does not accept.
     /// (op-node/rollup/sequencing/sequencer.go `onBuildSealed`)
     pub(super) fn fence_new_sequencer(&self) -> bool {
+        if self.initial.fencing_obstacle().is_some() {
+            return false;
+        }
         // The preconditions have checked that the first op-conductor of a cluster is its leader.
         let conductors = self.conductors(Side::New);
         let [leader, followers @ ..] = conductors.as_slice() else {
@@ -161,7 +218,12 @@ impl<'a> Handover<'a> {
                 self.takes_effect(&error, || has_leader_among(followers))
             }
         };
-        has_successor && matches!(leader.client().is_leader(), Ok(false))
+        if !has_successor || !matches!(leader.client().is_leader(), Ok(false)) {
+            return false;
+        }
+        // After `admin_overrideLeader`, op-node bypasses op-conductor, and only its blocks show
+        // that. The second attempt allows for a block that was committed before the transfer.
+        (0..2).any(|_| self.is_chain_quiet())
     }
 }
 

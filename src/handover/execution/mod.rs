@@ -1,8 +1,9 @@
 //! Executes a handover: pauses the op-conductors, switches the sequencer, and resumes them.
 //!
-//! This file has the successful path. The other files add methods to [`Handover`] for controlling
-//! the op-conductors, for controlling one sequencer, and for rolling back.
+//! This file has the successful path. The other files add methods to [`Handover`] for watching
+//! the chain, for controlling the op-conductors and one sequencer, and for rolling back.
 
+mod chain_checks;
 mod conductors;
 mod rollback;
 mod sequencer;
@@ -10,16 +11,17 @@ mod sequencer;
 use std::cell::Cell;
 use std::fmt::Display;
 use std::thread::sleep;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use rollback::NewBlocks;
-use sequencer::{SequencerState, StartError, StartPoint, query_sequencer_state};
+use sequencer::{SequencerState, StartError, StartPoint, WaitError, query_sequencer_state};
 
 use super::initial_state::{InitialState, Side};
 use super::nodes::{Block, Conductor, OpNode};
 use super::preconditions::RemainingWork;
 use super::{Cause, Error, HandoverOutcome, Nodes, POLL_INTERVAL, Step, Timeouts, Watcher};
 use crate::payload::Hash;
+use crate::rpc::{NodeProgram, StartRejection};
 
 /// A handover in progress.
 struct Handover<'a> {
@@ -62,20 +64,66 @@ pub(crate) fn execute(
     timeouts: Timeouts,
     watcher: &dyn Watcher,
 ) -> Result<HandoverOutcome, Error> {
-    let handover = Handover {
-        nodes,
-        initial,
-        timeouts,
-        watcher,
-        started_at: Instant::now(),
-        pending_start: Cell::new(None),
-    };
-    handover.run(initial.check_preconditions()?)
+    let work = initial.check_preconditions()?;
+    Handover::new(nodes, initial, timeouts, watcher).run(work)
+}
+
+/// Makes every read-only check of [`execute`], and returns the work that remains to be done.
+pub(super) fn check_without_changes(
+    nodes: &Nodes,
+    initial: &InitialState,
+    timeouts: Timeouts,
+    watcher: &dyn Watcher,
+) -> Result<RemainingWork, Error> {
+    let work = initial.check_preconditions()?;
+    let handover = Handover::new(nodes, initial, timeouts, watcher);
+    handover.report_limits(work);
+    match work {
+        RemainingWork::StopAndStart => {
+            handover
+                .wait_for_fresh_block()
+                .map_err(|cause| handover.abort(cause))?;
+        }
+        RemainingWork::Start => {
+            let last_block = handover.confirm_chain_is_halted()?.block;
+            if !handover.wait_for_start_point(Side::New, StartPoint::Block(last_block.hash)) {
+                return Err(Error::NoStart {
+                    url: nodes.to.to_string(),
+                    cause: format!("it has not received block {}", last_block.number),
+                });
+            }
+        }
+        RemainingWork::Confirm => {
+            // This only observes, because a sequencer that was active already is never rolled back.
+            handover.switch_sequencer(work)?;
+            handover
+                .wait_until_resumable()
+                .map_err(|cause| handover.incomplete_error(cause))?;
+        }
+    }
+    Ok(work)
 }
 
 impl<'a> Handover<'a> {
+    fn new(
+        nodes: &'a Nodes,
+        initial: &'a InitialState,
+        timeouts: Timeouts,
+        watcher: &'a dyn Watcher,
+    ) -> Handover<'a> {
+        Handover {
+            nodes,
+            initial,
+            timeouts,
+            watcher,
+            started_at: Instant::now(),
+            pending_start: Cell::new(None),
+        }
+    }
+
     /// Performs `work` with the op-conductors paused, and then resumes those of the new sequencer.
     fn run(&self, work: RemainingWork) -> Result<HandoverOutcome, Error> {
+        self.report_limits(work);
         let mut paused = Vec::new();
         if self.initial.must_pause_conductors(work) {
             self.pause_both_clusters_or_abort(&mut paused)?;
@@ -84,7 +132,10 @@ impl<'a> Handover<'a> {
         let result = self.switch_sequencer(work).and_then(|switch| {
             // A fork must be reported before the wait for health, which can take a minute.
             self.check_sequencers(Some(Side::New))?;
-            self.prepare_conductors(&mut paused)
+            // An op-conductor that was restarted in the meantime is no longer paused.
+            self.pause_cluster(Side::Old, &mut paused)
+                .map_err(|error| self.incomplete_error(error.into()))?;
+            self.wait_until_resumable()
                 .map_err(|cause| self.incomplete_error(cause))?;
             Ok(switch)
         });
@@ -110,42 +161,86 @@ impl<'a> Handover<'a> {
         })
     }
 
+    /// Reports what the preconditions could not check, and whether a rollback may be impossible.
+    fn report_limits(&self, work: RemainingWork) {
+        for conductor in &self.initial.conductors {
+            if conductor.is_leader && conductor.is_sequencer_active.is_none() {
+                self.report(
+                    &conductor.url,
+                    Step::NOT_CHECKED,
+                    "whether this leader's op-node is a third active sequencer",
+                );
+            }
+        }
+        if work == RemainingWork::Confirm {
+            return;
+        }
+        let to = &self.nodes.to;
+        if self.initial.to.program != NodeProgram::OpNode {
+            self.report(
+                to,
+                Step::NOT_CHECKED,
+                "whether this node accepts a start, because a trial is safe only with op-node",
+            );
+        }
+        if let Some(obstacle) = self.initial.fencing_obstacle() {
+            let warning = format!(
+                "this node cannot be fenced, because {obstacle}. If it stops responding after its \
+                 start, the chain may halt until you shut it down and start the old sequencer"
+            );
+            self.report(to, Step::WARNING, warning);
+        }
+    }
+
     /// Fails if the op-nodes contradict `result`, whatever the preceding steps have concluded. A
     /// gateway can deliver a call late, and a restart can stop or start a sequencer.
     fn check_result(&self, result: &Result<SwitchPoint, Error>) -> Result<(), Error> {
         match result {
             Ok(_) => self.check_sequencers(Some(Side::New)),
-            Err(error) if error.has_fenced_new_sequencer() => self.check_not_stopped(Side::Old),
+            Err(error) if error.has_fenced_new_sequencer() => {
+                self.check_not_stopped(Side::Old, self.query_state_or_report(Side::Old))
+            }
             Err(error) => self.check_sequencers(error.active_side()),
         }
     }
 
     /// Fails if both sequencers are active, or if that of `active_side` is stopped.
     fn check_sequencers(&self, active_side: Option<Side>) -> Result<(), Error> {
-        let Nodes { from, to, .. } = self.nodes;
-        let are_both_active = [from, to]
-            .into_iter()
-            .all(|node| matches!(query_sequencer_state(node), Ok(SequencerState::Active)));
-        if are_both_active {
+        let old_state = self.query_state_or_report(Side::Old);
+        let new_state = self.query_state_or_report(Side::New);
+        if old_state == SequencerState::Active && new_state == SequencerState::Active {
             return Err(Error::Forked {
-                from: from.to_string(),
-                to: to.to_string(),
+                from: self.nodes.from.to_string(),
+                to: self.nodes.to.to_string(),
             });
         }
         match active_side {
-            Some(side) => self.check_not_stopped(side),
+            Some(Side::Old) => self.check_not_stopped(Side::Old, old_state),
+            Some(Side::New) => self.check_not_stopped(Side::New, new_state),
             None => Ok(()),
         }
     }
 
-    fn check_not_stopped(&self, side: Side) -> Result<(), Error> {
-        let node = self.op_node(side);
-        if matches!(query_sequencer_state(node), Ok(SequencerState::Stopped)) {
-            return Err(Error::StoppedUnexpectedly {
-                url: node.to_string(),
-            });
+    fn check_not_stopped(&self, side: Side, state: SequencerState) -> Result<(), Error> {
+        match state {
+            SequencerState::Stopped => Err(Error::StoppedUnexpectedly {
+                url: self.op_node(side).to_string(),
+            }),
+            SequencerState::Active | SequencerState::Unknown => Ok(()),
         }
-        Ok(())
+    }
+
+    /// Returns the state of a sequencer. An unknown state is reported as not checked.
+    fn query_state_or_report(&self, side: Side) -> SequencerState {
+        let node = self.op_node(side);
+        query_sequencer_state(node).unwrap_or_else(|error| {
+            self.report(
+                node,
+                Step::NOT_CHECKED,
+                format!("whether this op-node is sequencing now ({error})"),
+            );
+            SequencerState::Unknown
+        })
     }
 
     /// Pauses all op-conductors, and adds those that were not paused before to `paused`. If that
@@ -171,6 +266,16 @@ impl<'a> Handover<'a> {
                     .wait_for_fresh_block()
                     .map_err(|cause| self.abort(cause))?;
                 let last_hash = self.stop_old_sequencer(latest.block)?;
+                // These queries delay the start, so they are omitted if the trial start has shown
+                // that the old leader's sequencer is the one that was just stopped.
+                if self.initial.from.start_rejection() != Some(StartRejection::AlreadyRunning)
+                    && let Some(leader) = self.find_old_leader_with_sequencer()
+                {
+                    return Err(Error::WrongSequencerStopped {
+                        from: self.nodes.from.to_string(),
+                        leader: leader.to_string(),
+                    });
+                }
                 self.start_new_sequencer(last_hash, latest)?
             }
             RemainingWork::Start => {
@@ -187,44 +292,11 @@ impl<'a> Handover<'a> {
             }
         };
         let first_new_block = self.confirm_first_block(last_old_block)?;
+        self.confirm_leader_sequences(last_old_block.block)?;
         Ok(SwitchPoint {
             last_old_block,
             first_new_block,
         })
-    }
-
-    /// Waits until both op-nodes have a block that was just produced, so that almost an entire
-    /// block time remains for the switch. That block is above every head that was seen before.
-    fn wait_for_fresh_block(&self) -> Result<ObservedBlock, Cause> {
-        let Nodes { from, to, .. } = self.nodes;
-        let deadline = Instant::now() + self.next_block_timeout();
-        let starting_head = from.client().unsafe_head()?;
-        let highest_number = starting_head.number.max(self.initial.highest_head().number);
-        loop {
-            let new_head = ObservedBlock::now(to.client().unsafe_head()?);
-            let old_head = from.client().unsafe_head()?;
-            let is_fresh = new_head.block.number > highest_number;
-            let is_in_sync = new_head.block == old_head;
-            if is_fresh && is_in_sync {
-                return Ok(new_head);
-            }
-            if self.watcher.is_interrupted() {
-                return Err(Cause::Interrupted);
-            }
-            if new_head.observed_at > deadline {
-                let is_chain_halted = old_head == starting_head;
-                if is_chain_halted {
-                    return Err(Cause::NoBlock {
-                        url: from.to_string(),
-                    });
-                }
-                return Err(Cause::Behind {
-                    url: to.to_string(),
-                    block: old_head.hash,
-                });
-            }
-            sleep(POLL_INTERVAL);
-        }
     }
 
     /// Stops the old sequencer, and returns the hash of its last block.
@@ -234,40 +306,6 @@ impl<'a> Handover<'a> {
     fn stop_old_sequencer(&self, latest: Block) -> Result<Hash, Error> {
         self.stop_sequencer(&self.nodes.from)
             .map_err(|failure| self.roll_back_failed_stop(failure, latest))
-    }
-
-    /// Waits two block times to make sure that no third sequencer is active, and returns the last
-    /// block of the chain.
-    fn confirm_chain_is_halted(&self) -> Result<ObservedBlock, Error> {
-        let Nodes { from, to, .. } = self.nodes;
-        sleep(self.block_time() * 2);
-        let old_head = from.client().sync_status()?.unsafe_l2;
-        let new_head = to.client().sync_status()?.unsafe_l2;
-        let head = if new_head.number > old_head.number {
-            new_head
-        } else {
-            old_head
-        };
-
-        let earlier_head = self.initial.highest_head();
-        if head.number > earlier_head.number {
-            return Err(Error::OtherSequencer);
-        }
-        // An op-node that has lost blocks in the meantime must receive them again.
-        let block = if head.number < earlier_head.number {
-            earlier_head
-        } else {
-            head.into()
-        };
-        self.report(
-            to,
-            "no active sequencer",
-            format!("the chain is halted at block {}", block.number),
-        );
-
-        // The block is dated by its timestamp, so that the reported gap includes the entire halt.
-        let observed_at = instant_from_unix_time(u64::try_from(head.timestamp).unwrap_or_default());
-        Ok(ObservedBlock { block, observed_at })
     }
 
     /// Starts the new sequencer on the block `last_hash`, and returns that block. Rolls back if the
@@ -307,7 +345,7 @@ impl<'a> Handover<'a> {
         let expected_at = last_old.observed_at + self.block_time();
         let first_new = self
             .wait_for_head(to, expected_at, |head| head.number > last_old.block.number)
-            .map_err(|cause| self.roll_back(last_old.block, cause))?;
+            .map_err(|error| self.roll_back(last_old.block, error.into_cause(to)))?;
         self.report(
             to,
             "first block",
@@ -316,52 +354,21 @@ impl<'a> Handover<'a> {
 
         match self.wait_until_old_node_follows(last_old.block, first_new) {
             Ok(()) => Ok(first_new),
-            // The old op-node has later blocks, which may or may not be the new sequencer's.
-            Err(cause @ Cause::NotFollowing { head, .. })
-                if head.number > last_old.block.number =>
-            {
-                Err(self.leave_new_sequencer_active(cause))
-            }
-            Err(cause @ (Cause::NotFollowing { .. } | Cause::Interrupted)) => {
+            Err(WaitError::TimedOut { head }) => {
+                let cause = Cause::NotFollowing {
+                    url: self.nodes.from.to_string(),
+                    head,
+                    new_head: to.client().unsafe_head().unwrap_or(first_new.block),
+                };
+                // Later blocks of the old op-node may or may not be the new sequencer's.
+                if head.number > last_old.block.number {
+                    return Err(self.leave_new_sequencer_active(cause));
+                }
                 Err(self.roll_back(last_old.block, cause))
             }
+            Err(WaitError::Interrupted) => Err(self.roll_back(last_old.block, Cause::Interrupted)),
             // A failed query is no evidence against the new sequencer.
-            Err(cause) => Err(self.incomplete_error(cause)),
-        }
-    }
-
-    /// Waits until the unsafe head of the old op-node is any block that the new sequencer has
-    /// produced after `last_old`. A higher number proves nothing, because it can be another branch.
-    fn wait_until_old_node_follows(
-        &self,
-        last_old: Block,
-        first_new: ObservedBlock,
-    ) -> Result<(), Cause> {
-        let Nodes { from, to, .. } = self.nodes;
-        let mut head = self.initial.from.unsafe_head;
-        let mut new_heads = vec![first_new.block];
-        let result = self.wait_for_head(from, first_new.observed_at, |old_head| {
-            head = old_head;
-            if old_head.number <= last_old.number {
-                return false;
-            }
-            // The current heads rarely match while the new sequencer catches up after a halt, and
-            // a gateway or a pruned execution client may not serve an earlier block.
-            new_heads.extend(to.client().unsafe_head());
-            new_heads.contains(&old_head)
-                || to
-                    .client()
-                    .block_at(old_head.number)
-                    .is_ok_and(|block| block == old_head)
-        });
-        match result {
-            Ok(_) => Ok(()),
-            Err(Cause::NoBlock { url }) => Err(Cause::NotFollowing {
-                url,
-                head,
-                new_head: to.client().unsafe_head().unwrap_or(first_new.block),
-            }),
-            Err(cause) => Err(cause),
+            Err(WaitError::Rpc(error)) => Err(self.incomplete_error(error.into())),
         }
     }
 
@@ -377,8 +384,9 @@ impl<'a> Handover<'a> {
         self.timeouts.takeover + self.block_time()
     }
 
+    /// Returns the block time. A rollup configuration cannot express less than a second.
     fn block_time(&self) -> Duration {
-        Duration::from_secs(self.initial.to.chain.block_seconds)
+        Duration::from_secs(self.initial.to.chain.block_seconds.max(1))
     }
 
     /// Returns the error for a failure after the new sequencer has become active. Its op-conductors
@@ -411,13 +419,4 @@ fn poll_until(timeout: Duration, mut condition: impl FnMut() -> bool) -> bool {
         sleep(POLL_INTERVAL);
     }
     true
-}
-
-/// Converts a past Unix time, in seconds, to an instant. Returns the current instant if the time is
-/// in the future or cannot be represented.
-fn instant_from_unix_time(seconds: u64) -> Instant {
-    let unix_now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    let age = unix_now.saturating_sub(Duration::from_secs(seconds));
-    let now = Instant::now();
-    now.checked_sub(age).unwrap_or(now)
 }

@@ -95,7 +95,7 @@ impl Handover<'_> {
         if self.initial.to.is_active {
             return self.leave_new_sequencer_active(cause);
         }
-        if !self.wait_for_old_node(start_point) {
+        if !self.wait_for_start_point(Side::Old, start_point) {
             return self.leave_new_sequencer_active(Cause::NoFallback {
                 url: self.nodes.from.to_string(),
                 block: last_old_block,
@@ -116,7 +116,8 @@ impl Handover<'_> {
 
         // The new blocks are kept if they arrive in time. Unpublished ones never arrive.
         let are_kept = !matches!(cause, Cause::Unpublished { .. })
-            && last_hash.is_some_and(|hash| self.wait_for_old_node(StartPoint::Block(hash)));
+            && last_hash
+                .is_some_and(|hash| self.wait_for_start_point(Side::Old, StartPoint::Block(hash)));
         let new_blocks = if are_kept {
             NewBlocks::None
         } else {
@@ -133,10 +134,10 @@ impl Handover<'_> {
         }
     }
 
-    /// Waits until the old op-node has reached `start_point`, and returns whether it has.
-    fn wait_for_old_node(&self, start_point: StartPoint) -> bool {
+    /// Waits until an op-node has reached `start_point`, and returns whether it has.
+    pub(super) fn wait_for_start_point(&self, side: Side, start_point: StartPoint) -> bool {
         poll_until(self.timeouts.takeover, || {
-            let head = self.nodes.from.client().unsafe_head();
+            let head = self.op_node(side).client().unsafe_head();
             head.is_ok_and(|head| start_point.admits(head))
         })
     }
@@ -183,7 +184,7 @@ impl Handover<'_> {
         new_state: SequencerState,
     ) -> Error {
         let start_point = StartPoint::AtLeast(last_old_block);
-        if self.wait_for_old_node(start_point) {
+        if self.wait_for_start_point(Side::Old, start_point) {
             if self.fence_new_sequencer() {
                 let cause = Cause::Fenced {
                     cause: cause.into(),
@@ -210,19 +211,9 @@ impl Handover<'_> {
     /// op-node closes its RPC server before it stops sequencing. It must therefore refuse
     /// connections twice, two block times apart, with no new block in between.
     fn has_new_op_node_exited(&self) -> bool {
-        let old_node = self.nodes.from.client();
-        let Ok(head_before) = old_node.unsafe_head() else {
-            return false;
-        };
-        if !self.new_op_node_refuses_connections() {
-            return false;
-        }
-
-        sleep(self.block_time() * 2);
-        let Ok(head_after) = old_node.unsafe_head() else {
-            return false;
-        };
-        self.new_op_node_refuses_connections() && head_after == head_before
+        self.new_op_node_refuses_connections()
+            && self.is_chain_quiet()
+            && self.new_op_node_refuses_connections()
     }
 
     /// Returns whether the new op-node's own host, and not a gateway, refuses a connection.
@@ -325,7 +316,12 @@ impl Handover<'_> {
                 }
             }
         };
-        let result = format!("{blocks}, which the old op-node has not received");
+        // Since v1.19.9, op-node queues its blocks, and retries publishing them for a minute.
+        // (op-node/rollup/async/asyncgossiper.go)
+        let result = format!(
+            "{blocks}, which the old op-node has not received. Shut down the new op-node now, \
+             because it may still publish abandoned blocks"
+        );
         self.report(&self.nodes.to, Step::ABANDONED, result);
     }
 

@@ -57,6 +57,29 @@ pub(super) enum StartError {
     StateUnknown { parent: Box<Block>, cause: Cause },
 }
 
+/// The reason why an op-node did not report an expected block.
+pub(super) enum WaitError {
+    Interrupted,
+    /// The op-node responds, and `head` is its unsafe head.
+    TimedOut {
+        head: Block,
+    },
+    Rpc(RpcError),
+}
+
+impl WaitError {
+    /// Returns the cause to report if `node` should have produced the block.
+    pub(super) fn into_cause(self, node: &OpNode) -> Cause {
+        match self {
+            WaitError::Interrupted => Cause::Interrupted,
+            WaitError::TimedOut { .. } => Cause::NoBlock {
+                url: node.to_string(),
+            },
+            WaitError::Rpc(error) => error.into(),
+        }
+    }
+}
+
 /// The result of a stop for which op-node returned no hash.
 pub(super) struct FailedStop {
     /// The error of the last call.
@@ -263,12 +286,12 @@ impl Handover<'_> {
         node: &OpNode,
         expected_at: Instant,
         mut is_expected: impl FnMut(Block) -> bool,
-    ) -> Result<ObservedBlock, Cause> {
+    ) -> Result<ObservedBlock, WaitError> {
         let started_at = Instant::now();
         let mut responded_at = started_at;
         loop {
             if self.watcher.is_interrupted() {
-                return Err(Cause::Interrupted);
+                return Err(WaitError::Interrupted);
             }
             match node.client().unsafe_head() {
                 Ok(head) => {
@@ -278,15 +301,13 @@ impl Handover<'_> {
                     }
                     responded_at = Instant::now();
                     if observed.observed_at - started_at > self.next_block_timeout() {
-                        return Err(Cause::NoBlock {
-                            url: node.to_string(),
-                        });
+                        return Err(WaitError::TimedOut { head });
                     }
                 }
                 Err(error) => {
                     let timeout = self.timeouts.for_unreachable_node(&error) + self.block_time();
                     if responded_at.elapsed() > timeout {
-                        return Err(error.into());
+                        return Err(WaitError::Rpc(error));
                     }
                 }
             }

@@ -1,10 +1,13 @@
 //! A handover never moves the chain backward, and never stops a sequencer that it did not start.
 
 use std::sync::Mutex;
+use std::thread;
 
-use op_conductor_init::handover::{Cause, Error, Step, Timeouts, Watcher, hand_over};
+use op_conductor_init::handover::{
+    Cause, Error, SequencingStatus, Step, Timeouts, Watcher, hand_over,
+};
 
-use super::mock_state::{Fault, InjectedFault, NetworkState, Role, RpcCall, block_hash};
+use super::mock_state::{Fault, InjectedFault, NetworkState, Role, RpcCall, TICK, block_hash};
 use super::{
     LONG_TIMEOUT, LONG_TIMEOUTS, MockNetwork, SHORT_TIMEOUT, Termination, Terminator,
     assert_handover_completes, run_handover, run_program,
@@ -37,7 +40,7 @@ impl<F: Fn(&Step, &mut NetworkState)> Watcher for Meddler<'_, F> {
 }
 
 /// Runs a handover to the leader's op-node that must fail. Returns its error and its steps.
-fn run_failing_handover(
+pub(super) fn run_failing_handover(
     network: &MockNetwork,
     after_step: impl Fn(&Step, &mut NetworkState),
 ) -> (Error, Vec<Step>) {
@@ -251,19 +254,38 @@ fn rollback_names_the_blocks_that_it_abandons() {
 }
 
 #[test]
-fn rollback_of_a_halted_chain_names_the_head_of_the_new_op_node_only_in_a_fork() {
-    for is_forked in [false, true] {
+fn rollback_of_a_halted_chain_names_the_head_of_the_new_op_node_only_if_it_may_be_lost() {
+    for is_relation_known in [true, false] {
         let network = MockNetwork::with(|state| {
             state.active = [false; 2];
             state.heads = [105, 103];
-            state.is_single_forked = is_forked;
+            if !is_relation_known {
+                state.reject(Role::Single, "optimism_outputAtBlock", "200 OK", "pruned");
+            }
         });
         let (error, steps) = run_failing_handover(&network, |_, _| {});
         assert!(matches!(error, Error::Returned { .. }), "{error}");
-        let is_named = steps
-            .iter()
-            .any(|step| step.what == "abandoned" && step.result.contains("103"));
-        assert_eq!(is_named, is_forked, "{steps:?}");
+        for event in ["not checked", "abandoned"] {
+            let is_named = steps
+                .iter()
+                .any(|step| step.what == event && step.result.contains("103"));
+            assert_eq!(is_named, !is_relation_known, "{steps:?}");
+        }
+    }
+}
+
+#[test]
+fn operator_chooses_the_branch_of_a_halted_chain() {
+    for heads in [[105, 103], [103, 103], [103, 105]] {
+        let network = MockNetwork::with(|state| {
+            state.active = [false; 2];
+            state.heads = heads;
+            state.is_single_forked = true;
+        });
+        let (error, _) = run_failing_handover(&network, |_, _| {});
+        assert!(matches!(error, Error::Diverged { .. }), "{error}");
+        assert_eq!(commands_in(&error.to_string()).len(), 2, "{error}");
+        assert_no_sequencer_was_touched(&network);
     }
 }
 
@@ -275,7 +297,7 @@ fn quiet_rollback_names_the_blocks_that_it_abandons() {
     let stderr = stderr_text(&run_program(&args));
     let (_, parent) = *network.state().starts.last().unwrap();
     assert!(
-        stderr.contains(&format!("blocks {} to", parent + 1)),
+        stderr.contains(&format!("blocks {} to", parent + 1)) && stderr.contains("still publish"),
         "{stderr}"
     );
 }
@@ -444,4 +466,84 @@ fn old_cluster_is_not_resumed_beside_the_new_sequencer_after_a_failed_pause() {
     let error = run_handover(&network, Role::Single, LONG_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
     assert!(!error.is_refusal(), "{error}");
     assert_eq!(network.state().paused, [true, false], "{error}");
+}
+
+#[test]
+fn handover_succeeds_if_gossip_takes_longer_than_a_block() {
+    let network = MockNetwork::with(|state| state.is_gossip_slow = true);
+    assert_handover_completes(&network, Role::Leader, "slow gossip");
+}
+
+#[test]
+fn op_node_that_stops_responding_is_listed_as_not_checked() {
+    let network = MockNetwork::new();
+    let watcher = Meddler {
+        network: &network,
+        after_step: |step: &Step, state: &mut NetworkState| {
+            if step.what == "first block" {
+                state.reject(Role::Single, "admin_sequencerActive", "502 Bad Gateway", "");
+            }
+        },
+        steps: Mutex::default(),
+    };
+    hand_over(
+        &network.nodes(Role::Leader, LONG_TIMEOUT),
+        LONG_TIMEOUTS,
+        &watcher,
+    )
+    .unwrap();
+    let steps = watcher.steps.into_inner().unwrap();
+    assert!(
+        steps
+            .iter()
+            .any(|step| step.what == "not checked" && step.url == network.url(Role::Single)),
+        "{steps:?}"
+    );
+}
+
+#[test]
+fn stop_that_takes_effect_after_the_grace_period_is_rolled_back() {
+    // The grace period is a quarter of the timeout, so it allows at most 21 queries.
+    const QUERY_COUNT: usize = 28;
+    let network = MockNetwork::new();
+    inject_fault(&network, "admin_stopSequencer", Fault::Gateway, false);
+    let result = thread::scope(|scope| {
+        let handover =
+            scope.spawn(|| run_handover(&network, Role::Leader, LONG_TIMEOUT, SHORT_TIMEOUT * 4));
+        while !handover.is_finished() {
+            thread::sleep(TICK);
+            let mut state = network.state();
+            if state.calls.iter().filter(|call| call.phase == 1).count() >= QUERY_COUNT {
+                state.active[Role::Single as usize] = false;
+                break;
+            }
+        }
+        handover.join().unwrap()
+    });
+    assert!(matches!(result, Err(Error::Returned { .. })), "{result:?}");
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+}
+
+#[test]
+fn rollback_names_the_old_conductors_that_an_earlier_run_has_paused() {
+    let network = MockNetwork::with_two_clusters();
+    network.state().old_conductor_paused = Some(true);
+    let (error, _) = run_failing_handover(&network, |_, state| {
+        state.is_conductor_unreachable = true;
+    });
+    assert!(
+        matches!(&error, Error::LeftPaused { urls, .. } if urls == network.old_conductor_url.as_slice()),
+        "{error}"
+    );
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+}
+
+#[test]
+fn status_after_a_rollback_ignores_the_abandoned_head() {
+    let network = MockNetwork::with(|state| {
+        state.heads = [7, 5000];
+        state.unsigned_node = Some(Role::Single);
+    });
+    let status = SequencingStatus::query(&network.nodes(Role::Leader, LONG_TIMEOUT));
+    assert!(matches!(status.chain, Some((..5000, true))), "{status:?}");
 }

@@ -2,6 +2,8 @@
 
 use std::process::{Command, Output};
 
+use op_conductor_init::handover::{Error, dry_run};
+
 use super::mock_network::{FROM_ARG, TO_ARG};
 use super::mock_state::{Fault, InjectedFault, Role, RpcCall};
 use super::{LONG_TIMEOUT, MockNetwork, run_handover, run_program};
@@ -133,5 +135,34 @@ fn op_nodes_behind_one_gateway_are_distinguished_by_their_flags() {
     assert!(
         stderr.contains(&format!("{gateway}/... (--from) and {gateway}/... (--to)")),
         "{stderr}"
+    );
+}
+
+#[test]
+fn persistent_gateway_error_is_not_taken_for_a_rejected_trial_start() {
+    for status in ["200 OK", "403 Forbidden", "502 Bad Gateway"] {
+        let network = MockNetwork::new();
+        network
+            .state()
+            .reject(Role::Leader, "admin_startSequencer", status, "no backends");
+        let error = dry_run(&network.nodes(Role::Leader, LONG_TIMEOUT)).unwrap_err();
+        assert!(matches!(error, Error::Node { .. }), "{error}");
+    }
+}
+
+#[test]
+fn missing_admin_api_is_recognized_under_the_status_of_a_gateway() {
+    let network = MockNetwork::new();
+    let message = "the method admin_sequencerActive does not exist/is not available";
+    network.state().reject(
+        Role::Leader,
+        "admin_sequencerActive",
+        "400 Bad Request",
+        message,
+    );
+    let error = dry_run(&network.nodes(Role::Leader, LONG_TIMEOUT)).unwrap_err();
+    assert!(
+        error.hint().unwrap().contains("--rpc.enable-admin"),
+        "{error}"
     );
 }

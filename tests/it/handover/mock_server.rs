@@ -134,6 +134,9 @@ fn handle_request(state: &mut NetworkState, role: Role, request: &Value) -> Repl
     let method = request["method"].as_str().unwrap_or_default();
     let params = &request["params"];
     let injected = state.record_call(role, method, params);
+    if let Some(&(status, message)) = state.rejections.get(&(role, method.to_owned())) {
+        return Reply::from_result(status, Err(message.to_owned()));
+    }
 
     // Each later cause of a failure overrides the earlier ones.
     let mut fault = None;

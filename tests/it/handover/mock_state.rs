@@ -4,6 +4,7 @@
 //! The chain advances after a number of calls instead of a fixed time, so that a loaded host sees
 //! as many responses between two blocks as an idle one.
 
+use std::collections::BTreeMap;
 use std::mem;
 use std::time::Duration;
 
@@ -160,6 +161,20 @@ pub(super) struct NetworkState {
     pub is_single_disabled: bool,
     /// The number of calls that each server's gateway still allows, if there is a rate limit.
     pub rate_limit_tokens: Option<[usize; 4]>,
+    /// Whether the leader's node publishes blocks that its op-conductor refuses, like kona-node.
+    pub ignores_conductor: bool,
+    /// Whether the nodes start on any hash.
+    pub ignores_start_hash: bool,
+    /// If [`Role::Conductor`] manages a third op-node, whether that one's sequencer is active.
+    pub third_node_active: Option<bool>,
+    /// The number of blocks by which the op-node of [`Role::Conductor`] is ahead of [`Role::Leader`].
+    pub third_node_lead: u64,
+    /// Whether the leader's op-node is one block behind for as long as the single one sequences.
+    pub is_gossip_slow: bool,
+    /// The block time in the op-nodes' rollup configuration.
+    pub block_seconds: u64,
+    /// The HTTP status and the error message for each method that a server always rejects.
+    pub rejections: BTreeMap<(Role, String), (&'static str, &'static str)>,
 
     calls_since_block: usize,
     idle_ticks: usize,
@@ -173,6 +188,7 @@ impl NetworkState {
     pub(super) fn new() -> NetworkState {
         NetworkState {
             heads: [7, 7],
+            block_seconds: 1,
             active: [true, false],
             paused: [true; 2],
             healthy: [true; 2],
@@ -187,6 +203,18 @@ impl NetworkState {
         self.has_unsafe_head = true;
     }
 
+    /// Makes a server, or its gateway, reject every call of `method`.
+    pub(super) fn reject(
+        &mut self,
+        role: Role,
+        method: &str,
+        status: &'static str,
+        message: &'static str,
+    ) {
+        self.rejections
+            .insert((role, method.to_owned()), (status, message));
+    }
+
     pub(super) fn has_crashed(&self, role: Role) -> bool {
         self.unresponsive == Some((role, Fault::Crash))
     }
@@ -194,7 +222,8 @@ impl NetworkState {
     /// Returns whether an op-node is active and can publish blocks. op-node publishes only blocks
     /// that its op-conductor accepts, and only the leader accepts any.
     pub(super) fn is_sequencing(&self, role: Role) -> bool {
-        self.active[role as usize] && !(role == Role::Leader && self.is_follower_leader)
+        self.active[role as usize]
+            && !(role == Role::Leader && self.is_follower_leader && !self.ignores_conductor)
     }
 
     /// Returns whether an op-conductor of the cluster of the op-node `role` is paused.
@@ -361,9 +390,16 @@ impl NetworkState {
         }
 
         if method == "optimism_rollupConfig" {
-            Ok(rollup_config(self.conductor_genesis))
+            Ok(rollup_config(self.conductor_genesis, self.block_seconds))
         } else if is_for_client {
             Ok(json!({"number": "0x7"}))
+        } else if method == "admin_sequencerActive"
+            && let Some(is_active) = self.third_node_active
+        {
+            Ok(json!(is_active))
+        } else if method == "optimism_syncStatus" {
+            let number = self.heads[Role::Leader as usize] + self.third_node_lead;
+            Ok(json!({"unsafe_l2": {"number": number, "hash": block_hash(number), "timestamp": 0}}))
         } else if role == Role::Conductor {
             self.execute_on_op_node(Role::Leader, method, params)
         } else {
@@ -409,13 +445,15 @@ impl NetworkState {
         params: &Value,
     ) -> Result<Value, String> {
         let node = role as usize;
-        let head = self.heads[node];
+        let is_behind =
+            self.is_gossip_slow && role == Role::Leader && self.is_sequencing(Role::Single);
+        let head = self.heads[node] - u64::from(is_behind);
         Ok(match method {
             "admin_sequencerActive" => json!(self.active[node]),
             "admin_conductorEnabled" => {
                 json!(role == Role::Leader || self.old_conductor_paused.is_some())
             }
-            "optimism_rollupConfig" => rollup_config(0),
+            "optimism_rollupConfig" => rollup_config(0, self.block_seconds),
             "opp2p_self" => {
                 let addresses = ["/ip4/127.0.0.1/tcp/1/p2p/a", "/ip4/127.0.0.2/tcp/1/p2p/a"];
                 json!({"peerID": format!("{role:?}"), "addresses": addresses})
@@ -470,7 +508,7 @@ impl NetworkState {
         if self.active[node] {
             return Err("sequencer already running");
         }
-        if *hash != self.hash_on(role, self.heads[node]) {
+        if !self.ignores_start_hash && *hash != self.hash_on(role, self.heads[node]) {
             return Err("block hash does not match");
         }
 
@@ -490,8 +528,8 @@ fn voter(id: &str) -> Value {
     json!({"id": id, "addr": format!("{id}:1"), "suffrage": 0})
 }
 
-fn rollup_config(genesis: u64) -> Value {
-    json!({"genesis": {"l2": {"hash": block_hash(genesis), "number": 0}}, "block_time": 1})
+fn rollup_config(genesis: u64, block_seconds: u64) -> Value {
+    json!({"genesis": {"l2": {"hash": block_hash(genesis), "number": 0}}, "block_time": block_seconds})
 }
 
 pub(super) fn block_hash(number: u64) -> String {

@@ -10,6 +10,7 @@ mod gateway;
 mod mock_network;
 mod mock_server;
 mod mock_state;
+mod other_programs;
 mod preconditions;
 mod rollback;
 mod two_clusters;

@@ -8,13 +8,15 @@ use super::mock_state::{NetworkState, Role, RpcCall};
 use super::{LONG_TIMEOUT, MockNetwork, SHORT_TIMEOUT, run_handover, run_program};
 use crate::fixtures::command_line::stderr_text;
 
-/// Asserts that a handover is refused with `expected_hint` after `change`, without starting or
-/// stopping a sequencer. Returns the error.
+/// Asserts that a handover and its dry run are refused with `expected_hint` after `change`, without
+/// starting or stopping a sequencer. Returns the error.
 fn assert_refused(expected_hint: &str, change: impl FnOnce(&mut NetworkState)) -> Error {
     let network = MockNetwork::with(change);
     let active_before = network.active_sequencers();
 
+    let dry_run_error = dry_run(&network.nodes(Role::Leader, LONG_TIMEOUT)).unwrap_err();
     let error = run_handover(&network, Role::Leader, LONG_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
+    assert_eq!(dry_run_error.hint(), error.hint());
 
     assert!(
         error.hint().unwrap().contains(expected_hint),
@@ -223,7 +225,62 @@ fn dry_run_lists_the_calls_without_making_them() {
     assert!(
         received
             .iter()
+            // This call of the plan is a query, which the checks may use too.
+            .filter(|call| call.method != "optimism_outputAtBlock")
             .all(|call| !expected.contains(&call.method.as_str())),
         "{received:?}"
     );
+}
+
+#[test]
+fn stalled_sequencer_that_a_leader_reports_prevents_the_handover() {
+    for (to, is_single_active) in [
+        (Role::Single, false),
+        (Role::Single, true),
+        (Role::Leader, false),
+    ] {
+        let network = MockNetwork::with(|state| {
+            state.active = [is_single_active, false];
+            state.third_node_active = Some(true);
+        });
+        let error = run_handover(&network, to, LONG_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
+        assert!(matches!(error, Error::ThirdSequencer { .. }), "{error}");
+        assert_eq!(error.is_refusal(), !is_single_active);
+        assert_eq!(network.state().starts, []);
+    }
+}
+
+#[test]
+fn halted_chain_is_not_continued_below_the_head_that_a_leader_reports() {
+    let error = assert_refused("--from", |state| {
+        state.active = [false; 2];
+        state.third_node_lead = 3;
+    });
+    assert!(
+        matches!(error, Error::LeaderHasOtherBlock { .. }),
+        "{error}"
+    );
+}
+
+#[test]
+fn dry_run_of_an_incomplete_handover_fails_if_an_op_node_lags() {
+    for (active, heads) in [([false, false], [5000, 7]), ([false, true], [7, 5000])] {
+        let network = MockNetwork::with(|state| {
+            state.active = active;
+            state.heads = heads;
+            state.unsigned_node = Some(Role::Leader);
+        });
+        let error = dry_run(&network.nodes(Role::Leader, LONG_TIMEOUT)).unwrap_err();
+        assert!(
+            matches!(error, Error::NoStart { .. } | Error::Silent { .. }),
+            "{error}"
+        );
+        assert_eq!(network.state().active, active);
+    }
+}
+
+#[test]
+fn absurd_block_time_is_an_error() {
+    let network = MockNetwork::with(|state| state.block_seconds = u64::MAX);
+    assert_eq!(run_program(&network.handover_args()).status.code(), Some(2));
 }

@@ -97,8 +97,7 @@ impl HandoverFixture {
                 );
             }
 
-            // An op-node that is still catching up counts as healthy for a few more seconds, so the
-            // dry run alone does not show that it is in sync.
+            // The dry run checks only two op-nodes, and accepts a small lag.
             if !devnet.all_nodes_share_head_after(started_at) {
                 return false;
             }

@@ -88,6 +88,10 @@ fn check_node_identity(devnet: &Devnet) {
          some of its releases start sequencing without checking the hash.",
         has_rpc_module(&sequencer_url, "admin"),
     );
+    assert_contract(
+        "op-node has the field `pending_safe_l2` in `optimism_syncStatus`. kona-node does not.",
+        rpc::call(&sequencer_url, "optimism_syncStatus").unwrap()["pending_safe_l2"].is_object(),
+    );
 
     let identity = rpc::call(&devnet.node_url(LEADER), "opp2p_self").unwrap();
     assert_contract(
@@ -138,6 +142,10 @@ fn check_leader_forwards_calls(devnet: &Devnet) {
     assert_contract(
         "The leader's op-conductor forwards `optimism_rollupConfig` to its op-node.",
         rollup_genesis(&leader_url) == rollup_genesis(&devnet.node_url(SEQUENCER)),
+    );
+    assert_contract(
+        "The leader's op-conductor forwards `admin_sequencerActive` to its op-node.",
+        rpc::call(&leader_url, "admin_sequencerActive") == Some(json!(false)),
     );
 }
 

@@ -18,10 +18,6 @@ use crate::cli::render::output::print_json;
 use crate::handover::nodes::{Conductor, OpNode};
 use crate::handover::{self, Error, InitialState, ManualCalls, Nodes, SequencingStatus, Timeouts};
 
-/// The time that op-conductor gets to report a healthy sequencer. It checks every few seconds, and
-/// needs several blocks after a halt.
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
-
 const HELP: &str = "\
 Examples:
   Hand over from a single sequencer to the leader of a new cluster:
@@ -107,26 +103,27 @@ pub(crate) struct Options {
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let nodes = self.create_clients()?;
+        let recorder = StepRecorder::new(self.format.get());
+        let timeouts = Timeouts {
+            takeover: self.timeout,
+            ..Timeouts::DEFAULT
+        };
         if self.dry_run {
-            self.print_dry_run(&nodes)?;
+            self.print_dry_run(&nodes, timeouts, &recorder)?;
             return Ok(Verdict::Passed);
         }
 
-        let recorder = StepRecorder::new(self.format.get()).map_err(Failure::new)?;
-        let survey = match InitialState::query(&nodes) {
-            Ok(survey) => survey,
+        recorder.catch_signals().map_err(Failure::new)?;
+        let initial = match InitialState::query(&nodes) {
+            Ok(initial) => initial,
             Err(error) => return self.fail(handover_failure(&error, &nodes, None), &recorder),
         };
 
-        let timeouts = Timeouts {
-            takeover: self.timeout,
-            health: HEALTH_TIMEOUT,
-        };
-        let done = match handover::execute(&nodes, &survey, timeouts, &recorder) {
+        let done = match handover::execute(&nodes, &initial, timeouts, &recorder) {
             Ok(done) => done,
             Err(error) => {
                 let signal = recorder.received_signal();
-                let mut failure = handover_failure(&error, &nodes, Some(&survey));
+                let mut failure = handover_failure(&error, &nodes, Some(&initial));
                 if let Some(signal) = signal
                     && error.is_interrupted()
                 {
@@ -138,21 +135,27 @@ impl Options {
 
         let steps = recorder.steps();
         self.format.print(
-            || text::render_success(&done, &survey),
+            || text::render_success(&done, &initial),
             || HandoverOutput::from_success(&steps, &done),
         )?;
         Ok(Verdict::Passed)
     }
 
     /// Runs all checks, and prints the RPC calls that a handover would make.
-    fn print_dry_run(&self, nodes: &Nodes) -> Result<(), Failure> {
-        let survey =
+    fn print_dry_run(
+        &self,
+        nodes: &Nodes,
+        timeouts: Timeouts,
+        recorder: &StepRecorder,
+    ) -> Result<(), Failure> {
+        let initial =
             InitialState::query(nodes).map_err(|error| handover_failure(&error, nodes, None))?;
-        let calls = handover::plan_calls(nodes, &survey)
-            .map_err(|error| handover_failure(&error, nodes, Some(&survey)))?;
+        let calls = handover::plan_calls(nodes, &initial, timeouts, recorder)
+            .map_err(|error| handover_failure(&error, nodes, Some(&initial)))?;
+        let steps = recorder.steps();
         self.format.print(
             || text::render_dry_run(&calls, &SequencingStatus::query(nodes)),
-            || HandoverOutput::from_dry_run(&calls),
+            || HandoverOutput::from_dry_run(&steps, &calls),
         )
     }
 
@@ -204,8 +207,8 @@ impl Options {
 
 /// Converts an error into a failure that also shows the current status of the servers.
 ///
-/// The `survey`, if it was completed, makes some hints more specific.
-fn handover_failure(error: &Error, nodes: &Nodes, survey: Option<&InitialState>) -> Failure {
+/// The `initial` state, if it is known, makes some hints more specific.
+fn handover_failure(error: &Error, nodes: &Nodes, initial: Option<&InitialState>) -> Failure {
     let mut message = Message::from(error.message());
     // A repeated URL is detected before any server is queried.
     if !matches!(error, Error::OneNode { .. } | Error::OneConductor { .. }) {
@@ -213,8 +216,8 @@ fn handover_failure(error: &Error, nodes: &Nodes, survey: Option<&InitialState>)
         message = message.followed_by(Message::from_rendered(status.trim_end()));
     }
     let calls = ManualCalls::new(nodes);
-    let hint = survey
-        .and_then(|survey| survey.specific_hint(error, calls))
+    let hint = initial
+        .and_then(|initial| initial.specific_hint(error, calls))
         .unwrap_or_else(|| error.next_step(calls));
     Failure::refused_if(error.is_refusal(), message).hint(Message::from_rendered(&hint))
 }

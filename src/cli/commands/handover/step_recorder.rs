@@ -19,19 +19,21 @@ pub(super) struct StepRecorder {
 }
 
 impl StepRecorder {
-    /// Creates a recorder and installs its signal handlers. From then on, SIGHUP, SIGINT and
-    /// SIGTERM interrupt the handover instead of ending the process.
-    pub(super) fn new(format: Format) -> io::Result<StepRecorder> {
-        let signal = Arc::default();
-        for number in [SIGHUP, SIGINT, SIGTERM] {
-            let value = usize::try_from(number).unwrap_or_default();
-            signal_hook::flag::register_usize(number, Arc::clone(&signal), value)?;
-        }
-        Ok(StepRecorder {
+    pub(super) fn new(format: Format) -> StepRecorder {
+        StepRecorder {
             format,
             steps: Mutex::default(),
-            signal,
-        })
+            signal: Arc::default(),
+        }
+    }
+
+    /// Makes SIGHUP, SIGINT and SIGTERM interrupt the handover instead of ending the process.
+    pub(super) fn catch_signals(&self) -> io::Result<()> {
+        for number in [SIGHUP, SIGINT, SIGTERM] {
+            let value = usize::try_from(number).unwrap_or_default();
+            signal_hook::flag::register_usize(number, Arc::clone(&self.signal), value)?;
+        }
+        Ok(())
     }
 
     /// Locks and returns the steps that were recorded so far.

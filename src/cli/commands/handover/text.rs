@@ -32,7 +32,7 @@ pub(super) fn render_dry_run(calls: &PlannedCalls, status: &SequencingStatus) ->
 }
 
 /// Renders the result of a completed handover, and the next steps.
-pub(super) fn render_success(done: &HandoverOutcome, survey: &InitialState) -> String {
+pub(super) fn render_success(done: &HandoverOutcome, initial: &InitialState) -> String {
     let mut text;
     if done.is_moved {
         text = result_line(ResultWord::Ok, "the new op-node is the active sequencer");
@@ -53,7 +53,7 @@ pub(super) fn render_success(done: &HandoverOutcome, survey: &InitialState) -> S
              sequencer.",
         );
     }
-    let steps = remaining_steps(done, survey);
+    let steps = remaining_steps(done, initial);
     if !steps.is_empty() {
         text += "\n";
         text += &next_steps(&steps);
@@ -62,13 +62,13 @@ pub(super) fn render_success(done: &HandoverOutcome, survey: &InitialState) -> S
 }
 
 /// Returns what the operator must still do to make a successful handover permanent.
-fn remaining_steps(done: &HandoverOutcome, survey: &InitialState) -> Vec<NextStep> {
+fn remaining_steps(done: &HandoverOutcome, initial: &InitialState) -> Vec<NextStep> {
     if !done.is_cluster && !done.is_moved {
         return Vec::new();
     }
 
     let mut instructions = Vec::new();
-    if survey.leaves_cluster() {
+    if initial.leaves_cluster() {
         instructions.push(
             "Shut down the op-conductors of the old cluster permanently. They are paused now, but \
              after a restart they would start a second sequencer.",

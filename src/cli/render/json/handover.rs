@@ -13,7 +13,7 @@ use crate::payload::Hash;
 pub(crate) struct HandoverOutput<'a> {
     is_done: bool,
     first_block: Option<FirstBlock>,
-    /// The steps that were executed. A dry run has none.
+    /// The steps that were executed. A dry run has only observations.
     steps: Vec<ExecutedStep<'a>>,
     /// The RPC calls that a dry run would make. A real run has none.
     calls: Vec<PlannedCall<'a>>,
@@ -22,12 +22,13 @@ pub(crate) struct HandoverOutput<'a> {
 
 impl<'a> HandoverOutput<'a> {
     /// Returns the output of a dry run.
-    pub(crate) fn from_dry_run(calls: &'a PlannedCalls) -> Self {
+    pub(crate) fn from_dry_run(steps: &'a [Step], calls: &'a PlannedCalls) -> Self {
         let calls = calls
             .iter()
             .map(|(url, method)| PlannedCall { url, method })
             .collect();
         HandoverOutput {
+            steps: steps.iter().map(ExecutedStep::new).collect(),
             calls,
             ..HandoverOutput::default()
         }
