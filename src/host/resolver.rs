@@ -19,6 +19,10 @@ const DNS_PORT: u16 = 53;
 const MAX_RESPONSE_LEN: usize = 4096;
 /// The number of name servers that are used. (resolv.conf(5))
 const MAX_NAME_SERVERS: usize = 3;
+/// The limit for the option `attempts`. (resolv.conf(5))
+const MAX_ATTEMPTS: u32 = 5;
+/// The limit for the option `timeout`. (resolv.conf(5))
+const MAX_TIMEOUT_SECONDS: u32 = 30;
 /// Timeout for reading each configuration file. A file is read only once and by a subprocess, so
 /// this must be long enough for an overloaded host.
 const FILE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,21 +49,25 @@ pub(crate) struct NameResolver {
     /// A name with at least this many dots is tried as it is before the search domains are
     /// appended.
     ndots: usize,
-    /// Timeout for each DNS query.
-    timeout: Duration,
-    /// The results of earlier lookups, including the failed ones.
+    /// The timeout for a DNS query in each round over the name servers.
+    round_timeouts: Vec<Duration>,
+    /// The results of earlier lookups. A failure is kept too, because it has used up all rounds.
     cache: Mutex<BTreeMap<String, LookupResult>>,
 }
 
 impl NameResolver {
     /// Returns the resolver of a process whose file system starts at `root`. If its resolv.conf
-    /// exists but cannot be read, no name server is queried. `timeout` applies to each DNS query.
+    /// exists but cannot be read, no name server is queried.
+    ///
+    /// A round of queries with `timeout` precedes the attempts that resolv.conf asks for, so that a
+    /// lost packet or a dead name server causes only a short delay.
     pub(crate) fn from_root(root: &Path, timeout: Duration) -> NameResolver {
         let hosts_file =
             read_file_with_timeout(&root.join("etc/hosts"), FILE_TIMEOUT).unwrap_or_default();
+        let host_name = read_host_name(root);
         match read_file_with_timeout(&root.join("etc/resolv.conf"), FILE_TIMEOUT) {
-            Ok(resolv_conf) => NameResolver::new(hosts_file, &resolv_conf, timeout),
-            Err(FileError::NotFound) => NameResolver::new(hosts_file, "", timeout),
+            Ok(resolv_conf) => NameResolver::new(hosts_file, &resolv_conf, &host_name, timeout),
+            Err(FileError::NotFound) => NameResolver::new(hosts_file, "", &host_name, timeout),
             Err(_) => NameResolver {
                 hosts_file,
                 ..NameResolver::default()
@@ -68,7 +76,12 @@ impl NameResolver {
     }
 
     /// Builds a resolver from the content of its two files. Invalid lines are ignored.
-    fn new(hosts_file: String, resolv_conf: &str, timeout: Duration) -> NameResolver {
+    fn new(
+        hosts_file: String,
+        resolv_conf: &str,
+        host_name: &str,
+        timeout: Duration,
+    ) -> NameResolver {
         let (config, _invalid_lines) =
             resolv_conf::Config::parse_with_errors(resolv_conf.as_bytes());
         let name_servers = config
@@ -77,12 +90,26 @@ impl NameResolver {
             .take(MAX_NAME_SERVERS)
             .map(|address| SocketAddr::new(address.into(), DNS_PORT))
             .collect();
+
+        let mut search_domains: Vec<String> = config.get_last_search_or_domain().cloned().collect();
+        if search_domains.is_empty()
+            && let Some((_, domain)) = host_name.split_once('.')
+            && !domain.is_empty()
+        {
+            search_domains.push(domain.to_owned());
+        }
+
+        let mut round_timeouts = vec![timeout];
+        for _ in 0..config.attempts.clamp(1, MAX_ATTEMPTS) {
+            let seconds = config.timeout.clamp(1, MAX_TIMEOUT_SECONDS);
+            round_timeouts.push(Duration::from_secs(seconds.into()));
+        }
         NameResolver {
             hosts_file,
             name_servers,
-            search_domains: config.get_last_search_or_domain().cloned().collect(),
+            search_domains,
             ndots: usize::try_from(config.ndots).unwrap_or(usize::MAX),
-            timeout,
+            round_timeouts,
             cache: Mutex::default(),
         }
     }
@@ -167,22 +194,48 @@ impl NameResolver {
         names
     }
 
-    /// Queries `servers` in order, until one of them answers. A server that does not respond is
-    /// removed, so that it delays a lookup by only one timeout.
+    /// Queries `servers` in rounds, until one of them answers. That server is moved to the front.
+    /// If none answers, those that never responded are removed, so that they delay a lookup once.
     fn query_name_servers(
         &self,
         servers: &mut Vec<SocketAddr>,
         name: &str,
         record_type: TYPE,
     ) -> Answer {
-        for server in servers.clone() {
-            match query_name_server(server, name, record_type, self.timeout) {
-                Ok(Answer::Failure) => {}
-                Ok(answer) => return answer,
-                Err(_) => servers.retain(|other| *other != server),
+        let mut responsive = Vec::new();
+        for &timeout in &self.round_timeouts {
+            for (index, &server) in servers.iter().enumerate() {
+                match query_name_server(server, name, record_type, timeout) {
+                    Ok(Answer::Failure) => responsive.push(server),
+                    Ok(answer) => {
+                        servers[..=index].rotate_right(1);
+                        return answer;
+                    }
+                    Err(_) => {}
+                }
             }
         }
+        servers.retain(|server| responsive.contains(server));
         Answer::Failure
+    }
+}
+
+/// Returns the host name of a process whose file system starts at `root`. The kernel shows only
+/// that of this process, but container runtimes also write it to the container's /etc/hostname.
+fn read_host_name(root: &Path) -> String {
+    let own_name = rustix::system::uname()
+        .nodename()
+        .to_string_lossy()
+        .into_owned();
+    if root == Path::new("/") {
+        return own_name;
+    }
+    let [file, own_file] = [root, Path::new("/")]
+        .map(|root| read_file_with_timeout(&root.join("etc/hostname"), FILE_TIMEOUT).ok());
+    match file {
+        // A service with private mounts sees the host's file, which may be out of date.
+        Some(name) if Some(&name) != own_file.as_ref() => name.trim().to_owned(),
+        _ => own_name,
     }
 }
 
@@ -323,7 +376,7 @@ mod tests {
     fn resolver_with(name_servers: Vec<SocketAddr>) -> NameResolver {
         NameResolver {
             name_servers,
-            timeout: TIMEOUT,
+            round_timeouts: vec![TIMEOUT],
             ..NameResolver::default()
         }
     }
@@ -352,7 +405,7 @@ mod tests {
     fn resolv_conf_sets_the_name_servers_and_the_search_order() {
         let resolv_conf =
             "nameserver 192.0.2.1\ninvalid\nnameserver 192.0.2.2\nsearch a b\noptions ndots:2\n";
-        let resolver = NameResolver::new(String::new(), resolv_conf, TIMEOUT);
+        let resolver = NameResolver::new(String::new(), resolv_conf, "host.c", TIMEOUT);
 
         let name_servers: Vec<String> = resolver
             .name_servers
@@ -366,6 +419,50 @@ mod tests {
             ["n.x.y", "n.x.y.a", "n.x.y.b"]
         );
         assert_eq!(resolver.candidate_names("n."), ["n"]);
+    }
+
+    #[test]
+    fn domain_of_the_host_name_is_the_default_search_list() {
+        let root = tempfile::tempdir().unwrap();
+        fs::create_dir(root.path().join("etc")).unwrap();
+        fs::write(root.path().join("etc/hostname"), "n1.chain.test\n").unwrap();
+        let resolver = NameResolver::from_root(root.path(), TIMEOUT);
+        assert_eq!(resolver.candidate_names("n2"), ["n2.chain.test", "n2"]);
+    }
+
+    #[test]
+    fn resolv_conf_sets_the_attempts_and_their_timeout() {
+        for (resolv_conf, seconds, count) in [
+            ("", 5, 2),
+            ("options timeout:2 attempts:3", 2, 3),
+            ("options timeout:99 attempts:99", 30, 5),
+        ] {
+            let resolver = NameResolver::new(String::new(), resolv_conf, "", TIMEOUT);
+            assert_eq!(
+                resolver.round_timeouts[1..],
+                vec![Duration::from_secs(seconds); count]
+            );
+        }
+    }
+
+    #[test]
+    fn lost_query_is_repeated() {
+        let server = start_name_server(RCODE::NoError, &ALIAS_AND_ADDRESS);
+        let relay = UdpSocket::bind("127.0.0.1:0").unwrap();
+        relay.set_read_timeout(Some(TIMEOUT)).unwrap();
+        let resolver = NameResolver {
+            round_timeouts: vec![Duration::from_millis(10), TIMEOUT],
+            ..resolver_with(vec![relay.local_addr().unwrap()])
+        };
+        thread::spawn(move || {
+            let mut buffer = [0; 512];
+            let _lost = relay.recv(&mut buffer);
+            while let Ok((len, client)) = relay.recv_from(&mut buffer) {
+                let response = exchange_datagrams(server, &buffer[..len], TIMEOUT).unwrap();
+                relay.send_to(&response, client).unwrap();
+            }
+        });
+        assert_eq!(resolver.lookup("n1.x"), Ok(addresses(&["10.0.0.7"])));
     }
 
     #[test]
@@ -419,7 +516,7 @@ mod tests {
     fn unreachable_name_server_proves_nothing() {
         let unresponsive = UdpSocket::bind("127.0.0.1:0").unwrap();
         let resolver = NameResolver {
-            timeout: Duration::from_millis(10),
+            round_timeouts: vec![Duration::from_millis(10)],
             ..resolver_with(vec![unresponsive.local_addr().unwrap()])
         };
         assert_eq!(resolver.lookup("n1.x"), Err(LookupError::Inconclusive));
