@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 
 use ureq::http::{HeaderName, HeaderValue};
 
@@ -17,6 +18,8 @@ pub(crate) struct RpcAddress {
     url: Option<RpcUrl>,
     /// The user's headers. They are marked as sensitive, so `Debug` omits their values.
     pub(super) headers: Vec<(HeaderName, HeaderValue)>,
+    /// A file with certificate authorities that are trusted for this server, besides the usual ones.
+    pub ca_file: Option<PathBuf>,
 }
 
 impl RpcAddress {
@@ -27,6 +30,7 @@ impl RpcAddress {
             port,
             url: None,
             headers: Vec::new(),
+            ca_file: None,
         }
     }
 
@@ -47,6 +51,7 @@ impl RpcAddress {
             port: url.port(),
             url: Some(url),
             headers,
+            ca_file: None,
         })
     }
 

@@ -221,7 +221,7 @@ impl Endpoint {
         self.agent.0.get_or_init(|| {
             let mut config = self.agent_config().proxy(proxy.cloned());
             if self.url.is_https() {
-                config = config.tls_config(TrustStore::from_env().load_tls_config());
+                config = config.tls_config(TrustStore::from_env().load_tls_config(None));
             }
             new_agent(config.build())
         })

@@ -207,7 +207,8 @@ impl StatusClient {
     fn agent(&self, address: &RpcAddress, ips: &[IpAddr]) -> Agent {
         let mut config = base_config(self.timeout);
         if address.is_https() {
-            config = config.tls_config(self.trust_store.load_tls_config());
+            config =
+                config.tls_config(self.trust_store.load_tls_config(address.ca_file.as_deref()));
         }
         let resolver = FixedResolver(
             ips.iter()

@@ -709,3 +709,15 @@ fn status_client_trusts_the_certificates_in_ssl_cert_file() {
     let response = client.query(&address, &ips, &[Query::Leader]).unwrap();
     assert_eq!(response.result(Query::Leader), Some(true));
 }
+
+#[test]
+fn status_client_trusts_the_ca_file_of_an_address() {
+    let mut address = RpcAddress::from_url(&start_https_server(leader_batch_response())).unwrap();
+    address.ca_file = Some(format!("{TLS_DIR}/ca.pem").into());
+    let response = StatusClient::new(LONG_TIMEOUT).query(
+        &address,
+        &[Ipv4Addr::LOCALHOST.into()],
+        &[Query::Leader],
+    );
+    assert_eq!(response.unwrap().result(Query::Leader), Some(true));
+}

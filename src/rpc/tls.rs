@@ -30,16 +30,18 @@ impl TrustStore {
     }
 
     /// Reads the certificates, which takes some milliseconds, and returns TLS settings that trust
-    /// them.
+    /// them and those in `ca_file`.
     ///
     /// Unreadable files are skipped. A request that needs one of their certificates then fails with
     /// an unknown issuer.
-    pub(super) fn load_tls_config(&self) -> TlsConfig {
+    pub(super) fn load_tls_config(&self, ca_file: Option<&Path>) -> TlsConfig {
         let mut roots = Vec::new();
         for der in TLS_SERVER_ROOT_CERTS {
             roots.push(Certificate::from_der(der));
         }
-        for der in &self.load_host_certificates().certs {
+        let mut added = self.load_host_certificates().certs;
+        added.extend(load_certs_from_paths(ca_file, None).certs);
+        for der in &added {
             roots.push(Certificate::from_der(der).to_owned());
         }
         TlsConfig::builder().root_certs(roots.into()).build()
@@ -69,7 +71,7 @@ mod tests {
         let trust_store = TrustStore {
             cert_file: Some(cert_file.into()),
         };
-        match trust_store.load_tls_config().root_certs() {
+        match trust_store.load_tls_config(None).root_certs() {
             RootCerts::Specific(roots) => roots.len(),
             other => panic!("expected a list of certificates, found {other:?}"),
         }

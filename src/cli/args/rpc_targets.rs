@@ -55,7 +55,23 @@ pub(crate) fn as_urls(arguments: &[PathBuf]) -> Result<Option<Vec<&str>>, Failur
         let error = anyhow!("URLs and state directories cannot be checked together");
         return Err(Failure::new(error).hint("start every URL with http:// or https://, and check directories with a separate `verify`"));
     }
-    Ok(Some(urls))
+    Ok(Some(urls.into_iter().flat_map(split_urls).collect()))
+}
+
+/// Splits a comma-separated list of URLs. A comma that no URL follows is part of a password or a
+/// query, unless it ends the list.
+fn split_urls(list: &str) -> Vec<&str> {
+    let list = list.trim_end_matches([',', ' ']);
+    let mut urls = Vec::new();
+    let mut start = 0;
+    for (comma, _) in list.match_indices(',') {
+        if is_http_url(list[comma + 1..].trim_start()) {
+            urls.push(list[start..comma].trim());
+            start = comma + 1;
+        }
+    }
+    urls.push(list[start..].trim());
+    urls
 }
 
 /// Returns `argument` if it has the form `host:port`, and no file has that name.
@@ -94,8 +110,14 @@ pub(crate) fn from_members_file(
     let list = file
         .list_of_network(network)
         .map_err(|error| members_file::to_failure(MEMBERS_FLAG, path, error))?;
-    let targets = Target::from_members_file(&file, list, &headers)
+    let mut targets = Target::from_members_file(&file, list, &headers)
         .map_err(|error| members_failure(path, error))?;
+    if let Some(cert_path) = file.cert_path() {
+        let ca_file = path.parent().unwrap_or(path).join(cert_path);
+        for address in targets.iter_mut().flat_map(Target::addresses_mut) {
+            address.ca_file = Some(ca_file.clone());
+        }
+    }
     let name = list
         .network
         .clone()
@@ -135,5 +157,41 @@ fn members_failure(path: &Path, error: TargetError) -> Failure {
         TargetError::MissingUrl { .. } => Failure::new(error).context(error_context(MEMBERS_FLAG, path)).hint(
             "give the config.toml of op-conductor-ops. To compare the membership with another kind of file, use --expect",
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commas_separate_urls_but_not_the_parts_of_one() {
+        let arguments =
+            ["http://a:1,https://u:p,w@b, http://c/?x=1,2,", "http://d"].map(PathBuf::from);
+        assert_eq!(
+            as_urls(&arguments).ok().flatten().unwrap(),
+            [
+                "http://a:1",
+                "https://u:p,w@b",
+                "http://c/?x=1,2",
+                "http://d"
+            ]
+        );
+    }
+
+    #[test]
+    fn cert_path_is_relative_to_the_members_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("config.toml");
+        let config = "cert_path = 'ca.pem'\n[networks.n]\nsequencers = ['a']\n[sequencers.a]\n\
+                      raft_addr = 'a:1'\nconductor_rpc_url = 'https://a:2'\nnode_rpc_url = 'https://a:3'";
+        std::fs::write(&path, config).unwrap();
+
+        let mut targets = from_members_file(&path, None, &[]).unwrap().targets;
+        let ca_files: Vec<_> = targets[0]
+            .addresses_mut()
+            .map(|address| address.ca_file.clone())
+            .collect();
+        assert_eq!(ca_files, vec![Some(dir.path().join("ca.pem")); 2]);
     }
 }

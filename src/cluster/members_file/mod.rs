@@ -31,6 +31,7 @@ pub struct MembersFile {
     /// The object that contains the list of servers. It is empty if the file is only a list.
     top_level_object: Map<String, Value>,
     sequencer_tables: SequencerTables,
+    cert_path: Option<String>,
 }
 
 /// The `[sequencers.ID]` tables of op-conductor-ops by id. `Debug` omits them, because their URLs
@@ -119,6 +120,12 @@ impl MembersFile {
     pub(crate) fn sequencer_setting(&self, id: &str, key: &str) -> Option<&str> {
         let table = LenientObject::from_value(self.sequencer_tables.0.get(id)?)?;
         table.get(key)?.as_str().map(str::trim)
+    }
+
+    /// Returns the file with the certificate authorities of op-conductor-ops. A relative path starts
+    /// at the directory of the members file.
+    pub(crate) fn cert_path(&self) -> Option<&str> {
+        self.cert_path.as_deref().filter(|path| !path.is_empty())
     }
 
     fn network_names(&self) -> Vec<String> {

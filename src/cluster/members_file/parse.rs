@@ -97,6 +97,7 @@ fn from_json_array(elements: &[Value]) -> Result<MembersFile, MembersError> {
         }],
         top_level_object: Map::new(),
         sequencer_tables: SequencerTables::default(),
+        cert_path: None,
     })
 }
 
@@ -147,6 +148,10 @@ fn from_toml(table: &Map<String, Value>) -> Result<MembersFile, MembersError> {
             lists,
             top_level_object: Map::new(),
             sequencer_tables: SequencerTables(sequencers.clone()),
+            cert_path: object
+                .get("cert_path")
+                .and_then(Value::as_str)
+                .map(str::to_owned),
         });
     }
 

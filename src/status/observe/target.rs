@@ -63,6 +63,11 @@ impl Target {
     pub(crate) fn address(&self) -> &RpcAddress {
         &self.conductor
     }
+
+    /// Returns the addresses of the op-conductor and of its op-node.
+    pub(crate) fn addresses_mut(&mut self) -> impl Iterator<Item = &mut RpcAddress> {
+        std::iter::once(&mut self.conductor).chain(&mut self.op_node)
+    }
 }
 
 /// Parses the URL under `key` in the entry of the server `id`, if there is one.
