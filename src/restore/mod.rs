@@ -17,7 +17,6 @@ mod error;
 mod file_changes;
 mod from_backup;
 mod plan;
-mod plan_summary;
 mod regression;
 mod rename;
 pub(crate) mod rewrite_members;

@@ -6,17 +6,17 @@
 //!
 //! - It reverses exactly the entries that the [`ReplacementRecord`] lists (`stage`).
 //! - It waives the safety checks against rolling back if no server has changed since the
-//!   replacement (`safety`).
+//!   replacement (`evidence`).
 //!
 //! Directories of releases up to 0.4.0 have no record. `legacy` infers what they hold.
 
+mod evidence;
 mod legacy;
-mod safety;
 mod stage;
 
 use std::path::{Path, PathBuf};
 
-use safety::UndoEvidence;
+use evidence::UndoEvidence;
 use stage::StagePlan;
 
 use super::comparison::Comparison;
