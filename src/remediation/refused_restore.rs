@@ -7,6 +7,7 @@ use crate::backup;
 use crate::durable::parent;
 use crate::report::FindingId;
 use crate::restore::{PreparedRestore, Rename, RestorePlan};
+use crate::state;
 use crate::verify::{Lead, Report, Sequence, StartupForecast, verify_all};
 
 /// The next step after a safety check has refused a restore.
@@ -29,6 +30,8 @@ pub(crate) enum RestartMethod {
     RepairServer,
     /// Start on the current state, which is healthy.
     StartUnchanged,
+    /// Find out why the current state cannot be verified.
+    InspectCurrentState,
     RecoverFromCurrentState,
     /// Recover from the backup that was to be restored.
     RecoverFromBackup,
@@ -58,31 +61,27 @@ pub(crate) fn find_leader_preventing_restore(prepared: &PreparedRestore) -> Opti
     )
 }
 
-/// Chooses the next step for a refused restore into `state_dir`. This may verify the current state.
-pub(crate) fn choose_restore_remedy<'a>(
-    refused: &'a PreparedRestore,
-    state_dir: &Path,
-) -> RestoreRemedy<'a> {
+/// Chooses the next step for a refused restore. This may verify the current state.
+pub(crate) fn choose_restore_remedy(refused: &PreparedRestore) -> RestoreRemedy<'_> {
     let plan = &refused.plan;
     if plan.is_refused_by(FindingId::RestoreClusterHasLeader) {
         RestoreRemedy::RepairFromLeader
     } else if let Some(rename) = &refused.suggested_rename {
         RestoreRemedy::RestoreWithRename(rename)
     } else if plan.is_refused_for_data_loss() {
-        RestoreRemedy::Restart(choose_restart_method(plan, state_dir))
+        RestoreRemedy::Restart(choose_restart_method(plan))
     } else {
         RestoreRemedy::ExplainCheck
     }
 }
 
-/// Verifies the current state in `state_dir`, and chooses how to restart the servers without the
-/// restore.
-///
-/// Backups are used only if no current log is readable. Any error that prevents the verification
-/// counts as that.
-pub(crate) fn choose_restart_method(plan: &RestorePlan, state_dir: &Path) -> RestartMethod {
-    let Ok(report) = verify_all(&[state_dir], None, &()) else {
-        return choose_backups_to_recover(plan);
+/// Verifies the current state, and chooses how to restart the servers without the restore. Backups
+/// are used only if the verification shows that no current log is readable.
+pub(crate) fn choose_restart_method(plan: &RestorePlan) -> RestartMethod {
+    let report = match verify_all(&[plan.root.as_path()], None, &()) {
+        Ok(report) => report,
+        Err(state::Error::NoState { .. }) => return choose_backups_to_recover(plan),
+        Err(_) => return RestartMethod::InspectCurrentState,
     };
     if plan.is_refused_by(FindingId::RestoreSingleServer) && !report.nodes.is_empty() {
         RestartMethod::RepairServer

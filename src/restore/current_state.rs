@@ -1,100 +1,281 @@
 //! Reads the state that a restore would replace, and the state of the servers' peers.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use super::Error;
 use super::destination::Destinations;
-use crate::durable::{self, IoError, Root};
+use super::stage::StagedState;
+use super::{Error, NodeChange};
+use crate::backup::NodeInfo;
+use crate::durable::{self, IoError, Presence, Root, TempDir, is_entry_name, presence};
+use crate::payload::{Ancestry, Head};
+use crate::raft::Index;
 use crate::report::with_sources;
-use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
+use crate::state::block_scan::{may_hide_blocks, scan_blocks};
+use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, parent_and_name};
+use crate::state::entries::block_head;
 use crate::state::{
-    CheckLevel, Node, ReplacementTargets, RootKind, ServerDirs, StateDir, has_state,
+    self, CheckLevel, Node, PathKind, ReplacementTargets, RootKind, ServerDirs, StateDir,
+    has_state, heads_of_snapshots,
 };
 
-/// The state that a server has before the restore.
-pub(super) enum CurrentState {
-    Missing,
-    Readable(Node),
-    Unreadable {
-        /// The part of the state that can be read, if any.
-        partial: Option<Node>,
-        reason: String,
-    },
+/// The state of a cluster before the restore, as far as it is visible from the destination.
+#[derive(Default)]
+pub(super) struct CurrentCluster {
+    /// The servers that are restored, in the order of [`Destinations::servers`].
+    pub(super) servers: Vec<CurrentServer>,
+    /// The servers that keep their state.
+    pub(super) peers: Vec<CurrentServer>,
+    /// The links between the blocks of all these servers.
+    pub(super) ancestry: Ancestry,
 }
 
-impl CurrentState {
-    /// Reads the state of the server `name`, as it will be once any interrupted replacement in
-    /// `root` is resolved.
+/// The state of one server before the restore.
+#[derive(Default)]
+pub(super) struct CurrentServer {
+    /// The name of the server's directory.
+    pub(super) name: String,
+    /// The state as far as it can be read.
+    pub(super) node: Option<Node>,
+    /// The reason why the state cannot be read completely. Missing state is not unreadable.
+    pub(super) unreadable_reason: Option<String>,
+    /// The highest block and the last block. They differ after a reorg.
+    pub(super) tips: Vec<Tip>,
+}
+
+/// A block at which a server's chain ends.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Tip {
+    pub(super) block: Head,
+    /// The index of its entry, or `None` if the block was found by searching corrupt state.
+    pub(super) index: Option<Index>,
+}
+
+impl CurrentCluster {
+    /// Reads the restored servers, the servers beside them and those in `peer_states`. An
+    /// interrupted replacement in the destination is read as if it had been resolved.
     pub(super) fn read(
-        root: &Root,
         targets: &ReplacementTargets,
-        name: &str,
-    ) -> Result<CurrentState, Error> {
-        let mut current = if targets.root_kind == RootKind::Server && root.is_interrupted() {
-            CurrentState::read_half_replaced(root)?
-        } else {
-            CurrentState::read_directory(targets.dir_after_recovery(root, name).path())?
+        staged: &StagedState,
+        peer_states: &[PathBuf],
+    ) -> Result<CurrentCluster, Error> {
+        let root = staged.stage.files.root();
+        let mut cluster = CurrentCluster::default();
+        for name in &targets.names {
+            let server = if targets.root_kind == RootKind::Server && root.is_interrupted() {
+                let links = link_half_replaced(root)?;
+                CurrentServer::read(links.path(), name, &mut cluster.ancestry)?
+            } else {
+                let dir = targets.dir_after_recovery(root, name);
+                CurrentServer::read(dir.path(), name, &mut cluster.ancestry)?
+            };
+            cluster.servers.push(server);
+        }
+        for directory in peer_states {
+            for dir in ServerDirs::find(directory)?.dirs() {
+                cluster.add_peer(dir.path(), dir.id());
+            }
+        }
+        cluster.add_siblings(targets, staged)?;
+        Ok(cluster)
+    }
+
+    /// Adds the servers beside the restored ones, whether the user named a server's directory or
+    /// its parent.
+    fn add_siblings(
+        &mut self,
+        targets: &ReplacementTargets,
+        staged: &StagedState,
+    ) -> Result<(), Error> {
+        let root = staged.stage.files.root();
+        let resolve_error = IoError::context("resolving", &targets.root);
+        let real_root = targets.root.canonicalize().map_err(&resolve_error)?;
+        let parent = match targets.root_kind {
+            RootKind::Cluster => targets.root.clone(),
+            RootKind::Server => parent_and_name(&targets.root).map_err(&resolve_error)?.0,
         };
-        // The directory that was read may have another name than the server.
-        if let CurrentState::Readable(node)
-        | CurrentState::Unreadable {
-            partial: Some(node),
-            ..
-        } = &mut current
+        let mut visited: BTreeSet<String> = targets.names.iter().cloned().collect();
+
+        // Errors are ignored here, because a directory such as `certs` need not be readable. The
+        // second loop reports them for the members.
+        let listing = StateDir::new(&parent).contents().ok().flatten();
+        for name in listing.unwrap_or_default() {
+            let path = match targets.root_kind {
+                RootKind::Cluster => root.locate_after_recovery(&name),
+                RootKind::Server => parent.join(&name),
+            };
+            let is_link_target = path.canonicalize().is_ok_and(|real| real == real_root);
+            if PathKind::from_path(&name) == PathKind::Foreign
+                && !is_link_target
+                && matches!(has_state(&path), Ok(true))
+                && visited.insert(name.clone())
+            {
+                self.add_peer(&path, &name);
+            }
+        }
+
+        let mut member_ids = BTreeSet::new();
+        let nodes = self.nodes().chain(&staged.report.nodes);
+        for members in nodes.filter_map(Node::members) {
+            let servers = members.configuration.servers.iter();
+            member_ids.extend(servers.map(|member| member.id.clone()));
+        }
+        // An id comes from a file, and must not lead out of the parent directory.
+        member_ids.retain(|id| is_entry_name(id) && !id.contains('/'));
+        for id in member_ids.difference(&visited) {
+            let path = match targets.root_kind {
+                RootKind::Cluster => root.locate_after_recovery(id),
+                // If the destination is a link, the members may be beside its target.
+                RootKind::Server if matches!(presence(&parent.join(id)), Ok(Presence::Absent)) => {
+                    real_root.with_file_name(id)
+                }
+                RootKind::Server => parent.join(id),
+            };
+            self.add_peer(&path, id);
+        }
+        Ok(())
+    }
+
+    /// Adds the peer in `directory`, unless it certainly has no state.
+    fn add_peer(&mut self, directory: &Path, name: &str) {
+        match CurrentServer::read(directory, name, &mut self.ancestry) {
+            Ok(peer) if peer.node.is_none() && peer.unreadable_reason.is_none() => {}
+            Ok(peer) => self.peers.push(peer),
+            Err(error) => self.peers.push(CurrentServer {
+                name: name.to_owned(),
+                unreadable_reason: Some(with_sources(&error)),
+                ..CurrentServer::default()
+            }),
+        }
+    }
+
+    /// Returns the state of the peers and of the restored servers, as far as it can be read.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = &Node> {
+        self.peers
+            .iter()
+            .chain(&self.servers)
+            .flat_map(|server| &server.node)
+    }
+
+    /// Describes each restored server before and after the restore.
+    pub(super) fn describe_changes(
+        &self,
+        destinations: &Destinations,
+        staged: &StagedState,
+    ) -> Vec<NodeChange> {
+        let mut changes = Vec::new();
+        for (server, destination) in self.servers.iter().zip(&destinations.servers) {
+            debug_assert_eq!(server.name, destination.directory_name);
+            let restored = staged.server(&server.name);
+            let directory = destinations.targets.dir(&server.name).path().to_owned();
+            changes.push(NodeChange {
+                id: destination.backup_id.clone(),
+                folder: directory.clone(),
+                directory,
+                // Partly readable state is not shown, because some of its numbers are defaults.
+                now: server.readable().map(NodeInfo::from),
+                now_unreadable: server.unreadable_reason.clone(),
+                after: restored.map(NodeInfo::from),
+                head: restored
+                    .and_then(|node| node.head)
+                    .map(|stored| stored.head),
+            });
+        }
+        changes
+    }
+}
+
+impl CurrentServer {
+    /// Reads the server `name` from `directory`, and adds its blocks to `ancestry`.
+    fn read(
+        directory: &Path,
+        name: &str,
+        ancestry: &mut Ancestry,
+    ) -> Result<CurrentServer, state::Error> {
+        let mut server = CurrentServer {
+            name: name.to_owned(),
+            ..CurrentServer::default()
+        };
+        if presence(directory)? != Presence::Directory || !has_state(directory)? {
+            return Ok(server);
+        }
+
+        let mut last = None;
+        let result = Node::read(directory, CheckLevel::Content, &mut |entry| {
+            if let Some(entry) = entry
+                && let Some(block) = block_head(entry)
+            {
+                ancestry.insert(&block);
+                last = Some(Tip {
+                    block,
+                    index: Some(entry.index),
+                });
+            }
+        });
+        match result {
+            Ok(mut node) => {
+                // The directory that was read may have another name than the server.
+                name.clone_into(&mut node.id);
+                server.tips.extend(node.head.map(|stored| Tip {
+                    block: stored.head,
+                    index: Some(Index(stored.index)),
+                }));
+                // Raft never applies the entries that a snapshot covers.
+                let snapshot_index = node.snapshots.listed.first().map(|meta| meta.index);
+                server
+                    .tips
+                    .extend(last.filter(|tip| tip.index > snapshot_index));
+                server.tips.dedup_by_key(|tip| tip.block);
+                if !node.is_readable() {
+                    server.unreadable_reason = Some(describe_unreadable(&node).to_owned());
+                }
+                server.node = Some(node);
+            }
+            Err(error) => server.unreadable_reason = Some(with_sources(&error)),
+        }
+        if server.node.as_ref().is_none_or(may_hide_blocks) {
+            server.add_hidden_tip(directory, ancestry);
+        }
+        Ok(server)
+    }
+
+    /// Searches corrupt state for a block above the known tips. Lower blocks are no tips, because
+    /// free pages still hold entries that Raft has deleted.
+    fn add_hidden_tip(&mut self, directory: &Path, ancestry: &mut Ancestry) {
+        let mut blocks = scan_blocks(&directory.join(LOG_FILE));
+        // If the snapshots cannot be listed, the server is already reported as unreadable.
+        let snapshots = heads_of_snapshots(directory).unwrap_or_default();
+        blocks.extend(snapshots.iter().map(|stored| stored.head));
+        for block in &blocks {
+            ancestry.insert(block);
+        }
+        if let Some(block) = blocks.into_iter().max_by_key(|block| block.number)
+            && self.tips.iter().all(|tip| tip.block.number < block.number)
         {
-            name.clone_into(&mut node.id);
-        }
-        Ok(current)
-    }
-
-    /// Returns the state as far as it can be read.
-    pub(super) fn node(&self) -> Option<&Node> {
-        match self {
-            CurrentState::Missing => None,
-            CurrentState::Readable(node) => Some(node),
-            CurrentState::Unreadable { partial, .. } => partial.as_ref(),
+            self.tips.push(Tip { block, index: None });
         }
     }
 
-    pub(super) fn unreadable_reason(&self) -> Option<&str> {
-        match self {
-            CurrentState::Missing | CurrentState::Readable(_) => None,
-            CurrentState::Unreadable { reason, .. } => Some(reason),
+    /// Returns the state if it exists and was read completely.
+    pub(super) fn readable(&self) -> Option<&Node> {
+        match self.unreadable_reason {
+            Some(_) => None,
+            None => self.node.as_ref(),
         }
     }
+}
 
-    /// Reads a server of which some files are still in the stage of an interrupted replacement. A
-    /// temporary directory of symbolic links brings them together.
-    fn read_half_replaced(root: &Root) -> Result<CurrentState, Error> {
-        let links = durable::temp_dir("restore")?;
-        let link_error = IoError::context("creating a directory in", links.path());
-        for name in [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR] {
-            let target =
-                std::path::absolute(root.locate_after_recovery(name)).map_err(&link_error)?;
-            symlink(target, links.path().join(name)).map_err(&link_error)?;
-        }
-        CurrentState::read_directory(links.path())
+/// Returns a directory of symbolic links to the files of a server, of which some are still in the
+/// stage of an interrupted replacement.
+fn link_half_replaced(root: &Root) -> Result<TempDir, Error> {
+    let links = durable::temp_dir("restore")?;
+    for name in [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR] {
+        std::path::absolute(root.locate_after_recovery(name))
+            .and_then(|target| symlink(target, links.path().join(name)))
+            .map_err(IoError::context("creating a link in", links.path()))?;
     }
-
-    fn read_directory(directory: &Path) -> Result<CurrentState, Error> {
-        if !has_state(directory)? {
-            return Ok(CurrentState::Missing);
-        }
-        Ok(
-            match Node::load(&StateDir::new(directory), CheckLevel::Content) {
-                Ok(node) if node.is_readable() => CurrentState::Readable(node),
-                Ok(node) => CurrentState::Unreadable {
-                    reason: describe_unreadable(&node).to_owned(),
-                    partial: Some(node),
-                },
-                Err(error) => CurrentState::Unreadable {
-                    partial: None,
-                    reason: with_sources(&error),
-                },
-            },
-        )
-    }
+    Ok(links)
 }
 
 /// Returns why the state of `node` was read only in part.
@@ -104,32 +285,4 @@ fn describe_unreadable(node: &Node) -> &'static str {
     } else {
         "a database cannot be read completely"
     }
-}
-
-/// Reads the other servers of the cluster: those in `peer_states`, and those in the state directory
-/// that are not restored.
-pub(super) fn read_peers(
-    peer_states: &[PathBuf],
-    destinations: &Destinations,
-) -> Result<Vec<Node>, Error> {
-    let mut dirs = Vec::new();
-    for directory in peer_states {
-        dirs.extend_from_slice(ServerDirs::find(directory)?.dirs());
-    }
-    if destinations.is_cluster_root
-        && let Ok(siblings) = ServerDirs::find(&destinations.targets.root)
-    {
-        for dir in siblings.dirs() {
-            let is_restored = destinations
-                .servers
-                .iter()
-                .any(|server| server.directory_name == dir.id());
-            if !is_restored {
-                dirs.push(dir.clone());
-            }
-        }
-    }
-    dirs.iter()
-        .map(|dir| Ok(Node::load(dir, CheckLevel::Content)?))
-        .collect()
 }

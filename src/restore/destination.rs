@@ -1,11 +1,11 @@
 //! Maps the servers and the files of a backup to their paths in the state directory.
 
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::{Error, RestoreOptions};
 use crate::cluster::CLUSTER_FILE;
-use crate::durable::{self, IoError};
+use crate::durable::{self, IoError, Presence, REPLACED_PREFIX, list_replaced_dirs, presence};
 use crate::state::dir::parent_and_name;
 use crate::state::{PathKind, ReplacementTargets, RootKind, ServerDirs, StateDir, is_server};
 
@@ -13,9 +13,6 @@ use crate::state::{PathKind, ReplacementTargets, RootKind, ServerDirs, StateDir,
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Destinations {
     pub(super) targets: ReplacementTargets,
-    /// Whether the root of `targets` is the cluster's directory, so that other servers in it are
-    /// peers.
-    pub(super) is_cluster_root: bool,
     /// Whether `cluster.json` is restored too.
     pub(super) restores_cluster_file: bool,
     pub(super) servers: Vec<ServerDestination>,
@@ -30,10 +27,11 @@ pub(super) struct ServerDestination {
 
 impl Destinations {
     /// Decides whether the state directory is one server's own directory, or the parent of the
-    /// servers' directories.
+    /// servers' directories. `member_ids` are the members of the backup's cluster.
     pub(super) fn resolve(
         options: &RestoreOptions<'_>,
         servers: Vec<ServerDestination>,
+        member_ids: &[&str],
     ) -> Result<Destinations, Error> {
         let state_dir = options.state_dir;
         let is_server_dir = is_server(state_dir)?;
@@ -50,8 +48,9 @@ impl Destinations {
         // another name must be the parent.
         let inspect_error = IoError::context("inspecting", state_dir);
         let (parent, name) = parent_and_name(state_dir).map_err(&inspect_error)?;
-        let holds_cluster = holds_cluster(state_dir)?;
-        if !is_server_dir && (holds_cluster || name != server.directory_name.as_str()) {
+        if !is_server_dir
+            && (name != server.directory_name.as_str() || holds_cluster(state_dir, member_ids)?)
+        {
             return Ok(Destinations::in_cluster_root(options, servers));
         }
 
@@ -59,7 +58,7 @@ impl Destinations {
             Ok(name) if !name.is_empty() => name,
             _ => return Err(inspect_error(ErrorKind::InvalidInput.into()).into()),
         };
-        let replaces_contents = must_stay_in_place(state_dir).map_err(inspect_error)?;
+        let replaces_contents = must_stay_in_place(state_dir)?;
         let root = if replaces_contents {
             state_dir.to_owned()
         } else {
@@ -75,7 +74,6 @@ impl Destinations {
                 },
                 names: vec![directory_name.clone()],
             },
-            is_cluster_root: false,
             restores_cluster_file: false,
             servers: vec![ServerDestination {
                 backup_id: server.backup_id.clone(),
@@ -99,7 +97,6 @@ impl Destinations {
                 root_kind: RootKind::Cluster,
                 names,
             },
-            is_cluster_root: true,
             restores_cluster_file: options.node.is_none(),
             servers,
         }
@@ -121,7 +118,6 @@ impl Destinations {
                 root_kind,
                 names: ids,
             },
-            is_cluster_root: root_kind == RootKind::Cluster,
             // The undo stages cluster.json itself, like any other entry of the record.
             restores_cluster_file: false,
             servers,
@@ -194,20 +190,59 @@ impl Destinations {
 
 /// Returns whether `path` is a symbolic link to a directory, or a directory that cannot be renamed.
 /// Only its contents can then be replaced.
-fn must_stay_in_place(path: &Path) -> io::Result<bool> {
-    if !path.is_dir() {
+fn must_stay_in_place(path: &Path) -> Result<bool, IoError> {
+    if presence(path)? != Presence::Directory {
         return Ok(false);
     }
-    Ok(path.is_symlink() || !StateDir::new(path).can_be_replaced()?)
+    // A trailing slash would make the system follow the link.
+    let path = path.components().as_path();
+    let inspect_error = IoError::context("inspecting", path);
+    Ok(path.is_symlink()
+        || !StateDir::new(path)
+            .can_be_replaced()
+            .map_err(inspect_error)?)
 }
 
-/// Returns whether `directory` has server state or a `cluster.json`.
-fn holds_cluster(directory: &Path) -> Result<bool, Error> {
-    match ServerDirs::find_any(directory) {
-        Ok(servers) => Ok(!servers.dirs().is_empty() || directory.join(CLUSTER_FILE).exists()),
-        Err(_) if !directory.exists() => Ok(false),
-        Err(error) => Err(error.into()),
+/// Returns whether `directory` has server state or a `cluster.json`. Fails if a member's directory
+/// in it is unreadable, because that server would otherwise be replaced together with `directory`.
+fn holds_cluster(directory: &Path, member_ids: &[&str]) -> Result<bool, Error> {
+    if presence(directory)? == Presence::Absent {
+        return Ok(false);
     }
+    let servers = ServerDirs::find_any(directory)?;
+    servers.refuse_uninspected_members(member_ids)?;
+    Ok(!servers.dirs().is_empty() || presence(&directory.join(CLUSTER_FILE))? != Presence::Absent)
+}
+
+/// Returns whether `path` has the name of a directory that keeps replaced state.
+pub(crate) fn is_replaced(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| {
+        name.as_encoded_bytes()
+            .starts_with(REPLACED_PREFIX.as_bytes())
+    })
+}
+
+/// Refuses a destination in a `.replaced-*` directory, where op-conductor would never read the
+/// restored state. A shell pattern that matches two such directories has this effect.
+pub(super) fn refuse_replaced_directory(state_dir: &Path) -> Result<(), Error> {
+    let absolute =
+        std::path::absolute(state_dir).map_err(IoError::context("resolving", state_dir))?;
+    // The destination need not exist, so links are resolved as far as possible.
+    let resolved = absolute.ancestors().find_map(|ancestor| {
+        let rest = absolute.strip_prefix(ancestor).ok()?;
+        Some(ancestor.canonicalize().ok()?.join(rest))
+    });
+    let path = resolved.unwrap_or(absolute);
+    let mut candidates = std::iter::once(state_dir).chain(path.ancestors());
+    let Some(replaced) = candidates.find(|candidate| is_replaced(candidate)) else {
+        return Ok(());
+    };
+    let mut undo_points = list_replaced_dirs(durable::parent(replaced));
+    undo_points.sort();
+    Err(Error::IntoReplaced {
+        path: state_dir.to_owned(),
+        undo_points,
+    })
 }
 
 /// Splits a path of the backup into a server's id and the path inside that server's directory.

@@ -82,6 +82,13 @@ pub enum Error {
     /// Raft would reject the renamed configuration.
     #[error("the cluster configuration would be invalid after renaming")]
     BadNames(#[from] ConfigurationError),
+    /// The destination is a `.replaced-<time>` directory or is inside one. `undo_points` names the
+    /// directories of that kind beside it, oldest first.
+    #[error("cannot restore into {}, because it holds replaced state (available to undo, oldest first: {})", path.display(), undo_points.join(", "))]
+    IntoReplaced {
+        path: PathBuf,
+        undo_points: Vec<String>,
+    },
 }
 
 impl Error {
@@ -110,6 +117,10 @@ impl Error {
             Error::Durable(error) => error.hint(),
             Error::State(error) => error.hint(),
             Error::Inside { .. } => Some("move the backup out of the state directory first"),
+            Error::IntoReplaced { .. } => Some(
+                "to undo a command, pass exactly one .replaced-<time> directory. To restore a \
+                 backup, pass the directory that op-conductor uses",
+            ),
             Error::MountedInside { .. } => Some(
                 "unmount the volume and run the restore. Then replace the volume's contents with \
                  the files that were restored at its mount point, and mount the volume again",
@@ -142,6 +153,7 @@ impl Error {
             Error::OneDirectory { .. }
             | Error::Inside { .. }
             | Error::IntoBackup { .. }
+            | Error::IntoReplaced { .. }
             | Error::MountedInside { .. }
             | Error::RenameAlone { .. }
             | Error::RenamedTwice { .. }

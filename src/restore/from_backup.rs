@@ -3,14 +3,15 @@
 
 use std::path::Path;
 
-use super::comparison::{Comparison, newest_configuration};
+use super::current_state::CurrentCluster;
 use super::destination::{Destinations, ServerDestination};
 use super::file_changes::{RestoredFile, list_file_changes, total_len};
+use super::safety_checks::{StagedRestore, lock_and_check_space, newest_configuration};
 use super::stage::StagedState;
-use super::{Error, PreparedRestore, Rename, RestoreOptions, lock_and_check_space, open_backup};
+use super::{Error, PreparedRestore, Rename, RestoreOptions, open_backup};
 use crate::backup::{Backup, NodeEntry};
 use crate::cluster::find_member_id;
-use crate::durable::{self, IoError};
+use crate::durable::{self, IoError, Presence, presence};
 use crate::raft::Configuration;
 use crate::report::Progress;
 use crate::state::{Replacement, RootKind, StateDir, is_raft_storage};
@@ -23,7 +24,14 @@ pub(super) fn prepare(
     let backup = open_backup(options.backup)?;
     let manifest = backup.manifest();
     let servers = select_servers(&manifest.nodes, options)?;
-    let destinations = Destinations::resolve(options, servers)?;
+    let member_ids: Vec<&str> = manifest
+        .nodes
+        .iter()
+        .flat_map(|node| &node.info.configuration)
+        .flat_map(|latest| &latest.servers)
+        .map(|member| member.id.as_str())
+        .collect();
+    let destinations = Destinations::resolve(options, servers, &member_ids)?;
     refuse_nested_paths(options.backup, &destinations)?;
     let files = files_to_write(&backup, &destinations);
 
@@ -51,21 +59,23 @@ pub(super) fn prepare(
         .owner_change
         .map(|change| [change.new, change.recorded]);
     plan.left_out = foreign_files(&backup, &destinations);
+    plan.files = list_file_changes(files, &destinations.targets, &staged.stage);
 
-    let comparison = Comparison {
+    let current = CurrentCluster::read(&destinations.targets, &staged, options.peer_states)?;
+    plan.nodes = current.describe_changes(&destinations, &staged);
+    let restore = StagedRestore {
         backup_nodes: &manifest.nodes,
         destinations: &destinations,
         staged: &staged,
-        options,
+        current: &current,
+        rename: options.rename,
+        undo: None,
     };
-    let outcome = comparison.run()?;
-    plan.nodes = outcome.server_changes;
-    plan.files = list_file_changes(files, &destinations.targets, &staged.stage);
-    plan.findings.extend(outcome.findings);
+    plan.findings.extend(restore.check());
     plan.apply_overrides(options.allow);
     Ok(PreparedRestore {
         plan,
-        suggested_rename: outcome.suggested_rename,
+        suggested_rename: restore.suggest_rename(),
         stage: Some(staged.stage),
         is_lossless_undo: false,
     })
@@ -136,7 +146,9 @@ fn validate_rename(nodes: &[NodeEntry], rename: &Rename) -> Result<(), Error> {
 fn refuse_nested_paths(backup: &Path, destinations: &Destinations) -> Result<(), Error> {
     let targets = &destinations.targets;
     let inspect_error = IoError::context("inspecting", backup);
-    if backup.is_dir() && durable::is_within(&targets.root, [backup]).map_err(&inspect_error)? {
+    if presence(backup)? == Presence::Directory
+        && durable::is_within(&targets.root, [backup]).map_err(&inspect_error)?
+    {
         return Err(Error::IntoBackup {
             path: targets.root.clone(),
         });

@@ -5,17 +5,19 @@
 //! 2. The [`RestorePlan`] lists what would change, and which safety checks refuse the restore.
 //! 3. [`PreparedRestore::commit`] swaps the directories in, using the journal of
 //!    [`durable`](crate::durable). If the value is dropped instead, nothing changes.
+//!
+//! Whether a restore may proceed is decided in `safety_checks.rs`.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod backup_choice;
-mod comparison;
 mod compat;
 mod current_state;
 mod destination;
 mod error;
 mod file_changes;
 mod from_backup;
+mod lost_blocks;
 mod plan;
 mod regression;
 mod rename;
@@ -33,18 +35,19 @@ pub use compat::Prepared;
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use compat::{Options, Plan, PreparedPath, discard};
+pub(crate) use destination::is_replaced;
 pub use error::Error;
 pub use plan::{FileChange, NodeChange, RestorePlan};
 pub use rename::Rename;
 #[doc(hidden)]
 pub use safety_checks::GUARDS;
 use undo::Undo;
-pub(crate) use undo::{has_record, is_replaced};
+pub(crate) use undo::has_record;
 
 use crate::backup::Backup;
 use crate::durable::{Committed, LOCK_TIMEOUT, Owner};
 use crate::report::Progress;
-use crate::state::{Replacement, Stage, dir};
+use crate::state::Stage;
 
 /// Options of a restore.
 #[derive(Debug, Clone, Copy)]
@@ -152,6 +155,7 @@ impl Request for RestoreOptions<'_> {
     type Prepared = PreparedRestore;
 
     fn prepare(&self, progress: &dyn Progress) -> Result<PreparedRestore, Error> {
+        destination::refuse_replaced_directory(self.state_dir)?;
         match Undo::find(self)? {
             Some(undo) => undo.prepare(self, progress),
             None => from_backup::prepare(self, progress),
@@ -171,37 +175,4 @@ pub(crate) fn open_backup(path: &Path) -> Result<Backup, Error> {
     } else {
         Ok(Backup::open(path)?)
     }
-}
-
-/// Locks the servers, and starts a plan with the safety checks that must pass before anything is
-/// staged.
-fn lock_and_check_space(
-    replacement: &mut Replacement,
-    options: &RestoreOptions<'_>,
-    needed_len: u64,
-) -> Result<RestorePlan, Error> {
-    let mut plan = RestorePlan {
-        backup: options.backup.to_owned(),
-        root: replacement.root().path().to_owned(),
-        ..RestorePlan::default()
-    };
-    match replacement.lock(options.lock_timeout) {
-        Ok(()) => {}
-        Err(dir::Error::Locked { path, .. }) => plan
-            .findings
-            .push(safety_checks::server_running_finding(&path)),
-        Err(error @ dir::Error::InUse { .. }) => plan
-            .findings
-            .push(safety_checks::databases_in_use_finding(&error)),
-        Err(error) => return Err(error.into()),
-    }
-    match replacement.check_free_space(needed_len) {
-        Ok(()) => {}
-        Err(dir::Error::NoSpace { path, needed, free }) => plan
-            .findings
-            .push(safety_checks::no_space_finding(&path, needed, free)),
-        Err(error) => return Err(error.into()),
-    }
-    plan.apply_overrides(options.allow);
-    Ok(plan)
 }

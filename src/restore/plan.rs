@@ -8,7 +8,7 @@ use super::safety_checks::GUARDS;
 use crate::backup::NodeInfo;
 use crate::durable::Owner;
 use crate::payload::Head;
-use crate::report::{Finding, FindingId, apply_allow_list, lossy_path};
+use crate::report::{Finding, FindingId, Severity, apply_allow_list, lossy_path};
 
 /// The safety checks which report that a restore could lose data.
 const DATA_LOSS_CHECKS: [FindingId; 5] = [
@@ -87,7 +87,7 @@ impl RestorePlan {
     /// in `refused_by`.
     pub(crate) fn apply_overrides(&mut self, allow: &[String]) {
         self.refused_by = apply_allow_list(&mut self.findings, allow, |finding| {
-            GUARDS.contains(&finding.id)
+            finding.severity == Severity::Error && GUARDS.contains(&finding.id)
         });
     }
 

@@ -11,8 +11,6 @@ const DOUBLE_VOTE_RISK: &str =
     "A server could then vote twice in one term, which can elect two leaders";
 const LOST_ENTRIES_RISK: &str = "Entries committed since the backup would be lost as soon as \
                                  servers that lack them elect a leader";
-const HALTED_CHAIN_RISK: &str =
-    "The chain is ahead of the backup, so no server would start sequencing";
 
 /// The server whose current state is compared with the restored state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,8 +61,6 @@ impl RegressionKind {
 /// last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Watermark {
-    /// The number of the unsafe head.
-    block: Option<u64>,
     last_term: u64,
     last_index: u64,
     /// The server's term or, for a lost vote, the term of that vote.
@@ -74,7 +70,6 @@ struct Watermark {
 impl Watermark {
     fn new(info: &NodeInfo) -> Watermark {
         Watermark {
-            block: info.unsafe_head.as_ref().map(|head| head.number),
             last_term: info.last_term,
             last_index: info.highest_index().unwrap_or(0),
             term: info.current_term,
@@ -171,16 +166,12 @@ pub(super) fn regression_findings(regressions: &[Regression], scope: RestoreScop
     };
     kinds
         .iter()
-        .filter_map(|kind| merge_into_finding(*kind, regressions, scope))
+        .filter_map(|kind| merge_into_finding(*kind, regressions))
         .collect()
 }
 
 /// Merges all regressions of one kind into a finding. Returns `None` if there are none.
-fn merge_into_finding(
-    kind: RegressionKind,
-    regressions: &[Regression],
-    scope: RestoreScope,
-) -> Option<Finding> {
+fn merge_into_finding(kind: RegressionKind, regressions: &[Regression]) -> Option<Finding> {
     let matching: Vec<&Regression> = regressions
         .iter()
         .filter(|regression| regression.kind == kind)
@@ -199,7 +190,7 @@ fn merge_into_finding(
     let message = format!(
         "{} would {}",
         servers.join(", "),
-        describe_loss(kind, current, restored, scope)
+        describe_loss(kind, current, restored)
     );
     let finding = Finding::error(kind.finding_id(), message);
     match servers.as_slice() {
@@ -209,12 +200,7 @@ fn merge_into_finding(
 }
 
 /// Completes the sentence "the servers would ...", and adds the consequence.
-fn describe_loss(
-    kind: RegressionKind,
-    current: Watermark,
-    restored: Watermark,
-    scope: RestoreScope,
-) -> String {
+fn describe_loss(kind: RegressionKind, current: Watermark, restored: Watermark) -> String {
     match kind {
         RegressionKind::Term => format!(
             "be rolled back from term {} to term {}. {DOUBLE_VOTE_RISK}",
@@ -224,28 +210,18 @@ fn describe_loss(
             "lose the record of a vote in term {}. {DOUBLE_VOTE_RISK}",
             current.term
         ),
-        RegressionKind::Log => match (current.block, restored.block) {
-            (Some(from), Some(to)) if from > to => {
-                let consequence = match scope {
-                    RestoreScope::AllServers => HALTED_CHAIN_RISK,
-                    RestoreScope::SomeServers => LOST_ENTRIES_RISK,
-                };
-                format!("be rolled back from block {from} to block {to}. {consequence}")
-            }
-            _ => format!(
-                "be rolled back from {} to {}. {LOST_ENTRIES_RISK}",
-                current.describe_last_entry(),
-                restored.describe_last_entry()
-            ),
-        },
+        RegressionKind::Log => format!(
+            "be rolled back from {} to {}. {LOST_ENTRIES_RISK}",
+            current.describe_last_entry(),
+            restored.describe_last_entry()
+        ),
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
-    use crate::backup::{HeadInfo, SnapshotInfo};
-    use crate::restore::safety_checks::tests::numbers_in;
+    use crate::backup::SnapshotInfo;
 
     const NO_CHECKS: [&str; 0] = [];
 
@@ -268,14 +244,12 @@ mod tests {
         }
     }
 
-    fn state_at_block(term: u64, last_index: u64, number: u64) -> NodeInfo {
-        NodeInfo {
-            unsafe_head: Some(HeadInfo {
-                number,
-                hash: String::new(),
-            }),
-            ..state(term, Some(term), last_index, term)
-        }
+    /// Returns the decimal numbers in a message, so that tests need not depend on its wording.
+    pub(in crate::restore) fn numbers_in(message: &str) -> Vec<u64> {
+        message
+            .split(|character: char| !character.is_ascii_digit())
+            .filter_map(|digits| digits.parse().ok())
+            .collect()
     }
 
     fn failed_checks(
@@ -360,9 +334,9 @@ mod tests {
     }
 
     #[test]
-    fn rollback_of_all_servers_is_one_finding_about_blocks() {
-        let current = state_at_block(5, 90, 185);
-        let restored = state_at_block(4, 61, 157);
+    fn rollback_of_all_servers_is_one_finding_about_the_log() {
+        let current = state(5, Some(5), 90, 5);
+        let restored = state(4, Some(4), 61, 4);
         let regressions = ["a", "b"]
             .map(|id| find_regressions(id, &current, ComparedWith::SameServer, &restored))
             .concat();
@@ -372,11 +346,8 @@ mod tests {
             panic!("{findings:?}")
         };
         assert_eq!(*id, "GUARD-004");
-        assert_eq!(numbers_in(message), [185, 157]);
-        assert!(
-            message.contains("a, b") && message.contains(HALTED_CHAIN_RISK),
-            "{message}"
-        );
+        assert_eq!(numbers_in(message), [90, 5, 61, 4]);
+        assert!(message.contains("a, b"), "{message}");
 
         let findings = regression_findings(&regressions, RestoreScope::SomeServers);
         let ids: Vec<&str> = findings.iter().map(|finding| finding.id).collect();

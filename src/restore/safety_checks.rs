@@ -1,14 +1,28 @@
-//! The safety checks of a restore. Each reports a finding, and can be overridden by its id.
+//! Decides whether a restore may proceed. Each safety check reports a finding, and can be
+//! overridden by its id.
 //!
-//! The checks against rolling back a term, a vote or a log are in `regression`.
+//! [`lock_and_check_space`] runs before anything is staged, and [`StagedRestore::check`] afterwards.
+//! The checks follow in the order in which they run. Two rules have their own files: `regression`
+//! compares terms, votes and logs, and `lost_blocks` compares blocks.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use super::current_state::CurrentCluster;
+use super::destination::Destinations;
+use super::lost_blocks::{check_blocks_kept, log_contains_block};
+use super::regression::{
+    ComparedWith, Regression, RestoreScope, find_regressions, regression_findings,
+};
 use super::rename::Rename;
 use super::rewrite_members::NewNames;
-use crate::raft::{Configuration, ConfigurationAt};
-use crate::report::{Finding, FindingId};
-use crate::state::{Validity, dir};
+use super::stage::StagedState;
+use super::{Error, RestoreOptions, RestorePlan};
+use crate::backup::{ConfigurationInfo, NodeEntry, NodeInfo};
+use crate::cluster::have_common_member;
+use crate::raft::{Configuration, ConfigurationAt, Index, Term};
+use crate::report::{Finding, FindingId, Severity};
+use crate::state::{Node, Replacement, Validity, dir};
 use crate::text::flag_with_value;
 
 /// The ids of the safety checks that refuse a restore unless they are overridden.
@@ -28,51 +42,568 @@ pub const GUARDS: [&str; 13] = [
     FindingId::RestoreClusterHasLeader.code(),
 ];
 
+/// Locks the servers, and starts a plan with the safety checks that must pass before anything is
+/// staged: no server is running (GUARD-001), and the new state fits beside the old (GUARD-009).
+pub(super) fn lock_and_check_space(
+    replacement: &mut Replacement,
+    options: &RestoreOptions<'_>,
+    needed_len: u64,
+) -> Result<RestorePlan, Error> {
+    let mut plan = RestorePlan {
+        backup: options.backup.to_owned(),
+        root: replacement.root().path().to_owned(),
+        ..RestorePlan::default()
+    };
+    match replacement.lock(options.lock_timeout) {
+        Ok(()) => {}
+        Err(dir::Error::Locked { path, .. }) => plan.findings.push(refusal(
+            FindingId::RestoreServerRunning,
+            format!(
+                "{} is locked by a running op-conductor, which would continue to write to the old \
+                 files after the restore",
+                path.display()
+            ),
+            "stop op-conductor on this server before you restore it",
+        )),
+        Err(error @ dir::Error::InUse { .. }) => plan.findings.push(refusal(
+            FindingId::RestoreServerRunning,
+            error.to_string(),
+            error.hint().unwrap_or_default(),
+        )),
+        Err(error) => return Err(error.into()),
+    }
+    match replacement.check_free_space(needed_len) {
+        Ok(()) => {}
+        Err(dir::Error::NoSpace { path, needed, free }) => plan.findings.push(refusal(
+            FindingId::RestoreNoFreeSpace,
+            format!(
+                "not enough disk space in {} ({needed} bytes required, {free} available)",
+                path.display()
+            ),
+            "free disk space, for example by deleting .replaced-<time> directories that you no \
+             longer need",
+        )),
+        Err(error) => return Err(error.into()),
+    }
+    plan.apply_overrides(options.allow);
+    Ok(plan)
+}
+
+/// The facts on which the decision about a staged restore rests.
+pub(super) struct StagedRestore<'a> {
+    /// All servers of the backup, including those that are not restored.
+    pub(super) backup_nodes: &'a [NodeEntry],
+    pub(super) destinations: &'a Destinations,
+    pub(super) staged: &'a StagedState,
+    pub(super) current: &'a CurrentCluster,
+    pub(super) rename: &'a Rename,
+    /// `None` if a backup is restored.
+    pub(super) undo: Option<&'a UndoEvidence>,
+}
+
+/// A restored server, and the current state of the same server or of a peer.
+struct ServerPair<'a> {
+    staged: &'a Node,
+    existing: &'a Node,
+    compared_with: ComparedWith,
+}
+
+impl StagedRestore<'_> {
+    /// Runs the safety checks. Returns their findings, and those about the backup itself.
+    pub(super) fn check(&self) -> Vec<Finding> {
+        let verified = &self.staged.report;
+        let backup_findings = [&self.staged.checksum_findings[..], &verified.findings].concat();
+        let mut findings = Vec::new();
+
+        // The state that is replaced must be known.
+        for server in &self.current.servers {
+            if let Some(reason) = &server.unreadable_reason {
+                findings.push(unreadable_state_finding(&server.name, reason));
+            }
+        }
+
+        // op-conductor must be able to use the result, unless that is exactly the old state.
+        if !self.undo.is_some_and(UndoEvidence::proves_lossless) {
+            findings.extend(self.check_directory_names());
+            findings.extend(check_log_start_covered(&verified.findings));
+        }
+
+        // If no server has changed since a replacement, none has voted or acknowledged an entry.
+        // The undo is then the same as never having replaced the state, whatever the peers have
+        // done in the meantime, so it only names the blocks that it drops.
+        if self.undo.is_some_and(UndoEvidence::is_lossless) {
+            for mut finding in check_blocks_kept(self.current, &[], &verified.nodes) {
+                finding.severity = finding.severity.min(Severity::Warning);
+                findings.push(finding);
+            }
+            findings.extend(backup_findings);
+            return findings;
+        }
+
+        // The backup must be intact, and belong to this cluster.
+        findings.extend(check_backup_valid(&backup_findings));
+        findings.extend(self.check_same_cluster());
+
+        // No server may forget a term, a vote or an entry on which the others rely.
+        findings.extend(self.check_peers_readable());
+        let missing_voters = self.missing_voters();
+        let scope = if missing_voters.is_empty() && self.current.peers.is_empty() {
+            RestoreScope::AllServers
+        } else {
+            RestoreScope::SomeServers
+        };
+        findings.extend(regression_findings(&self.regressions(), scope));
+        if let Some(undo) = self.undo {
+            findings.extend(self.check_undo(undo));
+        }
+
+        // Once a cluster has been used, servers may exist whose state cannot be seen from here.
+        if self.is_cluster_used() {
+            if !missing_voters.is_empty() && self.changes_state() {
+                findings.push(partial_restore_finding(
+                    &self.restored_ids(),
+                    &missing_voters,
+                ));
+            }
+            if let Some(newest) = newest_configuration(self.backup_nodes) {
+                findings.extend(check_kept_addresses(&newest.configuration, self.rename));
+            }
+        }
+
+        // Whatever the checks above concluded, every block that was seen must be kept.
+        let block_findings = check_blocks_kept(self.current, &self.current.peers, &verified.nodes);
+        if block_findings
+            .iter()
+            .any(|finding| finding.severity == Severity::Error)
+        {
+            // The lost blocks refuse the restore under the same id, and say more than log indexes.
+            findings.retain(|finding| !finding.is(FindingId::RestoreLosesEntries));
+        }
+        findings.extend(block_findings);
+        findings.extend(backup_findings);
+        findings
+    }
+
+    /// Checks that op-conductor would find each restored server in its directory.
+    fn check_directory_names(&self) -> Vec<Finding> {
+        let servers = &self.destinations.servers;
+        let mut findings = Vec::new();
+        for server in servers {
+            // A server that was removed from the cluster may be restored together with others, so
+            // membership is required only of a single server.
+            let required_members = match self.staged.server(&server.directory_name) {
+                Some(node) if servers.len() == 1 => node.latest_configuration(),
+                _ => None,
+            };
+            findings.extend(check_directory_name(
+                &server.directory_name,
+                &self.rename.id(&server.backup_id),
+                required_members.as_ref(),
+            ));
+        }
+        findings
+    }
+
+    /// Pairs each restored server with its own current state, and with that of each peer.
+    fn pairs(&self) -> Vec<ServerPair<'_>> {
+        let mut pairs = Vec::new();
+        for server in &self.current.servers {
+            let Some(staged) = self.staged.server(&server.name) else {
+                continue;
+            };
+            if let Some(existing) = &server.node {
+                pairs.push(ServerPair {
+                    staged,
+                    existing,
+                    compared_with: ComparedWith::SameServer,
+                });
+            }
+            for existing in self.current.peers.iter().flat_map(|peer| &peer.node) {
+                let is_used = existing.has_been_used();
+                pairs.push(ServerPair {
+                    staged,
+                    existing,
+                    compared_with: ComparedWith::Peer { is_used },
+                });
+            }
+        }
+        pairs
+    }
+
+    fn check_same_cluster(&self) -> Option<Finding> {
+        let pair = self.find_other_cluster()?;
+        Some(other_cluster_finding(
+            &pair.staged.id,
+            &pair.existing.id,
+            &pair.existing.members()?.configuration,
+            &pair.staged.members()?.configuration,
+        ))
+    }
+
+    /// Returns the first pair whose existing server knows the backup's members neither by their old
+    /// names nor by their new ones.
+    fn find_other_cluster(&self) -> Option<ServerPair<'_>> {
+        let backed_up = newest_configuration(self.backup_nodes);
+        self.pairs().into_iter().find(|pair| {
+            has_other_members(pair.existing, backed_up.as_ref())
+                && has_other_members(pair.existing, pair.staged.members().as_ref())
+        })
+    }
+
+    /// If the destination holds another cluster, returns the renaming that maps the backup's members
+    /// to it by position. Returns `None` if their numbers differ, or if the user passed new names.
+    pub(super) fn suggest_rename(&self) -> Option<Rename> {
+        let pair = self.find_other_cluster()?;
+        if self.may_share_history(&pair) {
+            return None;
+        }
+        let existing = pair.existing.members()?.configuration;
+        let backed_up = newest_configuration(self.backup_nodes)?.configuration;
+        if !self.rename.is_empty() || backed_up.servers.len() != existing.servers.len() {
+            return None;
+        }
+        let mut rename = Rename::default();
+        for (old, new) in backed_up.servers.iter().zip(&existing.servers) {
+            if old.id != new.id {
+                rename.servers.push((old.id.clone(), new.id.clone()));
+            }
+            if old.address != new.address {
+                rename
+                    .addresses
+                    .push((old.address.clone(), new.address.clone()));
+            }
+        }
+        Some(rename)
+    }
+
+    /// Refuses the restore if a member's directory is beside the restored ones but cannot be opened
+    /// (GUARD-010).
+    fn check_peers_readable(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for peer in &self.current.peers {
+            if let (None, Some(reason)) = (&peer.node, &peer.unreadable_reason) {
+                let hint = "this server is not restored, but the backup is compared with it. Mount \
+                            its volume, or run the command as a user who can read its directory";
+                findings.push(unreadable_state_finding(&peer.name, reason).hint(hint));
+            }
+        }
+        findings
+    }
+
+    /// Returns the voters that are not restored, according to the newest configuration of any
+    /// server.
+    fn missing_voters(&self) -> Vec<String> {
+        let staged = self.staged.report.nodes.iter();
+        let mut configurations: Vec<_> = staged.filter_map(Node::latest_configuration).collect();
+        for mut latest in self.current.nodes().filter_map(Node::latest_configuration) {
+            // If the new names do not fit this configuration, it counts with its own names.
+            if let Ok(renamed) = self.rename.configuration(&latest.configuration) {
+                latest.configuration = Arc::new(renamed);
+            }
+            configurations.push(latest);
+        }
+        let Some(newest) = configurations
+            .iter()
+            .max_by_key(|latest| (latest.term, latest.index))
+        else {
+            return Vec::new();
+        };
+        let restored_ids = self.restored_ids();
+        newest
+            .configuration
+            .voters()
+            .filter(|voter| !restored_ids.contains(&voter.id))
+            .map(|voter| voter.id.clone())
+            .collect()
+    }
+
+    fn restored_ids(&self) -> Vec<String> {
+        let servers = self.destinations.servers.iter();
+        servers
+            .map(|server| self.rename.id(&server.backup_id))
+            .collect()
+    }
+
+    /// Lists the terms, votes and log entries that the restored servers would lack.
+    fn regressions(&self) -> Vec<Regression> {
+        let mut regressions = Vec::new();
+        for pair in self.pairs() {
+            // A term and a vote that were only generated can be discarded safely.
+            if pair.existing.planned_term().is_none() && self.may_share_history(&pair) {
+                regressions.extend(find_regressions(
+                    &pair.staged.id,
+                    &self.rename.with_renamed_vote(NodeInfo::from(pair.existing)),
+                    pair.compared_with,
+                    &NodeInfo::from(pair.staged),
+                ));
+            }
+        }
+        regressions
+    }
+
+    /// Returns whether both servers may have a common history. Terms and indexes of different
+    /// histories cannot be compared.
+    fn may_share_history(&self, pair: &ServerPair<'_>) -> bool {
+        let backed_up = newest_configuration(self.backup_nodes);
+        if pair.staged.members().is_none() || !has_other_members(pair.existing, backed_up.as_ref())
+        {
+            return true;
+        }
+        // All members may have moved since the backup. The log then still shows the common history,
+        // and a log that cannot be read does not rule it out.
+        pair.staged.head.is_some_and(|stored| {
+            log_contains_block(pair.existing, Index(stored.index), &stored.head).unwrap_or(true)
+        })
+    }
+
+    /// Refuses an undo of servers that may have run since the replacement (GUARD-004), or whose old
+    /// state is incomplete (GUARD-007).
+    fn check_undo(&self, undo: &UndoEvidence) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        let mut changed_ids = Vec::new();
+        for server in &self.current.servers {
+            match undo.status(&server.name) {
+                ServerStatus::Unchanged => {}
+                ServerStatus::Changed => changed_ids.push(server.name.as_str()),
+                ServerStatus::ReplacedAgain | ServerStatus::Unknown => {
+                    // No other check compares a term or a vote with the absence of any state.
+                    if server.readable().is_some() && self.staged.server(&server.name).is_none() {
+                        findings.push(state_removed_finding(&server.name));
+                    }
+                }
+            }
+        }
+        if !changed_ids.is_empty() {
+            findings.push(changed_since_replacement_finding(&changed_ids));
+        }
+        for defect in &undo.defects {
+            findings.push(match defect {
+                UndoDefect::LostFiles { id, paths } => incomplete_old_state_finding(id, paths),
+                UndoDefect::InvalidRecord(reason) => invalid_record_finding(reason),
+            });
+        }
+        findings
+    }
+
+    /// Returns whether any current, staged or peer state has been used, or the backup has a
+    /// snapshot.
+    fn is_cluster_used(&self) -> bool {
+        let mut nodes = self.current.nodes().chain(&self.staged.report.nodes);
+        nodes.any(Node::has_been_used)
+            || self
+                .backup_nodes
+                .iter()
+                .any(|node| !node.info.snapshots.is_empty())
+    }
+
+    fn changes_state(&self) -> bool {
+        self.current.servers.iter().any(|server| {
+            let current = server.node.as_ref().map(NodeInfo::from);
+            current.is_none() || current != self.staged.server(&server.name).map(NodeInfo::from)
+        })
+    }
+}
+
+/// The facts on which the safety of an undo depends.
+#[derive(Debug, Default)]
+pub(super) struct UndoEvidence {
+    /// Every server of the replacement by its id, including those that this undo does not restore.
+    pub(super) servers: BTreeMap<String, ServerStatus>,
+    pub(super) defects: Vec<UndoDefect>,
+    pub(super) has_record: bool,
+}
+
+/// The relation of a server's current state to the state that the replacement left.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ServerStatus {
+    /// The state is the one that the replacement left.
+    Unchanged,
+    /// Later commands have replaced the state, and their records show that the server has not run.
+    ReplacedAgain,
+    /// The state or its history is missing or unreadable, so the server may have run.
+    Unknown,
+    /// The state was modified, so the server may have voted or acknowledged entries.
+    Changed,
+}
+
+/// A reason why the old state cannot be restored exactly.
+#[derive(Debug)]
+pub(super) enum UndoDefect {
+    LostFiles { id: String, paths: Vec<String> },
+    InvalidRecord(String),
+}
+
+impl UndoEvidence {
+    /// Returns whether the old state is complete, and no server has changed since the replacement.
+    fn is_lossless(&self) -> bool {
+        let mut statuses = self.servers.values();
+        self.defects.is_empty() && statuses.all(|status| *status == ServerStatus::Unchanged)
+    }
+
+    /// Returns whether a record, and not only an estimate, shows that the undo is lossless.
+    pub(super) fn proves_lossless(&self) -> bool {
+        self.has_record && self.is_lossless()
+    }
+
+    pub(super) fn status(&self, id: &str) -> ServerStatus {
+        self.servers
+            .get(id)
+            .copied()
+            .unwrap_or(ServerStatus::Unknown)
+    }
+}
+
+/// Returns the newest configuration of any server in the backup. A server that was down may still
+/// list members that have been removed.
+///
+/// The manifest does not record the configuration's term, so it is 0.
+pub(super) fn newest_configuration(nodes: &[NodeEntry]) -> Option<ConfigurationAt> {
+    let configurations = nodes
+        .iter()
+        .filter_map(|node| node.info.configuration.as_ref());
+    let ConfigurationInfo { index, servers } =
+        configurations.max_by_key(|latest| latest.index)?.clone();
+    Some(ConfigurationAt {
+        index: Index(index),
+        term: Term(0),
+        configuration: Arc::new(Configuration { servers }),
+    })
+}
+
+/// Returns whether the members that `existing` knows and the `expected` ones have no server in
+/// common, or are different first entries of a log. Unknown members do not differ.
+///
+/// The former is also true for one cluster before and after all of its members have changed.
+fn has_other_members(existing: &Node, expected: Option<&ConfigurationAt>) -> bool {
+    let (Some(known), Some(expected)) = (existing.members(), expected) else {
+        return false;
+    };
+    if known.configuration.servers.is_empty() {
+        return false;
+    }
+    let are_both_initial = known.index == Index(1) && expected.index == Index(1);
+    !have_common_member(&known.configuration, &expected.configuration)
+        || (are_both_initial
+            && !known
+                .configuration
+                .has_same_members(&expected.configuration))
+}
+
 fn refusal(id: FindingId, message: impl Into<String>, hint: impl Into<String>) -> Finding {
     Finding::error(id, message).hint(hint)
 }
 
-/// Refuses to restore a running server, because it would continue to write to the replaced files
-/// (GUARD-001).
-pub(super) fn server_running_finding(path: &Path) -> Finding {
+/// Refuses to replace unreadable state, because the restore cannot be shown to keep its term, vote
+/// and entries (GUARD-010).
+fn unreadable_state_finding(name: &str, reason: &str) -> Finding {
     let message = format!(
-        "{} is locked by a running op-conductor, which would continue to write to the old files \
-         after the restore",
-        path.display()
+        "the current state cannot be read ({reason}), so its term, vote or latest entries may be \
+         newer than those in the backup"
     );
-    refusal(
-        FindingId::RestoreServerRunning,
-        message,
-        "stop op-conductor on this server before you restore it",
-    )
+    let hint = "keep a copy of the directory. If the other servers are healthy, remove this \
+                server from the cluster and re-add it with an empty directory";
+    refusal(FindingId::RestoreCurrentStateUnreadable, message, hint).in_node(name)
 }
 
-/// Refuses to restore a server whose databases another process has open, even if they have been
-/// deleted (GUARD-001).
-pub(super) fn databases_in_use_finding(error: &dir::Error) -> Finding {
-    refusal(
-        FindingId::RestoreServerRunning,
-        error.to_string(),
-        error.hint().unwrap_or_default(),
-    )
+/// Refuses a directory whose `name` is not the server's `id`, or is not among the `members` if
+/// these are given (GUARD-006).
+///
+/// op-conductor finds a server's directory by its id, so it would not use the restored state.
+fn check_directory_name(
+    name: &str,
+    id: &str,
+    members: Option<&ConfigurationAt>,
+) -> Option<Finding> {
+    let problem = if name != id {
+        format!("the directory would be named {name:?}, but the server's id is {id:?}")
+    } else if members.is_some_and(|latest| latest.configuration.server(name).is_none()) {
+        format!("no member of the cluster has the id {name:?}")
+    } else {
+        return None;
+    };
+    let message = problem
+        + ". op-conductor reads the directory that is named after --raft.server.id, and that id \
+           must be a member of the cluster";
+    let hint =
+        "pass a directory that is named after the server's id, or the parent of that directory";
+    Some(refusal(FindingId::RestoreDirectoryNameMismatch, message, hint).in_node(name))
 }
 
-/// Refuses a restore that does not fit on the disk beside the old state, which is kept (GUARD-009).
-pub(super) fn no_space_finding(path: &Path, needed: u64, free: u64) -> Finding {
-    let message = format!(
-        "not enough disk space in {} ({needed} bytes required, {free} available)",
-        path.display()
-    );
-    refusal(
-        FindingId::RestoreNoFreeSpace,
+/// Refuses each log whose start no snapshot covers, because the earlier entries are lost
+/// (GUARD-008).
+fn check_log_start_covered(findings: &[Finding]) -> Vec<Finding> {
+    let hint = "use a backup that includes the snapshot. The Go version of op-conductor-init did \
+                not back up snapshots";
+    let mut refusals = Vec::new();
+    for finding in findings
+        .iter()
+        .filter(|finding| finding.is(FindingId::LogStartUncovered))
+    {
+        let mut refused = refusal(FindingId::RestoreLogStartUncovered, &finding.message, hint);
+        if let Some(id) = &finding.place.node {
+            refused = refused.in_node(id);
+        }
+        refusals.push(refused);
+    }
+    refusals
+}
+
+/// Refuses a backup with findings that block a restore, because the restored state would be corrupt
+/// (GUARD-007).
+fn check_backup_valid(findings: &[Finding]) -> Option<Finding> {
+    let mut blockers = Validity::new(findings).restore_blockers();
+    let first = blockers.next()?.id;
+    let message = match blockers.count() {
+        0 => format!("the backup fails verification with {first}"),
+        1 => format!("the backup fails verification with {first} and 1 more error"),
+        more => format!("the backup fails verification with {first} and {more} more errors"),
+    };
+    Some(refusal(
+        FindingId::RestoreBackupInvalid,
         message,
-        "free disk space, for example by deleting .replaced-<time> directories that you no longer \
-         need",
-    )
+        "use a different backup, or run `explain ID` to learn about each finding",
+    ))
+}
+
+/// Refuses a backup whose members differ from those that the server `existing_id` knows, because it
+/// may belong to another cluster (GUARD-011).
+fn other_cluster_finding(
+    restored_id: &str,
+    existing_id: &str,
+    existing_members: &Configuration,
+    restored_members: &Configuration,
+) -> Finding {
+    let unknown_member = restored_members
+        .servers
+        .iter()
+        .find(|member| !existing_members.servers.contains(member));
+    let example = match unknown_member {
+        Some(member) => format!(
+            " (for example, the backup has {} at {})",
+            member.id, member.address
+        ),
+        None => String::new(),
+    };
+    let message = format!(
+        "the cluster members known to {existing_id} differ from those in the backup{example}. The \
+         backup belongs to another cluster, or was created before a membership change"
+    );
+    let hint = "use a backup of this cluster, or map the backup's servers to this cluster's ids \
+                and addresses with --rename-server and --rename-address";
+    refusal(FindingId::RestoreOtherCluster, message, hint).in_node(restored_id)
+}
+
+/// Refuses an undo that would remove the state of a server, if that state may have been used.
+fn state_removed_finding(id: &str) -> Finding {
+    let message = format!(
+        "server {id} had no state before the replacement, so the undo would remove its current \
+         state"
+    );
+    Finding::error(FindingId::RestoreLosesEntries, message).in_node(id)
 }
 
 /// Refuses an undo because these servers have changed since the replacement.
-pub(super) fn changed_since_replacement_finding(servers: &[&str]) -> Finding {
+fn changed_since_replacement_finding(servers: &[&str]) -> Finding {
     let message = format!(
         "the state of {} has been used or modified since it was replaced, so the undo may lose \
          votes and committed entries",
@@ -81,17 +612,8 @@ pub(super) fn changed_since_replacement_finding(servers: &[&str]) -> Finding {
     Finding::error(FindingId::RestoreLosesEntries, message)
 }
 
-/// Refuses an undo that would remove the state of a server, if that state may have been used.
-pub(super) fn state_removed_finding(id: &str) -> Finding {
-    let message = format!(
-        "server {id} had no state before the replacement, so the undo would remove its current \
-         state"
-    );
-    Finding::error(FindingId::RestoreLosesEntries, message).in_node(id)
-}
-
 /// Refuses an undo because these files of a server's old state are no longer as they were.
-pub(super) fn incomplete_old_state_finding(id: &str, paths: &[String]) -> Finding {
+fn incomplete_old_state_finding(id: &str, paths: &[String]) -> Finding {
     let message = format!(
         "the old state cannot be restored exactly, because files are missing or have changed: {}",
         paths.join(", ")
@@ -105,7 +627,7 @@ pub(super) fn incomplete_old_state_finding(id: &str, paths: &[String]) -> Findin
 }
 
 /// Refuses an undo because the record of the replacement cannot be used.
-pub(super) fn invalid_record_finding(reason: &str) -> Finding {
+fn invalid_record_finding(reason: &str) -> Finding {
     let message = format!(
         "the record of the replacement is invalid, so the old state may not be restored exactly: \
          {reason}"
@@ -117,12 +639,30 @@ pub(super) fn invalid_record_finding(reason: &str) -> Finding {
     )
 }
 
+/// Refuses to restore only some voters of a cluster that has been used (GUARD-005).
+///
+/// The other voters rely on the entries and votes that the restored servers acknowledged after the
+/// backup.
+fn partial_restore_finding(restored_ids: &[String], missing_voters: &[String]) -> Finding {
+    let message = format!(
+        "the restore includes {} but not {}, and the cluster has already been used. A restored \
+         server still votes although it has lost entries and votes, so together with another \
+         lagging server it can lose blocks or elect a second leader",
+        restored_ids.join(", "),
+        missing_voters.join(", ")
+    );
+    let hint = "if the other servers are running, remove this server from the cluster and re-add \
+                it with an empty directory. If all disks are lost, pass the backups of all \
+                servers to `recover plan`";
+    refusal(FindingId::RestoreSingleServer, message, hint)
+}
+
 /// Refuses a renaming that moves at least half of the members but omits others (GUARD-012).
 ///
 /// Such a restore probably creates a copy of the cluster, which would contact the original servers
 /// at the omitted addresses. If most members keep their addresses, it is assumed that only a host
 /// has moved.
-pub(super) fn check_kept_addresses(members: &Configuration, rename: &Rename) -> Option<Finding> {
+fn check_kept_addresses(members: &Configuration, rename: &Rename) -> Option<Finding> {
     let kept: Vec<_> = members
         .servers
         .iter()
@@ -152,140 +692,11 @@ pub(super) fn check_kept_addresses(members: &Configuration, rename: &Rename) -> 
     Some(refusal(FindingId::RestoreKeepsOldAddress, message, hint))
 }
 
-/// Refuses to replace unreadable state, because the restore cannot be shown to keep its term, vote
-/// and entries (GUARD-010).
-pub(super) fn unreadable_state_finding(name: &str, reason: &str) -> Finding {
-    let message = format!(
-        "the current state cannot be read ({reason}), so its term, vote or latest entries may be \
-         newer than those in the backup"
-    );
-    let hint = "keep a copy of the directory. If the other servers are healthy, remove this \
-                server from the cluster and re-add it with an empty directory";
-    refusal(FindingId::RestoreCurrentStateUnreadable, message, hint).in_node(name)
-}
-
-/// Refuses a backup whose members differ from those that the server `existing_id` knows, because it
-/// may belong to another cluster (GUARD-011).
-pub(super) fn other_cluster_finding(
-    restored_id: &str,
-    existing_id: &str,
-    existing_members: &Configuration,
-    restored_members: &Configuration,
-) -> Finding {
-    let unknown_member = restored_members
-        .servers
-        .iter()
-        .find(|member| !existing_members.servers.contains(member));
-    let example = match unknown_member {
-        Some(member) => format!(
-            " (for example, the backup has {} at {})",
-            member.id, member.address
-        ),
-        None => String::new(),
-    };
-    let message = format!(
-        "the cluster members known to {existing_id} differ from those in the backup{example}. The \
-         backup belongs to another cluster, or was created before a membership change"
-    );
-    let hint = "use a backup of this cluster, or map the backup's servers to this cluster's ids \
-                and addresses with --rename-server and --rename-address";
-    refusal(FindingId::RestoreOtherCluster, message, hint).in_node(restored_id)
-}
-
-/// Refuses to restore only some voters of a cluster that has been used (GUARD-005).
-///
-/// The other voters rely on the entries and votes that the restored servers acknowledged after the
-/// backup.
-pub(super) fn partial_restore_finding(
-    restored_ids: &[String],
-    missing_voters: &[String],
-) -> Finding {
-    let message = format!(
-        "the restore includes {} but not {}, and the cluster has already been used. A restored \
-         server still votes although it has lost entries and votes, so together with another \
-         lagging server it can lose blocks or elect a second leader",
-        restored_ids.join(", "),
-        missing_voters.join(", ")
-    );
-    let hint = "if the other servers are running, remove this server from the cluster and re-add \
-                it with an empty directory. If all disks are lost, pass the backups of all \
-                servers to `recover plan`";
-    refusal(FindingId::RestoreSingleServer, message, hint)
-}
-
-/// Refuses a directory whose `name` is not the server's `id`, or is not among the `members` if
-/// these are given (GUARD-006).
-///
-/// op-conductor finds a server's directory by its id, so it would not use the restored state.
-pub(super) fn check_directory_name(
-    name: &str,
-    id: &str,
-    members: Option<&ConfigurationAt>,
-) -> Option<Finding> {
-    let problem = if name != id {
-        format!("the directory would be named {name:?}, but the server's id is {id:?}")
-    } else if members.is_some_and(|latest| latest.configuration.server(name).is_none()) {
-        format!("no member of the cluster has the id {name:?}")
-    } else {
-        return None;
-    };
-    let message = problem
-        + ". op-conductor reads the directory that is named after --raft.server.id, and that id \
-           must be a member of the cluster";
-    let hint =
-        "pass a directory that is named after the server's id, or the parent of that directory";
-    Some(refusal(FindingId::RestoreDirectoryNameMismatch, message, hint).in_node(name))
-}
-
-/// Refuses a backup with findings that block a restore, because the restored state would be corrupt
-/// (GUARD-007).
-pub(super) fn check_backup_valid(findings: &[Finding]) -> Option<Finding> {
-    let mut blockers = Validity::new(findings).restore_blockers();
-    let first = blockers.next()?.id;
-    let message = match blockers.count() {
-        0 => format!("the backup fails verification with {first}"),
-        1 => format!("the backup fails verification with {first} and 1 more error"),
-        more => format!("the backup fails verification with {first} and {more} more errors"),
-    };
-    Some(refusal(
-        FindingId::RestoreBackupInvalid,
-        message,
-        "use a different backup, or run `explain ID` to learn about each finding",
-    ))
-}
-
-/// Refuses each log whose start no snapshot covers, because the earlier entries are lost
-/// (GUARD-008).
-pub(super) fn check_log_start_covered(findings: &[Finding]) -> Vec<Finding> {
-    let hint = "use a backup that includes the snapshot. The Go version of op-conductor-init did \
-                not back up snapshots";
-    let mut refusals = Vec::new();
-    for finding in findings
-        .iter()
-        .filter(|finding| finding.is(FindingId::LogStartUncovered))
-    {
-        let mut refused = refusal(FindingId::RestoreLogStartUncovered, &finding.message, hint);
-        if let Some(id) = &finding.place.node {
-            refused = refused.in_node(id);
-        }
-        refusals.push(refused);
-    }
-    refusals
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
     use crate::raft::{Server, Suffrage};
-    use crate::report::Severity;
-
-    /// Returns the decimal numbers in a message, so that tests need not depend on its wording.
-    pub(in crate::restore) fn numbers_in(message: &str) -> Vec<u64> {
-        message
-            .split(|character: char| !character.is_ascii_digit())
-            .filter_map(|digits| digits.parse().ok())
-            .collect()
-    }
+    use crate::restore::regression::tests::numbers_in;
 
     /// Returns a configuration of voters, each at the address `ID:1`.
     pub(in crate::restore) fn voters(ids: &[&str]) -> Configuration {

@@ -52,7 +52,10 @@ fn sweep_directory(
     own_files: OwnFiles,
     foreign: &mut Vec<PathBuf>,
 ) -> Result<(), durable::Error> {
-    for (name, file_type) in directory.entries()? {
+    // The record goes last. After an interruption, it shows an undo that files are missing.
+    let mut entries = directory.entries()?;
+    entries.sort_by_key(|(name, _)| name == RECORD_FILE);
+    for (name, file_type) in entries {
         let path = relative_dir.join(&name);
         if !is_own_path(&path, file_type) || directory.is_mount_point(&name).unwrap_or(true) {
             foreign.push(directory.path().join(&name));

@@ -198,6 +198,38 @@ fn restore_killed_at_any_syscall_leaves_old_or_new_state() {
     );
 }
 
+#[test]
+fn partly_discarded_state_is_not_undone() {
+    let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+    let state = create_test_cluster(dir.path());
+    let pristine = dir.path().join("pristine");
+    copy_tree(&state, &pristine);
+    let old_files = visible_files(&state);
+    for id in ["a", "b", "c"] {
+        add_snapshot(&state.join(id), 2, 1);
+    }
+    let backup = create_backup(&state, &dir.path().join("backups"));
+    let args = [&restore_args(&backup, &state)[..], &["--discard-replaced"]].concat();
+
+    let mut refusal_count = 0;
+    for nth in 1..60 {
+        reset_state(&state, &pristine);
+        if !kill_at_syscall(&args, "unlinkat", nth) {
+            break;
+        }
+        let names = entry_names(&state);
+        let Some(kept) = names.iter().find(|name| name.starts_with(".replaced-")) else {
+            continue;
+        };
+        if run(&["restore", state.join(kept).to_str().unwrap(), "--force"]).0 == 0 {
+            assert!(visible_files(&state) == old_files, "killed at call {nth}");
+        } else {
+            refusal_count += 1;
+        }
+    }
+    assert!(refusal_count > 0);
+}
+
 /// Returns whether `stderr` has the message of [`durable::Error::Unfinished`], for any staging
 /// directory.
 fn reports_unfinished_replacement(stderr: &str) -> bool {

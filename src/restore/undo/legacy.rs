@@ -8,13 +8,15 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
-use super::{KeptState, Provenance, ServerStatus, directory_name};
+use super::{KeptState, Provenance, directory_name, has_entry};
 use crate::backup::{Backup, Layout};
 use crate::durable::{
-    IoError, RECORD_FILE, REPLACED_PREFIX, list_replaced_dirs, parent, parse_time_prefix,
+    IoError, Presence, RECORD_FILE, REPLACED_PREFIX, list_replaced_dirs, parent, parse_time_prefix,
+    presence,
 };
 use crate::raft::{Index, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, Term};
 use crate::restore::Error;
+use crate::restore::safety_checks::ServerStatus;
 use crate::state::entries::Entries;
 use crate::state::fingerprint::STATE_PARTS;
 use crate::state::replacement_record::{Attributes, OldEntry, ReplacedEntry, is_replaced_by};
@@ -50,7 +52,7 @@ pub(super) fn infer_kept_state(path: &Path, provenance: Provenance) -> Result<Ke
     for id in &ids {
         entries.extend(infer_server_entries(path, &targets, id)?);
     }
-    if root_kind == RootKind::Cluster && path.join(CLUSTER_FILE).is_file() {
+    if root_kind == RootKind::Cluster && presence(&path.join(CLUSTER_FILE))? == Presence::File {
         entries.push(ReplacedEntry {
             name: CLUSTER_FILE.to_owned(),
             old: OldEntry::Kept,
@@ -92,7 +94,7 @@ fn infer_server_entries(
     let keeps_snapshots = has_only_databases && snapshots_belong_to(&old, &targets.dir(id));
     let mut entries = Vec::new();
     for part in STATE_PARTS {
-        let old_entry = if old.path().join(part).symlink_metadata().is_ok() {
+        let old_entry = if has_entry(&old.path().join(part))? {
             OldEntry::Kept
         } else if part == SNAPSHOTS_DIR && !keeps_snapshots {
             missing_snapshots_entry(targets)
@@ -167,42 +169,38 @@ fn log_continues(dir: &StateDir, index: Index, term: Term) -> bool {
 /// Estimates what has happened to the `current` state since the replacement that left the directory
 /// `kept`.
 pub(super) fn server_status(kept: &Path, current: &StateDir) -> ServerStatus {
-    let databases = [current.log_path(), current.stable_path()];
-    if !databases.iter().all(|path| path.is_file()) {
-        return ServerStatus::Unknown;
-    }
-    // The kept directory was last modified when the old state was moved into it.
-    let replaced_at = modified_time(kept);
-    let root = parent(kept);
-    if list_replaced_dirs(root)
-        .iter()
-        .any(|other| modified_time(&root.join(other)) > replaced_at)
-    {
-        // After a later replacement, file times do not show whether the server has been used.
-        return ServerStatus::Unknown;
-    }
-    if databases
-        .iter()
-        .any(|path| modified_time(path) > replaced_at)
-        || has_later_entry(kept, current)
-    {
-        ServerStatus::Changed
-    } else {
-        ServerStatus::Unchanged
+    match has_changed(kept, current) {
+        Some(true) => ServerStatus::Changed,
+        Some(false) => ServerStatus::Unchanged,
+        None => ServerStatus::Unknown,
     }
 }
 
-/// Returns whether the log has an entry from after the time in the name of `kept`. This works on a
-/// copy of the volume, whose file times may differ.
-fn has_later_entry(kept: &Path, current: &StateDir) -> bool {
-    let replaced_at = kept
+/// Returns whether a database or an entry is later than the replacement, or `None` if any of the
+/// evidence cannot be read.
+fn has_changed(kept: &Path, current: &StateDir) -> Option<bool> {
+    let written_at =
+        modified_time(&current.log_path())?.max(modified_time(&current.stable_path())?);
+    // The kept directory was last modified when the old state was moved into it.
+    let replaced_at = modified_time(kept)?;
+    let root = parent(kept);
+    for other in list_replaced_dirs(root) {
+        // After a later replacement, file times do not show whether the server has been used.
+        if modified_time(&root.join(other))? > replaced_at {
+            return None;
+        }
+    }
+    if written_at > replaced_at {
+        return Some(true);
+    }
+
+    // The times of the entries also hold on a copy of the volume, whose file times may differ.
+    let node = Node::load(current, CheckLevel::Content).ok()?;
+    let appended_at = node.known_log()?.times.map(|(_, last)| last);
+    let time_in_name = kept
         .file_name()
         .and_then(|name| parse_time_prefix(name.to_str()?.strip_prefix(REPLACED_PREFIX)?));
-    let appended_at = Node::load(current, CheckLevel::Content)
-        .ok()
-        .and_then(|node| node.log.times)
-        .map(|(_, last)| last);
-    appended_at.map(jiff::Timestamp::as_second) > replaced_at.map(jiff::Timestamp::as_second)
+    Some(appended_at.map(jiff::Timestamp::as_second) > time_in_name.map(jiff::Timestamp::as_second))
 }
 
 fn modified_time(path: &Path) -> Option<SystemTime> {
@@ -226,7 +224,7 @@ pub(super) fn missing_databases(
         } else {
             &targets.root
         };
-        if !source.join(name).is_file() {
+        if !matches!(presence(&source.join(name)), Ok(Presence::File)) {
             missing.push(database.to_owned());
         }
     }

@@ -16,35 +16,27 @@ mod stage;
 
 use std::path::{Path, PathBuf};
 
-use evidence::UndoEvidence;
 use stage::StagePlan;
 
-use super::comparison::Comparison;
-use super::destination::Destinations;
+use super::current_state::CurrentCluster;
+use super::destination::{Destinations, is_replaced};
 use super::file_changes::list_file_changes;
+use super::safety_checks::{StagedRestore, lock_and_check_space};
 use super::stage::{StagedState, verify_stage};
-use super::{Error, PreparedRestore, RestoreOptions, lock_and_check_space};
+use super::{Error, PreparedRestore, RestoreOptions};
 use crate::backup::NodeEntry;
 use crate::cluster::find_member_id;
-use crate::durable::{IoError, RECORD_FILE, REPLACED_PREFIX, parent};
+use crate::durable::{IoError, Presence, RECORD_FILE, parent, presence};
 use crate::report::{Progress, with_sources};
 use crate::state::dir::parent_and_name;
 use crate::state::replacement_record::{ReplacedEntry, ReplacementRecord, ServerRecord};
 use crate::state::{CLUSTER_FILE, Replacement, RootKind, ServerDirs, Stage};
 use crate::verify::Report;
 
-/// Returns whether `path` has the name of a directory that keeps replaced state.
-pub(crate) fn is_replaced(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| {
-        name.as_encoded_bytes()
-            .starts_with(REPLACED_PREFIX.as_bytes())
-    })
-}
-
 /// Returns whether `path` is a `.replaced-*` directory with a record. It can then be undone even if
-/// it has no database.
+/// it has no database. A record that cannot be inspected counts, so that the undo reports it.
 pub(crate) fn has_record(path: &Path) -> bool {
-    is_replaced(path) && path.join(RECORD_FILE).exists()
+    is_replaced(path) && !matches!(presence(&path.join(RECORD_FILE)), Ok(Presence::Absent))
 }
 
 /// The content of a `.replaced-*` directory.
@@ -68,18 +60,6 @@ enum Provenance {
     Legacy,
     /// By inference, because the record cannot be used for this reason.
     InvalidRecord(String),
-}
-
-/// The relation of a server's current state to the state that the replacement left.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ServerStatus {
-    /// The state is the one that the replacement left.
-    Unchanged,
-    /// The state is missing or unreadable, or later commands have replaced it. The server may have
-    /// run.
-    Unknown,
-    /// The state was modified, so the server may have voted or acknowledged entries.
-    Changed,
 }
 
 impl KeptState {
@@ -226,7 +206,7 @@ impl Undo {
         }
 
         // The servers are locked from here on, so the evidence holds until the commit.
-        let evidence = UndoEvidence::gather(kept, &destinations.targets, replacement.root());
+        let evidence = evidence::gather(kept, &destinations.targets, replacement.root());
         stage_plan.add_unreplaced_parts(kept, &destinations.targets, replacement.root())?;
         progress.expect(stage_plan.total_len());
         let mut stage = replacement.stage()?;
@@ -242,23 +222,20 @@ impl Undo {
             report,
             owner_change: None,
         };
-        let comparison = Comparison {
+        plan.files = list_file_changes(stage_plan.files(), &destinations.targets, &staged.stage);
+        plan.left_out = stage_plan.into_left_out();
+
+        let current = CurrentCluster::read(&destinations.targets, &staged, options.peer_states)?;
+        plan.nodes = current.describe_changes(destinations, &staged);
+        let restore = StagedRestore {
             backup_nodes: &nodes,
             destinations,
             staged: &staged,
-            options,
+            current: &current,
+            rename: options.rename,
+            undo: Some(&evidence),
         };
-        let outcome = comparison.run()?;
-        plan.nodes = outcome.server_changes;
-        plan.files = list_file_changes(stage_plan.files(), &destinations.targets, &staged.stage);
-        plan.findings.extend(outcome.findings);
-        plan.left_out = stage_plan.into_left_out();
-        if evidence.is_lossless() {
-            let waived = evidence.waived_checks();
-            plan.findings.retain(|finding| !finding.is_any(&waived));
-        } else {
-            plan.findings.extend(evidence.loss_findings(&plan.nodes));
-        }
+        plan.findings.extend(restore.check());
         plan.apply_overrides(options.allow);
         Ok(PreparedRestore {
             plan,
@@ -307,6 +284,12 @@ fn entry_server_id(entry: &ReplacedEntry) -> &str {
 fn directory_name(path: &Path) -> Result<String, IoError> {
     let (_, name) = parent_and_name(path).map_err(IoError::context("resolving", path))?;
     Ok(name.to_string_lossy().into_owned())
+}
+
+/// Returns whether there is an entry at `path`. A link counts wherever it leads, because an undo
+/// restores the link itself.
+fn has_entry(path: &Path) -> Result<bool, IoError> {
+    Ok(path.is_symlink() || presence(path)? != Presence::Absent)
 }
 
 fn is_same_directory(one: &Path, other: &Path) -> bool {

@@ -6,8 +6,8 @@ use std::{fs, io};
 
 use rustix::fs::{Access, access};
 
-use super::KeptState;
-use crate::durable::{IoError, Owner, Root, open_file_no_follow};
+use super::{KeptState, has_entry};
+use crate::durable::{IoError, Owner, Presence, Root, open_file_no_follow, presence};
 use crate::raft::SNAPSHOTS_DIR;
 use crate::report::Progress;
 use crate::restore::Error;
@@ -106,7 +106,7 @@ impl StagePlan {
                 if is_replaced_by(&kept.entries, id) {
                     continue;
                 }
-                if !targets.dir_after_recovery(root, id).path().is_dir() {
+                if presence(targets.dir_after_recovery(root, id).path())? != Presence::Directory {
                     self.add_missing_directory(id);
                     continue;
                 }
@@ -115,7 +115,7 @@ impl StagePlan {
             for part in STATE_PARTS {
                 let name = targets.entry_name(id, part);
                 let current = root.locate_after_recovery(&name);
-                if is_replaced_by(&kept.entries, &name) || current.symlink_metadata().is_err() {
+                if is_replaced_by(&kept.entries, &name) || !has_entry(&current)? {
                     continue;
                 }
                 match kept.server_record(id) {

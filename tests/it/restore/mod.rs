@@ -5,6 +5,7 @@ mod confirmation;
 mod content;
 mod corrupt_backups;
 mod finding_ids;
+mod lost_blocks;
 mod rename;
 mod running_cluster;
 mod safety_checks;

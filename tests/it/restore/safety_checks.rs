@@ -21,7 +21,7 @@ use super::{
 use crate::backup::back_up;
 use crate::common::state::{append_log_entry, create_test_cluster, run, run_in};
 use crate::common::temp_dir;
-use crate::fixtures::cluster::{Cluster, block, block_chain, identical_servers, members, noops};
+use crate::fixtures::cluster::{Cluster, block, block_chain, identical_servers, members};
 
 #[test]
 fn locked_database_is_refused() {
@@ -75,7 +75,7 @@ fn freshly_generated_state_does_not_block_a_restore() {
     let used = Cluster::new();
     let dir = temp_dir();
     for id in ABC {
-        used.server(id, 7, &ABC, &noops(7, 3));
+        used.server(id, 7, &ABC, &[(7, block(100))]);
     }
     let backup = back_up(used.0.path(), &dir.path().join("backups"), &[]);
     let (code, _, stderr) = restore(&backup, &create_test_cluster(dir.path()), &["--force"]);

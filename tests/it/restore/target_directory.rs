@@ -205,14 +205,14 @@ fn target_inside_a_server_directory_is_refused() {
 fn directory_that_cannot_be_inspected_is_not_treated_as_the_servers_own() {
     let fixture = Fixture::new();
     let single = fixture.back_up_server_b();
-    let state = fixture.dir.path().join("other");
+    let state = fixture.dir.path().join("b");
     fs::create_dir(&state).unwrap();
-    symlink("loop", state.join("loop")).unwrap();
+    symlink("a", state.join("a")).unwrap();
     let (code, stdout, stderr) = restore(&single, &state, &["--force"]);
     assert_eq!(code, 2, "{stdout}{stderr}");
-    assert!(stderr.contains("other/loop"), "{code}: {stdout}{stderr}");
+    assert!(stderr.contains("b/a"), "{code}: {stdout}{stderr}");
     assert!(stderr.contains("os error"), "{code}: {stdout}{stderr}");
-    assert!(state.join("loop").is_symlink());
+    assert!(state.join("a").is_symlink());
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn local_follower_down(cluster: &mut LocalCluster, [follower, _]: &Followers) {
         |output| output.exit_code == 1,
     );
     assert!(
-        text.contains("refused by GUARD-013") && !text.contains("--allow"),
+        text.contains("error[GUARD-013]") && !text.contains("--allow"),
         "{text}"
     );
 }

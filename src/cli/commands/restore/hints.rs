@@ -29,7 +29,7 @@ pub(super) fn refusal_hint(
                 rename_flag("--rename-address", &rename.addresses)
             ),
         ),
-        RestoreRemedy::Restart(method) => restart_hint(method, plan, state_dir),
+        RestoreRemedy::Restart(method) => restart_hint(method, plan),
         RestoreRemedy::ExplainCheck => Message::with_command(
             "to learn about this safety check, run:",
             &format!("op-conductor-init explain {}", plan.refused_by[0]),
@@ -38,11 +38,8 @@ pub(super) fn refusal_hint(
 }
 
 /// Returns the hint on how to restart the servers without the restore.
-pub(super) fn restart_hint(
-    method: &RestartMethod,
-    plan: &RestorePlan,
-    state_dir: &Path,
-) -> Message {
+pub(super) fn restart_hint(method: &RestartMethod, plan: &RestorePlan) -> Message {
+    let state_dir = plan.root.as_path();
     let verify = format!("op-conductor-init verify {}", shell_quote_path(state_dir));
     match method {
         RestartMethod::RepairServer => Message::with_command(
@@ -53,6 +50,11 @@ pub(super) fn restart_hint(
             "the current state is healthy, so start op-conductor without restoring. To check the \
              state against an execution client, run:",
             &format!("{verify} --execution-rpc URL"),
+        ),
+        RestartMethod::InspectCurrentState => Message::with_command(
+            "the current state could not be verified, and may be newer than the backup. To see \
+             the cause, run:",
+            &verify,
         ),
         RestartMethod::RecoverFromCurrentState => Message::with_command(
             "create a recovery plan from the current state:",

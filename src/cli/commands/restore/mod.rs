@@ -252,9 +252,8 @@ impl Options {
             )
         {
             let error = anyhow!("{reason} (nothing was changed)");
-            let state_dir = self.state_dir.path();
-            let method = remediation::choose_restart_method(plan, state_dir);
-            return Err(Failure::refused(error).hint(hints::restart_hint(&method, plan, state_dir)));
+            let method = remediation::choose_restart_method(plan);
+            return Err(Failure::refused(error).hint(hints::restart_hint(&method, plan)));
         }
         Ok(())
     }
@@ -277,7 +276,7 @@ impl Options {
             plan.refused_by.join(", ")
         );
         let state_dir = self.state_dir.path();
-        let remedy = remediation::choose_restore_remedy(prepared, state_dir);
+        let remedy = remediation::choose_restore_remedy(prepared);
         let hint = hints::refusal_hint(&remedy, plan, state_dir);
         Err(Failure::refused(error).hint(hint).after_printed_result())
     }

@@ -5,7 +5,7 @@ use clap::Arg;
 
 use crate::cli::args::argv::Argv;
 use crate::cli::failure::Failure;
-use crate::durable::parent;
+use crate::durable::{Presence, parent, presence};
 use crate::restore::is_replaced;
 
 /// The argument that selects the latest backup in `OP_CONDUCTOR_INIT_BACKUP_DIR`.
@@ -30,17 +30,23 @@ pub(crate) fn assign_backup_argument(
     }
 
     if let Some(replaced) = line.take_directory(is_replaced) {
-        let state_dir = line
-            .take_directory(|_| true)
-            .unwrap_or_else(|| parent(replaced.as_ref()).into());
-        line.add(backup_flag, replaced, None);
         if !line.has(state_flag) {
+            let state_dir = line
+                .take_directory(|_| true)
+                .unwrap_or_else(|| parent(replaced.as_ref()).into());
+            // A shell pattern has matched several directories. The library refuses the second as a
+            // destination and lists them all, which helps more than a usage error about the third.
+            if is_replaced(state_dir.as_ref()) {
+                while line.take_directory(is_replaced).is_some() {}
+            }
             line.add(state_flag, state_dir, None);
         }
+        line.add(backup_flag, replaced, None);
         return Ok(());
     }
 
-    let latest = line.take_directory(|path| path == LATEST && !path.exists());
+    let latest = line
+        .take_directory(|path| path == LATEST && matches!(presence(path), Ok(Presence::Absent)));
     if latest.is_some() && !is_set_in_environment(backup_flag) {
         let error = anyhow!(
             "`{LATEST}` requires the environment variable OP_CONDUCTOR_INIT_BACKUP_DIR, which is \
