@@ -9,7 +9,7 @@ use crate::cluster::ClusterFile;
 use crate::durable::IoError;
 use crate::plan::NodePlan;
 use crate::state::dir::{self, StateDir};
-use crate::state::{PathKind, StoredClusterFile, is_empty_dir, read_cluster_file};
+use crate::state::{COPY_MARK_FILE, PathKind, StoredClusterFile, is_empty_dir, read_cluster_file};
 
 /// How the content of a path compares with the plan.
 pub(super) enum Comparison {
@@ -43,7 +43,7 @@ pub(super) fn compare_server_dir(
     names.retain(|name| match PathKind::from_path(name) {
         PathKind::LostFound => false,
         PathKind::Snapshots => !is_empty_dir(&dir.snapshots_path()),
-        _ => true,
+        _ => name != COPY_MARK_FILE,
     });
     if names.is_empty() {
         return Ok(Comparison::Absent);

@@ -1,4 +1,5 @@
-//! Recognizes server directories that are copies: backups, replaced state and salvaged state.
+//! Recognizes server directories that are copies: backups, and state that was replaced, salvaged,
+//! restored or compacted to another directory.
 //!
 //! A server may have acknowledged more entries after a copy was made, so a copy never proves what
 //! was committed. The decision depends on where the files really are, not on the path by which they
@@ -9,7 +10,8 @@ use std::path::{Path, PathBuf};
 use crate::backup::{
     ANCESTORS_FILE as GO_TOOL_FILE, MANIFEST_FILE, Manifest, SUMS_FILE, has_backup_name,
 };
-use crate::durable::{is_internal_name, read_file};
+use crate::durable::{Presence, is_internal_name, presence, read_file};
+use crate::state::copy_mark::is_unused_copy;
 use crate::state::{SalvageMark, StateDir};
 
 /// Largest manifest or checksum list that is examined. A larger one is assumed to be a backup's.
@@ -17,9 +19,12 @@ const MAX_MARKER_LEN: u64 = 16 << 20;
 
 /// Returns whether the state in `dir` is a copy rather than the state that the server last ran on.
 pub(super) fn is_copy(dir: &StateDir) -> bool {
-    real_locations(dir)
-        .iter()
-        .any(|location| is_salvaged(location) || is_set_aside(location) || is_in_backup(location))
+    real_locations(dir).iter().any(|location| {
+        is_salvaged(location)
+            || is_set_aside(location)
+            || is_in_backup(location)
+            || is_unused_copy(&StateDir::new(location))
+    })
 }
 
 /// Returns the directories that hold the server's files, with symbolic links resolved.
@@ -58,7 +63,7 @@ fn is_in_backup(location: &Path) -> bool {
     // The Go tool keeps each database's relative path, so its marker can be at any level above.
     if location
         .ancestors()
-        .any(|directory| directory.join(GO_TOOL_FILE).exists())
+        .any(|directory| may_exist(&directory.join(GO_TOOL_FILE)))
     {
         return true;
     }
@@ -75,8 +80,8 @@ fn is_in_backup(location: &Path) -> bool {
 fn has_backup_markers(root: &Path) -> bool {
     let manifest = root.join(MANIFEST_FILE);
     let sums = root.join(SUMS_FILE);
-    let has_manifest = manifest.symlink_metadata().is_ok();
-    let has_sums = sums.symlink_metadata().is_ok();
+    let has_manifest = may_exist(&manifest);
+    let has_sums = may_exist(&sums);
     match (has_manifest, has_sums) {
         (true, true) => true,
         (true, false) => {
@@ -87,6 +92,10 @@ fn has_backup_markers(root: &Path) -> bool {
         }
         (false, false) => false,
     }
+}
+
+fn may_exist(path: &Path) -> bool {
+    !matches!(presence(path), Ok(Presence::Absent))
 }
 
 /// Returns whether `bytes` are a complete JSON document that is not a manifest of any release.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::FileType;
 
-use super::path_kind::PathKind;
+use super::path_kind::{COPY_MARK_FILE, PathKind};
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::{self, Directory, IoError, RECORD_FILE};
 
@@ -84,6 +84,7 @@ fn is_own_path(path: &Path, file_type: FileType) -> bool {
     match file_type {
         FileType::RegularFile => {
             kind.is_state_file()
+                || (kind == PathKind::Hidden && path.ends_with(COPY_MARK_FILE))
                 || path == Path::new(CLUSTER_FILE)
                 || path == Path::new(RECORD_FILE)
         }
@@ -115,6 +116,7 @@ mod tests {
             "a/snapshots/1-2-3/meta.json",
             "a/snapshots/1-2-3/state.bin",
             "a/salvage.json",
+            "a/.copy.json",
         ] {
             create_file(&replaced, path);
         }

@@ -13,6 +13,8 @@ use crate::raft::{LOG_FILE, META_FILE, SNAPSHOTS_DIR, STABLE_FILE, STATE_FILE};
 pub(crate) const LOST_FOUND: &str = "lost+found";
 /// The name of the salvage mark, which is stored next to the databases.
 pub const SALVAGE_FILE: &str = "salvage.json";
+/// The name of the copy mark. It is hidden, so that earlier releases ignore it.
+pub(crate) const COPY_MARK_FILE: &str = ".copy.json";
 /// The names of the log stores of known op-conductor forks. Other foreign stores are recognized by
 /// their content.
 pub(super) const FOREIGN_STORE_NAMES: [&str; 4] =
@@ -41,7 +43,7 @@ pub enum PathKind {
     LostFound,
     /// Unfinished work or replaced state that this tool has left behind.
     LeftOver,
-    /// A hidden file of another program.
+    /// A hidden file of another program, or this tool's mark on copied state.
     Hidden,
     /// Anything else.
     Foreign,

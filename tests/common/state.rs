@@ -135,6 +135,9 @@ pub(crate) fn put_store_value(path: &Path, bucket: &[u8], key: &[u8], value: &[u
     fs::write(path, db.into_storage()).unwrap();
 }
 
+/// The file with which `restore` marks a server directory as a copy.
+pub(crate) const COPY_MARK: &str = ".copy.json";
+
 /// Reads all files and directories below `root`.
 pub(crate) fn read_file_tree(root: &Path) -> FileTree {
     let mut tree = FileTree::new();

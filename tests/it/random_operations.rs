@@ -18,7 +18,9 @@ use op_conductor_init::state::{CheckLevel, Node, StateDir};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::state::{FileTree, V3_PAYLOAD, create_test_cluster, read_file_tree, run_in};
+use crate::common::state::{
+    COPY_MARK, FileTree, V3_PAYLOAD, create_test_cluster, read_file_tree, run_in,
+};
 use crate::common::{SplitMix, env_number, temp_dir};
 
 const SERVERS: [&str; 3] = ["a", "b", "c"];
@@ -574,6 +576,7 @@ fn server_files(root: &Path) -> FileTree {
                 .map(|(path, bytes)| (format!("{id}/{path}"), bytes)),
         );
     }
+    files.retain(|path, _| !path.ends_with(COPY_MARK));
     files
 }
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::common::state::{
-    add_snapshot, append_log_entry, create_test_cluster, put_store_value, run_in,
+    COPY_MARK, add_snapshot, append_log_entry, create_test_cluster, put_store_value, run_in,
 };
 use crate::common::temp_dir;
 
@@ -112,9 +112,15 @@ impl Fixture {
         paths
     }
 
-    /// Turns a `.replaced-*` directory into one as 0.4.0 left it.
+    /// Turns a `.replaced-*` directory into one as 0.4.0 left it. That release wrote no copy marks.
     fn remove_record(&self, kept: &str) {
         fs::remove_file(self.path(kept).join(RECORD)).unwrap();
+        for id in SERVERS {
+            let mark = self.path("state").join(id).join(COPY_MARK);
+            if mark.exists() {
+                fs::remove_file(mark).unwrap();
+            }
+        }
     }
 
     fn undo(&self, kept: &str) {
@@ -444,6 +450,7 @@ fn allowed_undo_drops_snapshots_that_were_taken_since() {
     fixture.append("b", 6);
     add_snapshot(&fixture.path("state/b"), 6, TERM);
     fixture.undo(&format!("{kept} --allow GUARD-004,GUARD-005"));
+    fs::remove_file(fixture.path("state/b").join(COPY_MARK)).unwrap();
     assert_eq!(fixture.state(), before);
 }
 

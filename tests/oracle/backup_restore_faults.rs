@@ -12,7 +12,9 @@ use op_conductor_init::durable;
 use serde_json::Value;
 
 use crate::common::program::{PROGRAM, launcher, program};
-use crate::common::state::{FileTree, add_snapshot, create_test_cluster, read_file_tree, run};
+use crate::common::state::{
+    COPY_MARK, FileTree, add_snapshot, create_test_cluster, read_file_tree, run,
+};
 use crate::history_oracle::copy_tree;
 
 /// The system calls that change the disk. strace counts each call separately.
@@ -64,10 +66,10 @@ fn create_backup(state: &Path, backups: &Path) -> PathBuf {
 }
 
 /// Returns the files below `state`, without the hidden directories in which `restore` stages and
-/// keeps state.
+/// keeps state, and without the copy marks.
 fn visible_files(state: &Path) -> FileTree {
     let mut files = read_file_tree(state);
-    files.retain(|path, _| !path.starts_with('.'));
+    files.retain(|path, _| !path.starts_with('.') && !path.ends_with(COPY_MARK));
     files
 }
 

@@ -21,16 +21,17 @@ use stage::StagePlan;
 use super::current_state::CurrentCluster;
 use super::destination::{Destinations, is_replaced};
 use super::file_changes::list_file_changes;
-use super::safety_checks::{StagedRestore, lock_and_check_space};
+use super::safety_checks::{ServerStatus, StagedRestore, lock_and_check_space};
 use super::stage::{StagedState, verify_stage};
 use super::{Error, PreparedRestore, RestoreOptions};
 use crate::backup::NodeEntry;
 use crate::cluster::find_member_id;
 use crate::durable::{IoError, Presence, RECORD_FILE, parent, presence};
 use crate::report::{Progress, with_sources};
+use crate::state::copy_mark::mark_as_copy;
 use crate::state::dir::parent_and_name;
 use crate::state::replacement_record::{ReplacedEntry, ReplacementRecord, ServerRecord};
-use crate::state::{CLUSTER_FILE, Replacement, RootKind, ServerDirs, Stage};
+use crate::state::{CLUSTER_FILE, COPY_MARK_FILE, Replacement, RootKind, ServerDirs, Stage};
 use crate::verify::Report;
 
 /// Returns whether `path` is a `.replaced-*` directory with a record. It can then be undone even if
@@ -208,12 +209,28 @@ impl Undo {
         // The servers are locked from here on, so the evidence holds until the commit.
         let evidence = evidence::gather(kept, &destinations.targets, replacement.root());
         stage_plan.add_unreplaced_parts(kept, &destinations.targets, replacement.root())?;
+        // If a server may have run since the replacement, its old state is no better than a backup.
+        let mut outdated_ids = destinations.targets.names.clone();
+        outdated_ids.retain(|id| {
+            matches!(
+                evidence.status(id),
+                ServerStatus::Changed | ServerStatus::Unknown
+            )
+        });
+        for id in &outdated_ids {
+            stage_plan.omit(&destinations.targets.entry_name(id, COPY_MARK_FILE));
+        }
         progress.expect(stage_plan.total_len());
         let mut stage = replacement.stage()?;
         stage_plan
             .write(&mut stage, progress)
             .map_err(|error| destinations.refine_mount_point_error(error))?;
         let report = verify_old_state(&stage, destinations)?;
+        for node in &report.nodes {
+            if outdated_ids.contains(&node.id) {
+                mark_as_copy(&mut stage, &node.id, Some(node))?;
+            }
+        }
 
         let nodes = node_entries(&report);
         let staged = StagedState {

@@ -129,6 +129,12 @@ impl StagePlan {
         Ok(())
     }
 
+    /// Neither restores nor removes the file `name`, so that the caller can stage its own.
+    pub(super) fn omit(&mut self, name: &str) {
+        self.entries.retain(|entry| entry.path != Path::new(name));
+        self.removals.retain(|removal| removal != name);
+    }
+
     /// Returns the number of bytes to copy.
     pub(super) fn total_len(&self) -> u64 {
         file_changes::total_len(&self.files())

@@ -20,9 +20,12 @@ pub use crate::state::Destination;
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::state::compat::{Outcome, Target};
+use crate::state::copy_mark::mark_as_copy;
 pub use crate::state::dir::Error;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::state::{PathKind, ServerDirs, Stage, StateDir, Store, snapshots};
+use crate::state::{
+    COPY_MARK_FILE, CheckLevel, Node, PathKind, ServerDirs, Stage, StateDir, Store, snapshots,
+};
 
 /// The result of compacting the databases of one or several servers.
 #[derive(Debug)]
@@ -113,6 +116,10 @@ fn stage_server(
     }
 
     if let Destination::Directory(_) = destination {
+        // The server may continue on the original, and the source may itself be a copy.
+        let staged_dir = StateDir::new(stage.files.staged_path(dir.id()));
+        let node = Node::load(&staged_dir, CheckLevel::Content).ok();
+        mark_as_copy(stage, dir.id(), node.as_ref())?;
         // The permissions are copied last, because they may forbid writing to the directory.
         stage
             .files
@@ -180,8 +187,8 @@ fn read_metadata(path: &Path) -> Result<Metadata, IoError> {
 }
 
 /// Stages a recursive copy of the directory `from` with permissions and owners. Skips the
-/// databases, `lost+found` and this tool's leftovers. `relative_dir` is the path of `from` in the
-/// server directory.
+/// databases, the copy mark, `lost+found` and this tool's leftovers. `relative_dir` is the path of
+/// `from` in the server directory.
 fn copy_other_files(
     from: &Path,
     to: &Path,
@@ -195,7 +202,10 @@ fn copy_other_files(
         let file_type = entry.file_type().map_err(&read_error)?;
         let relative_path = relative_dir.join(entry.file_name());
         let kind = PathKind::from_path(&relative_path);
-        if kind.is_database() || matches!(kind, PathKind::LostFound | PathKind::LeftOver) {
+        if kind.is_database()
+            || relative_path == Path::new(COPY_MARK_FILE)
+            || matches!(kind, PathKind::LostFound | PathKind::LeftOver)
+        {
             continue;
         }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::finding_ids::PARTIAL_RESTORE;
 use super::{Fixture, read_state, restore, undo_command};
 use crate::backup::{back_up, permission_bits};
-use crate::common::state::{add_snapshot, read_file_tree, run};
+use crate::common::state::{COPY_MARK, add_snapshot, read_file_tree, run};
 use crate::salvage::finding_ids::SALVAGE_MARK;
 
 #[test]
@@ -32,10 +32,9 @@ fn directory_and_archive_restore_the_same_files() {
         let elsewhere = fixture.dir.path().join("new/state");
         let (code, stdout, stderr) = restore(&fixture.backup, &elsewhere, &["--force"]);
         assert_eq!(code, 0, "{stdout}{stderr}");
-        assert!(
-            read_file_tree(&elsewhere) == before,
-            "a new directory has no replaced state"
-        );
+        let mut files = read_file_tree(&elsewhere);
+        files.retain(|path, _| !path.ends_with(COPY_MARK));
+        assert!(files == before, "a new directory has no replaced state");
         assert_eq!(permission_bits(&elsewhere.join("a")), 0o755);
         assert_eq!(permission_bits(&elsewhere.join("a/raft-log.db")), 0o600);
         assert_eq!(permission_bits(&elsewhere.join("a/snapshots")), 0o755);

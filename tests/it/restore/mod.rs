@@ -3,6 +3,7 @@
 mod backup_directory;
 mod confirmation;
 mod content;
+mod copy_mark;
 mod corrupt_backups;
 mod finding_ids;
 mod lost_blocks;
@@ -26,7 +27,7 @@ use tempfile::TempDir;
 
 use crate::backup::back_up;
 use crate::common::state::{
-    FileTree, add_snapshot, create_test_cluster, read_file_tree, run, run_in,
+    COPY_MARK, FileTree, add_snapshot, create_test_cluster, read_file_tree, run, run_in,
 };
 use crate::common::temp_dir;
 
@@ -150,10 +151,10 @@ fn run_suggested_command(dir: &Path, output: &str, flags: &[&str]) -> (i32, Stri
     run_in(dir, &args)
 }
 
-/// Reads the files in `directory`, except for its hidden entries such as `.replaced-*`.
+/// Reads the files in `directory`, except for copy marks and hidden entries such as `.replaced-*`.
 fn read_state(directory: &Path) -> FileTree {
     let mut files = read_file_tree(directory);
-    files.retain(|path, _| !path.starts_with('.'));
+    files.retain(|path, _| !path.starts_with('.') && !path.ends_with(COPY_MARK));
     files
 }
 

@@ -9,7 +9,7 @@ use op_conductor_init::restore::Error;
 
 use super::finding_ids::{CURRENT_STATE_UNREADABLE, LOG_ROLLBACK, PARTIAL_RESTORE};
 use super::{Fixture, read_state, restore};
-use crate::common::state::read_file_tree;
+use crate::common::state::{COPY_MARK, read_file_tree};
 
 /// If the parent directory were treated as the server's own, the other servers would be replaced
 /// with it.
@@ -130,6 +130,7 @@ fn single_server_is_restored_to_its_directory_however_the_target_is_given() {
         let node = node.map_or(vec![], |id| vec!["--node", id]);
         let (code, stdout, stderr) = restore(backup, target, &[&flags[..], &node].concat());
         assert_eq!(code, 0, "{target:?}: {stdout}{stderr}");
+        fs::remove_file(written.join(COPY_MARK)).unwrap();
         assert!(
             read_file_tree(written) == expected,
             "replaced state is kept outside the server directory: {target:?}"

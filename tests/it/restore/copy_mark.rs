@@ -1,0 +1,137 @@
+//! State that this tool has copied does not count toward the quorum of a recovery until it is used.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+
+use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, LogType};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::{ABC, run_line, undo_command};
+use crate::common::state::{COPY_MARK, append_log_entry, put_store_value};
+use crate::common::temp_dir;
+use crate::fixtures::cluster::{block_chain, identical_servers};
+use crate::fixtures::files::first_path_in;
+
+/// Returns a directory with three servers in `state`, whose logs end at index 4, and their backup.
+fn backed_up_cluster() -> TempDir {
+    let dir = temp_dir();
+    let cluster = identical_servers(&block_chain(2));
+    fs::rename(cluster.path(), dir.path().join("state")).unwrap();
+    succeed(dir.path(), "backup state backups");
+    dir
+}
+
+#[track_caller]
+fn succeed(dir: &Path, line: &str) -> String {
+    let (code, stdout, stderr) = run_line(dir, line);
+    assert_eq!(code, 0, "{line}: {stdout}{stderr}");
+    stdout
+}
+
+/// Returns the servers of `inputs` that count toward the quorum.
+fn counted(dir: &Path, inputs: &str) -> Value {
+    let (_, stdout, stderr) = run_line(dir, &format!("recover plan {inputs} --format json"));
+    let output: Value = serde_json::from_str(&stdout).expect(&stderr);
+    output["plan"]["coverage"]["counted"].clone()
+}
+
+fn receive_entry(server: &Path) {
+    append_log_entry(&server.join("raft-log.db"), 5, 2, LogType::Noop, None);
+}
+
+#[test]
+fn restored_server_counts_only_after_it_has_received_an_entry() {
+    let temp = backed_up_cluster();
+    let dir = temp.path();
+    succeed(dir, "restore backups new --force");
+    assert_eq!(counted(dir, "new"), json!([]));
+    succeed(dir, "recover collect new/a --output a.json");
+    assert_eq!(counted(dir, "a.json state/b"), json!(["b"]));
+
+    // A server that starts without a quorum only raises its term.
+    let stable = dir.join("new/a/raft-stable.db");
+    put_store_value(
+        &stable,
+        CONF_BUCKET,
+        CURRENT_TERM.as_bytes(),
+        &3_u64.to_be_bytes(),
+    );
+    receive_entry(&dir.join("new/b"));
+    receive_entry(&dir.join("new/c"));
+    assert_eq!(counted(dir, "new"), json!(["b", "c"]));
+
+    fs::write(dir.join("new/c").join(COPY_MARK), "{").unwrap();
+    assert_eq!(counted(dir, "new"), json!(["b"]));
+}
+
+#[test]
+fn rewriting_a_copy_does_not_make_it_count() {
+    let temp = backed_up_cluster();
+    let dir = temp.path();
+    succeed(dir, "restore backups new --force");
+    let backup = first_path_in(dir.join("backups"));
+    for (line, output) in [
+        ("compact new --in-place --discard-replaced", "new"),
+        ("salvage new/a --in-place", "new"),
+        ("log cut new/b --after 3 --allow CUT-001", "new"),
+        ("compact new --output-dir second", "second"),
+        (
+            &format!("compact {} --output-dir third", backup.display()),
+            "third",
+        ),
+    ] {
+        succeed(dir, line);
+        assert_eq!(counted(dir, output), json!([]), "{line}");
+    }
+}
+
+#[test]
+fn undo_brings_back_an_original_only_if_the_server_has_not_run() {
+    for is_linked in [false, true] {
+        let temp = backed_up_cluster();
+        let dir = temp.path();
+        if is_linked {
+            fs::rename(dir.join("state/a"), dir.join("volume")).unwrap();
+            symlink("../volume", dir.join("state/a")).unwrap();
+        }
+        for (has_run, expected) in [(false, json!(ABC)), (true, json!(["b", "c"]))] {
+            let stdout = succeed(dir, "restore backups state/a --node a --force");
+            assert_eq!(counted(dir, "state"), json!(["b", "c"]));
+            if has_run {
+                receive_entry(&dir.join("state/a"));
+            }
+            let (_, undo) = undo_command(&stdout).split_once(' ').unwrap();
+            succeed(
+                dir,
+                &format!("{undo} --force --discard-replaced --allow GUARD-004,GUARD-005"),
+            );
+            assert_eq!(counted(dir, "state"), expected);
+        }
+    }
+}
+
+#[test]
+fn mark_is_invisible_to_other_commands() {
+    let temp = temp_dir();
+    let dir = temp.path();
+    let generate =
+        "generate --server-ids a,b,c --nodes a:1,b:1,c:1 --initial-leader a --output-dir";
+    succeed(dir, &format!("{generate} state"));
+    succeed(dir, "backup state backups");
+    succeed(dir, "restore backups new --force");
+    assert!(dir.join("new/a").join(COPY_MARK).is_file());
+    for line in [
+        "verify new",
+        "backup new backups",
+        &format!("{generate} new"),
+        &format!("{generate} new --only a --if-absent"),
+        "restore backups new --force",
+        "restore backups new --force --discard-replaced",
+    ] {
+        let (code, stdout, stderr) = run_line(dir, line);
+        let output = stdout + &stderr;
+        assert!(code == 0 && !output.contains(COPY_MARK), "{line}: {output}");
+    }
+}
