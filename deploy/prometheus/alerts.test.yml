@@ -66,6 +66,18 @@ tests:
           - exp_labels: { cluster: main, state: degraded, severity: warning }
             exp_annotations: { summary: "The cluster main is producing blocks, but has a problem." }
 
+  - name: a standby fires unless its target declares it
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_cluster_state{cluster="main",state="standby"}', values: 1x9 }
+      - { series: 'op_conductor_init_cluster_state{cluster="spare",state="standby",standby="true"}', values: 1x9 }
+    alert_rule_test:
+      - alertname: OpConductorUnexpectedStandby
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { cluster: main, state: standby, severity: warning }
+            exp_annotations: { summary: "The cluster main is paused, and does not control the active sequencer." }
+
   - name: a file that is no longer updated is stale
     interval: 1m
     input_series:

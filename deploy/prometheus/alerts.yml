@@ -47,6 +47,16 @@ groups:
         annotations:
           summary: The cluster {{ $labels.cluster }} is producing blocks, but has a problem.
 
+      # A broken cluster can look like a standby. Give the scrape targets of a real standby site the
+      # label standby="true".
+      - alert: OpConductorUnexpectedStandby
+        expr: op_conductor_init_cluster_state{state="standby", standby!="true"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster {{ $labels.cluster }} is paused, and does not control the active sequencer.
+
       # node_exporter keeps serving the last file if the job that writes it has stopped.
       - alert: OpConductorStatusStale
         expr: time() - op_conductor_init_status_timestamp_seconds > 5 * 60

@@ -100,15 +100,6 @@ impl Processes {
         conductors
     }
 
-    /// Returns the running op-conductors in the network namespace of this process. Unlike
-    /// [`Processes::discover`], this does not query systemd.
-    pub(crate) fn conductors_in_own_netns(&self) -> Vec<ConductorProcess> {
-        let own_netns_id = self.own_netns_id();
-        let mut conductors = self.running_conductors();
-        conductors.retain(|conductor| conductor.netns_id == own_netns_id);
-        conductors
-    }
-
     /// Returns a warning if this user cannot inspect all processes that may write to a database.
     pub(crate) fn visibility_warning(&self) -> Option<String> {
         let gaps = self.process_gaps(&self.running_conductors());

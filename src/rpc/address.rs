@@ -80,6 +80,11 @@ impl RpcAddress {
         self.port == other.port && self.path() == other.path()
     }
 
+    /// Returns a key that orders addresses by host, port and path.
+    pub(crate) fn sort_key(&self) -> impl Ord {
+        (&self.host, self.port, self.path())
+    }
+
     fn path(&self) -> &str {
         self.url
             .as_ref()

@@ -73,6 +73,8 @@ pub(crate) struct SyncStatus {
     pub(crate) safe_l2: Option<BlockInfo>,
     #[serde(default, deserialize_with = "ignore_invalid")]
     pub(crate) head_l1: Option<BlockInfo>,
+    #[serde(default, deserialize_with = "ignore_invalid")]
+    pub(crate) current_l1: Option<BlockInfo>,
     /// op-node has this field, and kona-node does not. (op-service/eth/sync_status.go, kona's
     /// protocol/src/sync.rs)
     pub(super) pending_safe_l2: Option<IgnoredAny>,
@@ -102,6 +104,14 @@ impl From<BlockInfo> for BlockRef {
 /// Any result that has the hash of a block.
 #[derive(Debug, Clone, Copy, Deserialize)]
 pub(crate) struct BlockHash {
+    pub(crate) hash: Hash,
+}
+
+/// The result of `eth_getBlockByNumber`.
+#[derive(Debug, Deserialize)]
+pub(crate) struct ExecutionBlock {
+    /// The number in hexadecimal.
+    pub(crate) number: String,
     pub(crate) hash: Hash,
 }
 
@@ -165,7 +175,7 @@ pub(crate) struct PeerStats {
 }
 
 /// The result of `rpc_modules` on go-ethereum's RPC server: the version of each namespace.
-pub(super) type Modules = BTreeMap<String, String>;
+pub(crate) type Modules = BTreeMap<String, String>;
 
 /// Deserializes an optional field so that an invalid value does not hide the other fields.
 fn ignore_invalid<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>

@@ -15,8 +15,10 @@ use super::cluster_status::{
     ServerStatus, State, UnsafeHead,
 };
 use super::cluster_view::ClusterView;
-use super::observation::{ChainProgress, Observations, ServerObservation};
-use super::problem::{Cause, Problem};
+use super::observation::{
+    Backend, ChainProgress, Identity, NoResponse, Observations, ServerObservation,
+};
+use super::problem::{Cause, FailoverImpact, Problem};
 
 /// Returns the state of a cluster, its problems, and the conditions that could not be checked.
 pub(crate) fn classify(observations: &Observations) -> ClusterStatus {
@@ -56,6 +58,7 @@ fn block_production(view: &ClusterView<'_>) -> BlockProduction {
             seconds_left: u64::try_from(starts_in_seconds).unwrap_or(0),
         },
         ChainProgress::Stalled if is_halt_proven(view) => BlockProduction::Halted,
+        ChainProgress::Unknown if is_leader_without_op_node(view) => BlockProduction::Halted,
         ChainProgress::Stalled
         | ChainProgress::Syncing
         | ChainProgress::Undecided
@@ -79,11 +82,30 @@ fn is_halt_proven(view: &ClusterView<'_>) -> bool {
             || leader.has_failed_backend()
             || leader.is_healthy() == Some(false);
     }
-    let unseen_voters = view
+    let silent_voters: Vec<_> = view
         .voters()
         .filter(|server| server.response().is_none() && !view.is_down(server))
-        .count();
-    unseen_voters < view.quorum()
+        .collect();
+    silent_voters.len() < view.quorum()
+        || silent_voters
+            .iter()
+            .all(|server| server.op_node.status().is_some())
+}
+
+/// Returns whether a server keeps the leadership although its op-node is down. That proves a halt
+/// even if no head is visible, unless the cluster may be on standby.
+fn is_leader_without_op_node(view: &ClusterView<'_>) -> bool {
+    let Some(leader) = view.responding_leader() else {
+        return false;
+    };
+    matches!(
+        leader.op_node,
+        Backend::Failed(NoResponse::Refused | NoResponse::BackendError)
+    ) && leader.is_healthy() == Some(false)
+        && view.observations.leader_changes == 0
+        && view
+            .voters()
+            .any(|server| server.is_paused() == Some(false))
 }
 
 fn state(view: &ClusterView<'_>, production: BlockProduction, problems: &[Problem]) -> State {
@@ -105,10 +127,12 @@ fn state(view: &ClusterView<'_>, production: BlockProduction, problems: &[Proble
 }
 
 fn state_while_producing(view: &ClusterView<'_>, problems: &[Problem]) -> State {
-    if problems
-        .iter()
-        .any(|problem| problem.cause != Cause::ServerUnreachable)
-    {
+    if problems.iter().any(|problem| {
+        !matches!(
+            problem.cause,
+            Cause::ServerUnreachable | Cause::RpcAddressUnknown
+        )
+    }) {
         return State::Degraded;
     }
     // A leader needs a quorum to produce blocks. If fewer voters are in sight, the fault may well
@@ -144,12 +168,8 @@ fn server_status(
         None => Membership::Unknown,
     };
     let conductor = view.conductor_state(server);
-    // Neither a differing membership nor a disabled proxy keeps a server from taking over.
     let fails_condition = problems.iter().any(|problem| {
-        !matches!(
-            problem.cause,
-            Cause::MembershipMismatch | Cause::ProxyDisabled
-        ) && problem.affects(server.label())
+        problem.cause.failover_impact() != FailoverImpact::None && problem.affects(server.label())
     });
     ServerStatus {
         id: server.id.clone(),
@@ -193,16 +213,9 @@ fn quorum(
         .filter(|server| server.membership == Membership::Voter && server.is_ready)
         .count();
 
-    // No successor can start its sequencer unless Raft has the chain's head.
-    let is_failover_blocked = problems.iter().any(|problem| {
-        matches!(
-            problem.cause,
-            Cause::RaftBypassed { .. }
-                | Cause::NoUnsafeHead
-                | Cause::RaftOnOtherBranch { .. }
-                | Cause::LogBehindChain { .. }
-        )
-    });
+    let is_failover_blocked = problems
+        .iter()
+        .any(|problem| can_defeat_failover(view, problem));
     let fault_tolerance = match state {
         State::Unknown => None,
         State::Halted | State::SplitBrain => Some(0),
@@ -223,6 +236,30 @@ fn quorum(
     })
 }
 
+/// Returns whether a single failure can halt the chain because of `problem`, however many other
+/// voters are ready. Any voter that runs can win the election.
+fn can_defeat_failover(view: &ClusterView<'_>, problem: &Problem) -> bool {
+    let mut affected = view
+        .servers()
+        .filter(|server| problem.affects(server.label()));
+    match problem.cause.failover_impact() {
+        FailoverImpact::None => false,
+        // A voter that is taken for a nonvoter is still counted as ready.
+        FailoverImpact::NoStandby => {
+            affected.any(|server| server.may_be_voter() && !server.is_voter())
+        }
+        FailoverImpact::CannotStart => {
+            affected.any(|server| is_electable(server) && server.is_healthy() != Some(false))
+        }
+        FailoverImpact::KeepsLeadership => affected.any(is_electable),
+        FailoverImpact::BlocksFailover => true,
+    }
+}
+
+fn is_electable(server: &ServerObservation) -> bool {
+    server.may_be_voter() && server.response().is_some()
+}
+
 /// Returns whether a server is up, but did not tell whether it is paused and whether it is healthy.
 fn is_conductor_unchecked(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
     view.conductor_state(server).is_up() == Some(true)
@@ -232,9 +269,13 @@ fn is_conductor_unchecked(view: &ClusterView<'_>, server: &ServerObservation) ->
 fn not_checked(view: &ClusterView<'_>) -> Vec<NotChecked> {
     let mut unchecked_conductors = Vec::new();
     let mut unchecked_op_nodes = Vec::new();
+    let mut assumed = Vec::new();
     for server in view.voters() {
         if is_conductor_unchecked(view, server) {
             unchecked_conductors.push(server.id.clone());
+        }
+        if server.identity == Identity::Assumed {
+            assumed.push(server.id.clone());
         }
         if server.is_sequencing().is_none() {
             unchecked_op_nodes.push(server.id.clone());
@@ -245,6 +286,7 @@ fn not_checked(view: &ClusterView<'_>) -> Vec<NotChecked> {
     for (check, servers) in [
         (Check::ConductorState, unchecked_conductors),
         (Check::Sequencing, unchecked_op_nodes),
+        (Check::Identity, assumed),
     ] {
         if !servers.is_empty() {
             not_checked.push(NotChecked { check, servers });

@@ -119,8 +119,8 @@ pub(crate) struct Quorum {
     pub ready: usize,
     /// The number of votes that a leader needs.
     pub required: usize,
-    /// How many voters can fail while a quorum remains and one of its servers can sequence, or
-    /// `None` if too little can be seen to tell.
+    /// How many voters can fail, whichever they are, while the chain continues without an operator,
+    /// or `None` if too little can be seen to tell.
     pub fault_tolerance: Option<usize>,
 }
 
@@ -190,19 +190,21 @@ pub(crate) enum ConductorState {
     RaftPortOpen,
     /// op-conductor is proven not to serve Raft.
     Down,
+    /// op-conductor responds as a member of another cluster.
+    InOtherCluster,
     /// op-conductor does not respond, but may be running.
     Unreachable,
 }
 
 impl ConductorState {
-    /// Returns whether op-conductor is up, or `None` if it is unreachable.
+    /// Returns whether op-conductor is up, or `None` if it is not seen in this cluster.
     pub(crate) fn is_up(self) -> Option<bool> {
         match self {
             ConductorState::Active | ConductorState::Paused | ConductorState::RaftPortOpen => {
                 Some(true)
             }
             ConductorState::Stopped | ConductorState::Down => Some(false),
-            ConductorState::Unreachable => None,
+            ConductorState::InOtherCluster | ConductorState::Unreachable => None,
         }
     }
 }
@@ -220,10 +222,12 @@ pub(crate) struct NotChecked {
 pub(crate) enum Check {
     /// Whether op-conductor is paused, unhealthy, overridden or without contact with the leader.
     ConductorState,
-    /// Whether op-node is sequencing.
+    /// Whether op-node is sequencing, and whether it could take over.
     Sequencing,
     /// Whether the blocks of the chain are committed to the Raft log.
     RaftLog,
+    /// Whether each URL leads to a different member.
+    Identity,
 }
 
 impl Check {
@@ -233,6 +237,7 @@ impl Check {
             Check::ConductorState => "conductor_state",
             Check::Sequencing => "sequencing",
             Check::RaftLog => "raft_log",
+            Check::Identity => "identity",
         }
     }
 }

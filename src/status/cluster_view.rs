@@ -2,11 +2,16 @@
 
 use super::cluster_status::ConductorState;
 use super::observation::{
-    Backend, ChainProgress, ConductorObservation, Identity, NoResponse, Observations, PortState,
-    ServerObservation,
+    Backend, Branches, ChainProgress, ConductorObservation, Identity, NoResponse, Observations,
+    PortState, ServerObservation,
 };
 use crate::host::StartupStage;
 use crate::raft::Suffrage;
+use crate::rpc::NodeProgram;
+
+/// The lag that is tolerated however short the block time is. It covers gossip, and the one-second
+/// resolution of timestamps.
+const MIN_TOLERATED_LAG_SECONDS: u64 = 3;
 
 /// The observations of a cluster, together with its leader.
 #[derive(Debug, Clone, Copy)]
@@ -144,6 +149,66 @@ impl<'a> ClusterView<'a> {
         )
     }
 
+    /// Returns by how many seconds a server's op-node lags, if that keeps it from taking over.
+    pub(super) fn excessive_lag_seconds(&self, server: &ServerObservation) -> Option<u64> {
+        // op-conductor posts a single missing block itself. (op-conductor/conductor/service.go
+        // startSequencer)
+        if self.blocks_behind(server)? <= 1 {
+            return None;
+        }
+        let op_node = server.op_node.status()?;
+        let highest = self.observations.highest_op_node()?;
+        let seconds = highest
+            .unsafe_head
+            .timestamp
+            .abs_diff(op_node.unsafe_head.timestamp);
+        let block_time = self.observations.chain.block_time.unwrap_or_default();
+        let tolerated = MIN_TOLERATED_LAG_SECONDS.max(2 * block_time.as_secs())
+            + highest.response_time.max(op_node.response_time).as_secs();
+        (self.is_stalled() || seconds > tolerated).then_some(seconds)
+    }
+
+    /// Returns whether a server's op-node is seen to lack blocks that are not merely on their way.
+    pub(super) fn is_behind(&self, server: &ServerObservation) -> bool {
+        if self.is_advancing() {
+            self.excessive_lag_seconds(server).is_some()
+        } else {
+            self.blocks_behind(server).is_some_and(|blocks| blocks > 0)
+        }
+    }
+
+    pub(super) fn is_advancing(&self) -> bool {
+        self.observations.chain.progress == ChainProgress::Advancing
+    }
+
+    pub(super) fn is_forked(&self) -> bool {
+        self.observations.chain.branches == Branches::Diverged
+    }
+
+    /// Returns whether a server's sequencer is active, and may be able to publish its blocks.
+    ///
+    /// A leader's op-node stays active when its op-conductor dies, but it must commit each block
+    /// there first. kona-node publishes the block even if that fails. A program that is not
+    /// recognized is taken for op-node, unless it is seen to extend another branch.
+    pub(super) fn can_publish(&self, server: &ServerObservation) -> bool {
+        let Some(op_node) = server.op_node.status() else {
+            return false;
+        };
+        let has_conductor =
+            server.response().is_some() || server.is_in_other_cluster() || self.is_leader(server);
+        let ignores_conductor = op_node.is_conductor_enabled == Some(false)
+            || op_node.program == NodeProgram::Other
+            || (op_node.is_on_other_branch && op_node.has_advanced);
+        op_node.is_sequencing == Some(true) && (has_conductor || ignores_conductor)
+    }
+
+    /// Returns the servers other than the leader that can publish blocks.
+    pub(super) fn publishers_outside_raft(&self) -> Vec<&'a ServerObservation> {
+        self.servers()
+            .filter(|server| self.can_publish(server) && !self.is_leader(server))
+            .collect()
+    }
+
     /// Returns whether a server is proven not to serve Raft. A timeout never proves that.
     pub(super) fn is_down(&self, server: &ServerObservation) -> bool {
         self.conductor_state(server).is_up() == Some(false)
@@ -157,6 +222,9 @@ impl<'a> ClusterView<'a> {
                 (_, Some(true)) => ConductorState::Paused,
                 _ => ConductorState::Active,
             };
+        }
+        if server.is_in_other_cluster() {
+            return ConductorState::InOtherCluster;
         }
         match (
             server.local.as_ref().map(|local| local.stage),
@@ -194,7 +262,7 @@ impl ServerObservation {
     /// its address.
     pub(super) fn label(&self) -> &str {
         match self.identity {
-            Identity::Confirmed => &self.id,
+            Identity::Confirmed | Identity::Guessed => &self.id,
             Identity::Assumed => &self.rpc.display,
         }
     }
@@ -209,6 +277,21 @@ impl ServerObservation {
         self.member
             .as_ref()
             .is_some_and(|member| member.suffrage == Suffrage::Voter)
+    }
+
+    /// Returns whether the responses may come from a voter, which an assumed id cannot rule out.
+    pub(super) fn may_be_voter(&self) -> bool {
+        self.is_voter() || self.identity == Identity::Assumed
+    }
+
+    /// Returns whether this server has responded as a member of another cluster. At a guessed port,
+    /// such a response shows only that the guess was wrong, unless it has the server's id.
+    pub(crate) fn is_in_other_cluster(&self) -> bool {
+        match self.conductor {
+            Err(NoResponse::OwnCluster) => true,
+            Err(NoResponse::OtherCluster) => !self.rpc.is_derived,
+            _ => false,
+        }
     }
 
     /// Returns whether op-conductor reports a leader override.

@@ -5,6 +5,7 @@
 //! servers by id. Their addresses and local processes are in `Observations::all_servers`.
 
 mod choice;
+mod final_check;
 mod sequencing;
 mod server_repair;
 
@@ -42,7 +43,21 @@ pub(crate) enum Action {
     /// Call `admin_stopSequencer` on the op-nodes of these servers, none of which is the leader.
     /// op-conductor does not forward this call, so an op-node's address may be unknown.
     StopSequencers { servers: Vec<String> },
-    /// Call `conductor_overrideLeader` with `false` on these servers, all of which respond.
+    /// Like `StopSequencers`, but these servers may be on another branch than the leader. The
+    /// operator must decide to discard it.
+    AbandonOtherBranches {
+        servers: Vec<String>,
+        leader: String,
+    },
+    /// Like `StartSequencer`, but Raft has another branch, which ends at `log_block`. The operator
+    /// must decide to discard it.
+    AbandonRaftBranch {
+        server: String,
+        hash: Hash,
+        log_block: u64,
+    },
+    /// Restart the op-nodes of these servers, which may have an override that no query shows. Then
+    /// call `conductor_overrideLeader` with `false` on the servers, all of which respond.
     ClearOverride { servers: Vec<String> },
     /// Post the blocks from `first_block` on, from the log of a local server to its op-node. The
     /// other hosts need the same, so the operator should run `status` on each.
@@ -72,6 +87,13 @@ pub(crate) enum Action {
     /// Leave op-conductor paused or stopped, because a sequencer outside this cluster is active.
     /// `handover` moves block production here.
     KeepPaused,
+    /// Leave these servers alone, because the chain depends on them and Raft cannot take over.
+    /// Bring the other voters back paused.
+    KeepOverride { servers: Vec<String> },
+    /// Decide which branch of a fork to keep, and follow the runbook for it.
+    ChooseBranch,
+    /// Correct or add the URLs of these servers.
+    CheckUrls { servers: Vec<String> },
     /// Do not stop a local op-conductor, because it holds the only copy of its databases.
     KeepRunning {
         server: String,
@@ -155,6 +177,8 @@ pub(crate) enum Dependency {
     ExecutionClient,
     /// One of op-node and the execution client hangs.
     OpNodeOrExecutionClient,
+    /// The flags that op-conductor requires of op-node.
+    OpNodeFlags,
     /// The L1 chain, and op-node's connection to it.
     L1,
     /// op-batcher, without which the safe head does not advance.
@@ -165,6 +189,8 @@ pub(crate) enum Dependency {
     BlockGossip,
     /// The connection of a lagging op-node to its execution client (the JWT secret) and its peers.
     BlockImport,
+    /// The speed of the leader's execution client and block builder.
+    BlockBuilding,
     /// Everything that an active sequencer needs to complete a block: its execution client, and a
     /// quorum of voters that can write to their logs.
     BlockCommit,
@@ -184,6 +210,10 @@ pub(crate) enum Runbook {
     ReplayBlocks,
     /// "Add a server" and "Remove a server" in docs/guides/operations.md.
     ChangeMembership,
+    /// The row of `wrong_raft_address` in docs/runbooks/chain-halted.md.
+    ChangeAddress,
+    /// Stop a server that is in another cluster, and follow docs/runbooks/replace-server.md.
+    LeaveOtherCluster,
     /// Add the server if it is new, follow docs/runbooks/replace-server.md if it lost its state
     /// and the cluster has a leader, and otherwise follow docs/runbooks/disaster-recovery.md.
     ServerWithoutState,

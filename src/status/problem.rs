@@ -1,7 +1,9 @@
 //! The conditions that a running cluster can fail, with their stable ids and their evidence.
 
+mod consequences;
 mod message;
 
+pub(super) use consequences::{FailoverImpact, Scope};
 pub(crate) use message::Age;
 
 use crate::host::Freeze;
@@ -39,10 +41,24 @@ pub(crate) enum Cause {
     MultipleSequencers,
     /// A running op-conductor's databases were deleted.
     DatabasesDeleted,
+    /// A URL that was given for these servers leads to a program of another server.
+    WrongUrl,
+    /// The op-nodes of these servers are on another branch than the others.
+    ChainForked {
+        last_common_block: Option<u64>,
+    },
+    /// The server responds as the only member of a cluster.
+    OwnCluster,
+    /// The server responds with other members than the cluster has.
+    OtherCluster,
     /// A sequencer outside the cluster produces the blocks, and these servers are not paused.
     ExternalSequencer,
     /// `conductor_overrideLeader` is in force.
     LeaderOverride,
+    /// op-node runs without `--conductor.enabled`, so its blocks bypass Raft.
+    ConductorDisabled,
+    /// The Raft address is invalid, is a loopback address, or is also that of another member.
+    WrongRaftAddress,
     VolumeUnresponsive,
     DiskFull,
     /// op-conductor cannot start on the server's files. `detail` describes the first error.
@@ -60,6 +76,8 @@ pub(crate) enum Cause {
     /// op-conductor responds, but the requests that it forwards to its op-node and its execution
     /// client time out.
     BackendUnresponsive,
+    /// op-node has no admin API, so op-conductor cannot start its sequencer.
+    AdminApiMissing,
     /// systemd keeps restarting the unit of op-conductor.
     UnitFailing {
         unit: String,
@@ -72,8 +90,12 @@ pub(crate) enum Cause {
     ConductorFrozen(Freeze),
     ServerDown,
     ServerUnreachable,
+    /// The RPC address of these members could not be derived from the user's URLs.
+    RpcAddressUnknown,
     /// The servers name no leader, or another one than the cluster has.
     NoLeaderContact,
+    /// The server responds, but this member's host cannot connect to its Raft port.
+    RaftPortUnreachable,
     /// The latest L1 block that op-node knows is old.
     L1Stalled {
         age_seconds: u64,
@@ -86,6 +108,7 @@ pub(crate) enum Cause {
     /// The leader's log has another block than the chain at this height.
     RaftOnOtherBranch {
         block: u64,
+        log_block: u64,
     },
     /// The leader's log ends before the chain does.
     RaftBypassed {
@@ -101,6 +124,16 @@ pub(crate) enum Cause {
         chain_block: u64,
     },
     ConductorPaused,
+    /// The head is old, and blocks are produced faster than time passes.
+    CatchingUp {
+        age_seconds: u64,
+    },
+    /// The head is old, and blocks are produced more slowly than time passes.
+    FallingBehind {
+        age_seconds: u64,
+    },
+    /// op-node has no peer-to-peer API, so every health check fails.
+    P2pDisabled,
     TooFewPeers {
         connected: u64,
         required: u64,
@@ -108,11 +141,12 @@ pub(crate) enum Cause {
     SafeHeadStalled {
         age_seconds: u64,
     },
-    /// The leader is healthy and produces blocks, but every follower is unhealthy.
+    /// The leader produces blocks, but no follower is seen to receive them.
     BlocksNotPropagating,
-    /// The op-node of an unhealthy server lags behind the chain.
+    /// An op-node lags behind the chain.
     OpNodeBehind {
         blocks: u64,
+        seconds: u64,
     },
     /// Leadership keeps changing, and no leader produces a block.
     LeadershipRotating,
@@ -142,8 +176,14 @@ impl Cause {
         match self {
             Cause::MultipleSequencers => "multiple_sequencers",
             Cause::DatabasesDeleted => "databases_deleted",
+            Cause::WrongUrl => "wrong_url",
+            Cause::ChainForked { .. } => "chain_forked",
+            Cause::OwnCluster => "own_cluster",
+            Cause::OtherCluster => "other_cluster",
             Cause::ExternalSequencer => "external_sequencer",
             Cause::LeaderOverride => "leader_override",
+            Cause::ConductorDisabled => "conductor_disabled",
+            Cause::WrongRaftAddress => "wrong_raft_address",
             Cause::VolumeUnresponsive => "volume_unresponsive",
             Cause::DiskFull => "disk_full",
             Cause::CorruptState { .. } => "corrupt_state",
@@ -153,12 +193,15 @@ impl Cause {
             Cause::ExecutionClientDown => "execution_client_down",
             Cause::OpNodeDown => "op_node_down",
             Cause::BackendUnresponsive => "backend_unresponsive",
+            Cause::AdminApiMissing => "admin_api_missing",
             Cause::UnitFailing { .. } => "unit_failing",
             Cause::ConductorStopped => "conductor_stopped",
             Cause::ConductorStarting => "conductor_starting",
             Cause::ServerDown => "server_down",
             Cause::ConductorFrozen(_) | Cause::ServerUnreachable => "server_unreachable",
+            Cause::RpcAddressUnknown => "rpc_address_unknown",
             Cause::NoLeaderContact => "no_leader_contact",
+            Cause::RaftPortUnreachable => "raft_port_unreachable",
             Cause::L1Stalled { .. } => "l1_stalled",
             Cause::RaftAheadOfChain { .. } => "raft_ahead_of_chain",
             Cause::RaftOnOtherBranch { .. } => "raft_on_other_branch",
@@ -166,6 +209,9 @@ impl Cause {
             Cause::NoUnsafeHead => "no_unsafe_head",
             Cause::LogBehindChain { .. } => "log_behind_chain",
             Cause::ConductorPaused => "conductor_paused",
+            Cause::CatchingUp { .. } => "catching_up",
+            Cause::FallingBehind { .. } => "falling_behind",
+            Cause::P2pDisabled => "p2p_disabled",
             Cause::TooFewPeers { .. } => "too_few_peers",
             Cause::SafeHeadStalled { .. } => "safe_head_stalled",
             Cause::BlocksNotPropagating => "blocks_not_propagating",

@@ -88,7 +88,12 @@ fn requires_running_cluster(argv: &Argv<'_>) -> bool {
         .values_of("--format")
         .iter()
         .any(|format| format == "prometheus");
-    wants_gauges || !argv.values_of("--members").is_empty()
+    // Intact files are no answer to the question whether the cluster is healthy.
+    let asks_for_health = argv.subcommand_name() == Some("status")
+        && !["--for", "--preflight", "--execution-rpc"]
+            .into_iter()
+            .any(|flag| argv.is_typed(flag));
+    asks_for_health || wants_gauges || !argv.values_of("--members").is_empty()
 }
 
 impl DefaultDirectory {
@@ -229,7 +234,7 @@ mod tests {
         for typed in [
             "info",
             "verify",
-            "status",
+            "status --preflight",
             "log 5",
             "log stats",
             "snapshot list",
@@ -248,6 +253,7 @@ mod tests {
             "log import",
             "recover apply",
             "info --state-dir=a",
+            "status",
             "status --members=config.toml",
             "status --format=prometheus",
         ] {

@@ -2,23 +2,40 @@
 
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
 
 use crate::cli::args::members_file;
 use crate::cli::args::rpc_targets::RpcTargets;
-use crate::cli::failure::{Failure, Verdict};
+use crate::cli::failure::{ErrorJson, Failure, Verdict};
 use crate::cli::render::actions::RenderedPlan;
 use crate::cli::render::cluster_status::{self, ClusterReport};
 use crate::cli::render::github::CiFormat;
 use crate::cli::render::json;
-use crate::cli::render::output::{notice, print, print_json};
+use crate::cli::render::output::{LineStream, PipeReader, notice, print, print_json};
 use crate::cli::render::output_file::check_distinct_reports;
 use crate::cli::render::verbosity::Verbosity;
 use crate::cluster::MembersFile;
 use crate::host::{ConductorProcess, Discovery, Processes};
 use crate::raft::Server;
-use crate::status::observation::{NoResponse, Observations};
+use crate::status::observation::Observations;
 use crate::status::observe::{LocalCluster, Target, Timeouts, observe_local, observe_targets};
 use crate::verify::Report;
+
+/// The pause between two checks of `--wait` and `--watch`.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How often the clusters are checked.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Repetition {
+    Once,
+    /// Until all are healthy, or this time has passed. Only the last result is printed.
+    UntilHealthy(Duration),
+    /// Until the process is ended. Every result is printed.
+    Forever,
+}
 
 /// The output format for a running cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -63,69 +80,87 @@ pub(crate) struct RunningClusterCheck<'a> {
 impl RunningClusterCheck<'_> {
     /// Checks the clusters of the `targets`, writes all requested output, and returns the verdict
     /// of the cluster in the worst state.
-    pub(super) fn run(&self, targets: Targets) -> Result<Verdict, Failure> {
+    pub(super) fn run(&self, targets: &Targets) -> Result<Verdict, Failure> {
+        self.run_repeatedly(targets, Repetition::Once, Timeouts::default())
+    }
+
+    /// Like [`Self::run`], but returns the verdict of the last of several checks.
+    pub(super) fn run_repeatedly(
+        &self,
+        targets: &Targets,
+        repetition: Repetition,
+        timeouts: Timeouts,
+    ) -> Result<Verdict, Failure> {
         check_distinct_reports(self.junit, self.html)?;
-        match targets {
-            Targets::Local => self.check_local(),
-            Targets::Remote(targets) => {
-                let reports = [self.query_remote(targets)?];
-                self.write(&reports, &reports)
+        let started = Instant::now();
+        loop {
+            let reports = match targets {
+                Targets::Local => self.query_local(timeouts)?,
+                Targets::Remote(targets) => vec![self.query_remote(targets, timeouts)?],
+            };
+            match repetition {
+                Repetition::UntilHealthy(limit)
+                    if started.elapsed() < limit && worst_verdict(&reports) != Verdict::Passed => {}
+                Repetition::Once | Repetition::UntilHealthy(_) => return self.write(&reports),
+                Repetition::Forever => {
+                    let verdict = self.write(&reports)?;
+                    let mut separator = LineStream::new();
+                    if self.format == Format::Text {
+                        separator
+                            .write_text(&format!("Checked at {:.0}", jiff::Timestamp::now()))?;
+                    }
+                    separator.write_text("")?;
+                    if separator.finish()? == PipeReader::Gone {
+                        return Ok(verdict);
+                    }
+                }
             }
+            sleep(REPEAT_INTERVAL);
         }
     }
 
-    fn check_local(&self) -> Result<Verdict, Failure> {
+    fn query_local(&self, timeouts: Timeouts) -> Result<Vec<ClusterReport>, Failure> {
         let processes = Processes::for_discovery();
         let Discovery { conductors, gaps } = processes.discover();
         if conductors.is_empty() {
-            return self.write(
-                &[ClusterReport::for_host_without_conductor(gaps.first())],
-                &[],
-            );
+            return Ok(vec![ClusterReport::for_host_without_conductor(
+                gaps.first(),
+            )]);
         }
         for gap in &gaps {
             notice(format_args!("note: {gap}"));
         }
 
-        let mut clusters =
-            observe_local(&conductors, processes.own_netns_id(), Timeouts::default());
+        let mut clusters = observe_local(&conductors, processes.own_netns_id(), timeouts);
         for cluster in &mut clusters {
             if let Ok(observations) = &mut cluster.observations {
                 self.set_expected_members(observations)?;
             }
         }
-        let reports = worst_first(clusters);
-        self.write(&reports, &reports)
+        Ok(worst_first(clusters))
     }
 
-    fn query_remote(&self, targets: RpcTargets) -> Result<ClusterReport, Failure> {
-        let local_conductors = if targets.targets.iter().any(Target::has_id) {
-            Processes::for_discovery().conductors_in_own_netns()
+    fn query_remote(
+        &self,
+        targets: &RpcTargets,
+        timeouts: Timeouts,
+    ) -> Result<ClusterReport, Failure> {
+        let processes = Processes::for_discovery();
+        let local_conductors = if targets.targets.iter().any(Target::is_listed) {
+            processes.conductors()
         } else {
             Vec::new()
         };
-        match observe_targets(&targets.targets, &local_conductors, Timeouts::default()) {
-            Ok(mut observations) => {
-                self.set_expected_members(&mut observations)?;
-                Ok(ClusterReport::new(targets.name, observations))
-            }
-            Err(error) => {
-                // Without gauges, an alert on the state of this cluster would not fire.
-                if self.format == Format::Prometheus {
-                    let report = ClusterReport::unchecked(targets.name, error.to_string(), None);
-                    print(&cluster_status::render_gauges(
-                        &[report],
-                        jiff::Timestamp::now(),
-                    ))?;
-                }
-                match error.reason {
-                    NoResponse::Refused | NoResponse::Timeout => Err(Failure::new(error).hint(
-                        "check the URL. If that server has failed, give the URL of another one",
-                    )),
-                    _ => Err(Failure::new(error)),
-                }
-            }
+        let mut observations = observe_targets(
+            &targets.targets,
+            &local_conductors,
+            processes.own_netns_id(),
+            timeouts,
+        );
+        if !observations.is_empty() {
+            self.set_expected_members(&mut observations)?;
         }
+        Ok(ClusterReport::new(targets.name.clone(), observations))
     }
 
     /// Adds the members that `--expect` lists for the observed cluster.
@@ -150,21 +185,14 @@ impl RunningClusterCheck<'_> {
         Ok(())
     }
 
-    /// Writes the report files and prints `reports`. The JSON output lists only the `found`
-    /// clusters.
-    fn write(
-        &self,
-        reports: &[ClusterReport],
-        found: &[ClusterReport],
-    ) -> Result<Verdict, Failure> {
-        let verdict = reports
-            .first()
-            .map_or(Verdict::Inconclusive, ClusterReport::verdict);
+    /// Writes the report files and prints `reports`.
+    fn write(&self, reports: &[ClusterReport]) -> Result<Verdict, Failure> {
+        let verdict = worst_verdict(reports);
         let text = cluster_status::render_text(reports, self.verbosity);
-        cluster_status::write_report_files(verdict, &text, self.junit, self.html)?;
+        cluster_status::write_report_files(reports, verdict, &text, self.junit, self.html)?;
         match self.format {
             Format::Text => print(&text)?,
-            Format::Json => print_as_json(found, verdict)?,
+            Format::Json => print_as_json(reports, verdict)?,
             Format::Prometheus => print(&cluster_status::render_gauges(
                 reports,
                 jiff::Timestamp::now(),
@@ -189,12 +217,25 @@ pub(super) fn query_local_clusters(
 
 /// Returns a report for each of the `clusters`, with the one in the worst state first.
 fn worst_first(clusters: Vec<LocalCluster>) -> Vec<ClusterReport> {
-    let mut reports: Vec<ClusterReport> = clusters
-        .into_iter()
-        .map(ClusterReport::from_local)
-        .collect();
+    let mut reports = ClusterReport::from_local_clusters(clusters);
     reports.sort_by_key(|report| Reverse(report.urgency()));
     reports
+}
+
+/// Returns the verdict of the first of the `reports`, which are sorted by urgency.
+fn worst_verdict(reports: &[ClusterReport]) -> Verdict {
+    reports
+        .first()
+        .map_or(Verdict::Inconclusive, ClusterReport::verdict)
+}
+
+/// The JSON output, with the key by which scripts recognize that no server responds.
+#[derive(Serialize)]
+struct OutputWithError<T> {
+    #[serde(flatten)]
+    output: T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<ErrorJson>,
 }
 
 /// Prints the JSON output of `verify`, without any results for state files.
@@ -202,9 +243,13 @@ fn print_as_json(clusters: &[ClusterReport], verdict: Verdict) -> Result<(), Fai
     let empty_report = Report::from_findings(Vec::new());
     let plan = RenderedPlan::without_steps("No state files were checked. See `live`.");
     let live = cluster_status::to_json(clusters);
-    let output = json::verify_output(Path::new(""), &empty_report, None, 0, &plan, &live, verdict);
-    match clusters.first().and_then(ClusterReport::status) {
-        Some(status) => print_json(&output.with_running_outlook(status)),
-        None => print_json(&output),
+    let mut output =
+        json::verify_output(Path::new(""), &empty_report, None, 0, &plan, &live, verdict);
+    if let Some(status) = clusters.first().and_then(ClusterReport::status) {
+        output = output.with_running_outlook(status);
     }
+    print_json(&OutputWithError {
+        output,
+        error: clusters.first().and_then(ClusterReport::connection_error),
+    })
 }

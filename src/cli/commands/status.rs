@@ -1,17 +1,20 @@
 //! The `status` command, which shows the health of a running cluster.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::Arg;
 
-use super::running_cluster::{Format, Targets};
+use super::running_cluster::{Format, Repetition, Targets};
 use super::verify::{CheckOptions, check_state_files};
 use crate::cli::args::argv::Argv;
 use crate::cli::args::expected::ExpectedCluster;
 use crate::cli::args::rpc_targets;
+use crate::cli::args::values::parse_duration;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::CiFormat;
+use crate::status::observe::Timeouts;
 
 const HELP: &str = "\
 Examples:
@@ -21,6 +24,8 @@ Examples:
     op-conductor-init status http://seq-1:8547 http://seq-2:8547
   With the op-node URLs too, for monitoring:
     op-conductor-init status --members config.toml --format prometheus
+  Between two steps of a rollout:
+    op-conductor-init status --members config.toml --wait 5m
 
 Without a URL, `status` queries the op-conductors of this host and the other
 members of their clusters. With one URL, it expects the other members on the
@@ -57,7 +62,7 @@ pub(crate) struct Options {
 
     /// The config.toml of op-conductor-ops. Each sequencer's conductor_rpc_url and node_rpc_url
     /// are queried, which shows every op-node's unsafe head and whether it is sequencing. On a
-    /// sequencer's host, the Raft log of that server is read too
+    /// sequencer's host, the process and the Raft log of that server are checked too
     #[arg(long, value_name = "FILE", conflicts_with = "state_dir")]
     members: Option<PathBuf>,
 
@@ -70,12 +75,33 @@ pub(crate) struct Options {
     )]
     network: Option<String>,
 
+    /// Repeat the check until the cluster is healthy or this time has passed, such as 5m. Only the
+    /// last result is printed
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    wait: Option<Duration>,
+
+    /// Repeat the check and print every result, until interrupted
+    #[arg(long, conflicts_with = "wait")]
+    watch: bool,
+
+    /// Time limit for each request, for slow gateways [default: 2s for a URL, and otherwise 1s]
+    #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
+    timeout: Option<Duration>,
+
     /// Output format
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t = Format::Text)]
     format: Format,
 
     #[command(flatten)]
     checks: CheckOptions,
+}
+
+fn parse_timeout(text: &str) -> Result<Duration, String> {
+    let timeout = parse_duration(text)?;
+    if timeout.is_zero() {
+        return Err("expected a duration of more than zero".to_owned());
+    }
+    Ok(timeout)
 }
 
 /// Describes a flag of `verify` in terms of a running cluster, or hides it if it applies only to
@@ -105,20 +131,28 @@ impl Options {
         let targets = self.targets()?;
         let is_local = matches!(targets, Targets::Local);
         if is_local && (!self.state_dir.is_empty() || self.checks.state_file_flag().is_some()) {
-            return self.check_state_files();
+            return self.check_state_files(argv);
         }
 
         let expected = self.checks.read_expected()?;
         if is_local {
             // Only the state files show whether a recovery plan has been applied.
             if matches!(expected, Some(ExpectedCluster::Plan(_))) {
-                return self.check_state_files();
+                return self.check_state_files(argv);
             }
             self.checks.refuse_unused_headers()?;
         }
+        let repetition = match self.wait {
+            Some(limit) => Repetition::UntilHealthy(limit),
+            None if self.watch => Repetition::Forever,
+            None => Repetition::Once,
+        };
+        let timeouts = self
+            .timeout
+            .map_or_else(Timeouts::default, Timeouts::from_request_timeout);
         self.checks
             .for_running_cluster(argv, expected, self.format)?
-            .run(targets)
+            .run_repeatedly(&targets, repetition, timeouts)
     }
 
     /// Returns the op-conductors that the arguments name.
@@ -135,19 +169,26 @@ impl Options {
     }
 
     /// Checks state files, as `verify` does.
-    fn check_state_files(&self) -> Result<Verdict, Failure> {
+    fn check_state_files(&self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
+        if let Some(flag) = ["--wait", "--watch", "--timeout"]
+            .into_iter()
+            .find(|flag| argv.is_typed(flag))
+        {
+            return Err(requires_running_cluster(flag));
+        }
         let format = match self.format {
             Format::Text => CiFormat::Text,
             Format::Json => CiFormat::Json,
             Format::Github => CiFormat::Github,
-            Format::Prometheus => {
-                let error = anyhow!(
-                    "--format prometheus applies only to a running cluster, and not to state files"
-                );
-                return Err(Failure::new(error)
-                    .hint("run `status` without a directory, or give the op-conductor URLs"));
-            }
+            Format::Prometheus => return Err(requires_running_cluster("--format prometheus")),
         };
         check_state_files(&self.checks, &self.state_dir, format)
     }
+}
+
+fn requires_running_cluster(flag: &str) -> Failure {
+    Failure::new(anyhow!(
+        "{flag} applies only to a running cluster, and not to state files"
+    ))
+    .hint("run `status` without a directory, or give the op-conductor URLs")
 }

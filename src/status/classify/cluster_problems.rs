@@ -1,16 +1,18 @@
 //! Finds the failed conditions that involve several servers, or the chain.
 
+use std::sync::Arc;
+
 use super::problem_list::ProblemList;
+use crate::cluster::unreachable_members;
+use crate::raft::Configuration;
 use crate::status::cluster_status::BlockProduction;
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::{ProxyState, ServerObservation};
+use crate::status::observation::{Pace, ProxyState, ServerObservation, Vantage};
 use crate::status::problem::Cause;
 
 /// The age at which the latest L1 block counts as stalled. It is 25 slots of Ethereum, and leaves
 /// time to act before the sequencer drift, which is 10 to 30 minutes, is used up.
 const MAX_L1_AGE_SECONDS: u64 = 300;
-/// The default of op-conductor's `--healthcheck.safe-interval`.
-const DEFAULT_SAFE_INTERVAL_SECONDS: i64 = 1200;
 
 /// Adds the problems of the cluster as a whole.
 pub(super) fn find(
@@ -21,6 +23,9 @@ pub(super) fn find(
     check_leadership(view, problems);
     check_sequencers(view, production, problems);
     check_l1(view, problems);
+    check_branches(view, problems);
+    check_pace(view, production, problems);
+    check_raft_addresses(view, problems);
     check_safe_head(view, problems);
     check_block_gossip(view, production, problems);
     check_membership(view, problems);
@@ -70,12 +75,12 @@ fn check_sequencers(
     problems: &mut ProblemList,
 ) {
     let sequencers = active_sequencers(view);
-    let unblocked: Vec<_> = sequencers
+    let publishers: Vec<_> = sequencers
         .iter()
-        .filter(|server| !is_blocked_by_conductor(view, server))
+        .filter(|server| view.can_publish(server))
         .collect();
-    if unblocked.len() > 1 {
-        for server in unblocked {
+    if publishers.len() > 1 {
+        for server in publishers {
             problems.add(Cause::MultipleSequencers, server);
         }
         return;
@@ -104,32 +109,86 @@ fn active_sequencers<'a>(view: &ClusterView<'a>) -> Vec<&'a ServerObservation> {
         .filter(|server| server.is_sequencing() == Some(true))
         .collect();
     // An overridden server can respond both at the user's URL and at its own address.
-    if !sequencers.iter().any(|server| server.has_override()) {
-        sequencers.extend(
-            view.observations
-                .unidentified
-                .iter()
-                .filter(|server| server.is_sequencing() == Some(true)),
-        );
+    let has_override = sequencers.iter().any(|server| server.has_override());
+    for server in &view.observations.unidentified {
+        if server.is_sequencing() == Some(true) && !(has_override && server.has_override()) {
+            sequencers.push(server);
+        }
     }
     sequencers
 }
 
-/// Returns whether an active op-node cannot publish blocks. A leader's op-node stays active when
-/// its op-conductor dies, but it must commit each block there first.
-fn is_blocked_by_conductor(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
-    view.is_down(server)
-        && server
+fn check_branches(view: &ClusterView<'_>, problems: &mut ProblemList) {
+    if !view.is_forked() {
+        return;
+    }
+    let cause = Cause::ChainForked {
+        last_common_block: view.observations.chain.last_common_block,
+    };
+    problems.add_for_cluster(cause.clone());
+    for server in view.servers() {
+        if server
             .op_node
             .status()
-            .is_some_and(|op_node| op_node.is_conductor_enabled == Some(true))
+            .is_some_and(|op_node| op_node.is_on_other_branch)
+        {
+            problems.add(cause.clone(), server);
+        }
+    }
+}
+
+/// Reports an old head of a chain that advances. At a steady pace, the age is more probably due to
+/// the clock of a gateway, because a sequencer that is late builds blocks as fast as it can.
+fn check_pace(view: &ClusterView<'_>, production: BlockProduction, problems: &mut ProblemList) {
+    let chain = &view.observations.chain;
+    if production != BlockProduction::Producing || !chain.is_head_old() {
+        return;
+    }
+    let age_seconds = chain.head_age_seconds.unwrap_or(0).unsigned_abs();
+    match chain.pace {
+        Pace::Faster => problems.add_for_cluster(Cause::CatchingUp { age_seconds }),
+        Pace::Slower => problems.add_for_cluster(Cause::FallingBehind { age_seconds }),
+        Pace::Steady | Pace::Unknown => {}
+    }
+}
+
+/// Reports the addresses that `verify` reports too, and those that resolve to the same endpoint.
+fn check_raft_addresses(view: &ClusterView<'_>, problems: &mut ProblemList) {
+    let servers = &view.observations.servers;
+    let members = Configuration {
+        servers: servers
+            .iter()
+            .filter_map(|server| server.member.clone().map(Arc::new))
+            .collect(),
+    };
+    for (member, _) in unreachable_members(&members) {
+        problems.add_by_name(Cause::WrongRaftAddress, &member.id);
+    }
+
+    for server in servers {
+        let sharing_count = servers
+            .iter()
+            .filter(|other| {
+                other
+                    .raft_endpoints
+                    .iter()
+                    .any(|endpoint| server.raft_endpoints.contains(endpoint))
+            })
+            .count();
+        // Outside the cluster's network, every name may resolve to one gateway.
+        let is_gateway =
+            view.observations.vantage == Vantage::Remote && sharing_count == members.servers.len();
+        if sharing_count > 1 && !is_gateway {
+            problems.add_by_name(Cause::WrongRaftAddress, &server.id);
+        }
+    }
 }
 
 /// Reports one problem for all op-nodes whose L1 head is old, with the lowest of their ages.
 fn check_l1(view: &ClusterView<'_>, problems: &mut ProblemList) {
     let stalled: Vec<_> = view
         .servers()
-        .filter_map(|server| Some((server, l1_age_seconds(server)?)))
+        .filter_map(|server| Some((server, l1_age_seconds(view, server)?)))
         .filter(|(_, age)| *age > MAX_L1_AGE_SECONDS)
         .collect();
     let Some(age_seconds) = stalled.iter().map(|(_, age)| *age).min() else {
@@ -140,11 +199,17 @@ fn check_l1(view: &ClusterView<'_>, problems: &mut ProblemList) {
     }
 }
 
-fn l1_age_seconds(server: &ServerObservation) -> Option<u64> {
+fn l1_age_seconds(view: &ClusterView<'_>, server: &ServerObservation) -> Option<u64> {
     let op_node = server.op_node.status()?;
     // An op-node that has just started reports an L1 head of all zeros.
     let l1_head = op_node.l1_head.filter(|head| head.timestamp > 0)?;
-    u64::try_from(op_node.age_seconds(&l1_head)?).ok()
+    // New blocks carry the sequencer's time, whereas the clock of a response may be a gateway's.
+    let now = if view.is_stalled() {
+        op_node.clock?
+    } else {
+        view.observations.highest_op_node()?.unsafe_head.timestamp
+    };
+    u64::try_from(now.saturating_sub(l1_head.timestamp)).ok()
 }
 
 /// Reports an old safe head, but only where it makes a server unhealthy. Most clusters do not
@@ -168,41 +233,45 @@ fn excessive_safe_head_age(view: &ClusterView<'_>, server: &ServerObservation) -
     let safe_head = op_node
         .safe_head
         .filter(|head| head.number < op_node.unsafe_head.number)?;
-    // The flags of a remote server are unknown. If all servers are unhealthy although the chain
-    // advances, the check is probably enabled.
-    let is_check_likely =
-        !view.is_stalled() && view.voters().all(|voter| voter.is_healthy() != Some(true));
-    let max_age = match &server.local {
-        Some(local) => local.health_check.safe_interval_seconds?,
-        None if is_check_likely => DEFAULT_SAFE_INTERVAL_SECONDS,
-        None => return None,
-    };
+    // Only a local server shows whether this check is enabled.
+    let max_age = server.local.as_ref()?.health_check.safe_interval_seconds?;
+    if is_catching_up(view) {
+        return None;
+    }
     let age = op_node
         .age_seconds(&safe_head)
         .filter(|age| *age > max_age)?;
     u64::try_from(age).ok()
 }
 
-/// Points to the leader if it is the only healthy voter, because the followers then share a cause.
+fn is_catching_up(view: &ClusterView<'_>) -> bool {
+    let chain = &view.observations.chain;
+    chain.is_head_old() && chain.pace == Pace::Faster
+}
+
+/// Points to the leader if one follower is seen to lag and the others probably do, because they
+/// then share a cause. Unhealthy followers alone are no evidence, because a failed block builder
+/// makes them unhealthy too.
 fn check_block_gossip(
     view: &ClusterView<'_>,
     production: BlockProduction,
     problems: &mut ProblemList,
 ) {
-    let Some(leader) = view
-        .leader
-        .filter(|leader| leader.is_healthy() == Some(true))
-    else {
+    let Some(leader) = view.leader else {
         return;
     };
+    if production != BlockProduction::Producing || view.is_forked() || is_catching_up(view) {
+        return;
+    }
     let followers: Vec<_> = view
         .voters()
         .filter(|server| !view.is_leader(server))
         .collect();
-    let are_all_unhealthy = followers
-        .iter()
-        .all(|server| server.is_healthy() == Some(false) && !server.has_failed_backend());
-    if production == BlockProduction::Producing && followers.len() > 1 && are_all_unhealthy {
+    let may_all_lag = followers.iter().all(|server| {
+        let is_suspect = server.op_node.status().is_none() && server.is_healthy() == Some(false);
+        (view.is_behind(server) || is_suspect) && !server.has_failed_backend()
+    });
+    if followers.len() > 1 && may_all_lag && followers.iter().any(|server| view.is_behind(server)) {
         problems.add(Cause::BlocksNotPropagating, leader);
     }
 }

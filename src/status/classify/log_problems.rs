@@ -64,7 +64,7 @@ fn lost_blocks_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Opti
     let chain_block = view.highest_block()?;
     let is_ahead = match log.comparison?.relation {
         LogRelation::Ahead => true,
-        LogRelation::AheadWithGap => view.is_leader(server),
+        LogRelation::AheadWithGap => view.is_leader(server) || current_log(view, server).is_some(),
         LogRelation::Behind | LogRelation::AtHead | LogRelation::OtherBranch => false,
     };
     // op-conductor posts a single missing block itself. (op-conductor/conductor/service.go,
@@ -86,6 +86,7 @@ fn missing_head_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Opt
     {
         return Some(Cause::RaftOnOtherBranch {
             block: comparison.head.number,
+            log_block: log.last_block?.number,
         });
     }
 

@@ -2,7 +2,7 @@
 
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::ServerObservation;
-use crate::status::problem::{Cause, Problem};
+use crate::status::problem::{Cause, Problem, Scope};
 
 /// The problems that have been found so far.
 #[derive(Debug, Default)]
@@ -58,17 +58,12 @@ impl ProblemList {
 }
 
 fn relevance(view: &ClusterView<'_>, problem: &Problem) -> Relevance {
-    if problem.cause >= Cause::ServerUnhealthy {
-        return Relevance::Symptom;
-    }
-    let is_server_failure =
-        (Cause::VolumeUnresponsive..=Cause::NoLeaderContact).contains(&problem.cause);
     let spares_leader = view
         .leader
         .is_some_and(|leader| !problem.affects(leader.label()));
-    if view.is_stalled() && is_server_failure && spares_leader {
-        Relevance::SideIssue
-    } else {
-        Relevance::Cause
+    match problem.cause.scope() {
+        Scope::Server if view.is_stalled() && spares_leader => Relevance::SideIssue,
+        Scope::Server | Scope::Cluster => Relevance::Cause,
+        Scope::Symptom => Relevance::Symptom,
     }
 }

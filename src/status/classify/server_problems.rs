@@ -5,13 +5,10 @@ use crate::host::{StartupStage, Supervisor, UnitActivity};
 use crate::status::cluster_status::{BlockProduction, ConductorState};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{
-    Backend, ConductorObservation, LocalServer, NoResponse, ServerObservation, StateCondition,
-    Vantage,
+    Backend, ConductorObservation, LocalServer, NoResponse, NodeApi, PortState, ServerObservation,
+    StateCondition, Vantage,
 };
 use crate::status::problem::Cause;
-
-/// The number of blocks that may still be on their way to a follower's op-node.
-const MAX_GOSSIP_LAG: u64 = 2;
 
 /// Adds the problems of every server.
 pub(super) fn find(
@@ -19,6 +16,16 @@ pub(super) fn find(
     production: BlockProduction,
     problems: &mut ProblemList,
 ) {
+    for server in view.servers() {
+        if server.has_wrong_url {
+            problems.add(Cause::WrongUrl, server);
+        }
+        if server.conductor == Err(NoResponse::OwnCluster) {
+            problems.add(Cause::OwnCluster, server);
+        } else if server.is_in_other_cluster() {
+            problems.add(Cause::OtherCluster, server);
+        }
+    }
     for server in &view.observations.servers {
         for cause in server_causes(view, production, server) {
             problems.add(cause, server);
@@ -75,7 +82,7 @@ fn server_causes(
 
     // A nonvoter is needed neither for the quorum nor for a failover. Its failures count only on
     // its own host, but an override endangers the chain on any server.
-    if is_outsider || (!server.is_voter() && server.local.is_none()) {
+    if is_outsider || (!server.may_be_voter() && server.local.is_none()) {
         if server.has_override() {
             causes.push(Cause::LeaderOverride);
         }
@@ -132,9 +139,30 @@ fn silence_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<C
     match view.conductor_state(server) {
         ConductorState::Stopped => Some(Cause::ConductorStopped),
         ConductorState::Down => Some(Cause::ServerDown),
+        ConductorState::Unreachable if is_rpc_address_unknown(view, server) => {
+            Some(Cause::RpcAddressUnknown)
+        }
         ConductorState::Unreachable => Some(Cause::ServerUnreachable),
-        ConductorState::RaftPortOpen | ConductorState::Active | ConductorState::Paused => None,
+        ConductorState::RaftPortOpen
+        | ConductorState::Active
+        | ConductorState::Paused
+        | ConductorState::InOtherCluster => None,
     }
+}
+
+/// Returns whether the silence of a member says nothing about it. If a member responds at the
+/// user's URL, but none at its derived address, then the derived addresses are wrong.
+fn is_rpc_address_unknown(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    let observations = view.observations;
+    let are_guesses_wrong = observations
+        .servers
+        .iter()
+        .all(|other| other.response().is_none())
+        && observations
+            .unidentified
+            .iter()
+            .any(|other| other.response().is_some());
+    server.rpc.is_derived && (server.conductor == Err(NoResponse::NotQueried) || are_guesses_wrong)
 }
 
 /// Returns the problems that the responses of a server's op-conductor show.
@@ -165,7 +193,7 @@ fn response_causes(
 
     // The remaining conditions concern a server's ability to take over, which a nonvoter never
     // does.
-    if server.member.is_some() && !server.is_voter() {
+    if server.member.is_some() && !server.may_be_voter() {
         return causes;
     }
     let is_paused = response.is_paused == Some(true);
@@ -176,8 +204,15 @@ fn response_causes(
     } else if is_paused {
         causes.push(Cause::ConductorPaused);
     }
+    // Followers connect to each other only in an election, so Raft does not notice this earlier.
+    if matches!(
+        server.raft_port,
+        PortState::Refused | PortState::Unreachable
+    ) {
+        causes.push(Cause::RaftPortUnreachable);
+    }
+    causes.extend(op_node_causes(view, server));
     if response.is_healthy == Some(false) {
-        causes.extend(health_check_cause(view, server));
         causes.push(Cause::ServerUnhealthy);
     }
     causes
@@ -222,21 +257,42 @@ fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<C
     }
 }
 
-/// Repeats the health checks that concern one op-node. (op-conductor/health/monitor.go)
-fn health_check_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<Cause> {
-    let op_node = server.op_node.status()?;
-    let required_peers = server
+/// Returns what keeps a server's op-node from taking over. op-conductor may call such a server
+/// healthy, because it checks the flags only at its own start, and can tolerate hours of lag.
+fn op_node_causes(view: &ClusterView<'_>, server: &ServerObservation) -> Vec<Cause> {
+    let mut causes = Vec::new();
+    let Some(op_node) = server.op_node.status() else {
+        return causes;
+    };
+    if op_node.is_conductor_enabled == Some(false) {
+        causes.push(Cause::ConductorDisabled);
+    }
+    if op_node.missing_apis.contains(&NodeApi::Admin) {
+        causes.push(Cause::AdminApiMissing);
+    }
+    // A health check that passes has used this API, so a gateway must be hiding it.
+    if op_node.missing_apis.contains(&NodeApi::P2p) && server.is_healthy() == Some(false) {
+        causes.push(Cause::P2pDisabled);
+    }
+
+    // op-conductor requires at least one peer, whatever its flags are.
+    // (op-conductor/conductor/config.go)
+    let required = server
         .local
         .as_ref()
-        .and_then(|local| local.health_check.min_peer_count);
-    // op-conductor requires at least one peer, whatever its flags are.
-    let required = required_peers.unwrap_or(1);
+        .and_then(|local| local.health_check.min_peer_count)
+        .unwrap_or(1);
     if let Some(connected) = op_node.peer_count.filter(|connected| *connected < required) {
-        return Some(Cause::TooFewPeers {
+        causes.push(Cause::TooFewPeers {
             connected,
             required,
         });
     }
-    let blocks = view.blocks_behind(server)?;
-    (blocks > MAX_GOSSIP_LAG).then_some(Cause::OpNodeBehind { blocks })
+    if !view.is_forked()
+        && let Some(seconds) = view.excessive_lag_seconds(server)
+        && let Some(blocks) = view.blocks_behind(server)
+    {
+        causes.push(Cause::OpNodeBehind { blocks, seconds });
+    }
+    causes
 }

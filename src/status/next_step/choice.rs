@@ -1,5 +1,7 @@
-//! Chooses the step for the first problem that has one.
+//! Lists the possible actions for each problem, and chooses the first that passes the final check.
+#![deny(clippy::wildcard_enum_match_arm)]
 
+use super::final_check::is_safe;
 use super::{Action, Dependency, NextStep, PauseReason, Runbook, sequencing, server_repair};
 use crate::host::StartupStage;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus, State};
@@ -17,46 +19,24 @@ pub(crate) fn choose_next_step(
         return None;
     }
     let view = ClusterView::new(observations);
-    let mut action = status
+    let action = status
         .problems
         .iter()
-        .find_map(|problem| action_for(&view, status, problem))
-        .unwrap_or_else(|| action_without_cause(&view, status));
+        .flat_map(|problem| actions_for(&view, status, problem))
+        .chain([action_without_cause(&view, status)])
+        .find(|action| is_safe(&view, status, action))?;
 
-    // Beside an external sequencer, only the rescue of data is worth the risk of starting another.
-    let is_rescue = matches!(action, Action::RestoreDeletedDatabases { .. });
-    if status.production == BlockProduction::External && can_start_sequencer(&action) && !is_rescue
-    {
-        action = Action::KeepPaused;
-    }
     let is_leader_producing = status.production == BlockProduction::Producing
         && view.is_leader_sequencing() == Some(true);
     Some(NextStep {
-        needs_confirmation: can_start_sequencer(&action) && !is_leader_producing,
+        needs_confirmation: action.can_start_sequencer() && !is_leader_producing,
         action,
     })
 }
 
-/// Returns whether a sequencer may start as a result of `action`. An op-conductor that starts,
-/// resumes or becomes the leader starts its sequencer as soon as its op-node has Raft's last block.
-fn can_start_sequencer(action: &Action) -> bool {
-    matches!(
-        action,
-        Action::ResumeConductors { .. }
-            | Action::TransferLeadership { .. }
-            | Action::StartSequencer { .. }
-            | Action::ReplayBlocks { .. }
-            | Action::StartConductor { .. }
-            | Action::RestartConductor { .. }
-            | Action::RestoreDeletedDatabases { .. }
-            | Action::ReplaceServer { .. }
-            | Action::CompareHeads { .. }
-            | Action::FollowRunbook(Runbook::ManualStart | Runbook::ReplayBlocks)
-    )
-}
-
-/// Returns the action for a problem, or `None` if a later problem has a more useful one.
-fn action_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem) -> Option<Action> {
+/// Returns the actions that may solve a problem, with the best one first. There is none if a later
+/// problem has a more useful one.
+fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem) -> Vec<Action> {
     let affected: Vec<_> = view
         .servers()
         .filter(|server| problem.affects(server.label()))
@@ -64,61 +44,141 @@ fn action_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem)
     let servers = server_ids(&affected);
     match &problem.cause {
         Cause::MultipleSequencers | Cause::FollowerSequencing => {
-            Some(sequencing::stop_extra_sequencers(view, &affected))
+            sequencing::stop_extra_sequencers(view, &affected)
         }
-        Cause::ExternalSequencer => Some(Action::PauseConductors {
+        Cause::WrongUrl | Cause::RpcAddressUnknown => vec![Action::CheckUrls { servers }],
+        Cause::ChainForked { .. } => vec![Action::ChooseBranch],
+        Cause::OwnCluster | Cause::OtherCluster => {
+            vec![Action::FollowRunbook(Runbook::LeaveOtherCluster)]
+        }
+        Cause::ExternalSequencer => vec![Action::PauseConductors {
             servers,
             reason: PauseReason::ExternalSequencer,
-        }),
-        Cause::LeaderOverride => Some(sequencing::clear_override(view, &affected)),
-        Cause::RaftAheadOfChain { .. } => Some(sequencing::replay_blocks(&affected)),
+        }],
+        Cause::LeaderOverride => vec![
+            Action::ClearOverride {
+                servers: servers.clone(),
+            },
+            Action::FollowRunbook(Runbook::ReturnToRaft),
+            Action::KeepOverride { servers },
+        ],
+        Cause::ConductorDisabled if affected.iter().any(|server| view.can_publish(server)) => vec![
+            Action::FollowRunbook(Runbook::ReturnToRaft),
+            Action::KeepOverride { servers },
+        ],
+        Cause::WrongRaftAddress => vec![Action::FollowRunbook(Runbook::ChangeAddress)],
+        Cause::RaftAheadOfChain { .. } => vec![sequencing::replay_blocks(&affected)],
         Cause::RaftOnOtherBranch { .. }
         | Cause::RaftBypassed { .. }
         | Cause::NoUnsafeHead
-        | Cause::LogBehindChain { .. } => Some(sequencing::reconcile_log(view, &affected)),
-        Cause::ConductorPaused => sequencing::resume(view, &affected),
+        | Cause::LogBehindChain { .. } => vec![
+            sequencing::reconcile_log(view, &affected),
+            Action::FollowRunbook(Runbook::ChainHalted),
+        ],
+        Cause::ConductorPaused => sequencing::resume(view, status, &affected),
+        Cause::CatchingUp { .. } => Vec::from_iter(
+            status
+                .leader
+                .clone()
+                .map(|leader| Action::WaitForCatchUp { leader }),
+        ),
+        Cause::FallingBehind { .. } => match view.leader {
+            Some(leader) => failed_dependency(view, status, &[leader], Dependency::BlockBuilding),
+            None => Vec::new(),
+        },
         Cause::LeaderNotSequencing => sequencing::restart_sequencing(view, status),
-        Cause::ServerUnhealthy if view.is_stalled() => {
-            sequencing::replace_unhealthy_leader(view, status)
+        Cause::ServerUnhealthy => {
+            let mut actions = sequencing::replace_unhealthy_leader(view, status);
+            // A halt makes every server unhealthy.
+            if !view.is_stalled() {
+                actions.push(inspect_servers(&affected));
+            }
+            actions
         }
-        Cause::ServerUnhealthy => Some(inspect_servers(&affected)),
-        Cause::NoLeaderContact | Cause::MultipleLeaders => Some(Action::CheckRaftConnectivity {
+        Cause::NoLeaderContact | Cause::MultipleLeaders => vec![Action::CheckRaftConnectivity {
             servers,
             leader: status.leader.clone(),
-        }),
-        Cause::LeadershipRotating => sequencing::replace_unhealthy_leader(view, status)
-            .or(Some(Action::FollowRunbook(Runbook::ChainHalted))),
-        Cause::NoLeader { .. } => server_repair::check_election(view),
-        Cause::NotAMember | Cause::MembershipMismatch => {
-            Some(Action::FollowRunbook(Runbook::ChangeMembership))
+        }],
+        Cause::RaftPortUnreachable => vec![Action::CheckRaftConnectivity {
+            servers,
+            leader: None,
+        }],
+        Cause::LeadershipRotating => {
+            let mut actions = sequencing::replace_unhealthy_leader(view, status);
+            actions.push(inspect_servers(&Vec::from_iter(view.voters())));
+            actions
         }
-        Cause::ProxyDisabled => Some(Action::ExposeOpNode),
-        Cause::ChainHalted { .. } => None,
-        cause => match dependency(cause) {
-            Some(dependency) => Some(Action::CheckDependency {
-                servers,
-                dependency,
-            }),
-            None => server_repair::repair(view, cause, &affected),
-        },
+        Cause::NoLeader { .. } => Vec::from_iter(server_repair::check_election(view)),
+        Cause::NotAMember | Cause::MembershipMismatch => {
+            vec![Action::FollowRunbook(Runbook::ChangeMembership)]
+        }
+        Cause::ProxyDisabled => vec![Action::ExposeOpNode],
+        Cause::ChainHalted { .. } => Vec::new(),
+        Cause::ExecutionClientDown => {
+            failed_dependency(view, status, &affected, Dependency::ExecutionClient)
+        }
+        Cause::OpNodeDown => failed_dependency(view, status, &affected, Dependency::OpNode),
+        Cause::BackendUnresponsive | Cause::ConductorStarting => {
+            failed_dependency(view, status, &affected, Dependency::OpNodeOrExecutionClient)
+        }
+        Cause::ConductorDisabled | Cause::AdminApiMissing | Cause::P2pDisabled => {
+            failed_dependency(view, status, &affected, Dependency::OpNodeFlags)
+        }
+        Cause::L1Stalled { .. } => failed_dependency(view, status, &affected, Dependency::L1),
+        Cause::TooFewPeers { .. } => failed_dependency(view, status, &affected, Dependency::Peers),
+        Cause::SafeHeadStalled { .. } => {
+            failed_dependency(view, status, &affected, Dependency::Batcher)
+        }
+        Cause::BlocksNotPropagating => {
+            failed_dependency(view, status, &affected, Dependency::BlockGossip)
+        }
+        Cause::OpNodeBehind { .. } => {
+            failed_dependency(view, status, &affected, Dependency::BlockImport)
+        }
+        Cause::ServerDown | Cause::ServerUnreachable => {
+            let mut actions = Vec::from_iter(sequencing::before_restoring_quorum(view, status));
+            actions.extend(server_repair::repair(view, &problem.cause, &affected));
+            actions
+        }
+        Cause::DatabasesDeleted
+        | Cause::VolumeUnresponsive
+        | Cause::DiskFull
+        | Cause::CorruptState { .. }
+        | Cause::NoState
+        | Cause::WaitingForLock { .. }
+        | Cause::UnitFailing { .. }
+        | Cause::ConductorStopped
+        | Cause::ConductorFrozen(_) => {
+            Vec::from_iter(server_repair::repair(view, &problem.cause, &affected))
+        }
     }
 }
 
-/// Returns the program or service outside op-conductor that `cause` points to.
-fn dependency(cause: &Cause) -> Option<Dependency> {
-    match cause {
-        Cause::ExecutionClientDown => Some(Dependency::ExecutionClient),
-        Cause::OpNodeDown => Some(Dependency::OpNode),
-        Cause::BackendUnresponsive | Cause::ConductorStarting => {
-            Some(Dependency::OpNodeOrExecutionClient)
+/// Returns the actions for a failure outside op-conductor. If the leader is affected, a transfer
+/// comes first, because it takes a second and a repair can take hours.
+fn failed_dependency(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+    affected: &[&ServerObservation],
+    dependency: Dependency,
+) -> Vec<Action> {
+    let mut actions = Vec::new();
+    if affected.iter().any(|server| view.is_leader(server)) {
+        let mut targets = sequencing::standbys(view, status);
+        if targets.is_empty() {
+            targets = sequencing::standbys_despite_halt(view, status);
         }
-        Cause::L1Stalled { .. } => Some(Dependency::L1),
-        Cause::TooFewPeers { .. } => Some(Dependency::Peers),
-        Cause::SafeHeadStalled { .. } => Some(Dependency::Batcher),
-        Cause::BlocksNotPropagating => Some(Dependency::BlockGossip),
-        Cause::OpNodeBehind { .. } => Some(Dependency::BlockImport),
-        _ => None,
+        // All servers may share the same L1 endpoint.
+        if dependency == Dependency::L1 {
+            targets.retain(|server| server.op_node.status().is_some());
+        }
+        actions = sequencing::transfers(view, &targets);
     }
+    actions.push(Action::CheckDependency {
+        servers: server_ids(affected),
+        dependency,
+    });
+    actions
 }
 
 /// Returns where to find out more about servers whose problem has no visible cause.
@@ -133,6 +193,12 @@ fn inspect_servers(servers: &[&ServerObservation]) -> Action {
 
 /// Returns the action for a cluster that is not healthy, but has no problem with a known fix.
 fn action_without_cause(view: &ClusterView<'_>, status: &ClusterStatus) -> Action {
+    if view.observations.is_empty() {
+        return Action::CheckReachability {
+            servers: server_ids(&Vec::from_iter(view.servers())),
+            is_quorum_at_risk: false,
+        };
+    }
     if status.production == BlockProduction::External {
         return Action::KeepPaused;
     }

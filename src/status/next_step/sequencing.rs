@@ -1,57 +1,81 @@
-//! The actions that start or stop block production, each with its precondition.
+//! The actions that start or stop block production, as candidates for the final check.
 
+use super::final_check::is_safe;
 use super::{Action, PauseReason, Runbook};
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::cluster_view::{ClusterView, server_ids};
-use crate::status::observation::{Backend, Branches, Identity, LogRelation, ServerObservation};
+use crate::status::observation::{
+    Backend, Branches, Identity, LogRelation, Pace, ServerObservation,
+};
+use crate::status::problem::{Cause, FailoverImpact};
 
-/// The age, beyond one block time, up to which an unsafe head passes the usual health checks.
-const MAX_RECENT_HEAD_SECONDS: u64 = 10;
-/// The number of blocks by which two op-nodes can differ because they were queried one after
-/// another.
-const MAX_SAMPLING_LAG: u64 = 2;
-
-/// Stops the sequencers of followers, but only if the leader's sequencer keeps the chain going.
+/// Returns the ways to get back to a single sequencer, which is the leader's.
 pub(super) fn stop_extra_sequencers(
     view: &ClusterView<'_>,
     sequencers: &[&ServerObservation],
-) -> Action {
-    let Some(leader) = view.leader else {
-        return Action::FollowRunbook(Runbook::ReturnToRaft);
-    };
-    if leader.is_sequencing().is_none() && leader.local.is_none() && sequencers.len() == 1 {
-        return Action::RunStatusOn {
-            servers: vec![leader.id.clone()],
-        };
+) -> Vec<Action> {
+    let mut actions = Vec::new();
+    if let Some(leader) = view.leader {
+        if leader.is_sequencing().is_none() && leader.local.is_none() && sequencers.len() == 1 {
+            return vec![Action::RunStatusOn {
+                servers: vec![leader.id.clone()],
+            }];
+        }
+        let others: Vec<_> = sequencers
+            .iter()
+            .copied()
+            .filter(|server| !view.is_leader(server))
+            .collect();
+        // A sequencer that cannot publish does not stand in the way of the leader's.
+        if leader.is_sequencing() != Some(true)
+            && view.is_stalled()
+            && view.publishers_outside_raft().is_empty()
+        {
+            return actions;
+        }
+        actions.push(Action::StopSequencers {
+            servers: server_ids(&others),
+        });
+        // An override was set to serve the users, so the leader's branch is the unlikely choice.
+        if view.observations.chain.branches != Branches::Same
+            && !others.iter().any(|server| server.has_override())
+        {
+            actions.push(Action::AbandonOtherBranches {
+                servers: server_ids(&others),
+                leader: leader.id.clone(),
+            });
+        }
     }
-    let is_leader_current = view
-        .blocks_behind(leader)
-        .is_some_and(|blocks| blocks <= MAX_SAMPLING_LAG);
-    if leader.is_sequencing() != Some(true) || !is_leader_current {
-        return Action::FollowRunbook(Runbook::ReturnToRaft);
+    actions.push(Action::FollowRunbook(Runbook::ReturnToRaft));
+    if sequencers.len() > 1 {
+        actions.push(Action::ChooseBranch);
     }
-    let followers: Vec<_> = sequencers
-        .iter()
-        .copied()
-        .filter(|server| !view.is_leader(server))
-        .collect();
-    Action::StopSequencers {
-        servers: server_ids(&followers),
-    }
+    actions
 }
 
-/// Clears overrides, unless the chain may depend on one, as it does during a disaster recovery.
-pub(super) fn clear_override(view: &ClusterView<'_>, overridden: &[&ServerObservation]) -> Action {
-    let is_raft_producing = view.is_leader_sequencing() == Some(true);
-    let is_unused = overridden
+/// Returns what matters more than the voters that a cluster without a leader lacks.
+pub(super) fn before_restoring_quorum(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+) -> Option<Action> {
+    if view.leader.is_some() {
+        return None;
+    }
+    let sequencers = view.publishers_outside_raft();
+    if view.is_advancing() && !sequencers.is_empty() {
+        return Some(Action::KeepOverride {
+            servers: server_ids(&sequencers),
+        });
+    }
+    // A recovery keeps only the last block of the log, which the op-nodes could then not reach.
+    let is_log_ahead = status
+        .problems
         .iter()
-        .all(|server| server.is_sequencing() == Some(false));
-    if is_raft_producing || is_unused {
-        Action::ClearOverride {
-            servers: server_ids(overridden),
-        }
+        .any(|problem| matches!(problem.cause, Cause::RaftAheadOfChain { .. }));
+    if is_log_ahead {
+        view.servers().find_map(replay_from)
     } else {
-        Action::FollowRunbook(Runbook::ReturnToRaft)
+        None
     }
 }
 
@@ -64,10 +88,12 @@ pub(super) fn replay_blocks(servers: &[&ServerObservation]) -> Action {
 }
 
 fn replay_from(server: &ServerObservation) -> Option<Action> {
-    let log = server.local.as_ref()?.log?;
+    let local = server.local.as_ref()?;
+    let log = local.log?;
     let comparison = log.comparison?;
     let head = server.op_node.status()?.unsafe_head;
-    if comparison.relation != LogRelation::Ahead || comparison.head.hash != head.hash {
+    let has_blocks = comparison.relation == LogRelation::Ahead || local.replaced_dir.is_some();
+    if !has_blocks || comparison.head.hash != head.hash {
         return None;
     }
     Some(Action::ReplayBlocks {
@@ -119,30 +145,33 @@ fn pause_for_manual_start(view: &ClusterView<'_>) -> Option<Action> {
     })
 }
 
-/// Starts the leader's sequencer, if that provably discards no block.
+/// Starts the leader's sequencer, if that discards no block of any op-node, and no block that Raft
+/// has on their branch.
 fn start_sequencer(view: &ClusterView<'_>, leader: &ServerObservation) -> Option<Action> {
-    let head = leader.op_node.status()?.unsafe_head;
+    let hash = leader.op_node.status()?.unsafe_head.hash;
     let has_highest_head =
         view.observations.chain.branches == Branches::Same && view.blocks_behind(leader) == Some(0);
+    if !are_all_sequencers_stopped(view) || !has_highest_head || leader.op_node_rpc.is_none() {
+        return None;
+    }
 
+    let server = leader.id.clone();
     let log = leader.local.as_ref()?.log?;
-    let has_no_later_block = match (log.last_block, log.comparison) {
-        (None, _) => true,
-        (Some(_), Some(comparison)) => {
-            comparison.head.hash == head.hash
-                && matches!(
-                    comparison.relation,
-                    LogRelation::Behind | LogRelation::AtHead | LogRelation::OtherBranch
-                )
-        }
-        (Some(_), None) => false,
+    let Some(last_block) = log.last_block else {
+        return Some(Action::StartSequencer { server, hash });
     };
-
-    let is_safe = are_all_sequencers_stopped(view) && has_highest_head && has_no_later_block;
-    (is_safe && leader.op_node_rpc.is_some()).then(|| Action::StartSequencer {
-        server: leader.id.clone(),
-        hash: head.hash,
-    })
+    let comparison = log
+        .comparison
+        .filter(|comparison| comparison.head.hash == hash)?;
+    match comparison.relation {
+        LogRelation::Behind | LogRelation::AtHead => Some(Action::StartSequencer { server, hash }),
+        LogRelation::OtherBranch => Some(Action::AbandonRaftBranch {
+            server,
+            hash,
+            log_block: last_block.number,
+        }),
+        LogRelation::Ahead | LogRelation::AheadWithGap => None,
+    }
 }
 
 /// Returns whether the op-node of every server was seen, and none is sequencing.
@@ -194,28 +223,54 @@ fn compare_heads(view: &ClusterView<'_>) -> Action {
     }
 }
 
-/// Resumes paused op-conductors.
-pub(super) fn resume(view: &ClusterView<'_>, paused: &[&ServerObservation]) -> Option<Action> {
+/// Resumes all paused op-conductors or, if that is not safe, as many as possible.
+pub(super) fn resume(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+    paused: &[&ServerObservation],
+) -> Vec<Action> {
     // A leader that is resumed while it catches up is unhealthy, and would give up leadership.
+    let chain = &view.observations.chain;
     if let Some(leader) = view
         .leader
         .filter(|leader| leader.is_paused() == Some(true) && leader.is_sequencing() == Some(true))
         && !view.is_stalled()
-        && !is_head_recent(view)
+        && chain.is_head_old()
+        && matches!(chain.pace, Pace::Faster | Pace::Unknown)
     {
-        return Some(Action::WaitForCatchUp {
+        return vec![Action::WaitForCatchUp {
             leader: leader.id.clone(),
-        });
+        }];
+    }
+
+    let mut actions = Vec::new();
+    if let Some(leader) = view
+        .responding_leader()
+        .filter(|leader| view.is_behind(leader))
+    {
+        actions.extend(transfer_to_highest_head(view, leader));
     }
     // `conductor_resume` fails without an op-node, and the command stops at the first failure.
     let resumable: Vec<_> = paused
         .iter()
         .copied()
         .filter(|server| !view.is_down(server) && !is_op_node_lost(server))
+        .filter(|server| {
+            is_safe(
+                view,
+                status,
+                &Action::ResumeConductors {
+                    servers: vec![server.id.clone()],
+                },
+            )
+        })
         .collect();
-    (!resumable.is_empty()).then(|| Action::ResumeConductors {
-        servers: server_ids(&resumable),
-    })
+    if !resumable.is_empty() {
+        actions.push(Action::ResumeConductors {
+            servers: server_ids(&resumable),
+        });
+    }
+    actions
 }
 
 /// Returns whether a server's op-conductor probably cannot reach its op-node.
@@ -223,61 +278,97 @@ fn is_op_node_lost(server: &ServerObservation) -> bool {
     matches!(server.op_node, Backend::Failed(_)) && server.is_healthy() != Some(true)
 }
 
-fn is_head_recent(view: &ClusterView<'_>) -> bool {
-    let chain = &view.observations.chain;
-    let age = u64::try_from(chain.head_age_seconds.unwrap_or(0)).unwrap_or(0);
-    age <= chain
-        .block_time
-        .unwrap_or_default()
-        .as_secs()
-        .saturating_add(MAX_RECENT_HEAD_SECONDS)
-}
-
 /// Gets a halted chain going whose leader does not sequence.
 ///
 /// A transfer is preferred, because the new leader's op-conductor compares its op-node with Raft
 /// before it starts the sequencer.
-pub(super) fn restart_sequencing(view: &ClusterView<'_>, status: &ClusterStatus) -> Option<Action> {
-    if status.production != BlockProduction::Halted {
-        return None;
-    }
-    let leader = view.responding_leader()?;
-    if let Some(action) =
-        transfer_to_ready_follower(view, status, leader).or_else(|| start_sequencer(view, leader))
-    {
-        return Some(action);
-    }
+pub(super) fn restart_sequencing(view: &ClusterView<'_>, status: &ClusterStatus) -> Vec<Action> {
+    let (Some(leader), BlockProduction::Halted) = (view.responding_leader(), status.production)
+    else {
+        return Vec::new();
+    };
+    let mut actions = transfers(view, &standbys(view, status));
+    actions.extend(start_sequencer(view, leader));
     // A follower's failure or the leader's own host may explain more than the runbook does.
     let are_all_voters_up = view
         .voters()
         .all(|server| view.conductor_state(server).is_up() == Some(true));
-    (leader.local.is_some() && are_all_voters_up).then(|| compare_heads(view))
+    if leader.local.is_some() && are_all_voters_up {
+        actions.push(compare_heads(view));
+    }
+    actions
 }
 
-/// Moves leadership away from an unhealthy leader of a halted chain.
+/// Moves leadership away from an unhealthy leader. A server that was already unhealthy when it
+/// became the leader does not do so by itself. (op-conductor/conductor/service.go action)
 pub(super) fn replace_unhealthy_leader(
     view: &ClusterView<'_>,
     status: &ClusterStatus,
-) -> Option<Action> {
-    let leader = view
-        .responding_leader()
-        .filter(|leader| leader.is_healthy() == Some(false))?;
-    transfer_to_ready_follower(view, status, leader)
+) -> Vec<Action> {
+    if view.leader.and_then(ServerObservation::is_healthy) != Some(false) {
+        return Vec::new();
+    }
+    transfers(view, &standbys(view, status))
 }
 
-/// Moves leadership to a healthy follower that fails no condition and is not seen to be behind.
-fn transfer_to_ready_follower(
-    view: &ClusterView<'_>,
+/// Returns a leadership transfer to each of the `targets`.
+pub(super) fn transfers(view: &ClusterView<'_>, targets: &[&ServerObservation]) -> Vec<Action> {
+    targets
+        .iter()
+        .filter_map(|target| transfer(view.responding_leader()?, target))
+        .collect()
+}
+
+/// Returns the followers that fail no condition. Those whose op-node was seen come first.
+pub(super) fn standbys<'a>(
+    view: &ClusterView<'a>,
     status: &ClusterStatus,
-    leader: &ServerObservation,
-) -> Option<Action> {
-    view.voters()
+) -> Vec<&'a ServerObservation> {
+    let mut standbys: Vec<_> = possible_successors(view, status)
         .filter(|server| {
-            server.is_paused() == Some(false)
-                && status
-                    .server(&server.id)
-                    .is_some_and(|server| server.is_ready)
+            status
+                .server(&server.id)
+                .is_some_and(|server| server.is_ready)
         })
-        .filter(|server| view.blocks_behind(server).is_none_or(|blocks| blocks == 0))
-        .find_map(|target| transfer(leader, target))
+        .collect();
+    standbys.sort_by_key(|server| server.op_node.status().is_none());
+    standbys
+}
+
+/// Returns the followers of a halted chain that have no problem except for being unhealthy, as a
+/// long halt makes every server.
+pub(super) fn standbys_despite_halt<'a>(
+    view: &ClusterView<'a>,
+    status: &ClusterStatus,
+) -> Vec<&'a ServerObservation> {
+    if status.production != BlockProduction::Halted
+        || view.is_leadership_rotating()
+        || view
+            .voters()
+            .any(|server| server.is_healthy() == Some(true))
+    {
+        return Vec::new();
+    }
+    possible_successors(view, status)
+        .filter(|server| {
+            status.problems.iter().all(|problem| {
+                problem.cause == Cause::ServerUnhealthy || !problem.affects(server.label())
+            })
+        })
+        .collect()
+}
+
+/// Returns the followers that are not paused, or none if no successor could start.
+fn possible_successors<'a>(
+    view: &ClusterView<'a>,
+    status: &ClusterStatus,
+) -> impl Iterator<Item = &'a ServerObservation> {
+    // A problem that names no server, such as the halt itself, is the reason for the transfer.
+    let is_blocked = status.problems.iter().any(|problem| {
+        problem.cause.failover_impact() == FailoverImpact::BlocksFailover
+            && !problem.servers.is_empty()
+    });
+    view.voters().filter(move |server| {
+        !is_blocked && !view.is_leader(server) && server.is_paused() == Some(false)
+    })
 }

@@ -131,6 +131,11 @@ fn restore_databases(server: String, local: &LocalServer) -> Action {
 
 /// Removes and re-adds a member without state, if the cluster keeps its quorum meanwhile.
 fn replace_server(view: &ClusterView<'_>, server: &ServerObservation) -> Action {
+    if server.identity == Identity::Guessed {
+        return Action::RunStatusOn {
+            servers: vec![server.id.clone()],
+        };
+    }
     let other_voters = view.voters().filter(|voter| voter.id != server.id);
     let responding = other_voters
         .filter(|voter| {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::payload::Hash;
 pub(crate) use crate::rpc::responses::BlockInfo as BlockRef;
 
 /// The facts about the chain that follow from several op-nodes or several samples.
@@ -14,6 +15,22 @@ pub(crate) struct ChainObservation {
     /// It is at least the time for which that head was watched, and never negative.
     pub head_age_seconds: Option<i64>,
     pub branches: Branches,
+    /// The number of the last block that diverged branches share, if it was found.
+    pub last_common_block: Option<u64>,
+    pub pace: Pace,
+    pub genesis_hash: Option<Hash>,
+}
+
+impl ChainObservation {
+    /// Returns whether the highest head is older than a failover can explain.
+    pub(crate) fn is_head_old(&self) -> bool {
+        /// The age, beyond one block time, up to which a head passes the usual health checks.
+        const MAX_DELAY_SECONDS: u64 = 10;
+
+        let block_seconds = self.block_time.unwrap_or_default().as_secs();
+        self.head_age_seconds
+            .is_some_and(|age| age.unsigned_abs() > block_seconds + MAX_DELAY_SECONDS)
+    }
 }
 
 /// Whether the op-nodes that could be seen receive new blocks.
@@ -49,4 +66,15 @@ pub(crate) enum Branches {
     Same,
     /// Two op-nodes have different blocks at the same height.
     Diverged,
+}
+
+/// How fast the timestamps of new blocks advance, compared with the elapsed time. Unlike the age of
+/// a block, this does not depend on any clock being right.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Pace {
+    #[default]
+    Unknown,
+    Slower,
+    Steady,
+    Faster,
 }

@@ -33,6 +33,9 @@ pub(crate) struct LocalServer {
     pub health_check: HealthCheckSettings,
     /// The Raft log, if it could be read. It is not read for a stopped server.
     pub log: Option<LogObservation>,
+    /// The state from before a recovery, if its log has the blocks between the op-node's head and
+    /// Raft's last block. It is looked for only if the current log lacks them.
+    pub replaced_dir: Option<PathBuf>,
 }
 
 impl LocalServer {
@@ -53,6 +56,7 @@ impl LocalServer {
             deleted_databases: None,
             health_check: HealthCheckSettings::default(),
             log: None,
+            replaced_dir: None,
         }
     }
 }

@@ -8,14 +8,14 @@ mod chain;
 mod local;
 mod server;
 
-pub(crate) use chain::{BlockRef, Branches, ChainObservation, ChainProgress};
+pub(crate) use chain::{BlockRef, Branches, ChainObservation, ChainProgress, Pace};
 pub(crate) use local::{
     DeletedDatabase, DeletedDatabases, DeletedState, HealthCheckSettings, LocalServer,
     LogComparison, LogObservation, LogRelation, StateCondition,
 };
 pub(crate) use server::{
-    Backend, ConductorObservation, Identity, NoResponse, OpNodeObservation, PortState, ProxyState,
-    RpcEndpoint, ServerObservation,
+    Backend, ConductorObservation, Identity, NoResponse, NodeApi, OpNodeObservation, PortState,
+    ProxyState, RpcEndpoint, ServerObservation,
 };
 
 use crate::raft::Server;
@@ -53,6 +53,13 @@ pub(crate) enum Vantage {
 }
 
 impl Observations {
+    /// Returns whether no program responded, and no local server was found.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.all_servers().all(|server| {
+            server.conductor.is_err() && server.op_node.status().is_none() && server.local.is_none()
+        })
+    }
+
     /// Returns the server with this id.
     pub(crate) fn server(&self, id: &str) -> Option<&ServerObservation> {
         self.servers.iter().find(|server| server.id == id)
@@ -61,6 +68,10 @@ impl Observations {
     /// Returns all servers, including the unidentified ones.
     pub(crate) fn all_servers(&self) -> impl Iterator<Item = &ServerObservation> {
         self.servers.iter().chain(&self.unidentified)
+    }
+
+    pub(crate) fn all_servers_mut(&mut self) -> impl Iterator<Item = &mut ServerObservation> {
+        self.servers.iter_mut().chain(&mut self.unidentified)
     }
 
     /// Returns the highest unsafe head that any op-node reported, together with its op-node. Among

@@ -1,8 +1,12 @@
 //! The responses of one server's op-conductor, op-node and execution client.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use super::chain::BlockRef;
 use super::local::LocalServer;
 use crate::raft::Server;
+use crate::rpc::NodeProgram;
 
 /// The facts about one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -11,9 +15,16 @@ pub(crate) struct ServerObservation {
     /// The server's entry in the cluster's membership, or `None` if it has none.
     pub member: Option<Server>,
     pub identity: Identity,
+    /// The server's name in the members file, if that is not its id.
+    pub listed_as: Option<String>,
+    /// Whether a URL that was given for this server leads to a program of another server.
+    pub has_wrong_url: bool,
+    /// The addresses to which the member's Raft address resolves.
+    pub raft_endpoints: Vec<SocketAddr>,
     /// The address at which op-conductor was queried.
     pub rpc: RpcEndpoint,
-    /// The Raft port is probed only if op-conductor does not respond.
+    /// From a host that is not a member's, the Raft port is probed only if op-conductor does not
+    /// respond.
     pub raft_port: PortState,
     pub conductor: Result<ConductorObservation, NoResponse>,
     pub proxy: ProxyState,
@@ -32,6 +43,9 @@ impl ServerObservation {
             id: id.to_owned(),
             member,
             identity: Identity::Confirmed,
+            listed_as: None,
+            has_wrong_url: false,
+            raft_endpoints: Vec::new(),
             rpc,
             raft_port: PortState::Unknown,
             conductor: Err(NoResponse::NotQueried),
@@ -50,10 +64,12 @@ pub(crate) enum Identity {
     /// The server is local, has the member's address, is named by a members file, or responded as
     /// the leader.
     Confirmed,
-    /// The user named as many URLs as there are members, and this one was matched by its position.
-    /// Counts are right, but two such servers may be swapped. Messages must name the URL, and no
-    /// command may rely on the id.
+    /// The user named as many URLs as there are members, and this one was left over. Two such
+    /// servers may be swapped. Messages must name the URL, and no command may rely on the id.
     Assumed,
+    /// The RPC port was guessed, and the response lists no members that would confirm the guess. It
+    /// may come from an op-conductor of another chain.
+    Guessed,
 }
 
 /// The address of an RPC server, in forms that are safe to print.
@@ -67,6 +83,9 @@ pub(crate) struct RpcEndpoint {
     /// Whether the address was derived from the member's Raft address. If so, the RPC server may
     /// listen on another port, or only on loopback.
     pub is_derived: bool,
+    /// A process in the network namespace in which the address is valid, if that is not the
+    /// namespace from which the cluster was observed.
+    pub netns_pid: Option<u32>,
 }
 
 /// The result of connecting to a TCP port.
@@ -76,6 +95,8 @@ pub(crate) enum PortState {
     /// The host refused the connection. This is reported only from a member's host, where it proves
     /// that the server is down.
     Refused,
+    /// The attempt timed out, or there is no route. This is reported only from a member's host.
+    Unreachable,
     /// The port was not probed, or the attempt proves nothing.
     Unknown,
 }
@@ -102,6 +123,13 @@ pub(crate) enum NoResponse {
     /// The members differ by more than one, or the leader there has another id.
     #[error("the response comes from another server or cluster")]
     OtherCluster,
+    /// The server is the only member of its cluster, as after a start with `--raft.bootstrap`.
+    #[error("the server has a cluster of its own")]
+    OwnCluster,
+    #[error(
+        "the URL may lead to another server, because this member's own address does not respond"
+    )]
+    Unconfirmed,
     /// op-conductor forwarded the call, and returned its backend's error.
     #[error("op-conductor gets no result from it")]
     BackendError,
@@ -171,6 +199,17 @@ pub(crate) struct OpNodeObservation {
     pub is_conductor_enabled: Option<bool>,
     /// The number of connected peers. op-conductor does not proxy this query.
     pub peer_count: Option<u64>,
+    /// The peer id, which tells whether two URLs lead to one op-node.
+    pub peer_id: Option<String>,
+    pub program: NodeProgram,
+    /// The APIs that the op-node itself reports as missing.
+    pub missing_apis: Vec<NodeApi>,
+    /// The duration of the query. The head may be that much older or newer than the other heads.
+    pub response_time: Duration,
+    /// Whether the head has risen since the first sample.
+    pub has_advanced: bool,
+    /// Whether the head has diverged from the leader's or, if that was not seen, from the highest.
+    pub is_on_other_branch: bool,
 }
 
 impl OpNodeObservation {
@@ -179,4 +218,11 @@ impl OpNodeObservation {
     pub(crate) fn age_seconds(&self, block: &BlockRef) -> Option<i64> {
         Some(self.clock?.saturating_sub(block.timestamp))
     }
+}
+
+/// An API of op-node that op-conductor depends on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NodeApi {
+    Admin,
+    P2p,
 }

@@ -1,14 +1,11 @@
 //! Groups the op-conductors of the local host into clusters, and observes each cluster from the
 //! network namespace of its op-conductors.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::thread;
+use std::path::{Path, PathBuf};
 
 use super::Timeouts;
-use super::local_server::LocalConductor;
-use super::network::Network;
+use super::local_server::{LocalConductor, run_beside};
+
 use super::roster::Roster;
 use super::sampler::Sampler;
 use super::watch::{watch_for_leader, watch_status};
@@ -20,7 +17,9 @@ use crate::status::observation::{Observations, StateCondition, Vantage};
 /// A cluster that has at least one op-conductor on the local host.
 #[derive(Debug, Clone)]
 pub(crate) struct LocalCluster {
-    /// The state directory of its first local server, which names the cluster.
+    /// The state directory that names the cluster, as its op-conductor sees it.
+    pub stable_dir: Option<PathBuf>,
+    /// The state directory of its first local server.
     pub dir: Option<PathBuf>,
     /// The process id of that server.
     pub pid: Option<u32>,
@@ -52,6 +51,7 @@ impl LocalCluster {
         observations: Result<Observations, NotObserved>,
     ) -> LocalCluster {
         LocalCluster {
+            stable_dir: stable_dir(process),
             dir: process.dir.clone(),
             pid: process.pid,
             observations,
@@ -66,48 +66,67 @@ pub(crate) fn observe_local(
     own_netns_id: Option<u64>,
     timeouts: Timeouts,
 ) -> Vec<LocalCluster> {
-    let mut by_namespace: BTreeMap<Option<u64>, Vec<&ConductorProcess>> = BTreeMap::new();
-    for conductor in conductors {
-        by_namespace
-            .entry(conductor.netns_id)
-            .or_default()
-            .push(conductor);
-    }
-    let groups: Vec<_> = by_namespace.into_values().collect();
-
-    let caller = thread::current().id();
-    let results = map_concurrently(&groups, |group| {
-        let first = group[0];
-        if first.netns_id == own_netns_id {
-            return Ok(observe_namespace(group, Vantage::MemberHost, timeouts));
-        }
-        // A thread stays in the namespace that it enters, and so do the threads that it starts. The
-        // caller must therefore not enter one.
-        if thread::current().id() == caller {
-            return Err(NotObserved::NoThread);
-        }
-        match first.pid {
-            Some(pid) if first.enter_netns() => Ok(observe_namespace(
-                group,
-                Vantage::MemberNamespace { pid },
-                timeouts,
-            )),
-            _ => Err(NotObserved::OtherNamespace),
-        }
+    let has_several_namespaces = conductors
+        .windows(2)
+        .any(|pair| pair[0].netns_id != pair[1].netns_id);
+    let results = map_concurrently(conductors, |conductor| {
+        run_beside(conductor, own_netns_id, || {
+            let mut local = LocalConductor::inspect(conductor, timeouts);
+            local.check_state(timeouts);
+            if has_several_namespaces && conductor.pid.is_some() {
+                let resolved = map_concurrently(&local.members, |member| {
+                    local.network.raft_endpoints(member)
+                });
+                local.member_endpoints = resolved
+                    .into_iter()
+                    .flatten()
+                    .flatten()
+                    .filter(|endpoint| !endpoint.ip().is_loopback())
+                    .collect();
+            }
+            local
+        })
     });
-
     let mut clusters = Vec::new();
-    for (group, result) in groups.iter().zip(results) {
+    let mut locals = Vec::new();
+    for (conductor, result) in conductors.iter().zip(results) {
         match result.unwrap_or(Err(NotObserved::Panicked)) {
-            Ok(found) => clusters.extend(found),
-            Err(reason) => clusters.extend(
-                group
-                    .iter()
-                    .map(|process| LocalCluster::new(process, Err(reason))),
-            ),
+            Ok(local) => locals.push(local),
+            Err(reason) => clusters.push(LocalCluster::new(conductor, Err(reason))),
         }
+    }
+
+    let groups = group_into_clusters(locals);
+    let results = map_concurrently(&groups, |group| {
+        let first = &group[0].process;
+        let vantage = match first.pid {
+            Some(pid) if first.netns_id != own_netns_id => Vantage::MemberNamespace { pid },
+            _ => Vantage::MemberHost,
+        };
+        run_beside(first, own_netns_id, || {
+            observe_cluster(group, vantage, timeouts)
+        })?
+    });
+    for (group, result) in groups.iter().zip(results) {
+        clusters.push(LocalCluster {
+            // The name must not depend on which of the servers are running.
+            stable_dir: group
+                .iter()
+                .filter_map(|local| stable_dir(&local.process))
+                .min(),
+            ..LocalCluster::new(
+                &group[0].process,
+                result.unwrap_or(Err(NotObserved::Panicked)),
+            )
+        });
     }
     clusters
+}
+
+/// Returns the state directory without `/proc/PID/root`, which changes at every restart.
+fn stable_dir(process: &ConductorProcess) -> Option<PathBuf> {
+    let dir = process.dir.as_ref()?;
+    Some(Path::new("/").join(dir.strip_prefix(&process.root).unwrap_or(dir)))
 }
 
 /// Observes the cluster of `conductors` for just long enough to find its leader. They must be in
@@ -130,9 +149,9 @@ pub(crate) fn observe_leader(
             locals.push(local);
         }
     }
-    let network = Arc::clone(&locals.first()?.network);
+    let first = locals.first()?.clone();
     let mut sampler = new_sampler(
-        &network,
+        &first,
         merge_duplicates(locals),
         Vantage::MemberHost,
         timeouts,
@@ -145,53 +164,24 @@ pub(crate) fn observe_leader(
     }
 }
 
-/// Observes the clusters of op-conductors that are in the network namespace of the calling thread.
-fn observe_namespace(
-    conductors: &[&ConductorProcess],
-    vantage: Vantage,
-    timeouts: Timeouts,
-) -> Vec<LocalCluster> {
-    let results = map_concurrently(conductors, |conductor| {
-        let mut local = LocalConductor::inspect(conductor, timeouts);
-        local.check_state(timeouts);
-        local
-    });
-    let mut clusters = Vec::new();
-    let mut locals = Vec::new();
-    for (conductor, result) in conductors.iter().zip(results) {
-        match result {
-            Ok(local) => locals.push(local),
-            Err(_) => clusters.push(LocalCluster::new(conductor, Err(NotObserved::Panicked))),
-        }
-    }
-
-    let groups = group_into_clusters(locals);
-    let results = map_concurrently(&groups, |group| observe_cluster(group, vantage, timeouts));
-    for (group, result) in groups.iter().zip(results) {
-        clusters.push(LocalCluster::new(
-            &group[0].process,
-            result.unwrap_or(Err(NotObserved::Panicked)),
-        ));
-    }
-    clusters
-}
-
 /// Returns the local servers of each cluster. No group is empty.
 fn group_into_clusters(mut locals: Vec<LocalConductor>) -> Vec<Vec<LocalConductor>> {
-    // The first server names its cluster, so the order must not depend on process ids.
+    // A cluster is observed from its first server, so the order must not depend on process ids.
     locals.sort_by_key(|local| {
         (
             local.members.is_empty(),
             local.process.pid.is_none(),
-            local.process.dir.clone(),
+            stable_dir(&local.process),
+            local.process.chain.clone(),
+            local.member_endpoints.clone(),
         )
     });
     let mut groups: Vec<Vec<LocalConductor>> = Vec::new();
     for local in locals {
-        match groups
-            .iter_mut()
-            .find(|group| is_same_cluster(&group[0], &local))
-        {
+        match groups.iter_mut().find(|group| {
+            group.iter().any(|other| is_same_cluster(other, &local))
+                && !group.iter().any(|other| is_twin(other, &local))
+        }) {
             Some(group) => group.push(local),
             None => groups.push(vec![local]),
         }
@@ -208,7 +198,21 @@ fn is_same_cluster(left: &LocalConductor, right: &LocalConductor) -> bool {
         .any(|member| right.members.contains(member));
     let has_common_dir = left.process.dir.is_some() && left.process.dir == right.process.dir;
     let is_other_chain = matches!((&left.process.chain, &right.process.chain), (Some(left), Some(right)) if left != right);
+    if left.process.netns_id != right.process.netns_id {
+        // The same names and loopback addresses can mean other servers in another namespace.
+        let has_common_endpoint = left
+            .member_endpoints
+            .iter()
+            .any(|endpoint| right.member_endpoints.contains(endpoint));
+        return has_common_member && has_common_endpoint && !is_other_chain;
+    }
     (has_common_member || has_common_dir) && !is_other_chain
+}
+
+/// Returns whether two network namespaces each have a server with the same id, as two isolated
+/// copies of one deployment do.
+fn is_twin(left: &LocalConductor, right: &LocalConductor) -> bool {
+    left.process.id == right.process.id && left.process.netns_id != right.process.netns_id
 }
 
 /// Queries the members if an op-conductor runs here, which connects to them too, or if this host is
@@ -227,12 +231,7 @@ fn observe_cluster(
         return Err(NotObserved::PossibleCopy);
     }
 
-    let mut sampler = new_sampler(
-        &first.network,
-        merge_duplicates(locals.to_vec()),
-        vantage,
-        timeouts,
-    );
+    let mut sampler = new_sampler(first, merge_duplicates(locals.to_vec()), vantage, timeouts);
     let first_sample = sampler.sample();
     if !is_running && sampler.is_other_chain() {
         return Err(NotObserved::OtherChain);
@@ -252,7 +251,7 @@ fn observe_without_members(
         StateCondition::Valid => return Err(NotObserved::PossibleCopy),
         _ => {}
     }
-    let roster = Roster::from_stopped_server(local.target());
+    let roster = Roster::from_stopped_server(local.target(local.process.netns_id));
     let mut sampler = Sampler::new(
         &local.network,
         roster,
@@ -268,7 +267,7 @@ fn observe_without_members(
 }
 
 /// Keeps one op-conductor for each server id, preferably the one that listens.
-fn merge_duplicates(mut locals: Vec<LocalConductor>) -> Vec<LocalConductor> {
+pub(super) fn merge_duplicates(mut locals: Vec<LocalConductor>) -> Vec<LocalConductor> {
     locals.sort_by_key(|local| {
         (
             local.process.stage != StartupStage::Listening,
@@ -294,8 +293,9 @@ fn is_waiting(local: &LocalConductor) -> bool {
     matches!(local.process.stage, StartupStage::WaitingForLock(_))
 }
 
+/// Returns a sampler that sees the network as `observer` does.
 fn new_sampler(
-    network: &Network,
+    observer: &LocalConductor,
     locals: Vec<LocalConductor>,
     vantage: Vantage,
     timeouts: Timeouts,
@@ -306,7 +306,10 @@ fn new_sampler(
         .find(|members| !members.is_empty());
     let roster = Roster::new(
         members.cloned().unwrap_or_default(),
-        locals.iter().map(LocalConductor::target).collect(),
+        locals
+            .iter()
+            .map(|local| local.target(observer.process.netns_id))
+            .collect(),
     );
-    Sampler::new(network, roster, locals, vantage, timeouts)
+    Sampler::new(&observer.network, roster, locals, vantage, timeouts)
 }

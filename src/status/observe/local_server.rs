@@ -1,15 +1,17 @@
 //! Gathers the facts about one op-conductor on the local host.
 
+use std::net::SocketAddr;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 
-use super::Timeouts;
 use super::network::Network;
 use super::raft_log::LogExtent;
 use super::state_probe::{Request, Response, TimedOut};
 use super::target::Target;
+use super::{NotObserved, Timeouts};
 use crate::durable::temp_dir;
 use crate::host::threads::join;
 use crate::host::{
@@ -34,6 +36,52 @@ pub(super) struct LocalConductor {
     pub(super) facts: LocalServer,
     /// The network as this op-conductor sees it.
     pub(super) network: Arc<Network>,
+    /// The addresses of the members as this op-conductor resolves them, without loopback addresses.
+    /// They are looked up only if the host has op-conductors in several network namespaces.
+    pub(super) member_endpoints: Vec<SocketAddr>,
+}
+
+/// The way to reach the programs of a local server.
+#[derive(Debug)]
+pub(super) struct LocalAccess {
+    pub(super) process: ConductorProcess,
+    pub(super) network: Arc<Network>,
+    /// Whether the cluster is observed from another network namespace than that of `process`.
+    pub(super) is_in_other_namespace: bool,
+}
+
+/// Runs `work` in the network namespace of `process`.
+pub(super) fn run_in_namespace<T: Send>(
+    process: &ConductorProcess,
+    work: impl FnOnce() -> T + Send,
+) -> Result<T, NotObserved> {
+    // A thread stays in the namespace that it enters, and so do the threads that it starts.
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().spawn_scoped(scope, || {
+            if process.enter_netns() {
+                Ok(work())
+            } else {
+                Err(NotObserved::OtherNamespace)
+            }
+        });
+        thread
+            .map_err(|_| NotObserved::NoThread)?
+            .join()
+            .unwrap_or(Err(NotObserved::Panicked))
+    })
+}
+
+/// Like [`run_in_namespace`], but needs no privileges for this process's own namespace.
+pub(super) fn run_beside<T: Send>(
+    process: &ConductorProcess,
+    own_netns_id: Option<u64>,
+    work: impl FnOnce() -> T + Send,
+) -> Result<T, NotObserved> {
+    if process.netns_id == own_netns_id {
+        Ok(work())
+    } else {
+        run_in_namespace(process, work)
+    }
 }
 
 impl LocalConductor {
@@ -57,6 +105,7 @@ impl LocalConductor {
             members,
             facts: process_facts(process),
             network: Arc::new(network),
+            member_endpoints: Vec::new(),
         };
         match free_space.unwrap_or_default() {
             Some(Ok(free_bytes)) => local.facts.is_disk_full = free_bytes < MIN_FREE_BYTES,
@@ -94,10 +143,16 @@ impl LocalConductor {
         }
     }
 
-    /// Returns the addresses of this op-conductor and its op-node.
-    pub(super) fn target(&self) -> Target {
+    /// Returns the addresses of this op-conductor and its op-node, for an observer in the network
+    /// namespace `netns_id`.
+    pub(super) fn target(&self, netns_id: Option<u64>) -> Target {
         Target {
-            id: Some(self.process.id.clone()),
+            listings: Vec::new(),
+            local: Some(Arc::new(LocalAccess {
+                process: self.process.clone(),
+                network: Arc::clone(&self.network),
+                is_in_other_namespace: self.process.netns_id != netns_id,
+            })),
             conductor: self.process.rpc.clone(),
             op_node: self
                 .process
@@ -147,9 +202,9 @@ impl LocalConductor {
                 let response = self
                     .responsive_dir()
                     .and_then(|dir| request.run_with_timeout(dir, timeout).ok());
-                self.facts.log = response
-                    .and_then(|response| response.log)
-                    .or(self.facts.log);
+                let response = response.unwrap_or_default();
+                self.facts.log = response.log.or(self.facts.log);
+                self.facts.replaced_dir = response.replaced_dir;
             }
         }
         if self.facts.log.is_some() && self.facts.state == StateCondition::Unknown {

@@ -6,6 +6,8 @@ mod leader_changes;
 mod local_host;
 mod local_server;
 mod network;
+mod op_node_urls;
+mod pace;
 mod progress;
 mod raft_log;
 mod remote;
@@ -48,6 +50,18 @@ impl Default for Timeouts {
             remote_request: Duration::from_secs(2),
             failover: Duration::from_secs(5),
             files: Duration::from_secs(5),
+        }
+    }
+}
+
+impl Timeouts {
+    /// Returns the default timeouts, except that every request may take `timeout`.
+    pub(crate) fn from_request_timeout(timeout: Duration) -> Timeouts {
+        Timeouts {
+            first_request: timeout,
+            request: timeout,
+            remote_request: timeout,
+            ..Timeouts::default()
         }
     }
 }

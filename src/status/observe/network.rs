@@ -62,6 +62,27 @@ impl Network {
         self.resolve(right).iter().any(|ip| left_ips.contains(ip))
     }
 
+    /// Returns whether two addresses lead to the same program. A gateway can route by host name, so
+    /// a name is compared only with an equal name or with an IP address.
+    pub(super) fn is_same_program(&self, left: &RpcAddress, right: &RpcAddress) -> bool {
+        let is_comparable =
+            left.host == right.host || is_ip_address(&left.host) || is_ip_address(&right.host);
+        is_comparable
+            && left.has_same_port_and_path(right)
+            && self.is_same_host(&left.host, &right.host)
+    }
+
+    /// Returns the addresses to which the Raft address of `member` resolves.
+    pub(super) fn raft_endpoints(&self, member: &Server) -> Vec<SocketAddr> {
+        let Some((host, port)) = raft_host_and_port(member) else {
+            return Vec::new();
+        };
+        self.resolve(host)
+            .into_iter()
+            .map(|ip| SocketAddr::new(ip, port))
+            .collect()
+    }
+
     /// Returns whether the Raft address of `member` belongs to the local host.
     pub(super) fn is_local_address(&self, member: &Server) -> bool {
         raft_host_and_port(member).is_some_and(|(host, _)| self.is_local_host(host))
@@ -97,22 +118,22 @@ impl Network {
     /// op-conductor makes the same check before it adds a server, and the server logs nothing about
     /// it. (op-conductor/consensus/raft.go checkTCPPortOpen)
     pub(super) fn probe_raft_port(&self, member: &Server, timeout: Duration) -> PortState {
-        let Some((host, port)) = raft_host_and_port(member) else {
+        let endpoints = self.raft_endpoints(member);
+        if endpoints.is_empty() {
             return PortState::Unknown;
-        };
-        let ips = self.resolve(host);
+        }
         let mut refused_count = 0;
-        for ip in &ips {
-            match TcpStream::connect_timeout(&SocketAddr::new(*ip, port), timeout) {
+        for endpoint in &endpoints {
+            match TcpStream::connect_timeout(endpoint, timeout) {
                 Ok(_) => return PortState::Open,
                 Err(error) if error.kind() == ErrorKind::ConnectionRefused => refused_count += 1,
                 Err(_) => {}
             }
         }
-        if !ips.is_empty() && refused_count == ips.len() {
+        if refused_count == endpoints.len() {
             PortState::Refused
         } else {
-            PortState::Unknown
+            PortState::Unreachable
         }
     }
 
@@ -134,6 +155,10 @@ impl Network {
 pub(super) fn raft_host_and_port(member: &Server) -> Option<(&str, u16)> {
     let (host, port) = member.address.rsplit_once(':')?;
     Some((host, port.parse().ok()?))
+}
+
+fn is_ip_address(host: &str) -> bool {
+    host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

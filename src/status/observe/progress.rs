@@ -3,7 +3,7 @@
 //! Durations are measured by elapsed time and ages by the clock of the responding server, because
 //! the local clock may be wrong.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::status::observation::{ChainProgress, OpNodeObservation};
@@ -20,8 +20,8 @@ const MAX_RECENT_AGE_SECONDS: i64 = 60;
 #[derive(Debug)]
 pub(super) struct ProgressTracker {
     failover: Duration,
-    /// The op-nodes that have reported a head.
-    seen_op_nodes: BTreeSet<String>,
+    /// The first head that each op-node has reported.
+    first_heads: BTreeMap<String, u64>,
     highest_number: Option<u64>,
     /// The time since the start of the watch at which `highest_number` was first seen.
     highest_since: Duration,
@@ -35,7 +35,7 @@ impl ProgressTracker {
     pub(super) fn new(failover: Duration) -> ProgressTracker {
         ProgressTracker {
             failover,
-            seen_op_nodes: BTreeSet::new(),
+            first_heads: BTreeMap::new(),
             highest_number: None,
             highest_since: Duration::ZERO,
             has_advanced: false,
@@ -45,7 +45,8 @@ impl ProgressTracker {
 
     /// Records the head of the op-node `key` at the time `now`.
     pub(super) fn record(&mut self, key: &str, number: u64, now: Duration) {
-        let is_first_response = self.seen_op_nodes.insert(key.to_owned());
+        let is_first_response = !self.first_heads.contains_key(key);
+        self.first_heads.entry(key.to_owned()).or_insert(number);
         self.last_seen = Some(now);
         if Some(number) > self.highest_number {
             self.highest_number = Some(number);
@@ -53,6 +54,13 @@ impl ProgressTracker {
             // An op-node that responds for the first time may just be ahead of the others.
             self.has_advanced = !is_first_response;
         }
+    }
+
+    /// Returns whether `number` is above the first head of the op-node `key`.
+    pub(super) fn is_above_first_head(&self, key: &str, number: u64) -> bool {
+        self.first_heads
+            .get(key)
+            .is_some_and(|first| number > *first)
     }
 
     /// Returns for how long no higher head has appeared.

@@ -1,9 +1,10 @@
 //! Reads the blocks of a Raft log, and compares them with the unsafe head of an op-node.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::durable::{list_replaced_dirs, parent};
 use crate::payload::Head;
 use crate::raft::Index;
 use crate::state::entries::{self, Entries, block_head};
@@ -35,6 +36,31 @@ pub(super) fn observe_log(
         .first()
         .map(|stored| block_ref(&stored.head));
     Some(summarize(&blocks, snapshot, head))
+}
+
+/// Returns an earlier state of the server in `dir` that has the blocks which its `log` lacks. A
+/// recovery keeps only the last block, and moves the old log into a `.replaced-*` directory.
+pub(super) fn find_replaced_log(dir: &Path, log: LogObservation) -> Option<PathBuf> {
+    let comparison = log
+        .comparison
+        .filter(|comparison| comparison.relation == LogRelation::AheadWithGap)?;
+    let wanted = LogObservation {
+        comparison: Some(LogComparison {
+            relation: LogRelation::Ahead,
+            ..comparison
+        }),
+        ..log
+    };
+    let id = dir.file_name()?;
+    let mut names = list_replaced_dirs(parent(dir));
+    names.sort();
+    names
+        .iter()
+        .rev()
+        .map(|name| parent(dir).join(name).join(id))
+        .find(|old_dir| {
+            observe_log(old_dir, Some(comparison.head), LogExtent::Complete) == Some(wanted)
+        })
 }
 
 /// Returns the blocks in log order. A tail is extended until it has a block or is the entire log.

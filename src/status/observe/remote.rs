@@ -1,73 +1,129 @@
 //! Observes a cluster through the URLs that the user names.
 
 use super::Timeouts;
-use super::local_server::LocalConductor;
+use super::local_host::merge_duplicates;
+use super::local_server::{LocalConductor, run_beside};
 use super::network::Network;
 use super::roster::Roster;
 use super::sampler::Sampler;
 use super::target::Target;
 use super::watch::watch_status;
+use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, StartupStage};
-use crate::status::observation::{NoResponse, Observations, Vantage};
-
-/// None of the op-conductors that the user named responds. The fields describe the first one.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("cannot query op-conductor at {address}: {reason}")]
-pub(crate) struct NoTargetResponds {
-    pub address: String,
-    pub reason: NoResponse,
-}
+use crate::status::observation::{Observations, Vantage};
 
 /// Observes the cluster of the op-conductors that the user named.
 ///
-/// `local_conductors` are the running op-conductors in the network namespace of this process. If a
-/// members file names one of them, its process and its Raft log are observed too. Only this
-/// combination shows both the leader's log and every op-node, which a manual start requires.
+/// `local_conductors` are those of this host, and `own_netns_id` identifies the network namespace
+/// of this process. If a members file lists one of them, it is observed as it is without that file.
+/// Only this combination shows both the leader's log and every op-node.
 pub(crate) fn observe_targets(
     targets: &[Target],
     local_conductors: &[ConductorProcess],
+    own_netns_id: Option<u64>,
     timeouts: Timeouts,
-) -> Result<Observations, NoTargetResponds> {
+) -> Observations {
     let network = Network::from_system(timeouts.remote_request);
-    let roster = Roster::new(Vec::new(), distinct_targets(targets, &network));
-    let mut locals = Vec::new();
-    for target in targets {
-        let process = local_conductors
-            .iter()
-            .find(|process| is_served_by(target, process, &network));
-        if let Some(process) = process {
-            let mut local = LocalConductor::inspect(process, timeouts);
-            local.check_state(timeouts);
-            locals.push(local);
-        }
-    }
-    let mut sampler = Sampler::new(&network, roster, locals, Vantage::Remote, timeouts);
+    let mut targets = distinct_targets(targets, &network);
+    let inspected = map_concurrently(local_conductors, |process| {
+        let mut local = run_beside(process, own_netns_id, || {
+            LocalConductor::inspect(process, timeouts)
+        })
+        .ok()?;
+        find_target(&local, &targets, own_netns_id, &network)?;
+        local.check_state(timeouts);
+        Some(local)
+    });
+    let locals = merge_duplicates(inspected.into_iter().flatten().flatten().collect());
 
-    let first_sample = sampler.sample();
-    let has_response = first_sample
-        .all_servers()
-        .any(|server| server.conductor.is_ok() || server.op_node.status().is_some());
-    if !has_response {
-        let first = first_sample.all_servers().next();
-        return Err(NoTargetResponds {
-            address: first
-                .map(|server| server.rpc.display.clone())
-                .unwrap_or_default(),
-            reason: first
-                .and_then(|server| server.conductor.clone().err())
-                .unwrap_or(NoResponse::NotQueried),
-        });
+    let mut vantage = Vantage::Remote;
+    let mut members = Vec::new();
+    for local in &locals {
+        let Some(index) = find_target(local, &targets, own_netns_id, &network) else {
+            continue;
+        };
+        let own = local.target(own_netns_id);
+        let target = &mut targets[index];
+        target.local = own.local;
+        target.conductor = own.conductor;
+        target.op_node = own.op_node.or(target.op_node.take());
+        if local.process.netns_id == own_netns_id {
+            vantage = Vantage::MemberHost;
+        }
+        members.clone_from(&local.members);
     }
-    Ok(watch_status(&mut sampler, first_sample))
+
+    let mut sampler = Sampler::new(
+        &network,
+        Roster::new(members, targets),
+        locals,
+        vantage,
+        timeouts,
+    );
+    let first_sample = sampler.sample();
+    if first_sample.is_empty() {
+        return first_sample;
+    }
+    watch_status(&mut sampler, first_sample)
 }
 
-/// Returns whether the URL of `target` leads directly to the local `process`. An equal server id is
-/// not enough, because another cluster may use the same ids.
+/// Returns the index of the target that stands for a local server. An equal server id is not
+/// enough, because another cluster may use the same ids.
+fn find_target(
+    local: &LocalConductor,
+    targets: &[Target],
+    own_netns_id: Option<u64>,
+    network: &Network,
+) -> Option<usize> {
+    let process = &local.process;
+    let is_in_own_namespace = process.netns_id == own_netns_id;
+    if is_in_own_namespace
+        && let Some(index) = targets
+            .iter()
+            .position(|target| is_served_by(target, process, network))
+    {
+        return Some(index);
+    }
+
+    // The URL may lead through a gateway, so the Raft address decides. In a container, the same
+    // name can mean another server.
+    let member = local
+        .members
+        .iter()
+        .find(|member| member.id == process.id)?;
+    let index = targets.iter().position(|target| {
+        target
+            .listings
+            .iter()
+            .any(|listing| listing.address == member.address)
+    })?;
+    let is_here = if is_in_own_namespace {
+        local.is_hosted_here()
+    } else {
+        let endpoints = run_beside(process, own_netns_id, || {
+            local.network.raft_endpoints(member)
+        })
+        .ok()?;
+        network
+            .raft_endpoints(member)
+            .iter()
+            .any(|endpoint| !endpoint.ip().is_loopback() && endpoints.contains(endpoint))
+    };
+    is_here.then_some(index)
+}
+
+/// Returns whether the URL of `target` leads directly to the local `process`. A process that does
+/// not listen must also have the listed id and host, because another program may have its port.
 fn is_served_by(target: &Target, process: &ConductorProcess, network: &Network) -> bool {
     let address = &target.conductor;
-    if target.id.as_ref() != Some(&process.id)
-        || process.stage != StartupStage::Listening
-        || !address.has_same_port_and_path(&process.rpc)
+    if !address.has_same_port_and_path(&process.rpc) {
+        return false;
+    }
+    if process.stage != StartupStage::Listening
+        && !target
+            .listings
+            .iter()
+            .any(|listing| listing.id == process.id && network.is_local_address(listing))
     {
         return false;
     }
@@ -78,32 +134,22 @@ fn is_served_by(target: &Target, process: &ConductorProcess, network: &Network) 
     }
 }
 
-/// Removes each URL that leads to the same server as an earlier one, because it would otherwise
-/// count as a further member that is up. A gateway can route by host name, so a name is compared
-/// only with an equal name or with an IP address.
+/// Merges the URLs that lead to the same server, because each would otherwise count as a member
+/// that is up. The result is sorted, so that nothing depends on the order of the arguments.
 fn distinct_targets(targets: &[Target], network: &Network) -> Vec<Target> {
+    let mut sorted = targets.to_vec();
+    sorted.sort_by(|left, right| left.conductor.sort_key().cmp(&right.conductor.sort_key()));
     let mut distinct: Vec<Target> = Vec::new();
-    for target in targets {
-        let address = &target.conductor;
-        let is_repeated = distinct.iter().map(Target::address).any(|earlier| {
-            let is_comparable = earlier.host == address.host
-                || is_ip_address(&earlier.host)
-                || is_ip_address(&address.host);
-            is_comparable
-                && earlier.has_same_port_and_path(address)
-                && network.is_same_host(&earlier.host, &address.host)
-        });
-        if !is_repeated {
-            distinct.push(target.clone());
+    for target in sorted {
+        match distinct
+            .iter_mut()
+            .find(|earlier| network.is_same_program(&earlier.conductor, &target.conductor))
+        {
+            Some(earlier) => earlier.listings.extend(target.listings),
+            None => distinct.push(target),
         }
     }
     distinct
-}
-
-fn is_ip_address(host: &str) -> bool {
-    host.trim_matches(['[', ']'])
-        .parse::<std::net::IpAddr>()
-        .is_ok()
 }
 
 #[cfg(test)]
@@ -134,25 +180,21 @@ mod tests {
     #[test]
     fn local_process_serves_only_a_url_that_leads_to_it() {
         let network = Network::from_system(Duration::ZERO);
-        for (rpc_host, id, url, expected) in [
-            ("0.0.0.0", "n1", "http://127.0.0.1:8547", true),
-            ("127.0.0.2", "n1", "http://127.0.0.2:8547", true),
-            ("127.0.0.2", "n1", "http://127.0.0.1:8547", false),
-            ("0.0.0.0", "n2", "http://127.0.0.1:8547", false),
-            ("0.0.0.0", "n1", "http://127.0.0.1:8548", false),
-            ("0.0.0.0", "n1", "http://127.0.0.1:8547/n1", false),
+        for (rpc_host, url, expected) in [
+            ("0.0.0.0", "http://127.0.0.1:8547", true),
+            ("127.0.0.2", "http://127.0.0.2:8547", true),
+            ("127.0.0.2", "http://127.0.0.1:8547", false),
+            ("0.0.0.0", "http://127.0.0.1:8548", false),
+            ("0.0.0.0", "http://127.0.0.1:8547/n1", false),
             // This address is reserved for documentation, so it is not one of this host.
-            ("0.0.0.0", "n1", "http://203.0.113.1:8547", false),
+            ("0.0.0.0", "http://203.0.113.1:8547", false),
         ] {
-            let target = Target {
-                id: Some(id.to_owned()),
-                ..Target::from_url(url, &[]).unwrap()
-            };
+            let target = Target::from_url(url, &[]).unwrap();
             let process = listening_process(rpc_host);
             assert_eq!(
                 is_served_by(&target, &process, &network),
                 expected,
-                "{rpc_host} {id} {url}"
+                "{rpc_host} {url}"
             );
         }
     }
@@ -173,7 +215,7 @@ mod tests {
             .collect();
         assert_eq!(
             addresses,
-            ["127.0.0.1:1", "127.0.0.1:2", "http://127.0.0.1:1/..."]
+            ["127.0.0.1:1", "http://127.0.0.1:1/...", "127.0.0.1:2"]
         );
     }
 }

@@ -3,10 +3,12 @@
 use serde::de::IgnoredAny;
 
 use crate::payload::Hash;
-use crate::rpc::responses::{LeaderInfo, Member, Membership, PeerStats, SyncStatus};
-use crate::rpc::{BatchError, BatchResponse, CallError, Query};
+use crate::rpc::responses::{
+    LeaderInfo, Member, Membership, Modules, PeerInfo, PeerStats, SyncStatus,
+};
+use crate::rpc::{BatchError, BatchResponse, CallError, NodeProgram, Query};
 use crate::status::observation::{
-    Backend, BlockRef, ConductorObservation, NoResponse, OpNodeObservation, ProxyState,
+    Backend, BlockRef, ConductorObservation, NoResponse, NodeApi, OpNodeObservation, ProxyState,
 };
 
 /// The calls that op-conductor answers immediately, from its memory.
@@ -30,7 +32,9 @@ pub(super) const LEADER_PROXY_QUERIES: [Query; 4] = [
 /// The calls that show whether a follower reaches its backends. It logs a warning for each.
 pub(super) const FOLLOWER_PROXY_QUERIES: [Query; 2] = [Query::SyncStatus, Query::LatestBlock];
 /// The calls that are sent directly to an op-node.
-pub(super) const OP_NODE_QUERIES: [Query; 5] = [
+pub(super) const OP_NODE_QUERIES: [Query; 7] = [
+    Query::Modules,
+    Query::PeerInfo,
     Query::ConductorEnabled,
     Query::SyncStatus,
     Query::RollupConfig,
@@ -89,7 +93,7 @@ pub(super) fn decode_conductor(
 }
 
 /// Decodes the response of an op-node, which may have come through op-conductor.
-pub(super) fn decode_op_node(response: &BatchResponse) -> Option<OpNodeObservation> {
+fn decode_op_node(response: &BatchResponse) -> Option<OpNodeObservation> {
     let status: SyncStatus = response.result(Query::SyncStatus)?;
     Some(OpNodeObservation {
         unsafe_head: Some(status.unsafe_l2).filter(is_set)?,
@@ -101,7 +105,43 @@ pub(super) fn decode_op_node(response: &BatchResponse) -> Option<OpNodeObservati
         peer_count: response
             .result::<PeerStats>(Query::PeerStats)
             .map(|stats| stats.connected),
+        ..OpNodeObservation::default()
     })
+}
+
+/// Decodes the response to [`OP_NODE_QUERIES`].
+pub(super) fn decode_direct(response: &BatchResponse) -> Option<OpNodeObservation> {
+    let mut op_node = decode_op_node(response)?;
+    op_node.program = response.node_program();
+    op_node.peer_id = response
+        .result::<PeerInfo>(Query::PeerInfo)
+        .map(|peer| peer.id);
+
+    // If L1 does not respond, kona-node reports a head of zeros, and keeps the last one here.
+    // (kona's service/src/actors/l1_watcher/actor.rs) In op-node, this is the derivation's block.
+    if op_node.l1_head.is_none() && op_node.program == NodeProgram::Other {
+        op_node.l1_head = response
+            .result::<SyncStatus>(Query::SyncStatus)?
+            .current_l1
+            .filter(is_set);
+    }
+
+    let modules: Modules = response.result(Query::Modules).unwrap_or_default();
+    for (api, namespace, query) in [
+        (NodeApi::Admin, "admin", Query::SequencerActive),
+        (NodeApi::P2p, "opp2p", Query::PeerStats),
+    ] {
+        let lacks_method = match response.error(query) {
+            Some(CallError::UnknownMethod) => true,
+            Some(CallError::MethodNotFound) => op_node.program == NodeProgram::Other,
+            _ => false,
+        };
+        // If the node lists the namespace, then a gateway has refused the method.
+        if lacks_method && !modules.contains_key(namespace) {
+            op_node.missing_apis.push(api);
+        }
+    }
+    Some(op_node)
 }
 
 /// Returns whether a block is real. An op-node that is starting reports blocks that are all zeros.
@@ -149,10 +189,8 @@ fn proxied_backend<T>(status: Option<T>, error: Option<CallError>) -> Backend<T>
     match (status, error) {
         (Some(status), _) => Backend::Responding(status),
         (None, Some(CallError::NotLeader)) => Backend::Reachable,
-        (None, Some(CallError::UnknownMethod)) => Backend::NotVisible,
-        (None, Some(CallError::MethodNotFound | CallError::Other)) => {
-            Backend::Failed(NoResponse::BackendError)
-        }
+        (None, Some(CallError::UnknownMethod | CallError::MethodNotFound)) => Backend::NotVisible,
+        (None, Some(CallError::Other)) => Backend::Failed(NoResponse::BackendError),
         (None, None) => Backend::Failed(NoResponse::InvalidResponse),
     }
 }

@@ -4,13 +4,17 @@
 //! its flags, by a members file or by its address.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use super::local_server::LocalAccess;
 use super::network::{Network, raft_host_and_port};
 use super::target::Target;
 use crate::host::threads::map_concurrently;
 use crate::raft::Server;
 use crate::rpc::RpcAddress;
 use crate::status::observation::{ConductorObservation, Identity, NoResponse};
+
+pub(super) type ConductorResponse = Result<ConductorObservation, NoResponse>;
 
 /// The members of a cluster, and the addresses of its op-conductors as far as they are known.
 #[derive(Debug)]
@@ -34,12 +38,36 @@ pub(super) struct Contact {
     /// This is `None` if op-conductor is not queried, as for a member whose RPC port is unknown.
     pub(super) conductor: Option<RpcAddress>,
     pub(super) op_node: Option<RpcAddress>,
-    /// Whether `conductor` was derived from the member's Raft address.
-    pub(super) is_derived: bool,
+    /// The index of the target, or `None` if `conductor` was derived from the Raft address.
+    pub(super) target_index: Option<usize>,
+    pub(super) local: Option<Arc<LocalAccess>>,
+    pub(super) listed_as: Option<String>,
+    pub(super) has_wrong_url: bool,
+    /// The member's own RPC address, if the id is assumed although other members are reached at
+    /// theirs. The URL may then be a load balancer, so the member itself must be seen to be up.
+    pub(super) own_address: Option<RpcAddress>,
+}
+
+impl Contact {
+    pub(super) fn is_named_by_user(&self) -> bool {
+        self.target_index.is_some() && self.local.is_none()
+    }
+
+    /// Returns the local server whose network namespace must be entered for a request.
+    pub(super) fn namespace(&self) -> Option<&LocalAccess> {
+        self.local
+            .as_deref()
+            .filter(|local| local.is_in_other_namespace)
+    }
+
+    /// Returns whether both contacts stand for the same request, whatever their ids are.
+    pub(super) fn has_same_address(&self, other: &Contact) -> bool {
+        self.target_index == other.target_index && self.conductor == other.conductor
+    }
 }
 
 impl Roster {
-    /// Creates a roster. If `members` is empty, the first response supplies them.
+    /// Creates a roster. If `members` is empty, the responses supply them.
     pub(super) fn new(members: Vec<Server>, targets: Vec<Target>) -> Roster {
         Roster {
             members,
@@ -58,77 +86,115 @@ impl Roster {
         }
     }
 
-    /// Learns the membership and the leader's id from the response of the op-conductor at
-    /// `address`.
-    pub(super) fn learn(&mut self, address: &RpcAddress, response: &ConductorObservation) {
-        if response.members.is_empty() || !self.is_same_cluster(&response.members) {
-            return;
-        }
-        if self.members.is_empty() || response.is_leader {
-            self.members.clone_from(&response.members);
-        }
-        let position = self
-            .targets
+    pub(super) fn has_user_targets(&self) -> bool {
+        self.targets.iter().any(|target| target.local.is_none())
+    }
+
+    /// Learns the membership and the leader's id from all responses of a sample.
+    pub(super) fn learn(&mut self, responses: &[(Contact, ConductorResponse)]) {
+        // A guessed port may belong to any cluster.
+        let credible: Vec<&ConductorObservation> = responses
             .iter()
-            .position(|target| target.conductor == *address);
-        if response.is_leader
-            && !self.leader_ids.contains(&response.leader_id)
-            && let Some(position) = position
-        {
-            self.leader_ids[position].clone_from(&response.leader_id);
+            .filter_map(|(contact, response)| {
+                let response = response.as_ref().ok()?;
+                let is_credible = contact.is_named_by_user()
+                    || self.members.is_empty()
+                    || have_common_member(&self.members, &response.members);
+                (is_credible && !response.members.is_empty()).then_some(response)
+            })
+            .collect();
+        // A leader has the votes of a quorum, which proves nothing if it is the only member.
+        let best = credible.iter().max_by_key(|response| {
+            let support = credible
+                .iter()
+                .filter(|other| is_same_cluster(&response.members, &other.members))
+                .count();
+            (
+                response.is_leader && response.members.len() > 1,
+                support,
+                response.is_leader && support > 1,
+                response.members.len(),
+                ids_and_addresses(&response.members),
+            )
+        });
+        if let Some(best) = best {
+            let is_current = if is_same_cluster(&self.members, &best.members) {
+                best.is_leader
+            } else {
+                self.members.is_empty() || best.members.len() > 1
+            };
+            if is_current {
+                self.members.clone_from(&best.members);
+            }
+        }
+
+        for (contact, response) in responses {
+            let (Some(index), Ok(response)) = (contact.target_index, response) else {
+                continue;
+            };
+            if response.is_leader && have_common_member(&self.members, &response.members) {
+                self.leader_ids[index].clone_from(&response.leader_id);
+            } else if response.leader_id == self.leader_ids[index] {
+                // No follower names itself, so this URL leads to several servers.
+                self.leader_ids[index] = None;
+            }
         }
     }
 
-    /// Returns the response if it can come from `contact`. An empty membership is accepted, because
-    /// it means that the server has no state.
+    /// Returns the response if it can come from `contact` as a server of this cluster. A server may
+    /// have no state, and a follower may have missed any number of membership changes.
     pub(super) fn accept(
         &self,
         contact: &Contact,
         response: ConductorObservation,
-    ) -> Result<ConductorObservation, NoResponse> {
-        let is_other_server = response.is_leader
-            && contact.id.is_some()
-            && response.leader_id.is_some()
-            && response.leader_id != contact.id;
-        if is_other_server || !self.is_same_cluster(&response.members) {
+    ) -> ConductorResponse {
+        if response.members.is_empty() {
+            return Ok(response);
+        }
+        if !response.is_leader {
+            return if have_common_member(&self.members, &response.members) {
+                Ok(response)
+            } else {
+                Err(NoResponse::OtherCluster)
+            };
+        }
+        if contact.id.is_some() && response.leader_id.is_some() && response.leader_id != contact.id
+        {
             return Err(NoResponse::OtherCluster);
         }
-        Ok(response)
-    }
-
-    /// Returns whether `members` differ from the known ones by at most one server, as they do
-    /// during a membership change.
-    fn is_same_cluster(&self, members: &[Server]) -> bool {
-        if self.members.is_empty() || members.is_empty() {
-            return true;
+        if is_same_cluster(&self.members, &response.members) {
+            Ok(response)
+        } else if response.members.len() == 1 {
+            Err(NoResponse::OwnCluster)
         }
-        let known = ids_and_addresses(&self.members);
-        let reported = ids_and_addresses(members);
-        let differing_ids: BTreeSet<_> = known
-            .symmetric_difference(&reported)
-            .map(|(id, _)| id)
-            .collect();
-        differing_ids.len() <= 1
+        // A second leader among the same servers is reported as such.
+        else if have_common_member(&self.members, &response.members) && contact.member.is_some() {
+            Ok(response)
+        } else {
+            Err(NoResponse::OtherCluster)
+        }
     }
 
     /// Returns a contact for each member, followed by one for each target that is not a member.
     pub(super) fn contacts(&self, network: &Network) -> Vec<Contact> {
         let mut targets = self.identify_targets(network);
         let port_offset = self.port_offset(&targets);
+        let misdirected_ids = self.compare_with_listings(&mut targets);
+
         let mut contacts = Vec::new();
         for member in &self.members {
-            let position = targets
+            let mut contact = match targets
                 .iter()
-                .position(|target| target.id.as_ref() == Some(&member.id));
-            let contact = match position {
-                Some(position) => targets.remove(position),
-                None => derived_contact(member, port_offset),
+                .find(|target| target.id.as_ref() == Some(&member.id))
+            {
+                Some(target) => target.clone(),
+                None => derived_contact(member, port_offset, &targets),
             };
-            contacts.push(Contact {
-                member: Some(member.clone()),
-                ..contact
-            });
+            contact.member = Some(member.clone());
+            contact.has_wrong_url |= misdirected_ids.contains(&&member.id);
+            contacts.push(contact);
         }
+        targets.retain(|target| contacts.iter().all(|contact| contact.id != target.id));
         contacts.extend(targets);
         contacts
     }
@@ -136,9 +202,9 @@ impl Roster {
     /// Returns a contact for each target, with the id that the strongest evidence gives it.
     fn identify_targets(&self, network: &Network) -> Vec<Contact> {
         let mut contacts = Vec::new();
-        for (target, leader_id) in self.targets.iter().zip(&self.leader_ids) {
+        for (index, target) in self.targets.iter().enumerate() {
             contacts.push(Contact {
-                id: target.id.clone().or_else(|| leader_id.clone()),
+                id: target.local.as_ref().map(|local| local.process.id.clone()),
                 member: None,
                 identity: Identity::Confirmed,
                 conductor: if self.skips_conductors {
@@ -147,71 +213,169 @@ impl Roster {
                     Some(target.conductor.clone())
                 },
                 op_node: target.op_node.clone(),
-                is_derived: false,
+                target_index: Some(index),
+                local: target.local.clone(),
+                listed_as: None,
+                has_wrong_url: false,
+                own_address: None,
             });
         }
-        if contacts.iter().any(|contact| contact.id.is_none()) {
-            self.identify_by_address(&mut contacts, network);
-            self.identify_by_position(&mut contacts);
+        if !self.has_user_targets() {
+            return contacts;
+        }
+        // Slow lookups overlap here, and the steps below find their results in the cache.
+        map_concurrently(&self.members, |member| network.raft_endpoints(member));
+
+        let listed: Vec<_> = self
+            .targets
+            .iter()
+            .map(|target| match target.listings.as_slice() {
+                [listing] => self.listed_member(listing),
+                _ => None,
+            })
+            .collect();
+        let on_host: Vec<_> = self
+            .targets
+            .iter()
+            .map(|target| self.sole_member_on_host(target, network))
+            .collect();
+
+        // If several URLs respond as the leader, the one that other evidence supports gets the id.
+        let mut order: Vec<usize> = (0..contacts.len()).collect();
+        order.sort_by_key(|index| {
+            on_host[*index].or(listed[*index]).map(|member| &member.id)
+                != self.leader_ids[*index].as_ref()
+        });
+        for index in order {
+            assign_id(&mut contacts, index, self.leader_ids[index].as_ref());
+        }
+
+        let port_offset = self.port_offset(&contacts);
+        let at_address: Vec<_> = self
+            .targets
+            .iter()
+            .map(|target| self.member_at_address(target, port_offset, network))
+            .collect();
+        let followers: Vec<usize> = (0..contacts.len())
+            .filter(|index| self.leader_ids[*index].is_none())
+            .collect();
+        // Only a host and a port that both fit outweigh the name in a members file.
+        let on_host_and_port: Vec<_> = on_host
+            .iter()
+            .zip(&at_address)
+            .map(|(host, address)| host.and(*address))
+            .collect();
+        for evidence in [&on_host_and_port, &listed, &at_address, &on_host] {
+            for &index in &followers {
+                assign_id(
+                    &mut contacts,
+                    index,
+                    evidence[index].map(|member| &member.id),
+                );
+            }
+        }
+
+        // A file that names any member correctly means its other names too.
+        let has_raft_ids = self.members.is_empty() || listed.iter().any(Option::is_some);
+        let mut leftovers = followers;
+        leftovers.retain(|index| contacts[*index].id.is_none());
+        if has_raft_ids {
+            for index in leftovers {
+                if listed[index].is_none()
+                    && let [listing] = self.targets[index].listings.as_slice()
+                {
+                    assign_id(&mut contacts, index, Some(&listing.id));
+                }
+            }
+        } else {
+            let are_members_in_reach =
+                on_host.iter().any(Option::is_some) || at_address.iter().flatten().count() > 1;
+            let own_port_offset = if are_members_in_reach {
+                port_offset
+            } else {
+                None
+            };
+            self.assume_ids(&mut contacts, &leftovers, own_port_offset);
         }
         contacts
     }
 
-    /// Identifies each target that is on the host of exactly one member. If members share a host,
-    /// the port must match too.
-    fn identify_by_address(&self, contacts: &mut [Contact], network: &Network) {
-        // Slow lookups overlap here, and the loop below finds their results in the cache.
-        map_concurrently(&self.members, |member| {
-            raft_host_and_port(member).map(|(host, _)| network.resolve(host))
-        });
-
-        let port_offset = self.port_offset(contacts);
-        for (position, target) in self.targets.iter().enumerate() {
-            let address = &target.conductor;
-            let mut candidates: Vec<&Server> = self
-                .members
+    /// Returns the member that an entry of a members file means. Its name need not be the Raft id.
+    fn listed_member(&self, listing: &Server) -> Option<&Server> {
+        let by_id = self.members.iter().find(|member| member.id == listing.id);
+        by_id.or_else(|| {
+            self.members
                 .iter()
-                .filter(|member| {
-                    raft_host_and_port(member)
-                        .is_some_and(|(host, _)| network.is_same_host(host, &address.host))
-                })
-                .collect();
-            if candidates.len() > 1 {
-                candidates.retain(|member| {
-                    derived_address(member, port_offset)
-                        .is_some_and(|derived| derived.port == address.port)
-                });
-            }
-            if let [member] = candidates.as_slice()
-                && contacts[position].id.is_none()
-                && !is_matched(member, contacts)
-            {
-                contacts[position].id = Some(member.id.clone());
-            }
-        }
+                .find(|member| member.address == listing.address)
+        })
     }
 
-    /// Pairs the remaining targets with the remaining members in order, if there are as many of
-    /// each.
-    fn identify_by_position(&self, contacts: &mut [Contact]) {
+    /// Returns the member on the host of `target`, if that host has no other member or target.
+    fn sole_member_on_host(&self, target: &Target, network: &Network) -> Option<&Server> {
+        let host = &target.conductor.host;
+        only(
+            self.targets
+                .iter()
+                .filter(|other| network.is_same_host(&other.conductor.host, host)),
+        )?;
+        only(self.members.iter().filter(|member| {
+            raft_host_and_port(member)
+                .is_some_and(|(raft_host, _)| network.is_same_host(raft_host, host))
+        }))
+    }
+
+    /// Returns the only member whose probable RPC address is that of `target`.
+    fn member_at_address(
+        &self,
+        target: &Target,
+        port_offset: Option<u16>,
+        network: &Network,
+    ) -> Option<&Server> {
+        only(self.members.iter().filter(|member| {
+            derived_address(member, port_offset)
+                .is_some_and(|derived| network.is_same_program(&derived, &target.conductor))
+        }))
+    }
+
+    /// Pairs the `leftovers` with the remaining members, if there are as many of each.
+    fn assume_ids(&self, contacts: &mut [Contact], leftovers: &[usize], port_offset: Option<u16>) {
         let members: Vec<&Server> = self
             .members
             .iter()
-            .filter(|member| !is_matched(member, contacts))
+            .filter(|member| !is_assigned(&member.id, contacts))
             .collect();
-        let unidentified: Vec<&mut Contact> = contacts
-            .iter_mut()
-            .filter(|contact| contact.id.is_none())
-            .collect();
-        if members.len() != unidentified.len() {
+        if members.len() != leftovers.len() {
             return;
         }
-        for (contact, member) in unidentified.into_iter().zip(&members) {
-            contact.id = Some(member.id.clone());
-            if members.len() > 1 {
-                contact.identity = Identity::Assumed;
+        for (&index, member) in leftovers.iter().zip(members) {
+            contacts[index].id = Some(member.id.clone());
+            contacts[index].identity = Identity::Assumed;
+            contacts[index].own_address = derived_address(member, port_offset);
+        }
+    }
+
+    /// Notes where the members file differs from the ids of the `contacts`. Returns the ids of the
+    /// members whose listed URL leads to another server.
+    fn compare_with_listings(&self, contacts: &mut [Contact]) -> Vec<&String> {
+        let mut misdirected_ids = Vec::new();
+        for (contact, target) in contacts.iter_mut().zip(&self.targets) {
+            for listing in &target.listings {
+                match self.listed_member(listing) {
+                    Some(member) if contact.id.as_ref() != Some(&member.id) => {
+                        misdirected_ids.push(&member.id);
+                        // The entry's op-node may belong to either server.
+                        if contact.local.is_none() {
+                            contact.op_node = None;
+                        }
+                    }
+                    _ if contact.id.as_ref() != Some(&listing.id) => {
+                        contact.listed_as = Some(listing.id.clone())
+                    }
+                    _ => {}
+                }
             }
         }
+        misdirected_ids
     }
 
     /// Returns the distance from a Raft port to its RPC port, on the assumption that all servers
@@ -251,21 +415,57 @@ fn ids_and_addresses(members: &[Server]) -> BTreeSet<(&str, &str)> {
         .collect()
 }
 
-fn is_matched(member: &Server, contacts: &[Contact]) -> bool {
-    contacts
-        .iter()
-        .any(|contact| contact.id.as_ref() == Some(&member.id))
+/// Returns whether two memberships differ by at most one server, as during a membership change.
+fn is_same_cluster(left: &[Server], right: &[Server]) -> bool {
+    let differing_ids: BTreeSet<&str> = ids_and_addresses(left)
+        .symmetric_difference(&ids_and_addresses(right))
+        .map(|(id, _)| *id)
+        .collect();
+    differing_ids.len() <= 1 && have_common_member(left, right)
 }
 
-/// Returns the contact for a member that no target matches.
-fn derived_contact(member: &Server, port_offset: Option<u16>) -> Contact {
+fn have_common_member(left: &[Server], right: &[Server]) -> bool {
+    !ids_and_addresses(left).is_disjoint(&ids_and_addresses(right))
+}
+
+/// Gives a contact the `id`, unless it has one already or another contact has this one.
+fn assign_id(contacts: &mut [Contact], index: usize, id: Option<&String>) {
+    if contacts[index].id.is_none() && id.is_some_and(|id| !is_assigned(id, contacts)) {
+        contacts[index].id = id.cloned();
+    }
+}
+
+fn is_assigned(id: &str, contacts: &[Contact]) -> bool {
+    contacts
+        .iter()
+        .any(|contact| contact.id.as_deref() == Some(id))
+}
+
+/// Returns the item if there is exactly one.
+fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
+    let first = items.next()?;
+    items.next().is_none().then_some(first)
+}
+
+/// Returns the contact for a member that none of the `targets` matches. It has no address if the
+/// probable one is known to belong to another server.
+fn derived_contact(member: &Server, port_offset: Option<u16>, targets: &[Contact]) -> Contact {
+    let mut taken = targets
+        .iter()
+        .filter(|target| target.id.is_some())
+        .filter_map(|target| target.conductor.as_ref());
     Contact {
         id: Some(member.id.clone()),
         member: None,
         identity: Identity::Confirmed,
-        conductor: derived_address(member, port_offset),
+        conductor: derived_address(member, port_offset)
+            .filter(|derived| !taken.any(|address| address.sort_key() == derived.sort_key())),
         op_node: None,
-        is_derived: true,
+        target_index: None,
+        local: None,
+        listed_as: None,
+        has_wrong_url: false,
+        own_address: None,
     }
 }
 
@@ -304,8 +504,8 @@ mod tests {
             .iter()
             .map(|url| Target::from_url(url, &["X-Key: secret"]).unwrap())
             .collect();
-        let mut roster = Roster::new(Vec::new(), targets.clone());
-        roster.learn(&targets[0].conductor, response);
+        let mut roster = Roster::new(Vec::new(), targets);
+        roster.learn(&[(contacts(&roster).remove(0), Ok(response.clone()))]);
         roster
     }
 
@@ -345,6 +545,86 @@ mod tests {
                 "n3=127.0.0.13:8547"
             ]
         );
+    }
+
+    /// Returns a roster in which the URL at each index has given the response at that index.
+    fn roster_from(targets: Vec<Target>, responses: &[ConductorObservation]) -> Roster {
+        let mut roster = Roster::new(Vec::new(), targets);
+        let responses: Vec<_> = contacts(&roster)
+            .into_iter()
+            .zip(responses.iter().cloned().map(Ok))
+            .collect();
+        roster.learn(&responses);
+        roster
+    }
+
+    fn targets_on(hosts: [u8; 3]) -> Vec<Target> {
+        hosts
+            .map(|host| Target::from_url(&format!("http://127.0.0.{host}:8547"), &[]).unwrap())
+            .to_vec()
+    }
+
+    #[test]
+    fn stale_or_bootstrapped_server_does_not_define_the_cluster() {
+        let stale = response(
+            &[&SEPARATE_HOSTS[..], &["127.0.0.14:1", "127.0.0.15:1"]].concat(),
+            None,
+        );
+        let bootstrapped = response(&SEPARATE_HOSTS[..1], Some("n1"));
+        for (first, expected) in [(stale, None), (bootstrapped, Some(NoResponse::OwnCluster))] {
+            for leader in [Some("n2"), None] {
+                let responses = [
+                    first.clone(),
+                    response(&SEPARATE_HOSTS, leader),
+                    response(&SEPARATE_HOSTS, None),
+                ];
+                let roster = roster_from(targets_on([11, 12, 13]), &responses);
+                assert_eq!(roster.members, responses[1].members);
+                assert_eq!(
+                    roster.accept(&contacts(&roster)[0], first.clone()).err(),
+                    expected
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn load_balancer_does_not_stand_in_for_a_member() {
+        let leader = response(&SEPARATE_HOSTS, Some("n1"));
+        let follower = response(&SEPARATE_HOSTS, None);
+        let own_address = Some(RpcAddress::new("127.0.0.13", 8547));
+
+        let roster = roster_from(
+            targets_on([1, 11, 12]),
+            &[follower.clone(), leader.clone(), follower.clone()],
+        );
+        assert_eq!(contacts(&roster)[2].identity, Identity::Assumed);
+        assert_eq!(contacts(&roster)[2].own_address, own_address);
+
+        let roster = roster_from(targets_on([1, 11, 12]), &[leader.clone(), leader, follower]);
+        assert_eq!(describe(&roster)[0], "n1=127.0.0.11:8547");
+        assert_eq!(contacts(&roster)[2].conductor, own_address);
+    }
+
+    #[test]
+    fn members_file_may_use_other_names_but_not_swap_urls() {
+        let leader = response(&SEPARATE_HOSTS, Some("n1"));
+        for (hosts, expected) in [([1, 2, 3], [false; 3]), ([11, 13, 12], [false, true, true])] {
+            let mut targets = targets_on(hosts);
+            for (target, member) in targets.iter_mut().zip(&leader.members) {
+                target.listings = vec![Server {
+                    id: format!("sequencer-{}", member.id),
+                    ..member.clone()
+                }];
+            }
+            let contacts = contacts(&roster_from(targets, std::slice::from_ref(&leader)));
+            let wrong: Vec<_> = contacts
+                .iter()
+                .map(|contact| contact.has_wrong_url)
+                .collect();
+            assert_eq!(wrong, expected);
+            assert_eq!(contacts[0].listed_as.as_deref(), Some("sequencer-n1"));
+        }
     }
 
     #[test]
@@ -408,7 +688,7 @@ mod tests {
     #[test]
     fn rpc_port_of_a_stopped_server_without_members_is_not_queried() {
         let target = Target {
-            id: Some("n1".to_owned()),
+            listings: response(&SEPARATE_HOSTS[..1], None).members,
             ..Target::from_url("http://127.0.0.1:1", &[]).unwrap()
         };
         assert_eq!(describe(&Roster::from_stopped_server(target)), ["n1="]);
@@ -425,7 +705,8 @@ mod tests {
             (response(&SEPARATE_HOSTS[..2], None), true),
             (response(&[], None), true),
             (response(&SEPARATE_HOSTS, Some("n2")), true),
-            (response(&SEPARATE_HOSTS[..1], None), false),
+            (response(&SEPARATE_HOSTS[..1], None), true),
+            (response(&["127.0.0.99:1"], None), false),
             (response(&SEPARATE_HOSTS, Some("n3")), false),
         ] {
             assert_eq!(

@@ -3,30 +3,40 @@
 use std::time::{Duration, Instant};
 
 use super::Timeouts;
-use super::branches::compare_heads;
+use super::branches::{compare_branches, find_last_common_block};
 use super::leader_changes::{LeaderTracker, named_leaders};
-use super::local_server::LocalConductor;
+use super::local_server::{LocalConductor, run_in_namespace};
 use super::network::Network;
+use super::op_node_urls::{NodeResponses, are_different, find_wrong_urls};
+use super::pace::PaceTracker;
 use super::progress::{DEFAULT_BLOCK_TIME, ProgressTracker};
 use super::raft_log::LogExtent;
 use super::responses::{
-    FOLLOWER_PROXY_QUERIES, LEADER_PROXY_QUERIES, OP_NODE_QUERIES, ProxiedBackends, decode_op_node,
-    decode_proxied,
+    CONDUCTOR_QUERIES, FOLLOWER_PROXY_QUERIES, LEADER_PROXY_QUERIES, OP_NODE_QUERIES,
+    ProxiedBackends, decode_conductor, decode_direct, decode_proxied,
 };
-use super::roster::{Contact, Roster};
+use super::roster::{ConductorResponse, Contact, Roster};
 use crate::host::threads::{join, map_concurrently};
-use crate::payload::Hash;
-use crate::rpc::responses::{BlockHash, OutputAtBlock, RollupConfig};
+use crate::payload::{Ancestry, Hash};
+use crate::rpc::responses::{ExecutionBlock, OutputAtBlock, RollupConfig};
 use crate::rpc::{BatchResponse, Query, RpcAddress};
+use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{
-    Backend, BlockRef, Branches, ChainObservation, ChainProgress, ConductorObservation, NoResponse,
-    Observations, PortState, ProxyState, RpcEndpoint, ServerObservation, Vantage,
+    Backend, ChainObservation, ChainProgress, Identity, NoResponse, NodeApi, Observations,
+    OpNodeObservation, Pace, PortState, ProxyState, RpcEndpoint, ServerObservation, Vantage,
 };
 
 /// How often the responses of one sample can lead to further addresses.
 const MAX_DISCOVERY_ROUNDS: usize = 3;
 
-type ConductorResponse = Result<ConductorObservation, NoResponse>;
+/// The responses of one server, before they are compared with those of the others.
+struct ServerSample {
+    /// The server, with the response of its op-node's own address.
+    server: ServerObservation,
+    proxied: Option<ProxiedBackends>,
+    direct_config: Option<RollupConfig>,
+    proxied_config: Option<RollupConfig>,
+}
 
 /// Takes samples of one cluster, and remembers what earlier samples have shown.
 #[derive(Debug)]
@@ -39,6 +49,9 @@ pub(super) struct Sampler<'a> {
     request_timeout: Duration,
     started: Instant,
     tracker: ProgressTracker,
+    pace: PaceTracker,
+    /// The parents of all heads that were seen.
+    ancestry: Ancestry,
     leaders: LeaderTracker,
     /// The contacts of the latest sample.
     contacts: Vec<Contact>,
@@ -54,7 +67,7 @@ impl<'a> Sampler<'a> {
         timeouts: Timeouts,
     ) -> Sampler<'a> {
         // The user's URLs may lead through a distant gateway.
-        let request_timeout = if vantage == Vantage::Remote {
+        let request_timeout = if roster.has_user_targets() {
             timeouts.remote_request
         } else {
             timeouts.first_request
@@ -68,6 +81,8 @@ impl<'a> Sampler<'a> {
             request_timeout,
             started: Instant::now(),
             tracker: ProgressTracker::new(timeouts.failover),
+            pace: PaceTracker::default(),
+            ancestry: Ancestry::default(),
             leaders: LeaderTracker::default(),
             contacts: Vec::new(),
             rollup_config: RollupConfig::default(),
@@ -107,20 +122,27 @@ impl<'a> Sampler<'a> {
         let results = map_concurrently(&responses, |(contact, response)| {
             self.observe_server(contact, response.clone())
         });
-        for ((contact, _), result) in responses.iter().zip(results) {
-            let (server, rollup_config) =
-                result.unwrap_or_else(|_| (self.blank_server(contact), None));
-            self.rollup_config = rollup_config.unwrap_or(self.rollup_config);
+        self.contacts = responses.into_iter().map(|(contact, _)| contact).collect();
+        let mut samples = Vec::new();
+        for (contact, result) in self.contacts.iter().zip(results) {
+            samples.push(result.unwrap_or_else(|_| ServerSample {
+                server: self.blank_server(contact),
+                proxied: None,
+                direct_config: None,
+                proxied_config: None,
+            }));
+        }
+        let servers = self.reconcile(samples);
+        for (contact, server) in self.contacts.iter().zip(servers) {
             if contact.id.is_some() {
                 observations.servers.push(server);
             } else {
                 observations.unidentified.push(server);
             }
         }
-        self.contacts = responses.into_iter().map(|(contact, _)| contact).collect();
         drop_duplicate_responses(&mut observations);
 
-        observations.chain = self.observe_chain(&observations);
+        self.observe_chain(&mut observations);
         observations.leader_changes = self.leaders.record(named_leaders(&observations));
         self.observe_local_servers(&mut observations, LogExtent::Tail);
         self.request_timeout = self.request_timeout.max(self.timeouts.request);
@@ -133,16 +155,20 @@ impl<'a> Sampler<'a> {
             observations.chain.progress,
             ChainProgress::Advancing | ChainProgress::BeforeGenesis { .. }
         );
-        let is_stalled = observations.chain.progress == ChainProgress::Stalled;
+        let view = ClusterView::new(observations);
         let results = map_concurrently(&observations.servers, |server| {
             let is_unhealthy = server.conductor.as_ref().ok()?.is_healthy == Some(false);
-            if server.proxy != ProxyState::Unknown || !(is_unhealthy || is_stalled) {
+            if server.proxy != ProxyState::Unknown
+                || !(is_unhealthy || view.is_stalled() || view.is_behind(server))
+            {
                 return None;
             }
-            let address = self.contact(server)?.conductor.as_ref()?;
-            Some(decode_proxied(
-                &self.query(address, &FOLLOWER_PROXY_QUERIES),
-            ))
+            let contact = self.contact(server)?;
+            Some(decode_proxied(&self.query(
+                contact,
+                contact.conductor.as_ref()?,
+                &FOLLOWER_PROXY_QUERIES,
+            )))
         });
         for (server, result) in observations.servers.iter_mut().zip(results) {
             if let Ok(Some(backends)) = result {
@@ -150,116 +176,204 @@ impl<'a> Sampler<'a> {
             }
         }
 
+        let deadline = self.elapsed() + self.timeouts.failover;
+        observations.chain.last_common_block =
+            find_last_common_block(observations, |server, number| {
+                if self.elapsed() > deadline {
+                    return None;
+                }
+                self.query_block_hash(server, number)
+            });
+
         for local in &mut self.locals {
             local.find_supervisor();
         }
         if is_advancing {
             self.update_local_facts(observations);
         } else {
-            observations.chain.branches = compare_branches(observations, |server, number| {
-                self.query_block_hash(server, number)
-            });
             self.observe_local_servers(observations, LogExtent::Complete);
         }
     }
 
     /// Queries every op-conductor once, including those that the responses lead to.
     fn query_conductors(&mut self) -> Vec<(Contact, ConductorResponse)> {
-        let mut responses: Vec<(RpcAddress, ConductorResponse)> = Vec::new();
+        let mut responses: Vec<(Contact, ConductorResponse)> = Vec::new();
         let mut contacts = self.roster.contacts(self.network);
         for _ in 0..MAX_DISCOVERY_ROUNDS {
-            let mut pending: Vec<RpcAddress> = contacts
-                .iter()
-                .filter_map(|contact| contact.conductor.clone())
-                .collect();
-            pending.retain(|address| responses.iter().all(|(queried, _)| queried != address));
-            let results = map_concurrently(&pending, |address| {
-                self.network.query_conductor(address, self.request_timeout)
+            let mut pending = contacts.clone();
+            pending.retain(|contact| {
+                !responses
+                    .iter()
+                    .any(|(queried, _)| queried.has_same_address(contact))
             });
-            for (address, result) in pending.into_iter().zip(results) {
-                let response = result.unwrap_or(Err(NoResponse::NotQueried));
-                if let Ok(response) = &response {
-                    self.roster.learn(&address, response);
-                }
-                responses.push((address, response));
+            if pending.is_empty() {
+                break;
             }
+            let results = map_concurrently(&pending, |contact| {
+                let address = contact.conductor.as_ref().ok_or(NoResponse::NotQueried)?;
+                decode_conductor(&self.query(contact, address, &CONDUCTOR_QUERIES)?)
+            });
+            for (contact, result) in pending.into_iter().zip(results) {
+                responses.push((contact, result.unwrap_or(Err(NoResponse::NotQueried))));
+            }
+            self.roster.learn(&responses);
             contacts = self.roster.contacts(self.network);
         }
 
-        let mut accepted = Vec::new();
+        let mut matched = Vec::new();
         for contact in contacts {
             let found = responses
                 .iter()
-                .find(|(address, _)| contact.conductor.as_ref() == Some(address));
-            let response = found.map_or(Err(NoResponse::NotQueried), |(_, response)| {
-                response.clone()
-            });
-            let response = response.and_then(|response| self.roster.accept(&contact, response));
-            accepted.push((contact, response));
+                .find(|(queried, _)| queried.has_same_address(&contact));
+            matched.push((
+                contact,
+                found.map_or(Err(NoResponse::NotQueried), |(_, response)| {
+                    response.clone()
+                }),
+            ));
         }
-        accepted
+        matched
     }
 
-    /// Queries the backends of a server, and probes its Raft port if op-conductor did not respond.
-    fn observe_server(
-        &self,
-        contact: &Contact,
-        conductor: ConductorResponse,
-    ) -> (ServerObservation, Option<RollupConfig>) {
-        let mut server = ServerObservation {
-            conductor,
-            ..self.blank_server(contact)
-        };
-        let forwards_calls = server
-            .conductor
+    /// Queries the backends of a server, and probes its Raft port.
+    fn observe_server(&self, contact: &Contact, response: ConductorResponse) -> ServerSample {
+        let forwards_calls = response
             .as_ref()
             .is_ok_and(|conductor| conductor.is_leader || conductor.has_override);
-        let proxy_address = if forwards_calls {
-            contact.conductor.as_ref()
-        } else {
-            None
-        };
+        let mut server = self.blank_server(contact);
+        server.conductor = response.and_then(|response| self.roster.accept(contact, response));
+        // The leader of another cluster may be a second sequencer of this chain.
+        let proxy_address =
+            if forwards_calls && (server.conductor.is_ok() || server.is_in_other_cluster()) {
+                contact.conductor.as_ref()
+            } else {
+                None
+            };
         let (direct, proxied) = join(
-            || {
-                contact
-                    .op_node
-                    .as_ref()
-                    .map(|address| self.query(address, &OP_NODE_QUERIES))
-            },
-            || proxy_address.map(|address| self.query(address, &LEADER_PROXY_QUERIES)),
+            || Some(self.timed_query(contact, contact.op_node.as_ref()?, &OP_NODE_QUERIES)),
+            || Some(self.timed_query(contact, proxy_address?, &LEADER_PROXY_QUERIES)),
         );
-        let direct = direct.unwrap_or_default();
+        self.check_raft_address(contact, &mut server);
 
-        if let Some(response) = &direct {
-            let status = response
+        let mut sample = ServerSample {
+            server,
+            proxied: None,
+            direct_config: None,
+            proxied_config: None,
+        };
+        if let Ok(Some((response, response_time))) = direct {
+            sample.direct_config = response
                 .as_ref()
-                .map_err(Clone::clone)
-                .and_then(|response| decode_op_node(response).ok_or(NoResponse::InvalidResponse));
-            server.op_node = status.map_or_else(Backend::Failed, Backend::Responding);
+                .ok()
+                .and_then(|response| response.result(Query::RollupConfig));
+            sample.server.op_node = match response.map(|response| decode_direct(&response)) {
+                Ok(Some(op_node)) => Backend::Responding(OpNodeObservation {
+                    response_time,
+                    ..op_node
+                }),
+                Ok(None) => Backend::Failed(NoResponse::InvalidResponse),
+                Err(reason) => Backend::Failed(reason),
+            };
         }
-        if let Some(response) = &proxied {
-            add_proxied_backends(&mut server, decode_proxied(response));
+        if let Some((response, response_time)) = proxied {
+            let mut backends = decode_proxied(&response);
+            if let Backend::Responding(op_node) = &mut backends.op_node {
+                op_node.response_time = response_time;
+            }
+            sample.proxied = Some(backends);
+            sample.proxied_config = response
+                .ok()
+                .and_then(|response| response.result(Query::RollupConfig));
         }
-        if server.conductor.is_err() {
-            server.raft_port = self.probe_raft_port(contact);
-        }
-        let rollup_config = [proxied, direct]
-            .into_iter()
-            .find_map(|response| response?.ok()?.result(Query::RollupConfig));
-        (server, rollup_config)
+        sample
     }
 
-    fn probe_raft_port(&self, contact: &Contact) -> PortState {
+    /// Resolves and probes the Raft address of a member, and withdraws an identity that lacks
+    /// evidence.
+    fn check_raft_address(&self, contact: &Contact, server: &mut ServerObservation) {
         let Some(member) = &contact.member else {
-            return PortState::Unknown;
+            return;
         };
-        match self
-            .network
-            .probe_raft_port(member, self.timeouts.first_request)
-        {
-            PortState::Refused if self.vantage == Vantage::Remote => PortState::Unknown,
-            state => state,
+        server.raft_endpoints = self.network.raft_endpoints(member);
+
+        // A host need not be able to reach its own advertised address, as behind NAT.
+        let is_observer = contact.local.is_some() && contact.namespace().is_none();
+        let is_peer = self.vantage != Vantage::Remote && !is_observer;
+        if is_peer || server.conductor.is_err() || contact.own_address.is_some() {
+            let port = self
+                .network
+                .probe_raft_port(member, self.timeouts.first_request);
+            // A firewall may refuse every host that is not a member's.
+            if port == PortState::Open || self.vantage != Vantage::Remote {
+                server.raft_port = port;
+            }
         }
+
+        let Ok(response) = &server.conductor else {
+            return;
+        };
+        if server.rpc.is_derived && response.members.is_empty() {
+            server.identity = Identity::Guessed;
+        }
+        if let Some(address) = &contact.own_address
+            && server.raft_port != PortState::Open
+            && self
+                .network
+                .query_conductor(address, self.request_timeout)
+                .is_err()
+        {
+            server.identity = Identity::Confirmed;
+            server.conductor = Err(NoResponse::Unconfirmed);
+        }
+    }
+
+    /// Combines the direct and the proxied responses of each server, without those that come from
+    /// another server or chain.
+    fn reconcile(&mut self, samples: Vec<ServerSample>) -> Vec<ServerObservation> {
+        let proxied_config = samples
+            .iter()
+            .filter(|sample| sample.server.conductor.is_ok())
+            .find_map(|sample| sample.proxied_config);
+        let direct_config = samples.iter().find_map(|sample| sample.direct_config);
+        self.rollup_config = proxied_config
+            .or(direct_config)
+            .unwrap_or(self.rollup_config);
+
+        let nodes: Vec<_> = self
+            .contacts
+            .iter()
+            .zip(&samples)
+            .map(|(contact, sample)| NodeResponses {
+                contact,
+                direct: &sample.server.op_node,
+                proxied: sample
+                    .proxied
+                    .as_ref()
+                    .and_then(|backends| backends.op_node.status()),
+                rollup_config: sample.direct_config.unwrap_or_default(),
+            })
+            .collect();
+        let wrong_urls = find_wrong_urls(&nodes, self.rollup_config, self.network);
+
+        let mut servers = Vec::new();
+        for (sample, has_wrong_url) in samples.into_iter().zip(wrong_urls) {
+            let mut server = sample.server;
+            if has_wrong_url {
+                server.has_wrong_url = true;
+                server.op_node = Backend::NotVisible;
+                server.op_node_rpc = None;
+            }
+            let genesis_hash = sample
+                .proxied_config
+                .and_then(|config| config.genesis_hash());
+            if let Some(backends) = sample.proxied
+                && !are_different(genesis_hash, self.rollup_config.genesis_hash())
+            {
+                add_proxied_backends(&mut server, backends);
+            }
+            servers.push(server);
+        }
+        servers
     }
 
     /// Returns a server with the addresses of `contact`, and without any response.
@@ -269,10 +383,12 @@ impl<'a> Sampler<'a> {
             .as_ref()
             .map(|address| self.endpoint(address, contact))
             .unwrap_or_default();
-        rpc.is_derived = contact.is_derived;
+        rpc.is_derived = contact.target_index.is_none();
         let id = contact.id.clone().unwrap_or_else(|| rpc.display.clone());
         ServerObservation {
             identity: contact.identity,
+            listed_as: contact.listed_as.clone(),
+            has_wrong_url: contact.has_wrong_url,
             op_node_rpc: contact
                 .op_node
                 .as_ref()
@@ -282,48 +398,68 @@ impl<'a> Sampler<'a> {
     }
 
     fn endpoint(&self, address: &RpcAddress, contact: &Contact) -> RpcEndpoint {
-        // A gateway may route by host name, so the user's own URL is kept.
-        let is_named_by_user = self.vantage == Vantage::Remote && !contact.is_derived;
         RpcEndpoint {
             display: address.to_string(),
-            command_url: if is_named_by_user {
+            // A gateway may route by host name, so the user's own URL is kept.
+            command_url: if contact.is_named_by_user() {
                 address.to_command_argument()
             } else {
-                self.network.resolved_command_url(address)
+                self.with_network(contact, |network| network.resolved_command_url(address))
+                    .flatten()
             },
             is_derived: false,
+            netns_pid: contact.namespace().and_then(|local| local.process.pid),
         }
     }
 
-    fn observe_chain(&mut self, observations: &Observations) -> ChainObservation {
+    fn observe_chain(&mut self, observations: &mut Observations) {
         let now = self.elapsed();
-        let mut op_nodes = Vec::new();
-        for server in observations.all_servers() {
-            if let Some(op_node) = server.op_node.status() {
-                self.tracker
-                    .record(&server.id, op_node.unsafe_head.number, now);
-                op_nodes.push(op_node);
+        for server in observations.all_servers_mut() {
+            if let Backend::Responding(op_node) = &mut server.op_node {
+                let head = op_node.unsafe_head;
+                self.tracker.record(&server.id, head.number, now);
+                self.ancestry.insert(head);
+                op_node.has_advanced = self.tracker.is_above_first_head(&server.id, head.number);
             }
         }
+        let op_nodes: Vec<_> = observations
+            .all_servers()
+            .filter_map(|server| server.op_node.status())
+            .collect();
         let block_time = self.rollup_config.block_time();
-        let watched_seconds =
-            i64::try_from(self.tracker.unchanged_for(now).as_secs()).unwrap_or(i64::MAX);
-        let head_age_seconds = observations.highest_op_node().map(|op_node| {
-            op_node
-                .age_seconds(&op_node.unsafe_head)
-                .unwrap_or_default()
-                .max(watched_seconds)
-        });
-        ChainObservation {
+        let mut chain = ChainObservation {
             progress: self.tracker.progress(
                 &op_nodes,
                 block_time.unwrap_or(DEFAULT_BLOCK_TIME),
                 now,
             ),
             block_time,
-            head_age_seconds,
-            branches: compare_branches(observations, |_, _| None),
+            genesis_hash: self.rollup_config.genesis_hash(),
+            ..ChainObservation::default()
+        };
+        if let Some(highest) = observations.highest_op_node() {
+            let watched_seconds =
+                i64::try_from(self.tracker.unchanged_for(now).as_secs()).unwrap_or(i64::MAX);
+            chain.head_age_seconds = Some(
+                highest
+                    .age_seconds(&highest.unsafe_head)
+                    .unwrap_or_default()
+                    .max(watched_seconds),
+            );
+            chain.pace = self.pace.record(highest.unsafe_head.timestamp, now);
         }
+        // Only the pace tells a chain that is late from a clock that is wrong.
+        if chain.is_head_old() {
+            chain.progress = match (chain.progress, chain.pace) {
+                (ChainProgress::Advancing, Pace::Unknown) => ChainProgress::Undecided,
+                (ChainProgress::Undecided, Pace::Slower) => ChainProgress::Advancing,
+                (progress, _) => progress,
+            };
+        }
+        observations.chain = chain;
+        compare_branches(observations, &self.ancestry, |server, number| {
+            self.query_block_hash(server, number)
+        });
     }
 
     /// Reads the local logs. This must follow the queries, or a log could appear to be behind a
@@ -365,7 +501,7 @@ impl<'a> Sampler<'a> {
         let contact = self.contact(server)?;
         let query = Query::OutputAtBlock(number);
         let from_op_node = contact.op_node.as_ref().and_then(|address| {
-            self.query(address, &[query])
+            self.query(contact, address, &[query])
                 .ok()?
                 .result::<OutputAtBlock>(query)
         });
@@ -375,11 +511,11 @@ impl<'a> Sampler<'a> {
         // Only a server that passed on its latest block forwards this call.
         server.execution_client.status()?;
         let query = Query::Block(number);
-        let block: BlockHash = self
-            .query(contact.conductor.as_ref()?, &[query])
+        let block: ExecutionBlock = self
+            .query(contact, contact.conductor.as_ref()?, &[query])
             .ok()?
             .result(query)?;
-        Some(block.hash)
+        (block.number == format!("{number:#x}")).then_some(block.hash)
     }
 
     fn contact(&self, server: &ServerObservation) -> Option<&Contact> {
@@ -388,8 +524,43 @@ impl<'a> Sampler<'a> {
             .find(|contact| contact.id.as_ref() == Some(&server.id))
     }
 
-    fn query(&self, address: &RpcAddress, queries: &[Query]) -> Result<BatchResponse, NoResponse> {
-        self.network.query(address, queries, self.request_timeout)
+    fn query(
+        &self,
+        contact: &Contact,
+        address: &RpcAddress,
+        queries: &[Query],
+    ) -> Result<BatchResponse, NoResponse> {
+        self.with_network(contact, |network| {
+            network.query(address, queries, self.request_timeout)
+        })
+        .unwrap_or(Err(NoResponse::ConnectionFailed))
+    }
+
+    /// Returns the response together with the time that it took.
+    fn timed_query(
+        &self,
+        contact: &Contact,
+        address: &RpcAddress,
+        queries: &[Query],
+    ) -> (Result<BatchResponse, NoResponse>, Duration) {
+        let started = Instant::now();
+        (self.query(contact, address, queries), started.elapsed())
+    }
+
+    /// Runs `work` with the network in which the addresses of `contact` are valid. Returns `None`
+    /// if that network cannot be entered.
+    fn with_network<T: Send>(
+        &self,
+        contact: &Contact,
+        work: impl FnOnce(&Network) -> T + Send,
+    ) -> Option<T> {
+        match &contact.local {
+            Some(local) if local.is_in_other_namespace => {
+                run_in_namespace(&local.process, || work(&local.network)).ok()
+            }
+            Some(local) => Some(work(&local.network)),
+            None => Some(work(self.network)),
+        }
     }
 }
 
@@ -398,7 +569,14 @@ impl<'a> Sampler<'a> {
 fn add_proxied_backends(server: &mut ServerObservation, backends: ProxiedBackends) {
     server.proxy = backends.proxy;
     server.execution_client = backends.execution_client;
-    match (&server.op_node, &backends.op_node) {
+    match (&mut server.op_node, &backends.op_node) {
+        // A gateway may hide the admin API that op-conductor reaches.
+        (Backend::Responding(direct), Backend::Responding(proxied))
+            if direct.is_sequencing.is_none() && proxied.is_sequencing.is_some() =>
+        {
+            direct.is_sequencing = proxied.is_sequencing;
+            direct.missing_apis.retain(|api| *api != NodeApi::Admin);
+        }
         (Backend::NotVisible, _)
         | (Backend::Failed(_), Backend::Responding(_) | Backend::Reachable) => {
             server.op_node = backends.op_node;
@@ -407,33 +585,20 @@ fn add_proxied_backends(server: &mut ServerObservation, backends: ProxiedBackend
     }
 }
 
-/// Removes each unidentified response that repeats a member's, if all members respond. Its URL is
-/// then just another name of that member, such as a load balancer.
+/// Removes each unidentified response that is known to come from a member. Its URL is then just
+/// another name of that member, such as a load balancer.
 fn drop_duplicate_responses(observations: &mut Observations) {
     let servers = &observations.servers;
-    if servers.iter().all(|server| server.conductor.is_ok()) {
-        observations.unidentified.retain(|unidentified| {
-            servers
+    let do_all_respond = servers.iter().all(|server| server.conductor.is_ok());
+    observations
+        .unidentified
+        .retain(|unidentified| match &unidentified.conductor {
+            Ok(response) if response.is_leader => servers
                 .iter()
-                .all(|server| server.conductor != unidentified.conductor)
+                .all(|server| response.leader_id.as_ref() != Some(&server.id)),
+            Ok(_) if do_all_respond => servers
+                .iter()
+                .all(|server| server.conductor != unidentified.conductor),
+            _ => true,
         });
-    }
-}
-
-/// Compares the heads of all op-nodes. `block_hash` returns a server's hash at a block number.
-fn compare_branches(
-    observations: &Observations,
-    block_hash: impl Fn(&ServerObservation, u64) -> Option<Hash>,
-) -> Branches {
-    let heads: Vec<(&ServerObservation, BlockRef)> = observations
-        .all_servers()
-        .filter_map(|server| Some((server, server.op_node.status()?.unsafe_head)))
-        .collect();
-    let Some((highest_server, highest)) = heads.iter().max_by_key(|(_, head)| head.number) else {
-        return Branches::Unknown;
-    };
-    let blocks: Vec<BlockRef> = heads.iter().map(|(_, head)| *head).collect();
-    compare_heads(&blocks, highest, |number| {
-        block_hash(highest_server, number)
-    })
 }

@@ -5,13 +5,13 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::raft_log::{LogExtent, observe_log};
+use super::raft_log::{LogExtent, find_replaced_log, observe_log};
 use crate::durable::parent;
 use crate::host::{SubprocessError, UserAccount, run_self_with_timeout};
 use crate::raft::{Index, Server};
@@ -44,11 +44,12 @@ pub(super) enum Request {
     History,
 }
 
-/// The result of a [`Request`]. Only the field for that request is set, unless reading failed.
+/// The result of a [`Request`]. Only the fields for that request are set, unless reading failed.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Response {
     pub(super) members: Vec<Server>,
     pub(super) log: Option<LogObservation>,
+    pub(super) replaced_dir: Option<PathBuf>,
     pub(super) condition: Option<StateCondition>,
     pub(super) has_complete_history: Option<bool>,
 }
@@ -79,7 +80,13 @@ impl Request {
         let mut response = Response::default();
         match self {
             Request::Members => response.members = read_members(dir).unwrap_or_default(),
-            Request::Log { head, extent } => response.log = observe_log(dir, *head, *extent),
+            Request::Log { head, extent } => {
+                response.log = observe_log(dir, *head, *extent);
+                if *extent == LogExtent::Complete {
+                    response.replaced_dir =
+                        response.log.and_then(|log| find_replaced_log(dir, log));
+                }
+            }
             Request::Verify { user } => response.condition = check_state(dir, user.as_deref()),
             Request::History => response.has_complete_history = has_complete_history(dir),
         }

@@ -1,13 +1,19 @@
 //! The op-conductors that the user names, on the command line or in a members file.
 
+use std::sync::Arc;
+
+use super::local_server::LocalAccess;
 use crate::cluster::{MemberList, MembersFile};
+use crate::raft::Server;
 use crate::rpc::{RpcAddress, RpcError};
 
 /// An op-conductor that the user named. The user's headers are sent only to these addresses.
 #[derive(Debug, Clone)]
 pub(crate) struct Target {
-    /// The server id, if a members file gives it.
-    pub(super) id: Option<String>,
+    /// The entries of a members file that have this URL. More than one is a mistake in the file.
+    pub(super) listings: Vec<Server>,
+    /// The process on this host that serves the addresses.
+    pub(super) local: Option<Arc<LocalAccess>>,
     pub(super) conductor: RpcAddress,
     pub(super) op_node: Option<RpcAddress>,
 }
@@ -29,7 +35,8 @@ impl Target {
     /// Validates the URL of an op-conductor, and headers of the form `Name: value`.
     pub(crate) fn from_url(url: &str, headers: &[&str]) -> Result<Target, RpcError> {
         Ok(Target {
-            id: None,
+            listings: Vec::new(),
+            local: None,
             conductor: RpcAddress::parse(url, headers)?,
             op_node: None,
         })
@@ -46,7 +53,8 @@ impl Target {
             let id = &server.id;
             let conductor = parse_member_url(file, id, "conductor_rpc_url", headers)?;
             targets.push(Target {
-                id: Some(id.clone()),
+                listings: vec![Server::clone(server)],
+                local: None,
                 conductor: conductor.ok_or_else(|| TargetError::MissingUrl { id: id.clone() })?,
                 op_node: parse_member_url(file, id, "node_rpc_url", headers)?,
             });
@@ -54,9 +62,9 @@ impl Target {
         Ok(targets)
     }
 
-    /// Returns whether the server id is known, as it is from a members file.
-    pub(crate) fn has_id(&self) -> bool {
-        self.id.is_some()
+    /// Returns whether the target comes from a members file.
+    pub(crate) fn is_listed(&self) -> bool {
+        !self.listings.is_empty()
     }
 
     /// Returns the address of the op-conductor, which displays without its secrets.
@@ -108,7 +116,7 @@ mod tests {
         let targets =
             parse_targets("conductor_rpc_url = 'http://a:1'\nnode_rpc_url = 'http://b:2/secret'")
                 .unwrap();
-        assert_eq!(targets[0].id.as_deref(), Some("n1"));
+        assert_eq!(targets[0].listings[0].id, "n1");
         assert_eq!(targets[0].conductor.to_string(), "a:1");
         assert_eq!(
             targets[0].op_node.as_ref().unwrap().to_string(),

@@ -28,12 +28,15 @@ struct MockCluster {
     /// The number of proxied calls that each server has refused, as a follower does with a
     /// warning.
     refused_calls: [usize; 3],
+    /// The RPC addresses, which are also the Raft addresses.
+    addresses: [String; 3],
 }
 
 impl MockCluster {
     fn call(&mut self, position: usize, request: &Value) -> Result<Value, &'static str> {
         let is_healthy = self.unhealthy_id != Some(IDS[position]);
-        let members = IDS.map(|id| json!({"id": id, "addr": "no port", "suffrage": 0}));
+        let members = [0, 1, 2]
+            .map(|index| json!({"id": IDS[index], "addr": self.addresses[index], "suffrage": 0}));
         match request["method"].as_str().unwrap() {
             "conductor_leader" if position == 0 && self.leaderless_responses > 0 => {
                 self.leaderless_responses -= 1;
@@ -68,11 +71,14 @@ impl MockCluster {
         let cluster = Arc::new(Mutex::new(self));
         let targets = [0, 1, 2].map(|position| {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            cluster.lock().unwrap().addresses[position] =
+                listener.local_addr().unwrap().to_string();
             let url = format!("http://{}", listener.local_addr().unwrap());
             let cluster = Arc::clone(&cluster);
             thread::spawn(move || {
                 for stream in listener.incoming().flatten() {
-                    respond(&stream, &cluster, position).unwrap();
+                    // A probe of the Raft port sends no request.
+                    _ = respond(&stream, &cluster, position);
                 }
             });
             Target::from_url(&url, &[]).unwrap()
@@ -82,7 +88,7 @@ impl MockCluster {
             failover,
             ..Timeouts::default()
         };
-        let observations = observe_targets(&targets, &[], timeouts).unwrap();
+        let observations = observe_targets(&targets, &[], None, timeouts);
         let refused_calls = cluster.lock().unwrap().refused_calls;
         (observations, refused_calls)
     }

@@ -22,6 +22,19 @@ impl fmt::Display for Problem {
                 f,
                 "the databases of {ids} were deleted while op-conductor has them open"
             ),
+            Cause::WrongUrl => write!(f, "a URL of {ids} leads to a program of another server"),
+            Cause::ChainForked { last_common_block } => {
+                write!(f, "the chain has forked")?;
+                if let Some(number) = last_common_block {
+                    write!(f, " after block {number}")?;
+                }
+                if !self.servers.is_empty() {
+                    write!(f, ", with {ids} on another branch")?;
+                }
+                Ok(())
+            }
+            Cause::OwnCluster => write!(f, "{ids} {has} bootstrapped a separate cluster"),
+            Cause::OtherCluster => write!(f, "{ids} {is} in a cluster with other members"),
             Cause::ExternalSequencer => write!(
                 f,
                 "a sequencer outside this cluster is active, and {ids} {is} not paused"
@@ -29,6 +42,13 @@ impl fmt::Display for Problem {
             Cause::LeaderOverride => write!(
                 f,
                 "{ids} {has} a leader override (conductor_overrideLeader)"
+            ),
+            Cause::ConductorDisabled => {
+                write!(f, "the op-node of {ids} runs without --conductor.enabled")
+            }
+            Cause::WrongRaftAddress => write!(
+                f,
+                "the Raft address of {ids} is invalid, on loopback or shared"
             ),
             Cause::VolumeUnresponsive => write!(f, "the volume of {ids} does not respond"),
             Cause::DiskFull => write!(f, "the disk of {ids} is full"),
@@ -53,6 +73,7 @@ impl fmt::Display for Problem {
                 f,
                 "requests to the op-node or the execution client of {ids} time out"
             ),
+            Cause::AdminApiMissing => write!(f, "the op-node of {ids} has no admin API"),
             Cause::UnitFailing { unit } => {
                 write!(f, "the unit {} of {ids} keeps failing", one_line(unit))
             }
@@ -73,7 +94,11 @@ impl fmt::Display for Problem {
             ),
             Cause::ServerDown => write!(f, "{ids} {is} down"),
             Cause::ServerUnreachable => write!(f, "{ids} {is} unreachable"),
+            Cause::RpcAddressUnknown => write!(f, "the RPC address of {ids} is not known"),
             Cause::NoLeaderContact => write!(f, "{ids} {has} no contact with the leader"),
+            Cause::RaftPortUnreachable => {
+                write!(f, "this host cannot connect to the Raft port of {ids}")
+            }
             Cause::L1Stalled { age_seconds } => write!(
                 f,
                 "L1 is stalled or unreachable: the latest L1 block on {ids} is {} old",
@@ -86,9 +111,9 @@ impl fmt::Display for Problem {
                 f,
                 "the Raft log of {ids} has blocks up to {log_block}, but the op-nodes are at block {chain_block}"
             ),
-            Cause::RaftOnOtherBranch { block } => write!(
+            Cause::RaftOnOtherBranch { block, log_block } => write!(
                 f,
-                "block {block} in the Raft log of {ids} is not on the op-nodes' branch"
+                "block {block} in the Raft log of {ids}, which ends at block {log_block}, is not on the op-nodes' branch"
             ),
             Cause::RaftBypassed {
                 log_block,
@@ -113,6 +138,20 @@ impl fmt::Display for Problem {
                 "the Raft log of {ids} has no block, while the chain is at block {chain_block}"
             ),
             Cause::ConductorPaused => write!(f, "{ids} {is} paused"),
+            Cause::CatchingUp { age_seconds } => write!(
+                f,
+                "the chain is catching up, and is still {} behind",
+                Age(*age_seconds)
+            ),
+            Cause::FallingBehind { age_seconds } => write!(
+                f,
+                "the chain is {} behind the clock, and the delay is growing",
+                Age(*age_seconds)
+            ),
+            Cause::P2pDisabled => write!(
+                f,
+                "the op-node of {ids} has no peer-to-peer API (--p2p.disable)"
+            ),
             Cause::TooFewPeers {
                 connected,
                 required,
@@ -125,12 +164,15 @@ impl fmt::Display for Problem {
                 "the safe head does not advance (it is {} old)",
                 Age(*age_seconds)
             ),
-            Cause::BlocksNotPropagating => write!(
-                f,
-                "every follower is unhealthy, so the blocks of {ids} may not be reaching them"
-            ),
-            Cause::OpNodeBehind { blocks } => {
-                write!(f, "the op-node of {ids} is {blocks} blocks behind")
+            Cause::BlocksNotPropagating => {
+                write!(f, "no follower is seen to receive the blocks of {ids}")
+            }
+            Cause::OpNodeBehind { blocks, seconds } => {
+                write!(
+                    f,
+                    "the op-node of {ids} is {blocks} blocks ({}) behind",
+                    Age(*seconds)
+                )
             }
             Cause::LeadershipRotating => {
                 write!(f, "leadership keeps passing from one server to another")

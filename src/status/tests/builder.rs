@@ -6,7 +6,7 @@ use crate::host::{StartupStage, Supervisor, UnitActivity};
 use crate::payload::Hash;
 use crate::raft::{Server, Suffrage};
 use crate::status::cluster_status::{ClusterStatus, State};
-use crate::status::next_step::{Action, NextStep};
+use crate::status::next_step::{Action, Dependency, NextStep};
 use crate::status::observation::{
     Backend, BlockRef, Branches, ChainObservation, ChainProgress, ConductorObservation,
     LocalServer, LogComparison, LogObservation, LogRelation, NoResponse, Observations,
@@ -31,7 +31,7 @@ pub(super) fn block(number: u64) -> BlockRef {
         number,
         hash: Hash(hash),
         parent_hash: None,
-        timestamp: NOW,
+        timestamp: NOW - 2 * i64::try_from(HEAD.saturating_sub(number)).unwrap(),
     }
 }
 
@@ -49,13 +49,28 @@ pub(super) fn ids(ids: &[&str]) -> Vec<String> {
     ids.iter().map(|id| (*id).to_owned()).collect()
 }
 
+pub(super) fn transfer_from_a_to(target: &str) -> Action {
+    Action::TransferLeadership {
+        leader: "a".to_owned(),
+        target: target.to_owned(),
+        target_address: format!("{target}:50050"),
+    }
+}
+
+pub(super) fn check(servers: &[&str], dependency: Dependency) -> Action {
+    Action::CheckDependency {
+        servers: ids(servers),
+        dependency,
+    }
+}
+
 /// The observations of a cluster. Each method changes what is seen of it.
 #[derive(Debug, Clone)]
-pub(super) struct Cluster(pub Observations);
+pub(crate) struct Cluster(pub Observations);
 
 impl Cluster {
     /// Returns the voters a, b and c as they are seen by URL. The leader is a.
-    pub(super) fn healthy() -> Cluster {
+    pub(crate) fn healthy() -> Cluster {
         Cluster::with_voters(&ALL)
     }
 
@@ -68,6 +83,7 @@ impl Cluster {
                 block_time: Some(Duration::from_secs(2)),
                 head_age_seconds: Some(1),
                 branches: Branches::Same,
+                ..ChainObservation::default()
             },
             ..Observations::default()
         };
@@ -76,6 +92,7 @@ impl Cluster {
                 display: format!("{}:8547", member.id),
                 command_url: None,
                 is_derived: true,
+                netns_pid: None,
             };
             let mut server = ServerObservation::new(&member.id, Some(member.clone()), rpc);
             server.conductor = Ok(ConductorObservation {
@@ -125,7 +142,7 @@ impl Cluster {
     }
 
     /// Makes an op-node visible, and changes its responses. By default, it follows at [`HEAD`].
-    pub(super) fn op_node(self, id: &str, change: impl FnOnce(&mut OpNodeObservation)) -> Cluster {
+    pub(crate) fn op_node(self, id: &str, change: impl FnOnce(&mut OpNodeObservation)) -> Cluster {
         self.server(id, |server| {
             let mut op_node = server
                 .op_node
@@ -133,7 +150,7 @@ impl Cluster {
                 .cloned()
                 .unwrap_or(OpNodeObservation {
                     unsafe_head: block(HEAD),
-                    l1_head: Some(block(7)),
+                    l1_head: Some(block(HEAD)),
                     clock: Some(NOW),
                     is_sequencing: Some(false),
                     ..OpNodeObservation::default()
@@ -169,6 +186,32 @@ impl Cluster {
             server.op_node_rpc = Some(RpcEndpoint::default());
         })
         .op_node(id, |op_node| op_node.is_conductor_enabled = Some(true))
+    }
+
+    /// Queries every op-node at its own address.
+    pub(super) fn with_members_file(self) -> Cluster {
+        let ids: Vec<String> = self
+            .0
+            .servers
+            .iter()
+            .map(|server| server.id.clone())
+            .collect();
+        ids.iter()
+            .fold(self, |cluster, id| cluster.direct_op_node(id))
+    }
+
+    /// Sets an op-node back by a number of blocks.
+    pub(super) fn behind(self, id: &str, blocks: u64) -> Cluster {
+        self.op_node(id, |op_node| op_node.unsafe_head = block(HEAD - blocks))
+    }
+
+    /// Puts an op-node on another branch, which advances.
+    pub(super) fn forked(mut self, id: &str) -> Cluster {
+        self.0.chain.branches = Branches::Diverged;
+        self.op_node(id, |op_node| {
+            op_node.is_on_other_branch = true;
+            op_node.has_advanced = true;
+        })
     }
 
     /// Sets the last block of a local log, and its relation to the head of the server's op-node.

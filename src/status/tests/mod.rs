@@ -1,7 +1,9 @@
 //! Tests of the classification and of the next step, on observations that are built in memory.
 
-mod builder;
+pub(super) mod builder;
+mod failover;
 mod properties;
 mod random_cluster;
+mod safe_steps;
 mod sequencing;
 mod server_failures;

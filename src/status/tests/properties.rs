@@ -141,7 +141,13 @@ fn is_state_proven(observations: &Observations, status: &ClusterStatus) -> bool 
                     ChainProgress::Advancing | ChainProgress::BeforeGenesis { .. }
                 )
         }
-        State::Halted => progress == ChainProgress::Stalled,
+        State::Halted => {
+            let is_leaders_op_node_down = observations.servers.iter().any(|server| {
+                is_leader(observations, &server.id) && matches!(server.op_node, Backend::Failed(_))
+            });
+            progress == ChainProgress::Stalled
+                || (progress == ChainProgress::Unknown && is_leaders_op_node_down)
+        }
         State::SplitBrain => sequencer_count(observations) > 1,
         State::Standby => {
             progress == ChainProgress::Advancing
@@ -363,10 +369,16 @@ fn can_receive_leadership(observations: &Observations, target: &ServerObservatio
     let has_healthy_voter = voters
         .iter()
         .any(|server| reports(server, |response| response.is_healthy == Some(true)));
-    let is_behind = target
-        .op_node
-        .status()
-        .is_some_and(|op_node| op_node.unsafe_head.number < highest_head(observations));
+    let is_behind = target.op_node.status().is_some_and(|op_node| {
+        // On a chain that advances, the blocks of the last seconds may still be on their way.
+        if observations.chain.progress == ChainProgress::Advancing {
+            op_nodes(observations)
+                .iter()
+                .any(|other| other.unsafe_head.timestamp > op_node.unsafe_head.timestamp + 4)
+        } else {
+            op_node.unsafe_head.number < highest_head(observations)
+        }
+    });
     voters.contains(&target)
         && target.identity == Identity::Confirmed
         && !is_behind
@@ -381,7 +393,7 @@ fn can_start_sequencer(observations: &Observations, leader: &ServerObservation) 
     let has_later_block = log.comparison.is_some_and(|comparison| {
         matches!(
             comparison.relation,
-            LogRelation::Ahead | LogRelation::AheadWithGap
+            LogRelation::Ahead | LogRelation::AheadWithGap | LogRelation::OtherBranch
         )
     });
     let has_highest_head = leader

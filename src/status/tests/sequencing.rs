@@ -1,17 +1,9 @@
 //! Situations in which no sequencer, the wrong one, or more than one is active.
 
-use super::builder::{ALL, Cluster, HEAD, block, ids};
+use super::builder::{ALL, Cluster, HEAD, block, ids, transfer_from_a_to};
 use crate::status::cluster_status::State;
 use crate::status::next_step::{Action, Dependency, PauseReason, Runbook};
 use crate::status::observation::{Branches, ChainProgress, Identity, LogRelation};
-
-fn transfer_from_a_to(target: &str) -> Action {
-    Action::TransferLeadership {
-        leader: "a".to_owned(),
-        target: target.to_owned(),
-        target_address: format!("{target}:50050"),
-    }
-}
 
 /// Returns a halted cluster, seen from the leader's host, whose log ends before the chain does.
 fn halted_after_bypassing_raft() -> Cluster {
@@ -160,7 +152,7 @@ fn second_sequencer_is_a_split_brain() {
             servers: ids(&["c"]),
         });
     cluster
-        .op_node("c", |op_node| op_node.unsafe_head = block(HEAD + 9))
+        .behind("a", 9)
         .assert_step(Action::FollowRunbook(Runbook::ReturnToRaft));
 }
 
@@ -208,7 +200,9 @@ fn override_that_keeps_the_chain_going_is_not_cleared() {
             State::Degraded,
             &["leader_override", "conductor_paused", "no_leader"],
         )
-        .assert_step(Action::FollowRunbook(Runbook::ReturnToRaft));
+        .assert_step(Action::KeepOverride {
+            servers: ids(&["b"]),
+        });
 }
 
 #[test]
@@ -322,10 +316,20 @@ fn manual_start_needs_every_op_node_on_one_branch() {
         server: "a".to_owned(),
         hash: block(HEAD).hash,
     });
-    for branches in [Branches::Unknown, Branches::Diverged] {
-        cluster.0.chain.branches = branches;
-        cluster.assert_confirmed_step(Action::CompareHeads { unseen: Vec::new() });
-    }
+    cluster.0.chain.branches = Branches::Unknown;
+    cluster.assert_confirmed_step(Action::CompareHeads { unseen: Vec::new() });
+    cluster.forked("c").assert_step(Action::ChooseBranch);
+}
+
+#[test]
+fn manual_start_names_the_blocks_that_raft_has_on_another_branch() {
+    ready_for_manual_start()
+        .log("a", Some(HEAD + 5), LogRelation::OtherBranch)
+        .assert_confirmed_step(Action::AbandonRaftBranch {
+            server: "a".to_owned(),
+            hash: block(HEAD).hash,
+            log_block: HEAD + 5,
+        });
 }
 
 #[test]
@@ -407,7 +411,7 @@ fn sample_during_a_rotation_is_not_a_loss_of_the_leader() {
             State::Halted,
             &["leadership_rotating", "server_unhealthy", "chain_halted"],
         )
-        .assert_step(Action::FollowRunbook(Runbook::ChainHalted));
+        .assert_step(Action::RunStatusOn { servers: ids(&ALL) });
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Situations in which a server fails, or cannot be seen.
 
-use super::builder::{ALL, Cluster, NOW, block, ids, voter};
+use super::builder::{ALL, Cluster, NOW, block, check, ids, transfer_from_a_to, voter};
 use crate::host::{Freeze, StartupStage, Supervisor, UnitActivity};
 use crate::raft::Suffrage;
 use crate::status::cluster_status::{Check, Membership, NotChecked, Role, State};
@@ -9,13 +9,6 @@ use crate::status::observation::{
     Backend, ChainProgress, DeletedDatabases, DeletedState, Identity, LogRelation, NoResponse,
     PortState, StateCondition,
 };
-
-fn check(servers: &[&str], dependency: Dependency) -> Action {
-    Action::CheckDependency {
-        servers: ids(servers),
-        dependency,
-    }
-}
 
 fn read_unit_log(server: &str) -> Action {
     Action::ReadConductorLog {
@@ -61,7 +54,7 @@ fn healthy_cluster_has_no_step_and_lists_what_was_not_checked() {
 fn fault_tolerance_counts_only_ready_voters() {
     let five = Cluster::with_voters(&["a", "b", "c", "d", "e"]);
     five.assert_tolerance(Some(2));
-    five.clone().paused(&["e"]).assert_tolerance(Some(1));
+    five.clone().down("e").assert_tolerance(Some(1));
     five.unhealthy(&["d"]).down("e").assert_tolerance(Some(0));
     Cluster::with_voters(&["a"])
         .assert_state(State::Healthy, &[])
@@ -211,7 +204,7 @@ fn forwarded_port_reports_the_leader_but_no_health() {
     for id in ALL {
         cluster = cluster.silent(id, NoResponse::UnresolvedHost, PortState::Unknown);
     }
-    cluster.assert_state(State::Unknown, &["server_unreachable"]);
+    cluster.assert_state(State::Unknown, &["rpc_address_unknown"]);
     assert_eq!(cluster.status().leader.as_deref(), Some("a"));
 
     let through_leader = Cluster::healthy()
@@ -491,7 +484,7 @@ fn frozen_op_node_of_the_leader_explains_the_halt() {
         });
     cluster
         .assert_state(State::Halted, &["backend_unresponsive", "chain_halted"])
-        .assert_step(check(&["a"], Dependency::OpNodeOrExecutionClient));
+        .assert_confirmed_step(transfer_from_a_to("b"));
 }
 
 #[test]
@@ -534,9 +527,14 @@ fn missing_peers_are_the_cause_of_unhealthy_servers() {
 fn followers_that_all_fall_behind_point_to_the_leader() {
     Cluster::healthy()
         .unhealthy(&["b", "c"])
+        .behind("b", 9)
         .assert_state(
             State::Degraded,
-            &["blocks_not_propagating", "server_unhealthy"],
+            &[
+                "blocks_not_propagating",
+                "op_node_behind",
+                "server_unhealthy",
+            ],
         )
         .assert_step(check(&["a"], Dependency::BlockGossip));
 }

@@ -47,7 +47,7 @@ enum Program {
 /// A cluster of three servers, which serves until the test process exits.
 pub(super) struct MockCluster {
     pub(super) conductor_urls: Vec<String>,
-    op_node_urls: Vec<String>,
+    pub(super) op_node_urls: Vec<String>,
     behavior: Arc<Mutex<Behavior>>,
 }
 
@@ -275,10 +275,11 @@ impl Behavior {
             100
         };
         let hash = format!("0x{number:064x}");
+        let parent_hash = format!("0x{:064x}", number - 1);
         let timestamp = GENESIS_TIME + number * self.block_seconds;
         Some(match method {
             "optimism_syncStatus" => {
-                json!({"unsafe_l2": {"number": number, "hash": hash, "timestamp": timestamp}})
+                json!({"unsafe_l2": {"number": number, "hash": hash, "parentHash": parent_hash, "timestamp": timestamp}})
             }
             "optimism_rollupConfig" => json!({"block_time": self.block_seconds}),
             "admin_sequencerActive" => json!(self.sequencers.contains(&id)),

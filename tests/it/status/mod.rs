@@ -6,6 +6,7 @@
 mod arguments;
 mod mock_cluster;
 mod output;
+mod repetition;
 mod states;
 
 use std::path::Path;

@@ -168,3 +168,30 @@ fn expect_is_compared_with_the_running_membership() {
     assert_state(&other["live"][0], "degraded", 1);
     assert_eq!(other["live"][0]["problems"][0]["id"], "membership_mismatch");
 }
+
+#[test]
+fn repeated_or_swapped_op_node_url_is_no_second_sequencer() {
+    let mock = MockCluster::start();
+    let [leader, follower] = [0, 1].map(|index| format!("'{}'", mock.op_node_urls[index]));
+    let repeated = mock.ops_config().replace(&follower, &leader);
+    let swapped = repeated.replacen(&leader, &follower, 1);
+    for config in [repeated, swapped] {
+        let dir = temp_dir();
+        fs::write(dir.path().join("config.toml"), config).unwrap();
+        let cluster = run_json(dir.path(), "status --members config.toml")["live"][0].take();
+        assert_state(&cluster, "degraded", 1);
+        assert_eq!(cluster["problems"][0]["id"], "wrong_url");
+        assert_eq!(cluster["step"]["action"], "check_running_cluster");
+    }
+}
+
+#[test]
+fn leader_of_another_cluster_on_the_same_chain_is_a_split_brain() {
+    let mock = MockCluster::start();
+    let other = MockCluster::start();
+    assert_state(
+        &status(&format!("{} {}", other.conductor_urls[0], mock.urls())),
+        "split_brain",
+        1,
+    );
+}

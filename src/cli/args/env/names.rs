@@ -29,7 +29,7 @@ pub(super) const GO_TOOL_FLAGS: [&str; 7] = [
 pub(super) const SAFETY_OVERRIDE_FLAGS: [&str; 2] = ["ALLOW", "NO_HASH_CHECK"];
 
 /// The flags of `status` that `verify` does not have.
-const STATUS_ONLY_FLAGS: [&str; 2] = ["MEMBERS", "NETWORK"];
+const STATUS_ONLY_FLAGS: [&str; 5] = ["MEMBERS", "NETWORK", "WAIT", "WATCH", "TIMEOUT"];
 
 /// The names by which the environment can set a flag.
 pub(super) struct FlagNames<'a> {

@@ -100,7 +100,7 @@ impl Options {
         let expected = self.checks.read_expected()?;
         self.checks
             .for_running_cluster(argv, expected, format.into())?
-            .run(targets)
+            .run(&targets)
     }
 
     /// Returns whether the flags call for the state files of the local op-conductors to be checked.

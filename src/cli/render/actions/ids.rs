@@ -97,6 +97,8 @@ pub(crate) enum ActionId {
     WaitForCatchUp,
     CompareUnsafeHeads,
     CheckRaftConnectivity,
+    KeepOverride,
+    ChooseBranch,
     FollowRunbook,
 }
 
@@ -124,6 +126,8 @@ pub(crate) enum ConditionId {
     SingleChain,
     PlanRefused,
     NoOtherSequencer,
+    BranchChosen,
+    OpNodeRestarted,
     RollbackWanted,
     ClientsOnOtherFork,
 }

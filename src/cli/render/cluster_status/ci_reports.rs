@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use super::ClusterReport;
+use super::text::state_word;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output::print_workflow_commands;
 use crate::cli::render::output_file::write_report;
@@ -9,12 +11,13 @@ use crate::cli::render::text::ResultWord;
 use crate::cli::render::{github, html, junit};
 use crate::report::Severity;
 
-/// The name of the test suite and of the page. CI systems track a test by this name, so it is the
-/// same for `verify` and `status`.
+/// The name of the test suite. CI systems track a test by this name, so it is the same for
+/// `verify` and `status`.
 const REPORT_NAME: &str = "verify";
 
 /// Writes `text` to the JUnit and HTML reports that were requested.
 pub(crate) fn write_report_files(
+    reports: &[ClusterReport],
     verdict: Verdict,
     text: &str,
     junit_file: Option<&Path>,
@@ -27,11 +30,10 @@ pub(crate) fn write_report_files(
         )?;
     }
     if let Some(file) = html_file {
-        write_report(
-            "--html",
-            file,
-            &html::text_page(REPORT_NAME, result_word(verdict), text),
-        )?;
+        let title = reports
+            .first()
+            .map_or(result_word(verdict), |report| state_word(report.state()));
+        write_report("--html", file, &html::text_page("status", title, text))?;
     }
     Ok(())
 }

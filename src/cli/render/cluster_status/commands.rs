@@ -1,6 +1,7 @@
 //! The shell commands of the next step. Each function returns `None` if a fact is missing without
 //! which its command would not work as pasted.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::Value;
@@ -28,16 +29,19 @@ pub(super) struct Call<'a> {
 
 /// Returns the command that sends `call` to all of its servers. It never omits a server.
 pub(super) fn send(call: &Call<'_>, observations: &Observations) -> Option<String> {
-    let mut urls = Vec::new();
+    let mut urls_by_namespace: BTreeMap<Option<u32>, Vec<String>> = BTreeMap::new();
     for id in call.servers {
-        urls.push(command_url(find_server(observations, id)?, call.receiver)?);
+        let server = find_server(observations, id)?;
+        urls_by_namespace
+            .entry(netns_pid(server, observations))
+            .or_default()
+            .push(command_url(server, call.receiver)?);
     }
-    Some(direct_curl_command(
-        netns_pid(observations),
-        &urls,
-        call.method,
-        &call.params,
-    ))
+    let commands: Vec<String> = urls_by_namespace
+        .iter()
+        .map(|(pid, urls)| direct_curl_command(*pid, urls, call.method, &call.params))
+        .collect();
+    Some(commands.join(" &&\n"))
 }
 
 /// Returns the command that posts blocks from the log of the local server `id` to its op-node.
@@ -47,10 +51,11 @@ pub(super) fn replay_blocks(
     observations: &Observations,
 ) -> Option<String> {
     let server = find_server(observations, id)?;
-    let dir = server.local.as_ref()?.dir.as_deref()?;
+    let local = server.local.as_ref()?;
+    let dir = local.replaced_dir.as_ref().or(local.dir.as_ref())?;
     let url = command_url(server, Receiver::OpNode)?;
     Some(direct_replay_blocks_command(
-        netns_pid(observations),
+        netns_pid(server, observations),
         &shell_quote_path(dir),
         first_block,
         &url,
@@ -119,11 +124,11 @@ fn command_url(server: &ServerObservation, receiver: Receiver) -> Option<String>
     }
 }
 
-/// Returns a process in the cluster's network namespace, if the operator's shell is in another one.
+/// Returns a process in the server's network namespace, if the operator's shell is in another one.
 /// There, the same addresses may belong to another chain.
-fn netns_pid(observations: &Observations) -> Option<u32> {
+fn netns_pid(server: &ServerObservation, observations: &Observations) -> Option<u32> {
     match observations.vantage {
-        Vantage::MemberNamespace { pid } => Some(pid),
-        Vantage::Remote | Vantage::MemberHost => None,
+        Vantage::MemberNamespace { pid } => server.rpc.netns_pid.or(Some(pid)),
+        Vantage::Remote | Vantage::MemberHost => server.rpc.netns_pid,
     }
 }

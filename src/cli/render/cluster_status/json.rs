@@ -72,7 +72,11 @@ struct NotCheckedJson<'a> {
 
 /// Returns an array with one object for each cluster.
 pub(crate) fn to_json(reports: &[ClusterReport]) -> impl Serialize {
-    reports.iter().map(cluster_json).collect::<Vec<_>>()
+    reports
+        .iter()
+        .filter(|report| report.is_found)
+        .map(cluster_json)
+        .collect::<Vec<_>>()
 }
 
 fn cluster_json(report: &ClusterReport) -> ClusterJson<'_> {

@@ -9,6 +9,8 @@ mod steps;
 mod tests;
 mod text;
 
+use std::collections::BTreeMap;
+
 pub(crate) use ci_reports::{print_for_github, write_report_files};
 pub(crate) use json::to_json;
 pub(crate) use prometheus::render_gauges;
@@ -16,7 +18,7 @@ pub(crate) use text::{render_text, render_text_without_steps};
 
 use super::actions::RenderedStep;
 use super::text::shell_quote_path;
-use crate::cli::failure::Verdict;
+use crate::cli::failure::{ErrorJson, Verdict};
 use crate::host::VisibilityGap;
 use crate::status::cluster_status::{ClusterStatus, State};
 use crate::status::observation::Observations;
@@ -30,6 +32,8 @@ pub(crate) struct ClusterReport {
     name: String,
     outcome: Outcome,
     step: Option<RenderedStep>,
+    /// Whether there is a cluster at all. The JSON output lists only those that were found.
+    is_found: bool,
 }
 
 /// The result of checking one cluster.
@@ -56,29 +60,43 @@ impl ClusterReport {
                 observations: Box::new(observations),
             },
             step,
+            is_found: true,
         }
     }
 
     /// Creates the report for a cluster that could not be queried.
-    pub(crate) fn unchecked(
-        name: String,
-        reason: String,
-        step: Option<RenderedStep>,
-    ) -> ClusterReport {
+    fn unchecked(name: String, reason: String, step: Option<RenderedStep>) -> ClusterReport {
         ClusterReport {
             name,
             outcome: Outcome::Unchecked { reason },
             step,
+            is_found: true,
         }
     }
 
+    /// Creates the reports for the clusters of this host. Two containers can use the same
+    /// directory, so a repeated name gets a number. Prometheus rejects a repeated series.
+    pub(crate) fn from_local_clusters(clusters: Vec<LocalCluster>) -> Vec<ClusterReport> {
+        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+        let mut reports = Vec::new();
+        for cluster in clusters {
+            let mut report = ClusterReport::from_local(cluster);
+            let count = counts.entry(report.name.clone()).or_default();
+            *count += 1;
+            if *count > 1 {
+                report.name += &format!(" ({count})");
+            }
+            reports.push(report);
+        }
+        reports
+    }
+
     /// Creates the report for a cluster that has an op-conductor on this host.
-    pub(crate) fn from_local(cluster: LocalCluster) -> ClusterReport {
-        let name = match (&cluster.dir, cluster.pid) {
-            (Some(dir), _) => shell_quote_path(dir),
-            (None, Some(pid)) => format!("op-conductor {pid}"),
-            (None, None) => "op-conductor".to_owned(),
-        };
+    fn from_local(cluster: LocalCluster) -> ClusterReport {
+        let name = cluster
+            .stable_dir
+            .as_deref()
+            .map_or_else(|| "op-conductor".to_owned(), shell_quote_path);
         match cluster.observations {
             Ok(observations) => ClusterReport::new(name, observations),
             Err(reason) => {
@@ -99,7 +117,10 @@ impl ClusterReport {
             None | Some(VisibilityGap::SystemdTimedOut) => steps::name_a_target(),
             Some(_) => steps::run_as_root(),
         };
-        ClusterReport::unchecked("localhost".to_owned(), reason, Some(step))
+        ClusterReport {
+            is_found: false,
+            ..ClusterReport::unchecked("localhost".to_owned(), reason, Some(step))
+        }
     }
 
     /// Returns the status, or `None` if the cluster could not be queried.
@@ -108,6 +129,31 @@ impl ClusterReport {
             Outcome::Checked { status, .. } => Some(status),
             Outcome::Unchecked { .. } => None,
         }
+    }
+
+    fn observations(&self) -> Option<&Observations> {
+        match &self.outcome {
+            Outcome::Checked { observations, .. } => Some(observations),
+            Outcome::Unchecked { .. } => None,
+        }
+    }
+
+    /// Returns the error of the first URL, if none of the user's URLs responds.
+    pub(crate) fn connection_error(&self) -> Option<ErrorJson> {
+        let server = self
+            .observations()
+            .filter(|observations| observations.is_empty())?
+            .all_servers()
+            .next()?;
+        let reason = server.conductor.as_ref().err()?;
+        Some(ErrorJson {
+            message: format!(
+                "cannot query op-conductor at {}: {reason}",
+                server.rpc.display
+            ),
+            hint: self.step.as_ref().map(|step| step.text.clone()),
+            exit_status: self.verdict().exit_code(),
+        })
     }
 
     /// Returns the id of the leader and its RPC address for printed commands, if the leader

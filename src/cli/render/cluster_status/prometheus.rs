@@ -52,6 +52,7 @@ pub(crate) fn render_gauges(reports: &[ClusterReport], now: Timestamp) -> String
             "Whether the server is known to be the Raft leader.",
             |server| Some(server.role == Role::Leader),
         ),
+        info_gauge(reports),
         problem_gauge(reports),
         timestamp_gauge(reports, now),
     ];
@@ -107,6 +108,42 @@ fn server_gauge(
                 );
             }
         }
+    }
+    gauge
+}
+
+fn info_gauge(reports: &[ClusterReport]) -> Gauge {
+    let mut gauge = Gauge::new(
+        "cluster_info",
+        "Always 1. The labels genesis and members are the same on every host of a cluster.",
+    );
+    for report in reports {
+        let Some(observations) = report.observations() else {
+            continue;
+        };
+        let mut members: Vec<String> = observations
+            .servers
+            .iter()
+            .filter_map(|server| server.member.as_ref())
+            .map(|member| format!("{}={}", member.id, member.address))
+            .collect();
+        if members.is_empty() {
+            continue;
+        }
+        members.sort();
+        let genesis = observations
+            .chain
+            .genesis_hash
+            .map(|hash| hash.to_string())
+            .unwrap_or_default();
+        gauge.set(
+            &[
+                ("cluster", &report.name),
+                ("genesis", &genesis),
+                ("members", &members.join(",")),
+            ],
+            1,
+        );
     }
     gauge
 }

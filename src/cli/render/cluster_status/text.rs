@@ -11,7 +11,7 @@ use crate::status::cluster_status::{
     BlockProduction, Check, ClusterStatus, ConductorState, Membership, NotChecked, Quorum, Role,
     ServerStatus, State,
 };
-use crate::status::observation::{Identity, Observations, ServerObservation};
+use crate::status::observation::{Identity, NoResponse, Observations, ServerObservation};
 use crate::status::problem::{Age, Cause, Problem};
 
 /// The number of problems that are listed below the table without `--verbose`.
@@ -60,16 +60,16 @@ fn status_sections(
         }
     };
 
-    let (summary, other_problems) = summarize(status);
+    let (summary, other_problems) = if observations.is_empty() {
+        (describe_silence(observations), Vec::new())
+    } else {
+        summarize(status)
+    };
     let mut details = problem_lines(&other_problems, verbosity)
         + &connection_lines(status, observations, verbosity);
-    details.extend(
-        status
-            .quorum
-            .map(|quorum| quorum_line(quorum, &status.not_checked)),
-    );
+    details.extend(status.quorum.map(|quorum| quorum_line(quorum, status)));
     // During an incident, the problems matter more than the limits of the check.
-    if status.problems.is_empty() || verbosity == Verbosity::Verbose {
+    if (status.problems.is_empty() && !observations.is_empty()) || verbosity == Verbosity::Verbose {
         details += &not_checked_line(&status.not_checked);
         details += &private_rpc_line(status, observations);
     }
@@ -83,7 +83,7 @@ fn status_sections(
     sections
 }
 
-fn state_word(state: State) -> &'static str {
+pub(super) fn state_word(state: State) -> &'static str {
     match state {
         State::Healthy => "HEALTHY",
         State::Degraded => "DEGRADED",
@@ -122,6 +122,13 @@ fn summarize(status: &ClusterStatus) -> (String, Vec<&Problem>) {
         _ => format!("{production}, and {first}"),
     };
     (summary, problems)
+}
+
+fn describe_silence(observations: &Observations) -> String {
+    match observations.all_servers().count() {
+        1 => "the server does not respond".to_owned(),
+        count => format!("none of the {count} servers responds"),
+    }
 }
 
 fn describe_production(status: &ClusterStatus) -> String {
@@ -204,6 +211,7 @@ fn conductor_cell(state: ConductorState) -> &'static str {
         ConductorState::Paused => "paused",
         ConductorState::Stopped => "stopped",
         ConductorState::RaftPortOpen => "Raft port open",
+        ConductorState::InOtherCluster => "other cluster",
         ConductorState::Down => "down",
         ConductorState::Unreachable => "unreachable",
     }
@@ -253,6 +261,8 @@ fn connection_lines(
         let conductor = status.server(&server.id).map(|server| server.conductor);
         let is_unreachable = matches!(conductor, None | Some(ConductorState::Unreachable));
         if let Err(reason) = &server.conductor
+            && *reason != NoResponse::NotQueried
+            && !server.is_in_other_cluster()
             && (is_unreachable || verbosity == Verbosity::Verbose)
         {
             text += &wrap(
@@ -261,6 +271,22 @@ fn connection_lines(
                 &format!("No response from {}: {reason}", describe_endpoint(server)),
             );
         }
+    }
+
+    let renamed: Vec<String> = observations
+        .servers
+        .iter()
+        .filter_map(|server| Some(format!("{} is {}", server.listed_as.as_ref()?, server.id)))
+        .collect();
+    if !renamed.is_empty() {
+        text += &wrap(
+            "",
+            2,
+            &format!(
+                "The names in the members file are not the Raft ids: {}",
+                join_with_and(&renamed)
+            ),
+        );
     }
 
     let assumed: Vec<String> = observations
@@ -274,7 +300,7 @@ fn connection_lines(
             "",
             2,
             &format!(
-                "Assumed from the order of the URLs: {}",
+                "Assumed, because followers do not report their ids: {}",
                 join_with_and(&assumed)
             ),
         );
@@ -326,8 +352,9 @@ fn private_rpc_line(status: &ClusterStatus, observations: &Observations) -> Stri
 }
 
 /// Renders the quorum. Unchecked voters are counted too, so that they do not appear to have failed.
-fn quorum_line(quorum: Quorum, not_checked: &[NotChecked]) -> String {
-    let unchecked = not_checked
+fn quorum_line(quorum: Quorum, status: &ClusterStatus) -> String {
+    let unchecked = status
+        .not_checked
         .iter()
         .find(|entry| entry.check == Check::ConductorState)
         .map(|entry| format!(", {} not checked", entry.servers.len()))
@@ -336,8 +363,16 @@ fn quorum_line(quorum: Quorum, not_checked: &[NotChecked]) -> String {
     let tolerance = quorum
         .fault_tolerance
         .map_or_else(|| "unknown".to_owned(), |count| count.to_string());
+    let has_unseen_standby = status.servers.iter().any(|server| {
+        server.is_ready && server.membership == Membership::Voter && server.is_sequencing.is_none()
+    });
+    let caveat = if has_unseen_standby && quorum.fault_tolerance > Some(0) {
+        ", if the standbys'\n  op-nodes are ready. To check them, use --members."
+    } else {
+        ""
+    };
     format!(
-        "Quorum: {} of {voters} ready{unchecked}, {} required. Fault tolerance: {tolerance}\n",
+        "Quorum: {} of {voters} ready{unchecked}, {} required. Fault tolerance: {tolerance}{caveat}\n",
         quorum.ready, quorum.required
     )
 }
@@ -355,6 +390,7 @@ fn describe_check(not_checked: &NotChecked) -> String {
     match not_checked.check {
         Check::ConductorState => format!("the state of op-conductor on {}", join_with_and(servers)),
         Check::Sequencing => format!("whether {} sequencing", ids_with_verb(servers, "is", "are")),
+        Check::Identity => format!("whether the URLs really lead to {}", join_with_and(servers)),
         Check::RaftLog => "whether blocks are committed to Raft".to_owned(),
     }
 }

@@ -6,6 +6,7 @@ use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::shell_quote;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{Dependency, Runbook};
+use crate::status::observation::{NoResponse, Observations};
 use crate::status::problem::Cause;
 use crate::text::one_line;
 
@@ -18,6 +19,22 @@ pub(super) fn keep_paused() -> RenderedStep {
         text,
         Some("op-conductor-init handover --help".to_owned()),
     )
+}
+
+pub(super) fn keep_override(servers: &[String]) -> RenderedStep {
+    let text = format!(
+        "Keep the sequencer and any override of {}, because the chain depends on them and Raft has no leader. First bring back a quorum of the voters, and start each op-conductor with --paused so that it does not fork the chain. Then run `status` again",
+        join_with_and(servers)
+    );
+    manual_step(ActionId::KeepOverride, &text)
+}
+
+pub(super) fn check_urls(servers: &[String]) -> RenderedStep {
+    let text = format!(
+        "Give `status` the URL of every server, as arguments or with --members. Check that each URL of {} leads to that server and to no other",
+        join_with_and(servers)
+    );
+    manual_step(ActionId::CheckRunningCluster, &text)
 }
 
 pub(super) fn wait_for_catch_up(leader: &str) -> RenderedStep {
@@ -66,11 +83,33 @@ pub(super) fn run_status_on(servers: &[String]) -> RenderedStep {
     manual_step(ActionId::VerifyOtherServers, &text)
 }
 
-pub(super) fn check_reachability(servers: &[String], is_quorum_at_risk: bool) -> RenderedStep {
-    let mut text = format!(
-        "Check {}, and run `status` there. If an RPC server has another address, give `status` the URL of every server",
-        hosts_of(servers)
-    );
+pub(super) fn check_reachability(
+    servers: &[String],
+    is_quorum_at_risk: bool,
+    observations: &Observations,
+) -> RenderedStep {
+    let mut text = format!("Check {}, and run `status` there", hosts_of(servers));
+    let silent: Vec<_> = observations
+        .all_servers()
+        .filter(|server| servers.contains(&server.id))
+        .collect();
+    if silent.iter().any(|server| server.rpc.is_derived)
+        || (observations.is_empty() && silent.len() == 1)
+    {
+        text += ". If an RPC server has another address, give `status` the URL of every server";
+    }
+    if silent
+        .iter()
+        .any(|server| !server.rpc.is_derived && server.conductor == Err(NoResponse::Timeout))
+    {
+        text += ". For a slow gateway, raise --timeout";
+    }
+    if silent
+        .iter()
+        .any(|server| server.conductor == Err(NoResponse::Unconfirmed))
+    {
+        text += ". To say which URL belongs to which server, use --members";
+    }
     if is_quorum_at_risk {
         text += ". If these servers are lost, follow docs/runbooks/disaster-recovery.md";
     }
@@ -126,6 +165,12 @@ pub(super) fn check_dependency(
         Dependency::OpNodeOrExecutionClient => {
             format!("Find out whether op-node or the execution client hangs on {ids}")
         }
+        Dependency::OpNodeFlags => format!(
+            "Correct the flags of op-node on {ids}, which needs --conductor.enabled and --rpc.enable-admin, and no --p2p.disable. Restart it while it is not sequencing"
+        ),
+        Dependency::BlockBuilding => format!(
+            "Check the load of the execution client on {ids}, and of its block builder if it has one"
+        ),
         Dependency::L1 => {
             "Check that L1 is producing blocks, and that op-node can reach its L1 RPC".to_owned()
         }
@@ -156,7 +201,7 @@ pub(super) fn read_conductor_log(
         Some(Cause::ServerUnhealthy) => (
             ActionId::CheckUnhealthyServer,
             format!(
-                "Read the log of op-conductor on {ids}, which names the health check that fails"
+                "Read the log of op-conductor on {ids}, which names the health check that fails. The checks can include rollup-boost, its block builder, and the peers of the execution client"
             ),
         ),
         _ => (
@@ -181,10 +226,12 @@ pub(super) fn follow_runbook(runbook: Runbook) -> RenderedStep {
         Runbook::ChainHalted => "Follow docs/runbooks/chain-halted.md".to_owned(),
         Runbook::ManualStart => format!("Follow {MANUAL_START}"),
         Runbook::ReturnToRaft => format!(
-            "Plan a short halt to return to Raft. Pause every op-conductor, restart the op-node that bypasses Raft, clear any conductor_overrideLeader, and follow {MANUAL_START}"
+            "Plan a short halt to return to Raft. Pause every op-conductor, restart the op-node that bypasses Raft with --conductor.enabled, clear any conductor_overrideLeader, and follow {MANUAL_START}"
         ),
         Runbook::ReplayBlocks => "Follow \"Replay blocks\" in docs/guides/operations.md".to_owned(),
         Runbook::ChangeMembership => "Follow \"Add a server\" or \"Remove a server\" in docs/guides/operations.md, if the membership is wrong".to_owned(),
+        Runbook::ChangeAddress => "Correct the address with conductor_addServerAsVoter on the leader, which needs no halt. `status --verbose` shows the addresses, and `explain wrong_raft_address` has the details".to_owned(),
+        Runbook::LeaveOtherCluster => "Check that every URL belongs to this cluster. If a server has left it, stop that op-conductor, remove its --raft.bootstrap, and follow docs/runbooks/replace-server.md".to_owned(),
         Runbook::ServerWithoutState => "Follow \"Add a server\" in docs/guides/operations.md if the server is new. If it has lost its state, follow docs/runbooks/replace-server.md or, if the cluster has no leader, docs/runbooks/disaster-recovery.md".to_owned(),
         Runbook::DisasterRecovery => "Follow docs/runbooks/disaster-recovery.md".to_owned(),
     };

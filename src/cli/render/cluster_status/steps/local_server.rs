@@ -99,7 +99,7 @@ pub(super) fn restore_quorum(
     let Some(dir) = survivor.and_then(|id| state_dir(id, observations)) else {
         return manual_step(ActionId::StartServers, &text);
     };
-    let command = commands::on_directory("recover plan", dir);
+    let command = commands::on_directory("recover plan", dir) + " --output plan.json";
     step(
         ActionId::CreateRecoveryPlan,
         &format!("{text}, which begins with"),

@@ -2,6 +2,7 @@
 //!
 //! The text of every step starts with a capitalized verb, so that it can follow a condition.
 
+mod fork;
 mod investigation;
 mod local_server;
 mod rpc_calls;
@@ -56,6 +57,17 @@ fn render_action(
             rpc_calls::start_sequencer(server, *hash, observations)
         }
         Action::StopSequencers { servers } => rpc_calls::stop_sequencers(servers, observations),
+        Action::AbandonOtherBranches { servers, leader } => {
+            fork::abandon_other_branches(servers, leader, observations)
+        }
+        Action::AbandonRaftBranch {
+            server,
+            hash,
+            log_block,
+        } => fork::abandon_raft_branch(server, *hash, *log_block, observations),
+        Action::ChooseBranch => fork::choose_branch(observations),
+        Action::KeepOverride { servers } => investigation::keep_override(servers),
+        Action::CheckUrls { servers } => investigation::check_urls(servers),
         Action::ClearOverride { servers } => rpc_calls::clear_override(servers, observations),
         Action::ReplayBlocks {
             server,
@@ -89,7 +101,7 @@ fn render_action(
         Action::CheckReachability {
             servers,
             is_quorum_at_risk,
-        } => investigation::check_reachability(servers, *is_quorum_at_risk),
+        } => investigation::check_reachability(servers, *is_quorum_at_risk, observations),
         Action::CheckRaftConnectivity { servers, leader } => {
             investigation::check_raft_connectivity(servers, leader.as_deref(), status)
         }

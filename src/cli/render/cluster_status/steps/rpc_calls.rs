@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{manual_step, step};
-use crate::cli::render::actions::{ActionId, RenderedStep};
+use crate::cli::render::actions::{ActionId, ConditionId, RenderedStep};
 use crate::cli::render::cluster_status::commands::{self, Call, Receiver};
 use crate::cli::render::server_lists::join_with_and;
 use crate::payload::Hash;
@@ -83,7 +83,7 @@ pub(super) fn start_sequencer(
 
 pub(super) fn stop_sequencers(servers: &[String], observations: &Observations) -> RenderedStep {
     let text = format!(
-        "Stop the sequencer on the op-node of {}",
+        "Stop the sequencer on the op-node of {}. Afterwards, restart that op-node with --conductor.enabled, which also removes any admin_overrideLeader",
         join_with_and(servers)
     );
     let call = Call {
@@ -97,7 +97,7 @@ pub(super) fn stop_sequencers(servers: &[String], observations: &Observations) -
 
 pub(super) fn clear_override(servers: &[String], observations: &Observations) -> RenderedStep {
     let text = format!(
-        "Clear the leader override of op-conductor on {}",
+        "Restart op-node on {}, because it may have an admin_overrideLeader that no query shows. Only then clear the leader override of op-conductor",
         join_with_and(servers)
     );
     let call = Call {
@@ -106,7 +106,10 @@ pub(super) fn clear_override(servers: &[String], observations: &Observations) ->
         method: "conductor_overrideLeader",
         params: vec![false.into()],
     };
-    call_step(ActionId::ClearLeaderOverride, &text, &call, observations)
+    call_step(ActionId::ClearLeaderOverride, &text, &call, observations).with_condition(
+        ConditionId::OpNodeRestarted,
+        &format!("op-node on {} has been restarted", join_with_and(servers)),
+    )
 }
 
 pub(super) fn replay_blocks(
@@ -115,10 +118,13 @@ pub(super) fn replay_blocks(
     last_block: u64,
     observations: &Observations,
 ) -> RenderedStep {
-    let replay = format!(
+    let mut replay = format!(
         "Replay blocks {first_block} to {last_block} from the Raft log of {} to its op-node",
         one_line(server)
     );
+    if observations.leader_changes > 0 {
+        replay += ". Do it now or pause every op-conductor, because each change of leader pushes older blocks out of the log";
+    }
     match commands::replay_blocks(server, first_block, observations) {
         Some(command) => step(
             ActionId::ReplayBlocks,

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{IDS, healthy, json_of, report};
 use crate::cli::render::cluster_status::{ClusterReport, render_gauges};
-use crate::status::observation::NoResponse;
+use crate::status::observation::{NoResponse, Observations};
 use crate::status::observe::{LocalCluster, NotObserved};
 
 /// Returns the report for a cluster whose third server is unreachable.
@@ -18,6 +18,7 @@ fn degraded() -> ClusterReport {
 
 fn unobserved(reason: NotObserved) -> ClusterReport {
     ClusterReport::from_local(LocalCluster {
+        stable_dir: Some("state/n1".into()),
         dir: Some("state/n1".into()),
         pid: Some(7),
         observations: Err(reason),
@@ -60,4 +61,47 @@ fn gauges_omit_unknown_values() {
         &[degraded(), unobserved(NotObserved::OtherNamespace)],
         now
     ));
+}
+
+/// Returns the series of one gauge for local clusters that all use the directory /data/n1.
+fn local_series(gauge: &str, pid: u32, clusters: &[Observations]) -> Vec<String> {
+    let clusters = clusters.iter().map(|observations| LocalCluster {
+        stable_dir: Some("/data/n1".into()),
+        dir: Some(format!("/proc/{pid}/root/data/n1").into()),
+        pid: Some(pid),
+        observations: Ok(observations.clone()),
+    });
+    let text = render_gauges(
+        &ClusterReport::from_local_clusters(clusters.collect()),
+        Timestamp::UNIX_EPOCH,
+    );
+    text.lines()
+        .filter_map(|line| line.strip_prefix(&format!("op_conductor_init_{gauge}")))
+        .map(str::to_owned)
+        .collect()
+}
+
+#[test]
+fn series_survive_a_restart_an_outage_and_a_membership_change() {
+    let mut all_down = healthy(&IDS);
+    for server in &mut all_down.servers {
+        server.conductor = Err(NoResponse::Refused);
+    }
+    for (pid, observations) in [(7, healthy(&IDS)), (8, all_down), (9, healthy(&IDS[..2]))] {
+        assert_eq!(
+            local_series("status_timestamp_seconds", pid, &[observations]),
+            [r#"{cluster="/data/n1"} 0"#]
+        );
+    }
+}
+
+#[test]
+fn two_clusters_of_one_chain_have_separate_series() {
+    assert_eq!(
+        local_series("cluster_info", 7, &[healthy(&["a"]), healthy(&["b"])]),
+        [
+            r#"{cluster="/data/n1 (2)",genesis="",members="b=10.9.0.1:50050"} 1"#,
+            r#"{cluster="/data/n1",genesis="",members="a=10.9.0.1:50050"} 1"#,
+        ]
+    );
 }

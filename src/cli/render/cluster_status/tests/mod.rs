@@ -36,6 +36,7 @@ fn healthy(ids: &[&str]) -> Observations {
             display: address.clone(),
             command_url: Some(address),
             is_derived: false,
+            netns_pid: None,
         };
         let mut server = ServerObservation::new(&member.id, Some(member.clone()), rpc);
         server.conductor = Ok(ConductorObservation {

@@ -2,10 +2,10 @@
 
 use std::process::Command;
 
-use super::{IDS, halted, json_of, report, text_of};
+use super::{IDS, conductor, halted, healthy, json_of, op_node, report, text_of};
 use crate::cli::render::cluster_status::commands::supervisor_command;
 use crate::host::Supervisor;
-use crate::status::observation::{Observations, Vantage};
+use crate::status::observation::{Branches, Observations, Vantage};
 
 /// Runs the printed command of the next step, with stand-ins for curl and nsenter that succeed.
 /// Returns their arguments, with one line for each invocation.
@@ -81,6 +81,38 @@ fn no_command_is_printed_if_it_would_omit_a_server() {
         step["text"].as_str().unwrap().contains("conductor_resume"),
         "{step}"
     );
+}
+
+#[test]
+fn command_enters_the_container_of_each_server() {
+    let mut observations = halted(&IDS);
+    observations.vantage = Vantage::MemberNamespace { pid: 7 };
+    observations.servers[2].rpc.netns_pid = Some(9);
+    let calls = run_step(observations);
+    assert!(
+        calls[1].starts_with("nsenter -n -t 7 ") && calls[2].starts_with("nsenter -n -t 9 "),
+        "{calls:?}"
+    );
+}
+
+#[test]
+fn commands_that_discard_a_branch_or_clear_an_override_have_a_condition() {
+    let mut forked = healthy(&IDS);
+    forked.chain.branches = Branches::Diverged;
+    forked.servers[1].op_node = op_node(true);
+    forked.servers[1].op_node_rpc = Some(forked.servers[1].rpc.clone());
+    let mut overridden = healthy(&IDS);
+    conductor(&mut overridden.servers[1]).has_override = true;
+
+    for (observations, condition) in [(forked, "branch_chosen"), (overridden, "op_node_restarted")]
+    {
+        let step = json_of(report(observations))["step"].take();
+        assert_eq!(step["only_if"]["condition_id"], condition);
+        assert!(
+            step["only_if"]["command"].is_string() && step.get("command").is_none(),
+            "{step}"
+        );
+    }
 }
 
 #[test]

@@ -1,0 +1,208 @@
+//! The check that every step must pass, whichever problem it was chosen for.
+//!
+//! In the state that a step leads to, at most one sequencer can publish, and it continues the
+//! highest block that was seen. No sequencer is stopped for a replacement that cannot start, no
+//! branch is chosen for the operator, and no change rests on a guess.
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use std::slice;
+
+use super::{Action, Runbook};
+use crate::status::cluster_status::{BlockProduction, ClusterStatus};
+use crate::status::cluster_view::ClusterView;
+use crate::status::observation::{Branches, Identity, NodeApi, ServerObservation};
+
+/// What an action does to the sequencers.
+#[derive(Debug, Clone, Copy)]
+enum Effect<'a> {
+    None,
+    /// These op-conductors no longer start or stop their sequencers.
+    Pauses(&'a [String]),
+    /// These op-conductors start or stop their sequencers, according to their role and health.
+    Resumes(&'a [String]),
+    /// This server's sequencer takes the place of the leader's.
+    Starts(&'a String),
+    /// Whichever server is the leader may start its sequencer.
+    EnablesStart,
+    /// Like `EnablesStart`, but data is lost without the action.
+    Rescues,
+    /// These sequencers stop, and the leader's continues.
+    Stops(&'a [String]),
+    /// Like `Stops`, after the operator has chosen the leader's branch.
+    StopsByChoice(&'a [String]),
+    /// These servers lose their overrides, and their op-nodes restart.
+    ClearsOverride(&'a [String]),
+    /// Every sequencer stops, and the operator then starts the leader's.
+    StopsAllAndStarts,
+}
+
+impl Action {
+    /// The match is exhaustive, so that a new action does not compile until it is classified.
+    fn effect(&self) -> Effect<'_> {
+        match self {
+            Action::PauseConductors { servers, .. } => Effect::Pauses(servers),
+            Action::ResumeConductors { servers } => Effect::Resumes(servers),
+            Action::TransferLeadership { target: server, .. }
+            | Action::StartSequencer { server, .. }
+            | Action::AbandonRaftBranch { server, .. } => Effect::Starts(server),
+            Action::StopSequencers { servers } => Effect::Stops(servers),
+            Action::AbandonOtherBranches { servers, .. } => Effect::StopsByChoice(servers),
+            Action::ClearOverride { servers } => Effect::ClearsOverride(servers),
+            Action::RestoreDeletedDatabases { .. } => Effect::Rescues,
+            Action::ReplayBlocks { .. }
+            | Action::StartConductor { .. }
+            | Action::RestartConductor { .. }
+            | Action::ReplaceServer { .. }
+            | Action::CompareHeads { .. } => Effect::EnablesStart,
+            Action::FollowRunbook(runbook) => match runbook {
+                Runbook::ManualStart | Runbook::ReplayBlocks => Effect::EnablesStart,
+                Runbook::ReturnToRaft => Effect::StopsAllAndStarts,
+                Runbook::ChainHalted
+                | Runbook::ChangeMembership
+                | Runbook::ChangeAddress
+                | Runbook::LeaveOtherCluster
+                | Runbook::ServerWithoutState
+                | Runbook::DisasterRecovery => Effect::None,
+            },
+            Action::RestoreQuorum { .. }
+            | Action::KeepPaused
+            | Action::KeepOverride { .. }
+            | Action::ChooseBranch
+            | Action::CheckUrls { .. }
+            | Action::KeepRunning { .. }
+            | Action::WaitForCatchUp { .. }
+            | Action::CheckLeaderLog { .. }
+            | Action::RunStatusOn { .. }
+            | Action::RunStatusAsRoot
+            | Action::CheckReachability { .. }
+            | Action::CheckRaftConnectivity { .. }
+            | Action::CheckDependency { .. }
+            | Action::ReadConductorLog { .. }
+            | Action::VerifyStateFiles { .. }
+            | Action::FreeSpace { .. }
+            | Action::CheckVolume { .. }
+            | Action::CheckLockHolder { .. }
+            | Action::ExposeOpNode => Effect::None,
+        }
+    }
+
+    /// Returns whether a sequencer may start as a result of this action.
+    pub(super) fn can_start_sequencer(&self) -> bool {
+        match self.effect() {
+            Effect::Resumes(_)
+            | Effect::Starts(_)
+            | Effect::EnablesStart
+            | Effect::Rescues
+            | Effect::StopsAllAndStarts => true,
+            Effect::None
+            | Effect::Pauses(_)
+            | Effect::Stops(_)
+            | Effect::StopsByChoice(_)
+            | Effect::ClearsOverride(_) => false,
+        }
+    }
+}
+
+/// Returns whether the state that `action` leads to is safe, according to all that was seen.
+pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &Action) -> bool {
+    let may_start = status.production != BlockProduction::External
+        && view.publishers_outside_raft().is_empty()
+        && !view.is_forked();
+    match action.effect() {
+        Effect::None | Effect::Rescues => true,
+        Effect::EnablesStart => may_start,
+        Effect::Pauses(ids) => holds_for_all(view, ids, |_| true),
+        Effect::Resumes(ids) => {
+            may_start && holds_for_all(view, ids, |server| can_resume(view, status, server))
+        }
+        Effect::Starts(id) => {
+            may_start
+                && holds_for_all(view, slice::from_ref(id), |server| {
+                    can_take_over(view, server)
+                })
+        }
+        Effect::Stops(ids) => {
+            let is_one_branch = view.observations.chain.branches == Branches::Same;
+            view.leader.is_some_and(|leader| !view.is_behind(leader))
+                && holds_for_all(view, ids, |server| {
+                    does_leader_continue_without(view, server)
+                        && (is_one_branch || !view.can_publish(server))
+                })
+        }
+        Effect::StopsByChoice(ids) => holds_for_all(view, ids, |server| {
+            does_leader_continue_without(view, server)
+        }),
+        Effect::ClearsOverride(ids) => {
+            holds_for_all(view, ids, |server| match server.is_sequencing() {
+                Some(is_sequencing) => !is_sequencing,
+                None => does_leader_continue_without(view, server),
+            })
+        }
+        Effect::StopsAllAndStarts => can_raft_commit(view) && !view.is_forked(),
+    }
+}
+
+/// Returns whether each of the servers meets `condition`, and is known to be at its address.
+fn holds_for_all(
+    view: &ClusterView<'_>,
+    ids: &[String],
+    condition: impl Fn(&ServerObservation) -> bool,
+) -> bool {
+    view.servers()
+        .filter(|server| ids.contains(&server.id))
+        .all(|server| {
+            server.identity != Identity::Guessed && !server.has_wrong_url && condition(server)
+        })
+}
+
+fn can_resume(view: &ClusterView<'_>, status: &ClusterStatus, server: &ServerObservation) -> bool {
+    if view.is_leader_sequencing() != Some(true) {
+        // The server may start on its own head, if Raft lacks the later blocks too.
+        return !view.is_behind(server);
+    }
+    // An unhealthy leader stops its sequencer as soon as it is resumed.
+    let stops_chain =
+        view.is_advancing() && view.is_leader(server) && server.is_healthy() == Some(false);
+    !stops_chain || status.quorum.is_some_and(|quorum| quorum.ready > 0)
+}
+
+fn can_take_over(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    // The former leader stops its sequencer only if it is not paused, and has the API to do so.
+    let keeps_old_sequencer = view.leader.is_some_and(|leader| {
+        let lacks_admin_api = leader
+            .op_node
+            .status()
+            .is_some_and(|op_node| op_node.missing_apis.contains(&NodeApi::Admin));
+        let is_paused = leader.is_paused() != Some(false);
+        (lacks_admin_api && view.is_advancing())
+            || (is_paused && leader.is_sequencing() == Some(true))
+    });
+    let is_op_node_usable = match server.op_node.status() {
+        Some(op_node) => {
+            op_node.is_conductor_enabled != Some(false)
+                && !op_node.missing_apis.contains(&NodeApi::Admin)
+                && !server.has_failed_backend()
+        }
+        // An attempt can do no harm if the chain is halted anyway.
+        None => !view.is_advancing(),
+    };
+    server.identity == Identity::Confirmed
+        && is_op_node_usable
+        && !view.is_behind(server)
+        && !keeps_old_sequencer
+}
+
+fn does_leader_continue_without(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    view.leader.is_some_and(|leader| {
+        leader.id != server.id
+            && leader.is_sequencing() == Some(true)
+            && !leader.has_failed_backend()
+            && !leader.has_wrong_url
+    })
+}
+
+/// Returns whether Raft has a leader. Overrides hide it, if a quorum of the voters has one.
+fn can_raft_commit(view: &ClusterView<'_>) -> bool {
+    view.leader.is_some()
+        || view.voters().filter(|server| server.has_override()).count() >= view.quorum()
+}

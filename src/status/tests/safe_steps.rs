@@ -1,0 +1,139 @@
+//! A step is judged by the state that it leads to.
+
+use super::builder::{ALL, Cluster, HEAD, NOW, check, ids, transfer_from_a_to};
+use crate::status::next_step::{Action, Dependency, Runbook};
+use crate::status::observation::{
+    Backend, Branches, ChainProgress, Identity, LogRelation, NoResponse,
+};
+
+fn cluster() -> Cluster {
+    Cluster::healthy().with_members_file()
+}
+
+#[test]
+fn operator_chooses_the_branch_of_a_fork() {
+    let forked = cluster().sequencing("c", Some(true)).forked("c");
+    forked.assert_step(Action::AbandonOtherBranches {
+        servers: ids(&["c"]),
+        leader: "a".to_owned(),
+    });
+    forked.overridden("c").assert_step(Action::ChooseBranch);
+    cluster()
+        .halted()
+        .paused(&ALL)
+        .forked("c")
+        .assert_step(Action::ChooseBranch);
+}
+
+#[test]
+fn sequencer_outside_raft_is_kept_until_there_is_a_leader() {
+    let alone = cluster()
+        .on_host("a")
+        .sequencing("a", Some(false))
+        .stopped("a")
+        .down("b")
+        .leader(None)
+        .paused(&["c"])
+        .sequencing("c", Some(true));
+    let keep = Action::KeepOverride {
+        servers: ids(&["c"]),
+    };
+    alone.assert_step(keep.clone());
+    alone.overridden("c").assert_step(keep);
+}
+
+#[test]
+fn override_of_a_sequencing_leader_is_not_merely_cleared() {
+    cluster()
+        .overridden("a")
+        .assert_step(Action::FollowRunbook(Runbook::ReturnToRaft));
+}
+
+#[test]
+fn follower_that_is_the_only_sequencer_is_not_resumed() {
+    cluster()
+        .paused(&ALL)
+        .sequencing("a", Some(false))
+        .sequencing("c", Some(true))
+        .assert_confirmed_step(Action::FollowRunbook(Runbook::ReturnToRaft));
+}
+
+#[test]
+fn leader_that_is_behind_is_not_resumed() {
+    let mut cluster = cluster().halted().paused(&ALL).behind("a", 10);
+    cluster.assert_confirmed_step(transfer_from_a_to("b"));
+    cluster.0.chain.branches = Branches::Unknown;
+    cluster.assert_confirmed_step(Action::ResumeConductors {
+        servers: ids(&["b", "c"]),
+    });
+}
+
+#[test]
+fn broken_leader_is_replaced_before_it_is_repaired() {
+    let stalled = cluster().progress(ChainProgress::Stalled);
+    stalled
+        .clone()
+        .op_node("a", |node| {
+            node.l1_head.as_mut().unwrap().timestamp = NOW - 1800
+        })
+        .assert_confirmed_step(transfer_from_a_to("b"));
+
+    let without_client = stalled
+        .server("a", |server| {
+            server.execution_client = Backend::Failed(NoResponse::BackendError)
+        })
+        .behind("b", 5);
+    without_client.assert_confirmed_step(transfer_from_a_to("c"));
+    without_client
+        .clone()
+        .unhealthy(&ALL)
+        .assert_confirmed_step(transfer_from_a_to("c"));
+    without_client
+        .paused(&["c"])
+        .assert_step(check(&["a"], Dependency::ExecutionClient));
+}
+
+#[test]
+fn working_sequencer_is_replaced_only_by_an_op_node_that_was_seen() {
+    cluster()
+        .unhealthy(&["a"])
+        .assert_step(transfer_from_a_to("b"));
+    Cluster::healthy()
+        .unhealthy(&["a"])
+        .assert_step(Action::RunStatusOn {
+            servers: ids(&["a"]),
+        });
+}
+
+#[test]
+fn server_is_not_replaced_because_of_a_guessed_port() {
+    Cluster::healthy()
+        .conductors(&["c"], |response| response.members.clear())
+        .server("c", |server| server.identity = Identity::Guessed)
+        .assert_step(Action::RunStatusOn {
+            servers: ids(&["c"]),
+        });
+}
+
+#[test]
+fn blocks_are_replayed_before_a_recovery_or_from_the_state_that_it_replaced() {
+    let replay = Action::ReplayBlocks {
+        server: "c".to_owned(),
+        first_block: HEAD + 1,
+        last_block: HEAD + 6,
+    };
+    let halted = Cluster::healthy().on_host("c").halted().leader(None);
+    halted
+        .clone()
+        .down("a")
+        .down("b")
+        .log("c", Some(HEAD + 6), LogRelation::Ahead)
+        .assert_confirmed_step(replay.clone());
+    halted
+        .rotating()
+        .log("c", Some(HEAD + 6), LogRelation::AheadWithGap)
+        .local("c", |local| {
+            local.replaced_dir = Some(".replaced-1/c".into())
+        })
+        .assert_confirmed_step(replay);
+}
