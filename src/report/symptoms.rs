@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::explain::{MIN_FRAGMENT_LEN, collapse_whitespace, contains_at_word_start};
 
 const DOCUMENT: &str = include_str!("../../docs/runbooks/log-messages.md");
+const STATUS_RUNBOOK: &str = include_str!("../../docs/runbooks/chain-halted.md");
 const OPERATIONS_GUIDE: &str = include_str!("../../docs/guides/operations.md");
 /// The start of a Markdown link to a section of the operations guide.
 const PROCEDURE_LINK: &str = "](../guides/operations.md#";
@@ -71,6 +72,36 @@ static KEYWORD_ENTRIES: LazyLock<Vec<KeywordEntry>> = LazyLock::new(|| {
     let topics = DOCUMENT.lines().filter_map(parse_topic_row);
     symptoms.chain(topics).collect()
 });
+
+/// The rows of the runbook's tables of the problems that `status` reports.
+static STATUS_PROBLEMS: LazyLock<Vec<Symptom>> = LazyLock::new(|| {
+    STATUS_RUNBOOK
+        .lines()
+        .skip_while(|line| *line != "## Problems")
+        .filter_map(parse_problem_row)
+        .collect()
+});
+
+fn parse_problem_row(row: &'static str) -> Option<Symptom> {
+    let (id, rest) = row.strip_prefix("| `")?.split_once("` | ")?;
+    let (meaning, fix) = rest.strip_suffix(" |")?.split_once(" | ")?;
+    Some(Symptom {
+        phrases: vec![id],
+        meaning: meaning.to_owned(),
+        look: "run `op-conductor-init status --verbose`.".to_owned(),
+        cure: fix.replace("](#", "](chain-halted.md#"),
+    })
+}
+
+/// Returns the entry for a problem id of `status`, such as `raft_bypassed`.
+pub(crate) fn find_status_problem(id: &str) -> Option<&'static Symptom> {
+    STATUS_PROBLEMS.iter().find(|problem| {
+        problem
+            .phrases
+            .iter()
+            .any(|phrase| phrase.eq_ignore_ascii_case(id))
+    })
+}
 
 /// Returns all symptoms, in document order.
 pub fn all() -> &'static [Symptom] {

@@ -62,6 +62,18 @@ fn keywords_find_their_symptom() {
 #[test]
 fn log_lines_find_their_cause() {
     assert_titles(&[
+        (
+            "SetMaxDASize rpc unavailable or broken, shutting down",
+            "SetMaxDASize rpc unavailable or broken",
+        ),
+        (
+            "cannot connect to rollup boost rpc endpoints",
+            "cannot connect to rollup boost rpc endpoints",
+        ),
+        (
+            r#"msg="health monitor failed to get peer stats" err="the method opp2p_peerStats does not exist""#,
+            "health monitor failed to get peer stats",
+        ),
         ("panic: page 77 already freed", "corrupt database"),
         ("panic: invalid page type: 0: 0", "corrupt database"),
         ("panic: cannot free page 0 or 1: 0", "corrupt database"),
@@ -206,5 +218,18 @@ fn every_entry_is_plain_text_that_fits_the_terminal_and_names_existing_documents
         {
             assert!(repository().join(path).is_file(), "{path}");
         }
+    }
+}
+
+#[test]
+fn every_problem_id_of_status_has_its_own_entry() {
+    let source = include_str!("../../src/status/problem.rs");
+    let ids: Vec<&str> = source
+        .lines()
+        .filter_map(|line| line.split_once("=> \"")?.1.strip_suffix("\","))
+        .collect();
+    assert!(ids.contains(&"raft_bypassed"));
+    for id in ids {
+        assert_titles(&[(id, id)]);
     }
 }

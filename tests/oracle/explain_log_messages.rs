@@ -28,8 +28,15 @@ const PHRASES_NOT_IN_SOURCE: &[&str] = &[
     "input/output error",
     "disk quota exceeded",
     "i/o timeout",
+    // go-ethereum builds these messages from parts.
+    "opp2p_peerStats does not exist",
+    "admin_startSequencer does not exist",
+    "admin_stopSequencer does not exist",
+    "admin_sequencerActive does not exist",
     // go-msgpack builds this message from parts.
     "msgpack decode error",
+    // A message of op-batcher.
+    "SetMaxDASize rpc unavailable or broken",
     // Messages of later bbolt releases.
     "Page expected to be",
     "has unexpected type/flags",

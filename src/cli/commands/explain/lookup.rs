@@ -52,6 +52,11 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
     if let Some(finding) = find_error_code(query) {
         return Some(Lookup::Finding(finding));
     }
+    if let Some(problem) = symptoms::find_status_problem(query) {
+        return Some(Lookup::Symptoms {
+            symptoms: vec![problem],
+        });
+    }
     let findings = mentioned_error_codes(query);
     match findings[..] {
         [] => {}

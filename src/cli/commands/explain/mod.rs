@@ -23,6 +23,7 @@ const MAX_LOG_LEN: u64 = 256 << 20;
 Examples:
   op-conductor-init explain BOLT-017
   op-conductor-init explain first-leader
+  op-conductor-init explain raft_bypassed
   op-conductor-init explain \"chain stalled\"
   op-conductor-init explain \"unsafe head mismatch\"
   journalctl -u op-conductor -n 200 | op-conductor-init explain -
@@ -31,14 +32,16 @@ Examples:
 The same entries are in these documents:
   docs/reference/error-codes.md
   docs/reference/gate-checks.md
+  docs/runbooks/chain-halted.md
   docs/runbooks/log-messages.md
 
 Exit status:
   0  an entry was found
   2  no entry matches")]
 pub(crate) struct Options {
-    /// Error code (BOLT-017), name of a gate check (first-leader), log message, or keywords (disk
-    /// full). Use - to read a log from standard input [default: list all error codes]
+    /// Error code (BOLT-017), name of a gate check (first-leader), problem id of `status`
+    /// (no_leader), log message, or keywords (disk full). Use - to read a log from standard input
+    /// [default: list all error codes]
     #[arg(value_name = "ID|WORDS")]
     words: Vec<String>,
 
