@@ -313,3 +313,50 @@ fn new_sampler(
     );
     Sampler::new(&observer.network, roster, locals, vantage, timeouts)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::status::observation::LocalServer;
+    use crate::status::observe::network::Network;
+    use crate::status::tests::builder::{listening_process, voter};
+
+    /// Returns a server in a container of its own, in which the members resolve to `endpoint`.
+    fn container(pid: u32, id: &str, endpoint: &str) -> LocalConductor {
+        let mut process = listening_process("0.0.0.0");
+        process.id = id.to_owned();
+        process.netns_id = Some(pid.into());
+        process.root = format!("/proc/{pid}/root").into();
+        process.dir = Some(process.root.join("data").join(id));
+        LocalConductor {
+            process,
+            members: vec![voter("a"), voter("b")],
+            facts: LocalServer::new(StartupStage::Listening),
+            network: Arc::new(Network::from_system(Duration::ZERO)),
+            member_endpoints: vec![endpoint.parse().unwrap()],
+        }
+    }
+
+    #[test]
+    fn containers_are_one_cluster_if_their_members_resolve_alike() {
+        for (id, endpoint, cluster_count) in [
+            ("b", "192.0.2.1:1", 1),
+            ("b", "192.0.2.9:1", 2),
+            ("a", "192.0.2.1:1", 2),
+        ] {
+            let locals = vec![container(7, "a", "192.0.2.1:1"), container(8, id, endpoint)];
+            assert_eq!(group_into_clusters(locals).len(), cluster_count);
+        }
+    }
+
+    #[test]
+    fn name_of_a_cluster_has_no_process_id() {
+        assert_eq!(
+            stable_dir(&container(7, "a", "192.0.2.1:1").process),
+            Some("/data/a".into())
+        );
+    }
+}

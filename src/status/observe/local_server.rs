@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::network::Network;
 use super::raft_log::LogExtent;
 use super::state_probe::{Request, Response, TimedOut};
-use super::target::Target;
+use super::target::{LocalAccess, Target};
 use super::{NotObserved, Timeouts};
 use crate::durable::temp_dir;
 use crate::host::threads::join;
@@ -39,15 +39,6 @@ pub(super) struct LocalConductor {
     /// The addresses of the members as this op-conductor resolves them, without loopback addresses.
     /// They are looked up only if the host has op-conductors in several network namespaces.
     pub(super) member_endpoints: Vec<SocketAddr>,
-}
-
-/// The way to reach the programs of a local server.
-#[derive(Debug)]
-pub(super) struct LocalAccess {
-    pub(super) process: ConductorProcess,
-    pub(super) network: Arc<Network>,
-    /// Whether the cluster is observed from another network namespace than that of `process`.
-    pub(super) is_in_other_namespace: bool,
 }
 
 /// Runs `work` in the network namespace of `process`.

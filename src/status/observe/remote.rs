@@ -154,28 +154,11 @@ fn distinct_targets(targets: &[Target], network: &Network) -> Vec<Target> {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
+
     use std::time::Duration;
 
     use super::*;
-    use crate::host::Processes;
-
-    /// Returns the op-conductor of the server n1, which listens on port 8547 of `rpc_host`.
-    fn listening_process(rpc_host: &str) -> ConductorProcess {
-        let proc_root = tempfile::tempdir().unwrap();
-        let process_dir = proc_root.path().join("7");
-        let cmdline =
-            format!("op-conductor --raft.server.id=n1 --rpc.port=8547 --rpc.addr={rpc_host} ");
-        fs::create_dir(&process_dir).unwrap();
-        fs::write(process_dir.join("comm"), "op-conductor\n").unwrap();
-        fs::write(process_dir.join("cmdline"), cmdline.replace(' ', "\0")).unwrap();
-
-        let mut process = Processes::from_proc_root(proc_root.path())
-            .running_conductors()
-            .remove(0);
-        process.stage = StartupStage::Listening;
-        process
-    }
+    use crate::status::tests::builder::listening_process;
 
     #[test]
     fn local_process_serves_only_a_url_that_leads_to_it() {

@@ -255,6 +255,40 @@ mod tests {
     }
 
     #[test]
+    fn only_kona_node_keeps_its_last_l1_head_in_current_l1() {
+        let block = json!({"number": 7, "hash": Hash([1; 32]), "timestamp": 9});
+        let status = json!({"unsafe_l2": block, "current_l1": block});
+        for (modules, has_l1_head) in [
+            (Err(CallError::MethodNotFound), true),
+            (Ok(json!({"optimism": "1.0"})), false),
+        ] {
+            let response = BatchResponse::from_calls([
+                (Query::Modules, modules),
+                (Query::SyncStatus, Ok(status.clone())),
+            ]);
+            assert_eq!(
+                decode_direct(&response).unwrap().l1_head.is_some(),
+                has_l1_head
+            );
+        }
+    }
+
+    #[test]
+    fn api_that_the_node_lists_is_not_missing() {
+        let block = json!({"number": 7, "hash": Hash([1; 32]), "timestamp": 9});
+        let response = BatchResponse::from_calls([
+            (Query::Modules, Ok(json!({"opp2p": "1.0"}))),
+            (Query::SyncStatus, Ok(json!({"unsafe_l2": block}))),
+            (Query::SequencerActive, Err(CallError::UnknownMethod)),
+            (Query::PeerStats, Err(CallError::UnknownMethod)),
+        ]);
+        assert_eq!(
+            decode_direct(&response).unwrap().missing_apis,
+            [NodeApi::Admin]
+        );
+    }
+
+    #[test]
     fn proxied_errors_show_which_backend_fails() {
         let response = BatchResponse::from_calls([
             (Query::SyncStatus, Err(CallError::NotLeader)),

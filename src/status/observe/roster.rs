@@ -6,9 +6,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::local_server::LocalAccess;
 use super::network::{Network, raft_host_and_port};
-use super::target::Target;
+use super::target::{LocalAccess, Target};
 use crate::host::threads::map_concurrently;
 use crate::raft::Server;
 use crate::rpc::RpcAddress;

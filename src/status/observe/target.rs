@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use super::local_server::LocalAccess;
+use super::network::Network;
 use crate::cluster::{MemberList, MembersFile};
+use crate::host::ConductorProcess;
 use crate::raft::Server;
 use crate::rpc::{RpcAddress, RpcError};
 
@@ -16,6 +17,15 @@ pub(crate) struct Target {
     pub(super) local: Option<Arc<LocalAccess>>,
     pub(super) conductor: RpcAddress,
     pub(super) op_node: Option<RpcAddress>,
+}
+
+/// The way to reach the programs of a local server.
+#[derive(Debug)]
+pub(super) struct LocalAccess {
+    pub(super) process: ConductorProcess,
+    pub(super) network: Arc<Network>,
+    /// Whether the cluster is observed from another network namespace than that of `process`.
+    pub(super) is_in_other_namespace: bool,
 }
 
 /// The reason why a members file cannot be used to query a cluster.

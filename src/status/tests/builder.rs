@@ -1,8 +1,9 @@
 //! Builds the observations of a cluster, starting from a healthy one.
 
+use std::fs;
 use std::time::Duration;
 
-use crate::host::{StartupStage, Supervisor, UnitActivity};
+use crate::host::{ConductorProcess, Processes, StartupStage, Supervisor, UnitActivity};
 use crate::payload::Hash;
 use crate::raft::{Server, Suffrage};
 use crate::status::cluster_status::{ClusterStatus, State};
@@ -36,7 +37,7 @@ pub(super) fn block(number: u64) -> BlockRef {
 }
 
 /// Returns the membership entry of a voter.
-pub(super) fn voter(id: &str) -> Server {
+pub(crate) fn voter(id: &str) -> Server {
     Server {
         suffrage: Suffrage::Voter,
         id: id.to_owned(),
@@ -62,6 +63,23 @@ pub(super) fn check(servers: &[&str], dependency: Dependency) -> Action {
         servers: ids(servers),
         dependency,
     }
+}
+
+/// Returns the op-conductor of the server n1, which listens on port 8547 of `rpc_host`.
+pub(crate) fn listening_process(rpc_host: &str) -> ConductorProcess {
+    let proc_root = tempfile::tempdir().unwrap();
+    let process_dir = proc_root.path().join("7");
+    let cmdline =
+        format!("op-conductor --raft.server.id=n1 --rpc.port=8547 --rpc.addr={rpc_host} ");
+    fs::create_dir(&process_dir).unwrap();
+    fs::write(process_dir.join("comm"), "op-conductor\n").unwrap();
+    fs::write(process_dir.join("cmdline"), cmdline.replace(' ', "\0")).unwrap();
+
+    let mut process = Processes::from_proc_root(proc_root.path())
+        .running_conductors()
+        .remove(0);
+    process.stage = StartupStage::Listening;
+    process
 }
 
 /// The observations of a cluster. Each method changes what is seen of it.

@@ -258,6 +258,16 @@ fn connection_lines(
 ) -> String {
     let mut text = String::new();
     for server in observations.all_servers() {
+        if server.identity == Identity::Guessed {
+            text += &wrap(
+                "",
+                2,
+                &format!(
+                    "The port of {} is a guess. It may be another op-conductor's.",
+                    describe_endpoint(server)
+                ),
+            );
+        }
         let conductor = status.server(&server.id).map(|server| server.conductor);
         let is_unreachable = matches!(conductor, None | Some(ConductorState::Unreachable));
         if let Err(reason) = &server.conductor

@@ -162,3 +162,12 @@ fn servers_with_only_an_open_raft_port_are_listed_with_the_tried_address() {
     }
     assert_snapshot!("private_rpc", text_of(observations));
 }
+
+#[test]
+fn monitoring_guide_shows_a_real_report() {
+    let mut observations = healthy(&["n1", "n2", "n3"]);
+    conductor(&mut observations.servers[2]).leader_id = None;
+    let text = text_of(observations);
+    let guide = include_str!("../../../../../docs/guides/monitoring.md");
+    assert!(guide.contains(&text), "{text}");
+}
