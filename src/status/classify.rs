@@ -83,7 +83,8 @@ fn is_halt_proven(view: &ClusterView<'_>) -> bool {
             || leader.is_healthy() == Some(false);
     }
     let silent_voters: Vec<_> = view
-        .voters()
+        .servers()
+        .filter(|server| server.is_voter() || !view.is_membership_known())
         .filter(|server| server.response().is_none() && !view.is_down(server))
         .collect();
     silent_voters.len() < view.quorum()

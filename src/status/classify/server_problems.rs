@@ -82,7 +82,8 @@ fn server_causes(
 
     // A nonvoter is needed neither for the quorum nor for a failover. Its failures count only on
     // its own host, but an override endangers the chain on any server.
-    if is_outsider || (!server.may_be_voter() && server.local.is_none()) {
+    if is_outsider || (server.member.is_some() && !server.may_be_voter() && server.local.is_none())
+    {
         if server.has_override() {
             causes.push(Cause::LeaderOverride);
         }

@@ -67,8 +67,8 @@ pub(crate) enum Identity {
     /// The user named as many URLs as there are members, and this one was left over. Two such
     /// servers may be swapped. Messages must name the URL, and no command may rely on the id.
     Assumed,
-    /// The RPC port was guessed, and the response lists no members that would confirm the guess. It
-    /// may come from an op-conductor of another chain.
+    /// The address may lead to another op-conductor. Either it is a load balancer, or its port was
+    /// guessed and the response lists no members that would confirm the guess.
     Guessed,
 }
 

@@ -3,6 +3,7 @@
 
 mod branches;
 mod leader_changes;
+mod load_balancer;
 mod local_host;
 mod local_server;
 mod network;

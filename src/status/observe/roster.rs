@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::load_balancer::BalancerDetector;
 use super::network::{Network, raft_host_and_port};
 use super::target::{LocalAccess, Target};
 use crate::host::threads::map_concurrently;
@@ -23,6 +24,8 @@ pub(super) struct Roster {
     targets: Vec<Target>,
     /// For each target, the id with which it has responded as the leader.
     leader_ids: Vec<Option<String>>,
+    /// For each target, whether it leads to several servers. It then stands for none of them.
+    balancers: Vec<BalancerDetector>,
     /// Whether only the op-nodes of the targets are queried.
     skips_conductors: bool,
 }
@@ -71,6 +74,7 @@ impl Roster {
         Roster {
             members,
             leader_ids: vec![None; targets.len()],
+            balancers: vec![BalancerDetector::default(); targets.len()],
             skips_conductors: false,
             targets,
         }
@@ -131,7 +135,12 @@ impl Roster {
             let (Some(index), Ok(response)) = (contact.target_index, response) else {
                 continue;
             };
-            if response.is_leader && have_common_member(&self.members, &response.members) {
+            if contact.is_named_by_user() {
+                self.balancers[index].record(response);
+            }
+            if self.balancers[index].is_balancer() {
+                self.leader_ids[index] = None;
+            } else if response.is_leader && have_common_member(&self.members, &response.members) {
                 self.leader_ids[index].clone_from(&response.leader_id);
             } else if response.leader_id == self.leader_ids[index] {
                 // No follower names itself, so this URL leads to several servers.
@@ -205,7 +214,11 @@ impl Roster {
             contacts.push(Contact {
                 id: target.local.as_ref().map(|local| local.process.id.clone()),
                 member: None,
-                identity: Identity::Confirmed,
+                identity: if self.balancers[index].is_balancer() {
+                    Identity::Guessed
+                } else {
+                    Identity::Confirmed
+                },
                 conductor: if self.skips_conductors {
                     None
                 } else {
@@ -256,7 +269,9 @@ impl Roster {
             .map(|target| self.member_at_address(target, port_offset, network))
             .collect();
         let followers: Vec<usize> = (0..contacts.len())
-            .filter(|index| self.leader_ids[*index].is_none())
+            .filter(|index| {
+                self.leader_ids[*index].is_none() && !self.balancers[*index].is_balancer()
+            })
             .collect();
         // Only a host and a port that both fit outweigh the name in a members file.
         let on_host_and_port: Vec<_> = on_host

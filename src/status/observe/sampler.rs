@@ -237,9 +237,11 @@ impl<'a> Sampler<'a> {
 
     /// Queries the backends of a server, and probes its Raft port.
     fn observe_server(&self, contact: &Contact, response: ConductorResponse) -> ServerSample {
-        let forwards_calls = response
-            .as_ref()
-            .is_ok_and(|conductor| conductor.is_leader || conductor.has_override);
+        // A load balancer may send the next request to another server.
+        let forwards_calls = contact.identity != Identity::Guessed
+            && response
+                .as_ref()
+                .is_ok_and(|conductor| conductor.is_leader || conductor.has_override);
         let mut server = self.blank_server(contact);
         server.conductor = response.and_then(|response| self.roster.accept(contact, response));
         // The leader of another cluster may be a second sequencer of this chain.

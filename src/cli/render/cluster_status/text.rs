@@ -258,7 +258,7 @@ fn connection_lines(
 ) -> String {
     let mut text = String::new();
     for server in observations.all_servers() {
-        if server.identity == Identity::Guessed {
+        if server.identity == Identity::Guessed && server.rpc.is_derived {
             text += &wrap(
                 "",
                 2,
