@@ -70,6 +70,14 @@ pub(super) fn has_known_stores(node: &Node) -> bool {
     node.known_log().is_some() && node.known_stable().is_some()
 }
 
+/// Returns whether the server has an entry or a snapshot that Raft wrote.
+///
+/// Unlike [`Node::has_been_used`], this is false for a recovered server whose log is lost.
+pub(super) fn is_known_to_have_run(node: &Node) -> bool {
+    // The snapshot of a recovery has the time 0 in its name.
+    node.log.dated > 0 || newest_snapshot(node).is_some_and(|meta| !meta.id.ends_with("-0"))
+}
+
 /// Returns whether the log starts at index 1 and has no gap, so that Raft needs no snapshot.
 pub(super) fn has_complete_log(node: &Node) -> bool {
     node.known_log()

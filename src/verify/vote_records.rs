@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::node_queries::{current_configuration, is_checked, last_term, most_up_to_date};
+use super::node_queries::{
+    current_configuration, is_checked, is_known_to_have_run, last_term, most_up_to_date,
+};
 use crate::raft::{Configuration, Term};
 use crate::state::Node;
 
@@ -35,12 +37,15 @@ pub(super) fn stored_vote(voter: &Node) -> Option<Vote> {
     Vote::resolve(term, &address, &voter.latest_configuration()?.configuration)
 }
 
-/// Returns the vote that the server cast in an election. A vote that a plan wrote was never cast.
+/// Returns the vote that the server cast in an election.
+///
+/// A vote that a plan wrote was never cast, and only the log tells the two apart. A vote therefore
+/// counts only if the readable part of the state shows that the server has run.
 pub(super) fn cast_vote(voter: &Node) -> Option<Vote> {
-    if voter.is_planned() {
-        None
-    } else {
+    if is_known_to_have_run(voter) {
         stored_vote(voter)
+    } else {
+        None
     }
 }
 
@@ -145,7 +150,7 @@ impl<'a> VoteRecord<'a> {
             stable.term(),
             vote,
             members.as_deref(),
-            node.is_planned(),
+            !is_known_to_have_run(node),
         ))
     }
 

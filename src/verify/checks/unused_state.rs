@@ -7,8 +7,8 @@
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::verify::node_queries::{
-    current_term, has_run_since_recovery, is_checked, last_log_id, members_of, most_up_to_date,
-    start_with_same_configuration, usable_voters,
+    current_term, has_run_since_recovery, is_checked, is_known_to_have_run, last_log_id,
+    members_of, most_up_to_date, start_with_same_configuration, usable_voters,
 };
 use crate::verify::vote_records::cast_vote;
 
@@ -139,7 +139,10 @@ fn is_safe_to_start(unused: &Node, nodes: &[Node]) -> bool {
 /// The cluster has continued if a server has entries that the recovery plan did not see. It can
 /// also continue on its old state if the used and the unchecked voters together are a quorum.
 fn server_that_continued_without<'a>(recovered: &Node, nodes: &'a [Node]) -> Option<&'a Node> {
-    let used: Vec<&Node> = nodes.iter().filter(|node| node.has_been_used()).collect();
+    let used: Vec<&Node> = nodes
+        .iter()
+        .filter(|node| is_known_to_have_run(node))
+        .collect();
     let newest = most_up_to_date(used.iter().copied())?;
     if used
         .iter()

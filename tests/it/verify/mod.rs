@@ -23,3 +23,4 @@ mod snapshot_checks;
 mod start_order;
 mod systemd_service;
 mod text_output;
+mod unused_state;
