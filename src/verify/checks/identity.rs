@@ -6,9 +6,8 @@
 use std::os::unix::fs::MetadataExt;
 
 use super::leftover_snapshots::creation_time_ms;
-use crate::bolt::TxId;
-use crate::raft::{Configuration, SnapshotMeta, StableState};
-use crate::report::{Finding, FindingId};
+use crate::raft::{Configuration, SnapshotMeta};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::verify::history::{LogHistory, ServerLog, ServerLogs};
@@ -83,17 +82,13 @@ struct DatabaseInode {
 
 /// Facts that no two independent servers have in common.
 struct Fingerprint<'a> {
-    id: &'a str,
+    node: &'a Node,
     databases: Vec<DatabaseInode>,
-    /// The newest snapshot, if its id identifies the server. The id has the time in milliseconds at
-    /// which the server took or received the snapshot.
+    /// The newest snapshot, unless a plan wrote it. Its id has the time in milliseconds at which
+    /// the server took or received the snapshot.
     own_snapshot: Option<&'a SnapshotMeta>,
     /// The entries up to the snapshot tell apart two servers that received it at the same time.
     history: &'a LogHistory,
-    /// The stable store and its transaction id tell apart two servers that took a snapshot in the
-    /// same millisecond.
-    stable: &'a StableState,
-    stable_txid: TxId,
 }
 
 impl<'a> Fingerprint<'a> {
@@ -109,21 +104,19 @@ impl<'a> Fingerprint<'a> {
             }
         }
         let own_snapshot =
-            newest_snapshot(node).filter(|snapshot| identifies_server(snapshot, history));
+            newest_snapshot(node).filter(|snapshot| creation_time_ms(snapshot).is_some());
         Fingerprint {
-            id: &node.id,
+            node,
             databases,
             own_snapshot,
             history,
-            stable: &node.stable,
-            stable_txid: node.stable_store.txid,
         }
     }
 
-    /// Returns an error if both servers share a database file, or a warning if one directory looks
-    /// like a copy of the other.
+    /// Returns an error if both servers share a database file, or a lesser finding if one directory
+    /// looks like a copy of the other.
     fn check_distinct_from(&self, other: &Fingerprint<'_>) -> Option<Finding> {
-        let id = other.id;
+        let id = &other.node.id;
         if let Some(shared) = self
             .databases
             .iter()
@@ -139,26 +132,38 @@ impl<'a> Fingerprint<'a> {
 
         let snapshot = self.own_snapshot?;
         let has_same_snapshot = snapshot.id == other.own_snapshot?.id;
-        let has_same_stable_store =
-            self.stable == other.stable && self.stable_txid == other.stable_txid;
-        let has_same_log = self.history.last_entry_up_to(snapshot.index)
-            == other.history.last_entry_up_to(snapshot.index);
-        if !has_same_snapshot || !has_same_stable_store || !has_same_log {
+        let last_covered = self.history.last_entry_up_to(snapshot.index);
+        let has_same_log = last_covered == other.history.last_entry_up_to(snapshot.index);
+        if !has_same_snapshot || !has_same_log || were_written_separately(self.node, other.node) {
             return None;
         }
+        // Followers without earlier entries have equal files if the leader sent them its snapshot
+        // at the same time. They may be healthy, but a recovery cannot rely on that.
+        let severity = if last_covered.is_some() {
+            Severity::Warning
+        } else {
+            Severity::Note
+        };
         let message = format!(
             "this snapshot was taken in the same millisecond as the snapshot of server {id}, so \
              the directory may be a copy. If it is, this server has lost its own votes"
         );
         let file = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);
-        Some(Finding::warning(FindingId::DirectoryOfOtherServer, message).in_file(&file))
+        Some(
+            Finding::with_severity(FindingId::DirectoryOfOtherServer, severity, message)
+                .in_file(&file),
+        )
     }
 }
 
-/// Returns whether `snapshot` can identify a server. A plan's snapshot has no creation time, and
-/// followers without earlier entries have equal files if they received a snapshot at the same time.
-fn identifies_server(snapshot: &SnapshotMeta, history: &LogHistory) -> bool {
-    creation_time_ms(snapshot).is_some() && history.last_entry_up_to(snapshot.index).is_some()
+/// Returns whether each server has committed transactions of its own to its databases.
+fn were_written_separately(left: &Node, right: &Node) -> bool {
+    // A follower stores each batch of entries in one transaction, and the batches differ between
+    // followers. Logs of different lengths prove nothing, because one may be an earlier copy.
+    let has_same_entries = left.log.first == right.log.first && left.log.last == right.log.last;
+    left.stable != right.stable
+        || left.stable_store.txid != right.stable_store.txid
+        || (has_same_entries && left.log_store.txid != right.log_store.txid)
 }
 
 /// Reports empty directories that op-conductor probably created because of a wrong server id.

@@ -146,6 +146,36 @@ fn snapshots_of_the_same_millisecond_indicate_a_copy() {
     );
 }
 
+fn servers_with_same_snapshot() -> [Node; 2] {
+    ["b", "c"].map(|id| {
+        let mut node = used_node(id, 12, 2);
+        node.snapshots.listed.push(snapshot("2-9-1700000000123"));
+        node
+    })
+}
+
+#[test]
+fn possible_copy_without_entries_up_to_its_snapshot_is_a_note() {
+    let findings = check_for_copies(
+        &servers_with_same_snapshot(),
+        history_with_terms(10, &[2; 3]),
+    );
+    assert_eq!(ids_and_servers(&findings), [("CLUSTER-019", Some("c"))]);
+    assert_eq!(findings[0].severity, Severity::Note);
+}
+
+#[test]
+fn followers_that_stored_the_same_entries_in_different_batches_are_not_copies() {
+    let mut nodes = servers_with_same_snapshot();
+    let history = history_with_terms(1, &[2; 12]);
+    nodes[1].log_store.txid.0 += 1;
+    assert_eq!(check_for_copies(&nodes, history.clone()), []);
+
+    // The original has appended an entry since it was copied.
+    nodes[1].log.last = Some((Index(13), Term(2)));
+    assert_eq!(check_for_copies(&nodes, history).len(), 1);
+}
+
 /// With an initial leader, each generated log ends in a later term than it starts. With an open
 /// election, all servers have the same state.
 #[test]
