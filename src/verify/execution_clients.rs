@@ -2,9 +2,11 @@
 
 use super::Report;
 use super::advice::faulty_servers;
-use super::forecast::sequencing::{BlockLookup, client_ahead_note, find_block_in_log};
+use super::forecast::sequencing::{client_ahead_note, has_diverged};
 use super::forecast::{ClientHead, Lead, Sequence};
+use super::log_reread::relation_in_log;
 use super::node_queries::{find_node, is_voter, members_of, most_up_to_date, unsafe_head};
+use crate::payload::{Head, Relation};
 use crate::raft::Configuration;
 use crate::report::FindingId;
 use crate::state::Node;
@@ -50,6 +52,15 @@ impl Report {
                 .client_findings(&compared, &self.nodes),
         );
         self.add(findings);
+    }
+
+    /// Returns whether a client that moved from block `from` to block `to` can have been at `head`
+    /// or its parent on the way.
+    pub(crate) fn has_client_passed(&self, head: &Head, from: &Head, to: &Head) -> bool {
+        from != to
+            && (from.number..=to.number.saturating_add(1)).contains(&head.number)
+            && !has_diverged(from, head, &self.nodes)
+            && !has_diverged(to, head, &self.nodes)
     }
 
     /// Returns whether the server is a forecast winner or, if the winners are unknown, a voter.
@@ -113,9 +124,34 @@ impl Report {
             .min_by_key(|latest| latest.number)?;
         let faulty = faulty_servers(self);
         let source = most_up_to_date(self.nodes.iter().filter(|node| !faulty.contains(&node.id)))?;
-        if find_block_in_log(std::slice::from_ref(source), &lowest) != BlockLookup::Found {
+        if relation_in_log(Some(source), &lowest, &unsafe_head(source)?) != Relation::Ancestor {
             return None;
         }
         Some((source, lowest.number.saturating_add(1)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::payload::{Hash, Version};
+
+    fn block(number: u64, hash: u8, parent_hash: u8) -> Head {
+        Head {
+            version: Version::V3,
+            number,
+            hash: Hash([hash; 32]),
+            parent_hash: Hash([parent_hash; 32]),
+            timestamp: number,
+        }
+    }
+
+    #[test]
+    fn client_that_advances_on_another_branch_has_not_passed_the_head() {
+        let report = Report::from_findings(Vec::new());
+        let head = block(10, 10, 9);
+        assert!(report.has_client_passed(&head, &block(8, 8, 7), &block(11, 11, 10)));
+        assert!(!report.has_client_passed(&head, &block(8, 8, 7), &block(11, 111, 110)));
+        assert!(!report.has_client_passed(&head, &block(9, 109, 8), &block(12, 112, 111)));
     }
 }

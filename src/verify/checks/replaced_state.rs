@@ -33,9 +33,10 @@ pub(crate) fn check(servers: &ServerDirs, nodes: &[Node]) -> Vec<Finding> {
 fn check_server(node: &Node) -> Option<Finding> {
     let (replaced, replaced_path) = replaced_state(node)?;
     let current_state = match unsafe_head(node) {
-        // After a chain was reset, its blocks have lower numbers but later timestamps.
+        // After a chain was reset, its blocks have lower numbers but later timestamps. Equal
+        // timestamps show no reset, because a chain can have several blocks per second.
         Some(current)
-            if replaced.number <= current.number || replaced.timestamp <= current.timestamp =>
+            if replaced.number <= current.number || replaced.timestamp < current.timestamp =>
         {
             return None;
         }
@@ -76,7 +77,7 @@ pub(crate) fn replaced_state(node: &Node) -> Option<(Head, PathBuf)> {
     beside
         .chain(inside)
         .filter_map(|path| Some((read_last_block(&path)?, path)))
-        .max_by_key(|(head, _)| head.timestamp)
+        .max_by_key(|(head, _)| (head.timestamp, head.number))
 }
 
 /// Returns the last block in the log of the server directory `dir`, or else in its newest snapshot.

@@ -6,13 +6,13 @@
 use std::cmp::Ordering;
 use std::fs;
 
-use crate::payload::Head;
+use crate::payload::{Head, Relation};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::entries::Entries;
-use crate::verify::log_reread::read_blocks;
+use crate::verify::log_reread::relation_in_log;
 use crate::verify::node_queries::{highest_head, most_up_to_date, unsafe_head};
 
 /// Whether the elected leader will produce blocks and, if it will not, the reason.
@@ -182,11 +182,12 @@ fn client_mismatch_finding(
     nodes: &[Node],
 ) -> Finding {
     let Head { number, hash, .. } = client.latest;
-    let can_catch_up = can_catch_up(&client.latest, head, nodes);
+    let has_diverged = has_diverged(&client.latest, head, nodes);
+    let can_catch_up = number < head.number && !has_diverged;
     let relation = match number.cmp(&head.number) {
-        Ordering::Less if can_catch_up => "behind",
-        Ordering::Less => "on a different branch than",
         Ordering::Equal => "a different block at the same height as",
+        _ if has_diverged => "on a different branch than",
+        Ordering::Less => "behind",
         Ordering::Greater => "ahead of",
     };
     let leader = match &client.server {
@@ -240,34 +241,12 @@ fn attach_server(finding: Finding, client: &ClientHead) -> Finding {
 
 /// Returns whether a client at `block` is behind `head`, and is not known to be on another branch.
 pub(crate) fn can_catch_up(block: &Head, head: &Head, nodes: &[Node]) -> bool {
-    block.number < head.number && find_block_in_log(nodes, block) != BlockLookup::OtherBranch
+    block.number < head.number && !has_diverged(block, head, nodes)
 }
 
-/// The result of searching a log for a block.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BlockLookup {
-    Found,
-    /// The log has only other blocks with the same number.
-    OtherBranch,
-    /// The log has no block with that number.
-    NumberNotLogged,
-}
-
-/// Searches the most up-to-date log of `nodes` for `block`.
-pub(crate) fn find_block_in_log(nodes: &[Node], block: &Head) -> BlockLookup {
-    let Some(newest) = most_up_to_date(nodes) else {
-        return BlockLookup::NumberNotLogged;
-    };
-    let mut result = BlockLookup::NumberNotLogged;
-    for logged in
-        read_blocks(&newest.path, Index(0)).filter(|logged| logged.head.number == block.number)
-    {
-        if logged.head.hash == block.hash {
-            return BlockLookup::Found;
-        }
-        result = BlockLookup::OtherBranch;
-    }
-    result
+/// Returns whether the most up-to-date log proves that `block` and `head` are on different branches.
+pub(crate) fn has_diverged(block: &Head, head: &Head, nodes: &[Node]) -> bool {
+    relation_in_log(most_up_to_date(nodes), block, head) == Relation::Diverged
 }
 
 /// Returns [`Sequence::WentBack`] if the last block in the log is below the server's unsafe head.
@@ -384,7 +363,9 @@ mod tests {
         let behind = mismatch_wording(block(7, 7, 6));
         let same_height = mismatch_wording(block(10, 7, 9));
         let ahead = mismatch_wording(block(11, 11, 10));
-        assert_eq!(mismatch_wording(block(9, 7, 8)), behind);
+        let other_branch = mismatch_wording(block(9, 7, 8));
+        assert_eq!(mismatch_wording(block(11, 11, 7)), other_branch);
+        assert!(other_branch != behind && other_branch != ahead);
         assert!(behind != same_height && same_height != ahead && ahead != behind);
     }
 

@@ -3,7 +3,6 @@
 use crate::cli::args::unsafe_head::ClientListOptions;
 use crate::cli::failure::Failure;
 use crate::cli::render::text::name_list;
-use crate::payload::Head;
 use crate::verify::{ClientHead, Report};
 
 /// Queries the latest block of each execution client.
@@ -37,17 +36,11 @@ pub(super) fn clients_at_read_time(
 
     let mut clients = query_clients(options)?;
     for (client, earlier) in clients.iter_mut().zip(&before) {
-        if has_passed_head(&earlier.latest, &client.latest, &head) {
+        if report.has_client_passed(&head, &earlier.latest, &client.latest) {
             client.latest = head;
         }
     }
     Ok(clients)
-}
-
-/// Returns whether a client that moved from block `from` to block `to` was at `head` or its parent
-/// on the way.
-fn has_passed_head(from: &Head, to: &Head, head: &Head) -> bool {
-    from != to && from.number <= head.number && head.number <= to.number.saturating_add(1)
 }
 
 /// Refuses a client that is given for a server that is not a member, which is probably a typo.
