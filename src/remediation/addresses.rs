@@ -9,6 +9,27 @@ use super::{
 use crate::raft::{Index, Server};
 use crate::verify::UnreachableMember;
 
+/// Plans to correct all unreachable addresses through a leader that has responded. Returns `None`
+/// if there is no such leader, or no address that it can correct.
+pub(super) fn plan_addresses_by_running_leader(context: &RepairContext<'_>) -> Option<RepairPlan> {
+    let members = context.report.forecast().unreachable_members();
+    // Raft refuses an address that another member has, so a leader cannot swap two addresses.
+    // (hashicorp/raft configuration.go checkConfiguration)
+    let are_swapped = members.iter().any(|member| member.is_taken);
+    if !context.has_leader() || members.is_empty() || are_swapped {
+        return None;
+    }
+    let mut steps = identify_shared_addresses(members);
+    for member in members {
+        steps.extend(change_address(member, context));
+    }
+    steps.push(RepairStep::new(Inspection::VerifyAgain));
+    Some(RepairPlan::new(
+        Situation::UnreachableMembers(members.to_vec()),
+        steps,
+    ))
+}
+
 /// Plans to give unreachable `members` new addresses through the leader.
 ///
 /// If the checked servers are no quorum, a leader depends on the `unchecked` ones, so a recovery is
@@ -34,7 +55,7 @@ pub(super) fn plan_addresses_by_leader(
     RepairPlan::new(Situation::UnreachableMembers(members.to_vec()), steps)
 }
 
-/// Plans to give unreachable `members` new addresses in a cluster that cannot keep a leader.
+/// Plans to give unreachable `members` new addresses in a cluster that may not keep a leader.
 ///
 /// If the hosts have taken each other's addresses, giving them back avoids the recovery.
 pub(super) fn plan_addresses_by_recovery(
@@ -49,7 +70,14 @@ pub(super) fn plan_addresses_by_recovery(
         steps.push(RepairStep::new(HostAction::RestoreAddresses));
         steps.extend(only_if(&Condition::OldAddressesUnavailable, recovery));
     } else {
-        steps.extend(recovery);
+        // A leader is never dialed, so an unreachable member may be the leader right now.
+        for member in members {
+            steps.extend(only_if(
+                &Condition::ClusterHasLeader,
+                change_address(member, context),
+            ));
+        }
+        steps.extend(only_if(&Condition::ClusterHasNoLeader, recovery));
     }
     RepairPlan::new(Situation::UnreachableMembers(members.to_vec()), steps)
 }

@@ -46,4 +46,10 @@ pub(crate) enum Condition {
     RollbackWanted,
     /// The execution clients are on a different fork than the unsafe head.
     ClientsOnOtherFork,
+    /// `salvage` reports possible data loss.
+    SalvageReportsLoss,
+    /// The cluster has a leader.
+    ClusterHasLeader,
+    /// The cluster cannot keep a leader.
+    ClusterHasNoLeader,
 }

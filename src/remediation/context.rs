@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::{Condition, Inspection, MemberAddress, RepairStep, ServerDir, only_if};
+use crate::durable::parent;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::is_backup;
-use crate::verify::{RecoveryHead, Report, UnreachableMember, User};
+use crate::verify::{RecoveryHead, Report, UnreachableMember, User, replaced_state};
 
 /// The presumed port of op-conductor's RPC server. The state does not record `--rpc.port`.
 pub(crate) const DEFAULT_RPC_PORT: u16 = 8547;
@@ -24,7 +25,7 @@ pub(crate) struct Invocation<'a> {
     pub user: Option<&'a User>,
     /// Whether the unsafe head was compared with execution clients.
     pub has_clients: bool,
-    /// The RPC address of a leader that has responded, and whose state is elsewhere.
+    /// The RPC address of a leader that has responded, and whose state has no known error.
     pub leader_rpc: Option<String>,
     /// The local systemd services that start op-conductor on the checked directories, by server
     /// id.
@@ -115,9 +116,39 @@ impl<'a> RepairContext<'a> {
             .any(|finding| finding.place.node.as_deref() == Some(id))
     }
 
-    /// Returns whether a leader outside the checked servers has responded.
+    /// Returns whether a usable leader has responded.
     pub(super) fn has_leader(&self) -> bool {
         self.invocation.leader_rpc.is_some()
+    }
+
+    /// Returns the `.replaced-<time>` directories that have newer blocks than the current state,
+    /// each with the servers to which that applies.
+    pub(super) fn newer_replaced_state(&self) -> BTreeMap<PathBuf, Vec<ServerDir>> {
+        let mut found: BTreeMap<PathBuf, Vec<ServerDir>> = BTreeMap::new();
+        for node in self.nodes {
+            if self.has_finding(&node.id, FindingId::NewerStateReplaced)
+                && let Some((_, path)) = replaced_state(node)
+            {
+                // Inside a server's own directory, replaced state has no level for the server id.
+                let replaced_dir = if path.ends_with(&node.id) {
+                    parent(&path)
+                } else {
+                    &path
+                };
+                found
+                    .entry(replaced_dir.to_owned())
+                    .or_default()
+                    .push(self.server_dir(&node.id));
+            }
+        }
+        found
+    }
+
+    /// Returns the inputs of a recovery plan, which are all directories that can hold its head.
+    pub(super) fn recovery_inputs(&self) -> Vec<PathBuf> {
+        let mut inputs = self.input_dirs.to_vec();
+        inputs.extend(self.newer_replaced_state().into_keys());
+        inputs
     }
 
     /// Returns where a recovery of these servers must take its unsafe head from.

@@ -45,6 +45,19 @@ pub(super) fn plan_compaction(servers: &[String], context: &RepairContext<'_>) -
     )
 }
 
+/// Plans to rebuild corrupt databases whose content is intact.
+pub(super) fn plan_salvage(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
+    let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::SalvageInPlace {
+        dir,
+    });
+    RepairPlan::new(
+        Situation::CorruptWithoutLoss {
+            servers: servers.to_vec(),
+        },
+        steps,
+    )
+}
+
 /// Plans to swap the names of two databases that have each other's content.
 pub(super) fn plan_swap_databases(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
     let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::SwapDatabases {

@@ -24,7 +24,11 @@ impl Diagnosis {
     /// Diagnoses a report. This reads the servers' directories, so their paths must still be valid.
     pub(crate) fn new(report: &Report) -> Diagnosis {
         let recommendation = report.recommendation();
-        let causes = if discards_state(&recommendation.advice) {
+        let last_resort = recommendation
+            .fallback
+            .as_ref()
+            .unwrap_or(&recommendation.advice);
+        let causes = if discards_state(last_resort) {
             report.causes()
         } else {
             Vec::new()
@@ -82,13 +86,25 @@ pub(crate) fn plan_repair(
     if is_volume_full {
         steps.push(RepairStep::new(HostAction::FreeSpace).only_if(Condition::RunsOnThisVolume));
     }
+    let mut cause_checks = Vec::new();
     for cause in &diagnosis.causes {
-        steps.push(RepairStep::new(Inspection::RuleOutCause(cause.clone())));
+        cause_checks.push(RepairStep::new(Inspection::RuleOutCause(cause.clone())));
+    }
+    // Harmless causes need to be ruled out only before the repair that discards state.
+    let mut fallback_steps = Vec::new();
+    if let Some(fallback) = &recommendation.fallback {
+        fallback_steps.extend(cause_checks);
+        fallback_steps.extend(plan_state_repair(fallback, &context).steps);
+    } else {
+        steps.extend(cause_checks);
     }
     for prerequisite in &recommendation.prerequisites {
         steps.extend(prerequisite_steps(prerequisite, &context));
     }
     steps.extend(state_repair.steps);
+    for step in fallback_steps {
+        steps.push(step.only_if(Condition::SalvageReportsLoss).optional());
+    }
     if !recommendation.unresolved.is_empty() {
         steps.push(RepairStep::new(Inspection::VerifyUnresolved {
             codes: recommendation.unresolved.clone(),
@@ -123,6 +139,16 @@ fn prerequisite_steps(prerequisite: &Prerequisite, context: &RepairContext<'_>) 
 
 /// Plans the steps that carry out `advice`, without its prerequisites.
 fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan {
+    // The advice predicts from the files that no leader can be kept. A leader that has responded
+    // disproves that, and can correct the addresses without a halt.
+    if matches!(
+        advice,
+        Advice::GiveAddresses { .. } | Advice::Recover { .. }
+    ) && let Some(plan) = addresses::plan_addresses_by_running_leader(context)
+    {
+        return plan;
+    }
+
     match advice {
         // The state has no errors.
         Advice::Nothing { newest, unseen } => {
@@ -193,6 +219,7 @@ fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan
             directories::plan_finish_replacement(DirectoryAction::RepeatInterruptedCommand)
         }
         Advice::MoveAway { servers } => directories::plan_move_non_members(servers, context),
+        Advice::Salvage { servers } => directories::plan_salvage(servers, context),
         Advice::Shorten { servers } => directories::plan_compaction(servers, context),
         Advice::Exchange { servers } => directories::plan_swap_databases(servers, context),
         Advice::Mend { finding, servers } => {
@@ -355,4 +382,42 @@ fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan
 
 fn single_step_plan(situation: Situation, action: impl Into<Action>) -> RepairPlan {
     RepairPlan::new(situation, vec![RepairStep::new(action)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::remediation::{LeaderRpc, MembershipAction};
+    use crate::verify::UnreachableMember;
+
+    #[test]
+    fn leader_that_has_responded_corrects_a_loopback_address_without_a_halt() {
+        let mut report = Report::from_findings(Vec::new());
+        report.outlook.reach.push(UnreachableMember {
+            id: "a".to_owned(),
+            address: "127.0.0.1:50050".to_owned(),
+            reason: String::new(),
+            meant: None,
+            is_own: true,
+            twin: None,
+            is_taken: false,
+        });
+        let invocation = Invocation {
+            leader_rpc: Some("a.example:8547".to_owned()),
+            ..Invocation::default()
+        };
+
+        let plan = plan_repair(&report, &Diagnosis::new(&report), &invocation);
+
+        let [change, verify] = plan.steps.as_slice() else {
+            panic!("{plan:#?}");
+        };
+        let Action::Membership(MembershipAction::Add { id, leader, .. }) = &change.action else {
+            panic!("{plan:#?}");
+        };
+        assert_eq!(id, "a");
+        assert_eq!(*leader, LeaderRpc::Known("a.example:8547".to_owned()));
+        assert_eq!(change.conditions, []);
+        assert_eq!(verify.action, Inspection::VerifyAgain.into());
+    }
 }

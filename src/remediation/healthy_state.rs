@@ -10,9 +10,7 @@ use super::{
 };
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
-use crate::verify::{
-    Lead, NewestEntry, Sequence, StartupForecast, UncheckedMembers, replaced_state,
-};
+use crate::verify::{Lead, NewestEntry, Sequence, StartupForecast, UncheckedMembers};
 
 /// Size up to which compacting a log frees too little space to be worth a step.
 const MIN_COMPACTABLE_LEN: u64 = 1 << 20;
@@ -302,7 +300,7 @@ pub(super) fn plan_match_expected(context: &RepairContext<'_>) -> RepairPlan {
     let mut steps = vec![RepairStep::new(MembershipAction::MatchExpectedMembers)];
     if context.has_any_finding(FindingId::UnexpectedAddress) {
         let recover = RecoveryAction::CreatePlanWithExpectedMembers {
-            inputs: context.input_dirs.to_vec(),
+            inputs: context.recovery_inputs(),
         };
         steps.push(RepairStep::new(recover).only_if(Condition::AddressesChanged));
     }
@@ -322,8 +320,12 @@ fn fix_storage_warnings(context: &RepairContext<'_>) -> Vec<RepairStep> {
             steps.extend(compact_sparse_log(node, context));
         }
     }
-    for node in context.nodes {
-        steps.extend(restore_replaced_state(node, context));
+    for (replaced_dir, servers) in context.newer_replaced_state() {
+        let restore = DirectoryAction::RestoreReplacedState {
+            servers,
+            replaced_dir,
+        };
+        steps.push(RepairStep::new(restore).only_if(Condition::ReplacedByMistake));
     }
     steps
 }
@@ -344,21 +346,6 @@ fn compact_sparse_log(node: &Node, context: &RepairContext<'_>) -> Option<Repair
         used_len,
         file_len,
     }))
-}
-
-/// Returns the step that puts back a server's previous state, if that is newer than its current
-/// one.
-fn restore_replaced_state(node: &Node, context: &RepairContext<'_>) -> Option<RepairStep> {
-    let (head, previous) = replaced_state(node)?;
-    if !context.has_finding(&node.id, FindingId::NewerStateReplaced) {
-        return None;
-    }
-    let restore = DirectoryAction::RestoreReplacedState {
-        dir: context.server_dir(&node.id),
-        previous,
-        block: head.number,
-    };
-    Some(RepairStep::new(restore).only_if(Condition::ReplacedByMistake))
 }
 
 /// Returns the steps for servers that start, but cannot append entries or cannot sequence.

@@ -25,12 +25,22 @@ pub(super) fn add_server(
     context: &RepairContext<'_>,
 ) -> RepairStep {
     let member = context.members.server(id);
+    let unreachable = context.report.forecast().unreachable_members();
+    // Only the member with a loopback address can stay the leader, and its host is unknown.
+    let is_leader_host_unknown = purpose == AddPurpose::ChangeAddress
+        && !context.has_leader()
+        && unreachable.iter().any(UnreachableMember::is_loopback);
+    let leader = if is_leader_host_unknown {
+        LeaderRpc::Candidates(Vec::new())
+    } else {
+        leader_rpc(id, context)
+    };
     RepairStep::new(MembershipAction::Add {
         id: id.to_owned(),
         address,
         is_voter: member.is_none_or(|member| member.suffrage == Suffrage::Voter),
         purpose,
-        leader: leader_rpc(id, context),
+        leader,
     })
 }
 
@@ -43,7 +53,6 @@ pub(super) fn start_and_add(
     let start = ProcessAction::StartEmpty {
         id: id.to_owned(),
         service: context.service(id),
-        is_first_after_recovery: false,
     };
     [
         RepairStep::new(start),
@@ -54,7 +63,7 @@ pub(super) fn start_and_add(
 /// Returns the step that adds a server that was started with an empty directory.
 ///
 /// The recorded address is replaced if it is not known to work.
-pub(super) fn add_empty_server(
+fn add_empty_server(
     id: &str,
     recorded_address: Option<&str>,
     context: &RepairContext<'_>,

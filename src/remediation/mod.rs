@@ -33,9 +33,9 @@ mod unsafe_head;
 
 pub(crate) use action::{
     Action, AddPurpose, ApplyScope, DirectoryAction, GenerateTarget, HostAction, Inspection,
-    LeaderRpc, MemberAddress, MembershipAction, MoveReason, PlanFlags, PlanMembers, ProcessAction,
-    RecoveryAction, RecoveryProposal, RenamedFields, SequencingAction, ServerDir, StateOrigin,
-    StopReason,
+    LeaderRpc, MemberAddress, MembershipAction, MoveReason, PlanClients, PlanFlags, PlanMembers,
+    ProcessAction, RecoveryAction, RecoveryProposal, RenamedFields, SequencingAction, ServerDir,
+    StateOrigin, StopReason,
 };
 pub(crate) use condition::Condition;
 use context::RepairContext;

@@ -3,19 +3,19 @@
 use std::path::Path;
 
 use super::cluster_file::find_cluster_file;
-use super::membership::add_empty_server;
+use super::membership::start_and_add;
 use super::recovery_dry_run::{
     DryRunOutcome, PlannerResult, changed_members, dry_run_recovery, find_flags_by_dry_run,
     members_to_remove,
 };
 use super::{
-    ApplyScope, DirectoryAction, GenerateTarget, Inspection, MoveReason, NewestLogs, PlanFlags,
-    ProcessAction, RecoveryAction, RecoveryProposal, RepairContext, RepairPlan, RepairStep,
-    Situation, StopReason,
+    ApplyScope, DirectoryAction, GenerateTarget, Inspection, MoveReason, NewestLogs, PlanClients,
+    PlanFlags, ProcessAction, RecoveryAction, RecoveryProposal, RepairContext, RepairPlan,
+    RepairStep, Situation, StopReason,
 };
 use crate::backup;
 use crate::durable::parent;
-use crate::raft::Configuration;
+use crate::report::FindingId;
 use crate::state::dir::is_backup;
 use crate::state::{Node, SalvageMark};
 use crate::verify::RecoveryHead;
@@ -51,14 +51,16 @@ pub(super) fn plan_quorum_recovery(
         return RepairPlan::new(Situation::QuorumNotChecked { newest }, steps);
     }
 
-    let can_elect_leader = context.report.forecast().election().elects_checked_server();
-    RepairPlan::new(
+    let situation = if context.has_any_finding(FindingId::RecoveryPlansDiffer) {
+        Situation::MixedPlans
+    } else {
         Situation::QuorumLost {
+            has_usable_quorum: context.report.has_local_quorum(),
             newest,
-            can_elect_leader,
-        },
-        recover_or_generate(loss, context),
-    )
+            can_elect_leader: context.report.forecast().election().elects_checked_server(),
+        }
+    };
+    RepairPlan::new(situation, recover_or_generate(loss, context))
 }
 
 /// Returns the newest server, together with all usable servers whose logs end at the same entry.
@@ -149,9 +151,11 @@ pub(super) fn recovery_steps(
     steps.push(create_plan_step(&dry_run, head_source, corrupt, context));
     steps.push(apply_plan_step(dry_run.result.servers(), context));
 
-    // Salvaged state may turn out to have the newest log, which would change the initial leader.
+    // Salvaged state and execution clients are unknown to the dry run, and can change the leader.
+    let is_plan_known =
+        corrupt.is_empty() && !matches!(dry_run.flags.clients, PlanClients::OfServers(_));
     let initial_leader = match &dry_run.result {
-        PlannerResult::Planned { initial_leader, .. } if corrupt.is_empty() => {
+        PlannerResult::Planned { initial_leader, .. } if is_plan_known => {
             Some(initial_leader.clone())
         }
         _ => None,
@@ -172,20 +176,24 @@ fn create_plan_step(
     context: &RepairContext<'_>,
 ) -> RepairStep {
     let uses_salvaged_state = !corrupt.is_empty();
-    let stopped_early = matches!(dry_run.result, PlannerResult::NeedsExecutionClient { .. });
+    let has_lost_members = dry_run
+        .result
+        .servers()
+        .iter()
+        .any(|id| context.report.nodes.iter().all(|node| node.id != *id));
     let dry_run_error = match &dry_run.result {
         PlannerResult::Failed { error } => Some(error.clone()),
         _ => None,
     };
     RepairStep::new(RecoveryAction::CreatePlan(RecoveryProposal {
-        inputs: context.input_dirs.to_vec(),
+        inputs: context.recovery_inputs(),
         uses_salvaged_state,
         partly_salvaged: read_partly_salvaged_servers(context),
         flags: dry_run.flags.clone(),
         is_head_outdated: head_source == RecoveryHead::NewerThanSnapshot,
         removes_members: !dry_run.removed.is_empty(),
         dry_run_error,
-        may_need_more_flags: uses_salvaged_state || stopped_early,
+        has_lost_members,
     }))
 }
 
@@ -215,10 +223,9 @@ fn apply_plan_step(planned: &[String], context: &RepairContext<'_>) -> RepairSte
 /// Returns the servers that one `recover apply` command writes. `planned` is empty if the dry run
 /// failed, so that the servers of the plan are unknown.
 ///
-/// If the operator named one server's own directory, that directory can take only that server's
-/// state, so any other servers need a command on their own hosts.
+/// If only one server was checked, the other servers need a command on their own hosts.
 fn apply_scope(planned: &[String], context: &RepairContext<'_>) -> ApplyScope {
-    let Some(local) = context.directly_named_node() else {
+    let [local] = context.report.nodes.as_slice() else {
         return ApplyScope::AllServers;
     };
     let id = local.id.clone();
@@ -235,27 +242,7 @@ fn apply_scope(planned: &[String], context: &RepairContext<'_>) -> ApplyScope {
 fn readd_removed_members(removed: &[String], context: &RepairContext<'_>) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     for server in removed.iter().filter_map(|id| context.members.server(id)) {
-        let is_first_after_recovery = steps.is_empty();
-        steps.push(RepairStep::new(ProcessAction::StartEmpty {
-            id: server.id.clone(),
-            // A recovery leaves the old directory in place, so the service cannot simply be
-            // started.
-            service: None,
-            is_first_after_recovery,
-        }));
-
-        // The other removed servers cannot be the leader, so the call must not be sent to them.
-        let mut servers = context.members.servers.clone();
-        servers.retain(|member| member.id == server.id || !removed.contains(&member.id));
-        let recovered = RepairContext {
-            members: &Configuration { servers },
-            ..*context
-        };
-        steps.push(add_empty_server(
-            &server.id,
-            Some(&server.address),
-            &recovered,
-        ));
+        steps.extend(start_and_add(&server.id, Some(&server.address), context));
     }
     steps
 }
@@ -271,8 +258,8 @@ pub(super) fn propose_recovery_if_lost(
                 backup_dir: backup_dir.to_owned(),
             },
             None => RecoveryAction::CreatePlanFromChecked {
-                inputs: context.input_dirs.to_vec(),
-                flags: flags_without_overrides(context),
+                inputs: context.recovery_inputs(),
+                flags: flags_without_quorum(context),
             },
         };
         vec![RepairStep::new(action)]
@@ -299,22 +286,25 @@ fn backup_dir_containing<'a>(ids: &[String], context: &RepairContext<'a>) -> Opt
     None
 }
 
-/// Returns the flags that a plan from the checked servers needs, without overriding any check.
+/// Returns the flags that a plan from the checked servers needs, if they are no quorum.
 ///
 /// A dry run would find them, but reads all state again. It is skipped if one server supplies the
 /// members, a leader and an unsafe head, so that only changes to the members remain to be passed.
-fn flags_without_overrides(context: &RepairContext<'_>) -> PlanFlags {
+fn flags_without_quorum(context: &RepairContext<'_>) -> PlanFlags {
     if context.nodes.iter().any(is_electable_with_head_in_log) {
-        let removed = members_to_remove(&context.members.servers, context);
+        let removed = members_to_remove(context);
+        let ids = context
+            .members
+            .servers
+            .iter()
+            .map(|server| server.id.clone());
         return PlanFlags {
             members: changed_members(&removed, context),
+            clients: PlanClients::OfServers(ids.filter(|id| !removed.contains(id)).collect()),
             ..PlanFlags::default()
         };
     }
-
-    let mut flags = find_flags_by_dry_run(context);
-    flags.allowed_risks.clear();
-    flags
+    find_flags_by_dry_run(context)
 }
 
 /// Returns whether a server would start an election, and has an unsafe head in its log. A head that

@@ -1,15 +1,13 @@
 //! Runs the recovery planner without writing anything, to find the flags that a real plan needs.
 
-use std::sync::Arc;
-
 use super::cluster_file::find_cluster_file;
-use super::{MemberAddress, PlanFlags, PlanMembers, RepairContext};
+use super::{MemberAddress, PlanClients, PlanFlags, PlanMembers, RepairContext};
 use crate::cluster::check_address;
-use crate::raft::{Configuration, Server, Suffrage};
+use crate::raft::Configuration;
 use crate::recover::{
     self, Error, HeadChoice, Input, MemberChanges, Members, PlanOptions, PlanOutcome, WhichHead,
 };
-use crate::report::{FindingId, with_sources};
+use crate::report::with_sources;
 use crate::verify::RecoveryHead;
 
 /// The flags that a recovery plan needs, and what the plan would do.
@@ -58,7 +56,7 @@ pub(super) fn dry_run_recovery(
     head_source: RecoveryHead,
     context: &RepairContext<'_>,
 ) -> Option<DryRunOutcome> {
-    let inputs = match recover::read_inputs(context.input_dirs) {
+    let inputs = match recover::read_inputs(&context.recovery_inputs()) {
         Ok(inputs) => inputs.list,
         Err(error) => {
             return Some(DryRunOutcome {
@@ -74,15 +72,14 @@ pub(super) fn dry_run_recovery(
         context,
         head_source,
         inputs,
-        removed: Vec::new(),
+        removed: members_to_remove(context),
         explicit_members: None,
-        chosen_leader: None,
         chosen_head: None,
         flags: PlanFlags::default(),
     };
 
-    // Each retry sets `removed`, `explicit_members`, `chosen_leader` or `chosen_head` for the first
-    // time, so the loop ends.
+    // Each retry sets the members, the initial leader or the head for the first time, so the loop
+    // ends.
     loop {
         match dry_run.attempt() {
             Attempt::Retry => {}
@@ -101,7 +98,6 @@ struct DryRun<'a> {
     removed: Vec<String>,
     /// The members to use instead of the recorded ones.
     explicit_members: Option<ExplicitMembers>,
-    chosen_leader: Option<String>,
     chosen_head: Option<WhichHead>,
     /// The flags for the operator, except those about the members.
     flags: PlanFlags,
@@ -125,14 +121,7 @@ impl DryRun<'_> {
     /// Runs the planner once, and records the option that it lacked or the plan that it made.
     fn attempt(&mut self) -> Attempt {
         match self.run_planner() {
-            Ok(planned) => {
-                let lost = self.members_left_to_remove(&planned.file.members);
-                if lost.is_empty() {
-                    return self.finish_with_plan(&planned);
-                }
-                self.removed = lost;
-                Attempt::Retry
-            }
+            Ok(planned) => self.finish_with_plan(&planned),
             Err(error) => self.resolve_error(&error),
         }
     }
@@ -145,33 +134,23 @@ impl DryRun<'_> {
         // The head comes from the source server's log, because a dry run queries no client.
         let head = HeadChoice::Base(self.chosen_head);
         let mut options = PlanOptions::new(&members, &head);
-        options.leader = self.chosen_leader.as_deref();
+        options.leader = self.flags.initial_leader.as_deref();
         recover::plan(self.inputs.clone(), &options)
     }
 
-    /// Returns the ids of the `members` that the plan must remove, unless its members are already
-    /// chosen.
-    fn members_left_to_remove(&self, members: &[Arc<Server>]) -> Vec<String> {
-        let are_members_chosen = self.explicit_members.is_some() || !self.removed.is_empty();
-        if are_members_chosen {
-            return Vec::new();
-        }
-        members_to_remove(members, self.context)
-    }
-
-    /// Ends the dry run with a successful plan, and records the risks that the operator must
-    /// accept.
+    /// Ends the dry run with a successful plan, and records the clients that the plan needs.
     fn finish_with_plan(&mut self, planned: &PlanOutcome) -> Attempt {
-        let flags = &mut self.flags;
-        flags.needs_execution_client = self.head_source != RecoveryHead::Stored;
-        if self.head_source == RecoveryHead::ExecutionClient {
-            flags
-                .allowed_risks
-                .push(FindingId::RecoveryChangesHead.code());
+        let has_every_log = planned.file.members_before.iter().all(|member| {
+            let node = self.context.node(&member.id);
+            node.is_some_and(|node| node.known_log().is_some())
+        });
+        let may_lack_blocks = !planned.file.coverage.covered && !has_every_log;
+        if self.head_source != RecoveryHead::Stored {
+            self.flags.clients = PlanClients::SourceOfHead;
+        } else if may_lack_blocks || self.context.invocation.has_clients {
+            self.flags.clients = PlanClients::OfServers(planned.file.ids());
         }
-        flags
-            .allowed_risks
-            .extend(recover::suggested_overrides(&planned.refused_by));
+        self.flags.allows_rollback = self.head_source == RecoveryHead::LaggingClient;
 
         Attempt::Finished(PlannerResult::Planned {
             servers: planned.file.ids(),
@@ -200,7 +179,7 @@ impl DryRun<'_> {
                 });
                 Attempt::Retry
             }
-            Error::NoLeader { .. } if self.chosen_leader.is_none() => self.promote_survivors(),
+            Error::NoLeader { .. } if self.flags.initial_leader.is_none() => self.choose_leader(),
             Error::NoHead | Error::Head { .. } => self.finish_without_head(),
             Error::NoEntries => Attempt::NothingToRecover,
             _ => Attempt::Finished(PlannerResult::Failed {
@@ -209,43 +188,40 @@ impl DryRun<'_> {
         }
     }
 
-    /// Makes the surviving members the voters of the plan, because all recorded voters are lost.
-    fn promote_survivors(&mut self) -> Attempt {
-        let Some((configuration, leader)) = surviving_members(&self.inputs) else {
+    /// Makes the first voter the initial leader, because no voter's state has survived. Any voter
+    /// will do, because the plan gives all of them the same block.
+    fn choose_leader(&mut self) -> Attempt {
+        let members = self.planned_members();
+        let Some(voter) = members.voters().next() else {
             return Attempt::NothingToRecover;
         };
-        let argument = PlanMembers::Listed {
-            servers: configuration.servers.clone(),
-            leader: leader.clone(),
-        };
-        self.explicit_members = Some(ExplicitMembers {
-            configuration,
-            argument,
-        });
-        self.chosen_leader = Some(leader);
+        self.flags.initial_leader = Some(voter.id.clone());
         Attempt::Retry
     }
 
-    /// Ends the dry run, because the plan needs a block from an execution client. The members are
-    /// then taken from the newest input.
-    fn finish_without_head(&mut self) -> Attempt {
-        let Some(newest) = newest_input(&self.inputs) else {
-            return Attempt::NothingToRecover;
-        };
-        let recorded = newest.facts.members().unwrap_or_default().servers.clone();
-        let lost = self.members_left_to_remove(&recorded);
-        self.removed.extend(lost);
-        self.flags.needs_execution_client = true;
-
-        let members = match &self.explicit_members {
-            Some(explicit) => &explicit.configuration.servers,
-            None => &recorded,
-        };
-        let servers = members
+    /// Returns the members that the plan would have, for when the planner has not got that far.
+    fn planned_members(&self) -> Configuration {
+        if let Some(explicit) = &self.explicit_members {
+            return explicit.configuration.clone();
+        }
+        let newest = self
+            .inputs
             .iter()
-            .map(|server| server.id.clone())
-            .filter(|id| !self.removed.contains(id))
-            .collect();
+            .max_by_key(|input| input.facts.last_log_id());
+        let mut members = newest
+            .and_then(|input| input.facts.members())
+            .unwrap_or_default();
+        members
+            .servers
+            .retain(|server| !self.removed.contains(&server.id));
+        members
+    }
+
+    /// Ends the dry run, because the plan needs a block from an execution client.
+    fn finish_without_head(&mut self) -> Attempt {
+        self.flags.clients = PlanClients::SourceOfHead;
+        let members = self.planned_members().servers;
+        let servers = members.iter().map(|server| server.id.clone()).collect();
         Attempt::Finished(PlannerResult::NeedsExecutionClient { servers })
     }
 
@@ -311,65 +287,15 @@ fn new_addresses(removed: &[String], context: &RepairContext<'_>) -> Vec<(String
 
 /// Returns the ids of the members that a recovery plan must remove.
 ///
-/// If the surviving voters are fewer than a quorum, a plan that kept the missing members could not
-/// elect a leader until their hosts are back. If no voter survives, removing members does not help.
-pub(super) fn members_to_remove(
-    members: &[Arc<Server>],
-    context: &RepairContext<'_>,
-) -> Vec<String> {
-    let voters: Vec<_> = members
-        .iter()
-        .filter(|server| server.suffrage == Suffrage::Voter)
-        .collect();
-    let quorum = voters.len() / 2 + 1;
-    let surviving_voters = voters
-        .iter()
-        .filter(|server| context.node(&server.id).is_some())
-        .count();
-
-    if surviving_voters == 0 || surviving_voters >= quorum {
-        return Vec::new();
+/// That is only a server that was added but never reached. Lost members stay, as in the runbook,
+/// because op-conductor stops sequencing if its op-node has too few peers.
+pub(super) fn members_to_remove(context: &RepairContext<'_>) -> Vec<String> {
+    if let Some(change) = &context.report.forecast().pending_change
+        && change.is_addition
+        && context.members.server(&change.server.id).is_some()
+        && context.node(&change.server.id).is_none()
+    {
+        return vec![change.server.id.clone()];
     }
-    members
-        .iter()
-        .filter(|server| context.node(&server.id).is_none())
-        .map(|server| server.id.clone())
-        .collect()
-}
-
-/// Returns the input whose last log entry has the highest term, and then the highest index.
-fn newest_input(inputs: &[Input]) -> Option<&Input> {
-    inputs.iter().max_by_key(|input| input.facts.last_log_id())
-}
-
-/// Returns the members whose state is among the `inputs`, all as voters, and their initial leader.
-///
-/// If no input is a member, the only remaining log is that of a removed server. In that case, all
-/// members are returned, because each of them gets that log.
-fn surviving_members(inputs: &[Input]) -> Option<(Configuration, String)> {
-    let newest = &newest_input(inputs)?.facts;
-    let recorded = &newest.configuration.as_ref()?.servers;
-
-    let mut survivors: Vec<&Arc<Server>> = recorded
-        .iter()
-        .filter(|server| inputs.iter().any(|input| input.facts.id == server.id))
-        .collect();
-    if survivors.is_empty() {
-        survivors = recorded.iter().collect();
-    }
-    let members: Configuration = survivors
-        .into_iter()
-        .map(|server| Server {
-            suffrage: Suffrage::Voter,
-            ..Server::clone(server)
-        })
-        .collect();
-
-    // The server with the newest log is preferred, if it is a member.
-    let leader = members
-        .server(&newest.id)
-        .or(members.voters().next())?
-        .id
-        .clone();
-    Some((members, leader))
+    Vec::new()
 }

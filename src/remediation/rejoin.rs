@@ -165,7 +165,7 @@ fn rebuild_without_members(
     let mut steps = vec![stop_all(StopReason::ReplaceState)];
     if corrupt.is_empty() {
         steps.push(RepairStep::new(RecoveryAction::CreatePlanWithMembers {
-            inputs: context.input_dirs.to_vec(),
+            inputs: context.recovery_inputs(),
             members_file: cluster_file.map(|file| file.path),
         }));
     } else {

@@ -52,6 +52,8 @@ pub(crate) enum Situation {
     InterruptedReplacement,
     /// All errors are in these directories, which belong to no member.
     ErrorsOnlyInNonMembers { servers: Vec<String> },
+    /// The databases of these servers are corrupt, but their content appears to be intact.
+    CorruptWithoutLoss { servers: Vec<String> },
     /// The databases of these servers are too large to be memory-mapped.
     TooLargeToMap { servers: Vec<String> },
     /// The two databases of these servers have each other's file names.
@@ -89,8 +91,10 @@ pub(crate) enum Situation {
     MembersUnknown { servers: Vec<String> },
     /// The intact servers are fewer than a quorum, but the unchecked ones may be a quorum.
     QuorumNotChecked { newest: Option<NewestLogs> },
-    /// Fewer than a quorum of all servers are intact.
+    /// No quorum of intact servers is certain to have all committed blocks.
     QuorumLost {
+        /// Whether the servers without errors are a quorum.
+        has_usable_quorum: bool,
         newest: Option<NewestLogs>,
         /// Whether the servers could still elect a leader, which may lack committed entries.
         can_elect_leader: bool,
@@ -101,6 +105,8 @@ pub(crate) enum Situation {
         recovered: Vec<String>,
         others: Vec<String>,
     },
+    /// The servers were written by different recovery plans.
+    MixedPlans,
     /// The expected recovery plan has not been applied to these servers.
     PlanNotApplied { servers: Vec<String> },
     /// The expected recovery plan does not include these servers.

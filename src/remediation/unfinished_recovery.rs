@@ -24,7 +24,7 @@ pub(super) fn plan_finish_recovery(
     };
 
     let replace = RecoveryAction::ReplacePlan {
-        inputs: context.input_dirs.to_vec(),
+        inputs: context.recovery_inputs(),
         flags: find_flags_by_dry_run(context),
     };
 

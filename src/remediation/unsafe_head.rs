@@ -46,7 +46,12 @@ pub(super) fn plan_lagging_clients(
     let mut steps = vec![catch_up_clients(head, context)];
     steps.extend(only_if(
         &recovery_condition,
-        recover_with_client_head(unchecked, context),
+        recover_healthy_servers(
+            StopReason::ChangeUnsafeHead,
+            RecoveryHead::LaggingClient,
+            unchecked,
+            context,
+        ),
     ));
     RepairPlan::new(
         Situation::ClientBehind {

@@ -7,7 +7,7 @@ use super::checks::log_matching::{self, LogDigest, ScannedLogs};
 use super::checks::rollbacks::RollbackCheck;
 use super::checks::{
     foreign_servers, forks, heads, identity, leaders, membership, missing_servers, permissions,
-    snapshots, unused_state, votes,
+    recovery_plans, snapshots, unused_state, votes,
 };
 use super::history::{LogHistory, ServerLogs};
 use super::node_queries::{databases, foreign_ids, newest_snapshot};
@@ -216,6 +216,7 @@ impl ClusterScan {
         let mut findings = Vec::new();
         findings.extend(log_matching::check(self.logs_with_digests())?);
         findings.extend(unused_state::check(nodes));
+        findings.extend(recovery_plans::check(nodes));
         findings.extend(votes::check_lost_candidacies(logs));
         findings.extend(missing_servers::check_unchecked_members(nodes, checked_ids));
         findings.extend(membership::check_outdated(logs));

@@ -361,7 +361,6 @@ fn corrupt_database_runbook_shows_the_output_of_its_commands() {
 
     let mut runbook = Document::open("docs/runbooks/corrupt-database.md");
     runbook.run(&host, "op-conductor-init verify", 1);
-    runbook.run(&host, "--output-dir", 0);
     runbook.run(&host, "--in-place", 0);
     runbook.run(&host, "op-conductor-init verify", 0);
     runbook.finish();

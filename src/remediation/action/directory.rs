@@ -44,6 +44,8 @@ pub(crate) enum DirectoryAction {
     FinishReplacement { state_dir: Option<PathBuf> },
     /// Complete an interrupted replacement by repeating the command that began it.
     RepeatInterruptedCommand,
+    /// Rebuild both databases in place, unless data may be lost.
+    SalvageInPlace { dir: ServerDir },
     /// Compact both databases in place.
     Compact { dir: ServerDir },
     /// Compact the log by way of another volume, because its own volume is full.
@@ -58,11 +60,10 @@ pub(crate) enum DirectoryAction {
     MoveStateUp { dir: ServerDir },
     /// Move the snapshots of an earlier cluster aside.
     MoveSnapshotsAside { dir: ServerDir },
-    /// Put back the newer state at `previous`, whose unsafe head is `block`.
+    /// Put back the newer state of `servers` from a `.replaced-<time>` directory.
     RestoreReplacedState {
-        dir: ServerDir,
-        previous: PathBuf,
-        block: u64,
+        servers: Vec<ServerDir>,
+        replaced_dir: PathBuf,
     },
     /// Remove the entry at `index`, and all later entries, from the log.
     CutLog { dir: ServerDir, index: Index },

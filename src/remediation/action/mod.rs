@@ -16,8 +16,8 @@ pub(crate) use inspection::Inspection;
 pub(crate) use membership::{AddPurpose, LeaderRpc, MemberAddress, MembershipAction};
 pub(crate) use process::{ProcessAction, StateOrigin, StopReason};
 pub(crate) use recovery::{
-    ApplyScope, GenerateTarget, PlanFlags, PlanMembers, RecoveryAction, RecoveryProposal,
-    RenamedFields,
+    ApplyScope, GenerateTarget, PlanClients, PlanFlags, PlanMembers, RecoveryAction,
+    RecoveryProposal, RenamedFields,
 };
 pub(crate) use sequencing::SequencingAction;
 

@@ -33,8 +33,6 @@ pub(crate) enum ProcessAction {
         id: String,
         /// The local systemd service of the server, if one is known.
         service: Option<String>,
-        /// Whether this is the first of the servers that a recovery has removed.
-        is_first_after_recovery: bool,
     },
     /// Start all servers after a recovery.
     StartRecovered {

@@ -89,7 +89,7 @@ pub(crate) enum RecoveryAction {
 /// The `recover plan` command for a full recovery, and what the operator should know about it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RecoveryProposal {
-    /// The checked directories.
+    /// The directories that hold the state.
     pub inputs: Vec<PathBuf>,
     /// Whether the output of the preceding `salvage` steps is an input too.
     pub uses_salvaged_state: bool,
@@ -99,12 +99,12 @@ pub(crate) struct RecoveryProposal {
     pub flags: PlanFlags,
     /// Whether the stored unsafe head comes from a snapshot, and can therefore be hours old.
     pub is_head_outdated: bool,
-    /// Whether the plan removes members whose state is missing.
+    /// Whether the plan has members whose state is missing, and that may need new hosts.
+    pub has_lost_members: bool,
+    /// Whether the plan removes a member that was added but never reached.
     pub removes_members: bool,
     /// The error with which the dry run failed, if no flag resolves it.
     pub dry_run_error: Option<String>,
-    /// Whether the dry run could not cover the real inputs, so that more flags may be needed.
-    pub may_need_more_flags: bool,
 }
 
 /// The options of `recover plan`.
@@ -113,10 +113,24 @@ pub(crate) struct PlanFlags {
     pub members: PlanMembers,
     /// Whether the plan must choose the highest stored block, because it is not the last one.
     pub uses_highest_block: bool,
-    /// Whether the plan must take its unsafe head from an execution client.
-    pub needs_execution_client: bool,
-    /// The codes of the safety checks that the operator must override.
-    pub allowed_risks: Vec<&'static str>,
+    /// The initial leader, if the planner cannot choose one.
+    pub initial_leader: Option<String>,
+    pub clients: PlanClients,
+    /// Whether the plan may lower the unsafe head. No other risk is accepted in advance, because
+    /// only the refusal of `recover plan` shows the operator what would be lost.
+    pub allows_rollback: bool,
+}
+
+/// The execution clients that a recovery plan needs.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) enum PlanClients {
+    /// The inputs are an intact quorum, or include the log of every member.
+    #[default]
+    Optional,
+    /// The clients of these servers, which may have blocks that the state lacks.
+    OfServers(Vec<String>),
+    /// One client, whose latest block becomes the unsafe head.
+    SourceOfHead,
 }
 
 /// The members of a recovered cluster.
@@ -132,11 +146,6 @@ pub(crate) enum PlanMembers {
     },
     /// The members in this file.
     FromFile(PathBuf),
-    /// Exactly these members.
-    Listed {
-        servers: Vec<Arc<Server>>,
-        leader: String,
-    },
 }
 
 /// The servers whose state one `recover apply` command writes.

@@ -214,6 +214,7 @@ finding_ids! {
     AddressSharedByClusters = "CLUSTER-026", Cluster, Other;
     MembershipChangePending = "CLUSTER-027", Cluster, Imminent;
     LeftoverCopy = "CLUSTER-028", Cluster, Imminent;
+    RecoveryPlansDiffer = "CLUSTER-029", Cluster, Other;
 
     RecoveryMayLoseEntries = "RECOVER-001", RecoveryCheck, Other;
     RecoveryRisksSplitBrain = "RECOVER-002", RecoveryCheck, Other;

@@ -1,7 +1,7 @@
 //! Repairs that cannot lose data. They come first, because other findings may disappear after them.
 
 use super::Advice;
-use super::finding_queries::{has_error, is_state_error, servers_with_finding};
+use super::finding_queries::{faulty_servers, has_error, is_state_error, servers_with_finding};
 use crate::durable::parent;
 use crate::report::{Category, FindingId, Severity};
 use crate::state::dir::is_backup;
@@ -17,6 +17,21 @@ pub(super) fn find_lossless_repair(report: &Report) -> Option<Advice> {
         .or_else(|| follow_expected_plan(report))
         .or_else(|| replace_corrupt_backup(report))
         .or_else(|| repair_host(report))
+}
+
+/// Returns the ids of the servers whose only errors are in the allocation of pages, such as a
+/// corrupt freelist. `salvage` does not count those as a loss.
+pub(super) fn servers_to_salvage_in_place(report: &Report) -> Vec<String> {
+    let mut servers = faulty_servers(report);
+    for finding in &report.findings {
+        let outlasts_salvage = is_state_error(finding)
+            && !finding.is_in(Category::BoltAllocation)
+            && !finding.is_in(Category::Availability);
+        if outlasts_salvage || finding.is_in(Category::BoltContent) {
+            servers.retain(|id| !is_about_server(finding, id));
+        }
+    }
+    servers
 }
 
 /// Returns the advice to run a command again that was interrupted while it replaced the state.

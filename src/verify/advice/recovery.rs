@@ -19,8 +19,10 @@ pub(crate) enum RecoveryHead {
     Stored,
     /// An execution client, because the logs are lost and a snapshot can be hours old.
     NewerThanSnapshot,
-    /// An execution client, even if its latest block is below the stored head.
+    /// An execution client, because the chain has moved away from the stored head.
     ExecutionClient,
+    /// An execution client that is behind, because the operator has chosen a rollback.
+    LaggingClient,
 }
 
 /// How a subset of the checked servers can continue as a cluster of its own.

@@ -10,7 +10,8 @@ use crate::state::Node;
 use crate::verify::checks::forks::{renamed_servers, stored_configurations};
 use crate::verify::checks::go_tool;
 use crate::verify::node_queries::{
-    current_configuration, has_run_since_recovery, is_voter, last_log_id, latest_head, node_ids,
+    current_configuration, has_run_since_recovery, is_known_to_have_run, is_voter, last_log_id,
+    latest_head, node_ids,
 };
 
 impl ClusterModel<'_> {
@@ -93,6 +94,12 @@ impl ClusterModel<'_> {
         let discards_state = matches!(remedy, Remedy::Rejoin | Remedy::Recover);
         if !discards_state {
             return None;
+        }
+        // The plan of a minority may have the latest block, so a new plan must see all servers.
+        if self.report.has_finding(FindingId::RecoveryPlansDiffer)
+            && !self.report.nodes.iter().any(is_known_to_have_run)
+        {
+            return Some(self.build_advice(Remedy::Recover));
         }
         // Recovered servers wait for their initial leader, and have committed nothing yet.
         let recovered = self

@@ -22,6 +22,7 @@ pub(super) mod membership;
 pub(super) mod missing_servers;
 pub(super) mod peers_file;
 pub(super) mod permissions;
+pub(super) mod recovery_plans;
 mod reference_server;
 pub(super) mod replaced_state;
 pub(super) mod rollbacks;

@@ -20,6 +20,8 @@ pub(crate) struct PendingChange {
     pub index: Index,
     /// The voter that the change adds or moves. Nothing shows that a leader reached it there.
     pub server: Server,
+    /// Whether the server was no member before the change.
+    pub is_addition: bool,
     /// Ids of the checked servers that have the entry.
     pub holders: Vec<String>,
     /// Whether no entry follows the change, so that removing it cannot lose a block.
@@ -64,6 +66,7 @@ impl PendingChange {
         }
         let is_last_entry = last_index(newest) == change.index;
         Some(PendingChange {
+            is_addition: previous.server(&server.id).is_none(),
             index: change.index,
             server: server.clone(),
             holders,

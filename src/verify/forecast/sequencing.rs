@@ -244,7 +244,7 @@ pub(crate) fn can_catch_up(block: &Head, head: &Head, nodes: &[Node]) -> bool {
     block.number < head.number && !has_diverged(block, head, nodes)
 }
 
-/// Returns whether the most up-to-date log proves that `block` and `head` are on different branches.
+/// Returns whether the newest log proves that `block` and `head` are on different branches.
 pub(crate) fn has_diverged(block: &Head, head: &Head, nodes: &[Node]) -> bool {
     relation_in_log(most_up_to_date(nodes), block, head) == Relation::Diverged
 }

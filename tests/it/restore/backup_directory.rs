@@ -134,11 +134,11 @@ fn verify_suggests_a_recovery_from_all_per_host_backups() {
         fixture.append_noop(id, 4, GENERATED_TERM);
     }
 
-    // With a backup of only one server, the others must be removed.
+    // With a backup of only one server, that backup is the input, and all members stay.
     back_up(&fixture.state.join("a"), &per_host, &[]);
     let suggestion = suggested_recovery(dir);
     assert!(suggestion.contains("each/raft-backup-"), "{suggestion}");
-    assert!(suggestion.contains("--remove b,c"), "{suggestion}");
+    assert!(!suggestion.contains("--remove"), "{suggestion}");
 
     // With backups of all servers, the directory is the only input.
     for id in ["b", "c"] {

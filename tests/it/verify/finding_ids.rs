@@ -26,6 +26,7 @@ pub(super) const PORTS_OF_OTHER_SERVERS: &str = "CLUSTER-021";
 pub(super) const ADDRESS_SHARED_BY_CLUSTERS: &str = "CLUSTER-026";
 pub(super) const MEMBERSHIP_CHANGE_PENDING: &str = "CLUSTER-027";
 pub(super) const LEFTOVER_COPY: &str = "CLUSTER-028";
+pub(super) const RECOVERY_PLANS_DIFFER: &str = "CLUSTER-029";
 
 pub(super) const DIRECTORY_NOT_A_MEMBER: &str = "NODE-002";
 pub(super) const COMMAND_UNFINISHED: &str = "NODE-005";

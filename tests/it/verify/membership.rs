@@ -232,7 +232,7 @@ fn uncommitted_removal_by_an_absent_leader_leaves_no_local_winner() {
         json!([{ "id": "b", "votes": 1, "of": ["a"] }])
     );
     assert!(
-        commands(&report)[0].contains("verify http://a.example:8547"),
+        commands(&report)[0].contains("status http://a.example:8547"),
         "{report:#}"
     );
     assert!(

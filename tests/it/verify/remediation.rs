@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::fs::File;
-use std::path::Path;
 
 use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{CONF_BUCKET, Index, LOGS_BUCKET, Log, LogType, Term};
@@ -16,7 +15,7 @@ use crate::fixtures::cluster::{
 };
 use crate::fixtures::execution_client::{BLOCK_100, BLOCK_101, start_client_at};
 use crate::fixtures::verify_report::{
-    actions, all_steps, finding_labels, step_command, verify_json,
+    actions, all_steps, finding_labels, run_accepting_risks, step_command, verify_json,
 };
 use crate::verify::finding_ids::{EVEN_VOTER_COUNT, LEFTOVER_COPY, MEMBERSHIP_CHANGE_PENDING};
 use crate::verify::fixture::write_snapshot;
@@ -57,13 +56,6 @@ fn expect_command<'a>(report: &'a Value, needle: &str) -> &'a str {
     let (_, command) =
         find_command(report, needle).unwrap_or_else(|| panic!("no `{needle}` in {report:#}"));
     command
-}
-
-/// Runs an advised `op-conductor-init` command, and asserts that it succeeds.
-fn run_command(dir: &Path, command: &str) {
-    let args: Vec<&str> = command.split(' ').skip(1).collect();
-    let (code, stdout, stderr) = run_in(dir, &args);
-    assert_eq!(code, 0, "{command}: {stdout}{stderr}");
 }
 
 fn truncate_log(cluster: &Cluster, id: &str) {
@@ -122,11 +114,27 @@ fn address_change_that_needs_an_unchecked_server_is_conditional() {
         );
 
         let plan = expect_command(&report, "recover plan").replace("HOST:PORT", "b.example:50050");
-        run_command(cluster.path(), &plan);
-        run_command(cluster.path(), expect_command(&report, "recover apply"));
+        run_accepting_risks(cluster.path(), &plan);
+        run_accepting_risks(cluster.path(), expect_command(&report, "recover apply"));
         let (code, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(code, 0, "{report:#}");
         assert_eq!(report["outlook"]["good"], true, "{report:#}");
+    }
+}
+
+#[test]
+fn cluster_with_a_loopback_address_is_stopped_only_if_it_has_no_leader() {
+    let cluster = cluster_with_address_of_b(ABC, "127.0.0.1:50050");
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let (change, recovery) = all_steps(&report).split_first().unwrap();
+    assert_eq!(change["only_if"]["condition_id"], "cluster_has_leader");
+    assert_eq!(
+        rpc_calls(&report),
+        ["conductor_addServerAsVoter b HOST:PORT"]
+    );
+    assert_eq!(recovery[0]["action"], "stop_all_servers");
+    for step in recovery {
+        assert_eq!(step["only_if"]["condition_id"], "cluster_has_no_leader");
     }
 }
 
@@ -228,11 +236,11 @@ fn repair_of_corrupt_servers_takes_the_head_of_a_client_that_is_ahead() {
         }
         let client = start_client_at(BLOCK_101);
         let (_, report) = verify_json(cluster.path(), ".", &["--execution-rpc", &client]);
-        run_command(
+        run_accepting_risks(
             cluster.path(),
             &expect_command(&report, "recover plan").replace("URL", &client),
         );
-        run_command(cluster.path(), expect_command(&report, "recover apply"));
+        run_accepting_risks(cluster.path(), expect_command(&report, "recover apply"));
         let (code, report) = verify_json(cluster.path(), ".", &["--execution-rpc", &client]);
         assert_eq!(code, 0, "{corrupt:?}: {report:#}");
         assert_eq!(report["outlook"]["good"], true, "{corrupt:?}: {report:#}");
@@ -250,11 +258,11 @@ fn recovery_from_snapshots_alone_takes_the_head_of_a_client() {
             }
         }
         let (_, report) = verify_json(cluster.path(), ".", &[]);
-        run_command(
+        run_accepting_risks(
             cluster.path(),
             &expect_command(&report, "recover plan").replace("URL", &start_client_at(BLOCK_101)),
         );
-        run_command(cluster.path(), expect_command(&report, "recover apply"));
+        run_accepting_risks(cluster.path(), expect_command(&report, "recover apply"));
         let (_, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(
             report["outlook"]["sequence"]["block"]["number"], 101,
@@ -278,7 +286,7 @@ fn voter_that_was_added_but_never_reached_is_taken_back_without_losing_a_block()
         );
 
         for command in all_steps(&report).iter().filter_map(step_command) {
-            run_command(cluster.path(), command);
+            run_accepting_risks(cluster.path(), command);
         }
         let (_, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(report["outlook"]["lead"]["ids"], json!(["a"]), "{report:#}");
@@ -366,7 +374,7 @@ fn state_of_early_go_releases_is_generated_again_with_its_members() {
         let (code, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(code, 1, "{report:#}");
         assert_eq!(all_steps(&report).len(), 1, "{report:#}");
-        run_command(cluster.path(), expect_command(&report, " generate "));
+        run_accepting_risks(cluster.path(), expect_command(&report, " generate "));
         let (code, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(code, 0, "{report:#}");
         assert_eq!(

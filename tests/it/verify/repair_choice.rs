@@ -11,14 +11,14 @@ use op_conductor_init::verify::{Advice, verify};
 use serde_json::Value;
 
 use crate::common::state::{create_test_cluster, run_in};
-use crate::common::{command, create_unreadable_file, temp_dir};
+use crate::common::{create_unreadable_file, temp_dir};
 use crate::fixtures::cluster::{
     ABC, Cluster, block, block_chain, encode_members, identical_servers, members,
     members_with_suffrage, node, noop, noops, write_store, zero_log_metas,
 };
 use crate::fixtures::verify_report::{
-    all_steps, commands, finding_labels, run_ok, step_command, steps_text, unconditional_actions,
-    verify_json,
+    all_steps, commands, finding_labels, run_accepting_risks, run_ok, step_command, steps_text,
+    unconditional_actions, verify_json,
 };
 use crate::verify::finding_ids::{
     CLUSTER_ADVANCED_AFTER_PLAN, CRASHED_AT_FIRST_SNAPSHOT, LOG_UNREPAIRABLE, NO_VALID_META,
@@ -167,7 +167,7 @@ fn server_that_cannot_catch_up_does_not_count_towards_a_healthy_quorum() {
 }
 
 #[test]
-fn surviving_nonvoters_are_recovered_as_voters() {
+fn recovery_from_nonvoters_keeps_the_members() {
     let cluster = Cluster::new();
     let all = [
         ("a", Suffrage::Voter),
@@ -191,23 +191,13 @@ fn surviving_nonvoters_are_recovered_as_voters() {
         .filter_map(step_command)
         .find(|command| command.contains("recover plan"))
         .unwrap();
-    assert!(plan.contains("--server-ids d,e"), "{plan}");
-    assert!(plan.contains("--initial-leader "), "{plan}");
-    let args: Vec<&str> = plan.split(' ').skip(1).collect();
-    let output = command::run(cluster.path(), &args);
-    assert_eq!(
-        output.status.code(),
-        Some(0),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    run_accepting_risks(cluster.path(), plan);
     let (code, _, stderr) = run_in(
         cluster.path(),
         &["recover", "apply", "plan.json", "--state-dir", "."],
     );
     assert_eq!(code, 0, "{stderr}");
 
-    // The two survivors are now the only members.
     let (code, report) = verify_json(cluster.path(), ".", &[]);
     let members = report["configuration"]["servers"]
         .as_array()
@@ -222,7 +212,17 @@ fn surviving_nonvoters_are_recovered_as_voters() {
         })
         .collect();
     assert_eq!(code, 0, "{report:#}");
-    assert_eq!(members, [("d", "voter"), ("e", "voter")], "{report:#}");
+    assert_eq!(
+        members,
+        [
+            ("a", "voter"),
+            ("b", "voter"),
+            ("c", "voter"),
+            ("d", "nonvoter"),
+            ("e", "nonvoter")
+        ],
+        "{report:#}"
+    );
 }
 
 #[test]
@@ -315,13 +315,7 @@ fn run_advised_commands(dir: &Path, report: &Value, prefix: &str) -> Vec<String>
         .map(str::to_owned)
         .collect();
     for command in &commands {
-        let output = command::run(dir, &command.split(' ').collect::<Vec<_>>());
-        assert_eq!(
-            output.status.code(),
-            Some(0),
-            "{command}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
+        run_accepting_risks(dir, &format!("op-conductor-init {command}"));
     }
     commands
 }
@@ -352,7 +346,7 @@ fn single_server_cluster_has_a_short_report_and_is_recovered_by_id() {
 
 /// The host of c died. Server d was added before c was removed, and never responded.
 #[test]
-fn recovery_removes_absent_members_only_if_no_quorum_survives() {
+fn recovery_removes_only_a_member_that_was_never_reached() {
     let cluster = Cluster::new();
     for id in ["a", "b"] {
         cluster.server(
@@ -371,7 +365,7 @@ fn recovery_removes_absent_members_only_if_no_quorum_survives() {
     assert_eq!(code, 1, "{report:#}");
     let followed = run_advised_commands(cluster.path(), &report, "recover ");
     assert_eq!(followed.len(), 2, "{followed:?}");
-    assert!(followed[0].contains(" --remove c,d"), "{followed:?}");
+    assert!(followed[0].contains(" --remove d"), "{followed:?}");
     let (code, report) = verify_json(cluster.path(), ".", &[]);
     assert_eq!(code, 0, "{report:#}");
     assert_eq!(report["outlook"]["lead"]["who"], "one", "{report:#}");
@@ -397,7 +391,10 @@ fn recovery_removes_absent_members_only_if_no_quorum_survives() {
     let (_, alone) = verify_json(cluster.path(), "a", &[]);
     assert_eq!(
         commands(&alone),
-        ["op-conductor-init recover plan a --output plan.json --remove b,c"]
+        [
+            "op-conductor-init recover plan a --output plan.json --execution-rpc a=URL \
+             --execution-rpc b=URL --execution-rpc c=URL"
+        ]
     );
     assert!(unconditional_actions(&alone).is_empty(), "{alone:#}");
 }

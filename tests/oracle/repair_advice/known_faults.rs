@@ -45,6 +45,10 @@ const CASES: [FaultCase; 12] = [
     FaultCase {
         description: "one log has a flipped bit",
         edit_state: |state_dir| flip_page_header_bit(&state_dir.join("n2/raft-log.db")),
+        // The page may be the freelist, which holds no data.
+        is_expected_advice: |advice| {
+            matches!(advice, Advice::AddAgain { .. } | Advice::Salvage { .. })
+        },
         ..DEFAULT_CASE
     },
     FaultCase {

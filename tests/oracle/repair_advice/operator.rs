@@ -32,6 +32,8 @@ struct FollowUp {
     verify_command: Option<String>,
     /// The file of a recovery plan that no step has applied.
     unapplied_plan: Option<String>,
+    /// Whether `salvage --in-place` has refused, so that the alternative steps apply.
+    is_salvage_refused: bool,
 }
 
 impl<'a> Operator<'a> {
@@ -101,13 +103,24 @@ impl<'a> Operator<'a> {
             &step["only_if"]
         };
         if let Some(condition) = action["condition"].as_str()
-            && !self.is_condition_true(condition)
+            && !self.is_condition_true(condition, follow_up)
         {
             return Ok(());
         }
 
+        if step["action"] == "verify_again"
+            && step["only_if"].is_null()
+            && follow_up.is_salvage_refused
+        {
+            return Ok(());
+        }
         if let Some(command) = action["command"].as_str() {
-            self.follow_command(fill_command_placeholders(command), follow_up)?;
+            let mut command = fill_command_placeholders(command);
+            // The directories of all hosts are in one place, so one command covers them.
+            if step["text"].as_str().unwrap().contains("on every host") {
+                command.truncate(command.find(" --only ").unwrap_or(command.len()));
+            }
+            self.follow_command(command, follow_up)?;
         }
         if let Some(ids) = action.get("start") {
             self.boot_orders.push(json!({ "start": ids }));
@@ -119,14 +132,21 @@ impl<'a> Operator<'a> {
     }
 
     /// Evaluates the condition of a step, which `verify` states in English.
-    fn is_condition_true(&self, condition: &str) -> bool {
+    fn is_condition_true(&self, condition: &str, follow_up: &FollowUp) -> bool {
         if let Some((first, second)) = condition.split_once(", and ") {
-            return self.is_condition_true(first) && self.is_condition_true(second);
+            return self.is_condition_true(first, follow_up)
+                && self.is_condition_true(second, follow_up);
         }
         if condition == "all servers belong to one chain" {
             return true;
         }
-        if condition.ends_with("or can be started") {
+        if condition.starts_with("`salvage`") {
+            return follow_up.is_salvage_refused;
+        }
+        if condition == "the cluster cannot keep a leader" {
+            return !self.other_servers_run;
+        }
+        if condition.ends_with("or can be started") || condition == "the cluster has a leader" {
             return self.other_servers_run;
         }
         condition.ends_with(" lost") && !self.other_servers_run
@@ -141,7 +161,11 @@ impl<'a> Operator<'a> {
             follow_up.verify_command = if queries_cluster { None } else { Some(command) };
             return Ok(());
         }
-        if command.ends_with("-init status") {
+        if command.contains("-init status") {
+            return Ok(());
+        }
+        if command.contains("-init salvage ") && command.ends_with("--in-place") {
+            follow_up.is_salvage_refused |= !self.run_shell(&command).status.success();
             return Ok(());
         }
 
@@ -218,8 +242,10 @@ fn server_address(id: &str) -> String {
 /// Replaces the placeholders in a recommended command with the values that the operator knows.
 fn fill_command_placeholders(command: &str) -> String {
     let command = command.replace("--execution-rpc URL", "--unsafe-head head.ssz");
+    // The oracle has no execution clients, so a plan must find the blocks in the state.
     let arguments: Vec<String> = command
         .split(' ')
+        .filter(|argument| *argument != "--execution-rpc" && !argument.ends_with("=URL"))
         .map(|argument| match argument.strip_suffix("=HOST:PORT") {
             Some(id) => format!("{id}={}", server_address(id)),
             None => argument.to_owned(),

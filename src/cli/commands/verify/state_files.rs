@@ -302,11 +302,13 @@ fn plan_state_repair(
 }
 
 /// Returns the RPC address of the leader of `cluster`, unless `report` has an error for that
-/// server.
+/// server. An unreachable Raft address does not count, because the leader can correct it.
 fn usable_leader_rpc(cluster: &ClusterReport, report: &Report) -> Option<String> {
     let (id, rpc) = cluster.leader_rpc()?;
     let has_error = report.findings.iter().any(|finding| {
-        finding.severity == Severity::Error && finding.place.node.as_deref() == Some(id)
+        finding.severity == Severity::Error
+            && !finding.is(FindingId::MemberUnreachable)
+            && finding.place.node.as_deref() == Some(id)
     });
     (!has_error).then(|| rpc.to_owned())
 }

@@ -67,5 +67,8 @@ pub(super) fn describe(condition: &Condition) -> String {
             .to_owned(),
         Condition::RollbackWanted => "you want to roll the chain back (a reorg)".to_owned(),
         Condition::ClientsOnOtherFork => "the execution clients are on a different fork".to_owned(),
+        Condition::SalvageReportsLoss => "`salvage` reports possible data loss".to_owned(),
+        Condition::ClusterHasLeader => "the cluster has a leader".to_owned(),
+        Condition::ClusterHasNoLeader => "the cluster cannot keep a leader".to_owned(),
     }
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::Instruction;
 use super::arguments::{dir_or_placeholder, move_server_aside_command, systemctl_command};
+use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::shell;
 use crate::cli::render::text::{format_bytes, shell_quote, shell_quote_path};
 use crate::raft::Index;
@@ -65,6 +66,18 @@ pub(super) fn render(action: &DirectoryAction) -> Instruction {
             "Run the interrupted command again, with the same flags. The command completes the \
              replacement first.",
         ),
+        DirectoryAction::SalvageInPlace { dir } => stop_and_run(
+            dir,
+            format!(
+                "Stop op-conductor on {}, and rebuild its databases. Start it again when `verify` \
+                 reports no error for it.",
+                one_line(&dir.id)
+            ),
+            &format!(
+                "op-conductor-init salvage {} --in-place",
+                shell_quote_path(&dir.path)
+            ),
+        ),
         DirectoryAction::Compact { dir } => stop_and_run(
             dir,
             format!(
@@ -82,10 +95,9 @@ pub(super) fn render(action: &DirectoryAction) -> Instruction {
         DirectoryAction::MoveStateUp { dir } => move_state_up(dir),
         DirectoryAction::MoveSnapshotsAside { dir } => move_snapshots_aside(dir),
         DirectoryAction::RestoreReplacedState {
-            dir,
-            previous,
-            block,
-        } => restore_replaced_state(dir, previous, *block),
+            servers,
+            replaced_dir,
+        } => restore_replaced_state(servers, replaced_dir),
         DirectoryAction::CutLog { dir, index } => cut_log(dir, *index),
     }
 }
@@ -235,19 +247,22 @@ fn move_snapshots_aside(dir: &ServerDir) -> Instruction {
     )
 }
 
-fn restore_replaced_state(dir: &ServerDir, previous: &Path, block: u64) -> Instruction {
-    stop_and_run(
-        dir,
+fn restore_replaced_state(servers: &[ServerDir], replaced_dir: &Path) -> Instruction {
+    let ids: Vec<String> = servers.iter().map(|dir| dir.id.clone()).collect();
+    let mut commands = Vec::new();
+    for service in servers.iter().filter_map(|dir| dir.service.as_ref()) {
+        commands.push(systemctl_command("stop", service));
+    }
+    commands.push(format!(
+        "op-conductor-init restore {}",
+        shell_quote_path(replaced_dir)
+    ));
+    Instruction::with_command(
         format!(
-            "Stop op-conductor on {}, and restore its previous state, which has block {block}.",
-            one_line(&dir.id)
+            "Stop op-conductor on {}, and undo the replacement.",
+            join_with_and(&ids)
         ),
-        &format!(
-            "{} && mv {} {}",
-            move_server_aside_command(dir),
-            shell_quote_path(previous),
-            shell_quote_path(&dir.path)
-        ),
+        commands.join(" && "),
     )
 }
 

@@ -73,6 +73,7 @@ pub(crate) enum ActionId {
     RejoinIfCopied,
     MatchExpectedMembers,
     Salvage,
+    SalvageInPlace,
     CreateRecoveryPlan,
     ReplacePlanIfRefused,
     ChooseServerToMove,
@@ -130,6 +131,9 @@ pub(crate) enum ConditionId {
     OpNodeRestarted,
     RollbackWanted,
     ClientsOnOtherFork,
+    SalvageReportsLoss,
+    ClusterHasLeader,
+    ClusterHasNoLeader,
 }
 
 /// Returns the identifier of an action.
@@ -200,6 +204,7 @@ fn directory_id(action: &DirectoryAction) -> ActionId {
         DirectoryAction::Compact { .. } | DirectoryAction::CompactViaOtherVolume { .. } => {
             ActionId::Compact
         }
+        DirectoryAction::SalvageInPlace { .. } => ActionId::SalvageInPlace,
         DirectoryAction::SwapDatabases { .. } => ActionId::SwapDatabases,
         DirectoryAction::MoveStateUp { .. } => ActionId::MoveStateUp,
         DirectoryAction::MoveSnapshotsAside { .. } => ActionId::MoveSnapshotsAside,
@@ -297,6 +302,9 @@ pub(super) fn condition_id(condition: &Condition) -> ConditionId {
         Condition::NoOtherSequencer => ConditionId::NoOtherSequencer,
         Condition::RollbackWanted => ConditionId::RollbackWanted,
         Condition::ClientsOnOtherFork => ConditionId::ClientsOnOtherFork,
+        Condition::SalvageReportsLoss => ConditionId::SalvageReportsLoss,
+        Condition::ClusterHasLeader => ConditionId::ClusterHasLeader,
+        Condition::ClusterHasNoLeader => ConditionId::ClusterHasNoLeader,
     }
 }
 

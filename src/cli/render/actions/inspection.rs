@@ -65,7 +65,7 @@ pub(super) fn render(inspection: &Inspection, verify_command: &VerifyCommand<'_>
             Instruction::with_command(
                 "Check whether the cluster has a leader.",
                 format!(
-                    "op-conductor-init verify {}",
+                    "op-conductor-init status {}",
                     shell_quote_path(Path::new(&url))
                 ),
             )

@@ -90,6 +90,9 @@ fn add_text(id: &str, address: &MemberAddress, purpose: AddPurpose) -> String {
         let placeholder = address_or_placeholder(address);
         text += &format!(" Replace {placeholder} with the Raft address of server {id}.");
     }
+    if purpose == AddPurpose::ChangeAddress {
+        text += &format!(" Then set --consensus.advertised of {id} to the same address.");
+    }
     text
 }
 

@@ -63,22 +63,10 @@ fn describe(action: &ProcessAction) -> String {
         ProcessAction::StartRemaining { servers } => {
             format!("Then start op-conductor on {}.", join_with_and(servers))
         }
-        ProcessAction::StartEmpty {
-            id,
-            is_first_after_recovery,
-            ..
-        } => {
-            let introduction = if *is_first_after_recovery {
-                "Re-add the removed servers. "
-            } else {
-                ""
-            };
-            format!(
-                "{introduction}Start op-conductor on server {} with an empty directory and \
-                 --raft.bootstrap=false.",
-                one_line(id)
-            )
-        }
+        ProcessAction::StartEmpty { id, .. } => format!(
+            "Start op-conductor on server {} with an empty directory and --raft.bootstrap=false.",
+            one_line(id)
+        ),
         ProcessAction::StartRecovered { initial_leader, .. } => {
             start_recovered_text(initial_leader.as_deref())
         }

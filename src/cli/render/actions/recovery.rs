@@ -13,13 +13,18 @@ use crate::cli::render::shell;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::raft::{Server, Suffrage};
 use crate::remediation::{
-    ApplyScope, GenerateTarget, PlanFlags, PlanMembers, RecoveryAction, RecoveryProposal,
-    RenamedFields, ServerDir,
+    ApplyScope, GenerateTarget, PlanClients, PlanFlags, PlanMembers, RecoveryAction,
+    RecoveryProposal, RenamedFields, ServerDir,
 };
+use crate::report::FindingId;
 use crate::text::{flag_with_value, one_line};
 
 /// The flags with which the operator lists members that no file names.
 const MEMBER_PLACEHOLDERS: &str = "--server-ids ID,ID,ID --nodes HOST:PORT,HOST:PORT,HOST:PORT";
+
+/// The sentences, with a leading space, for a plan that has members whose state is lost.
+const KEEP_LOST_MEMBERS: &str = " The plan keeps the lost members, so prepare a host for each. If \
+                                 you cannot, see docs/runbooks/disaster-recovery.md.";
 
 /// Renders a step towards new state for all servers.
 pub(super) fn render(action: &RecoveryAction, verify_command: &VerifyCommand<'_>) -> Instruction {
@@ -148,12 +153,18 @@ fn proposal_text(proposal: &RecoveryProposal) -> String {
         text +=
             " Take the unsafe head from an execution client, because a snapshot can be hours old.";
     }
-    if !proposal.flags.allowed_risks.is_empty() {
-        text += " Each --allow accepts a risk, which `explain ID` describes.";
+    text += match proposal.flags.clients {
+        PlanClients::Optional => {
+            " To compare it with the execution clients, add --execution-rpc ID=URL for each server."
+        }
+        PlanClients::OfServers(_) => " Replace each URL with that server's execution client.",
+        PlanClients::SourceOfHead => "",
+    };
+    if proposal.has_lost_members {
+        text += KEEP_LOST_MEMBERS;
     }
     if proposal.removes_members {
-        text += " --remove drops the members whose state is missing, so that the others can elect \
-                 a leader.";
+        text += " --remove drops the member that was added but never reached.";
     }
     if let Some(error) = &proposal.dry_run_error {
         text += &format!(
@@ -168,10 +179,7 @@ fn proposal_text(proposal: &RecoveryProposal) -> String {
             join_with_and(&proposal.partly_salvaged)
         );
     }
-    if proposal.may_need_more_flags {
-        text += " If more flags are needed, the output names them.";
-    }
-    text
+    text + " If the command refuses, it names each risk and how to resolve or accept it."
 }
 
 /// Returns the `recover plan` command of a full recovery.
@@ -188,7 +196,7 @@ fn proposal_command(proposal: &RecoveryProposal) -> String {
 
 fn create_plan_without_lost_servers(command: String) -> Instruction {
     Instruction::with_command(
-        "Create a recovery plan. After the recovery, re-add the lost servers.",
+        format!("Create a recovery plan.{KEEP_LOST_MEMBERS}"),
         command,
     )
 }
@@ -221,11 +229,23 @@ fn plan_flags(options: &PlanFlags) -> Vec<String> {
     if options.uses_highest_block {
         flags.push("--head highest".to_owned());
     }
-    if options.needs_execution_client {
-        flags.push("--execution-rpc URL".to_owned());
+    if let Some(id) = &options.initial_leader {
+        flags.push(flag_with_value("--initial-leader", &shell_quote(id)));
     }
-    for code in &options.allowed_risks {
-        flags.push(format!("--allow {code}"));
+    match &options.clients {
+        PlanClients::Optional => {}
+        PlanClients::OfServers(ids) => {
+            for id in ids {
+                flags.push(flag_with_value(
+                    "--execution-rpc",
+                    &shell_quote(&format!("{id}=URL")),
+                ));
+            }
+        }
+        PlanClients::SourceOfHead => flags.push("--execution-rpc URL".to_owned()),
+    }
+    if options.allows_rollback {
+        flags.push(format!("--allow {}", FindingId::RecoveryChangesHead.code()));
     }
     flags
 }
@@ -235,7 +255,6 @@ fn plan_member_flags(members: &PlanMembers) -> Vec<String> {
     match members {
         PlanMembers::Recorded => Vec::new(),
         PlanMembers::FromFile(file) => vec![members_file_flag(file)],
-        PlanMembers::Listed { servers, leader } => vec![member_list_flags(servers, leader)],
         PlanMembers::Changed {
             new_addresses,
             removed,

@@ -77,6 +77,12 @@ pub(super) fn describe(situation: &Situation) -> String {
             "The only errors are in directories that belong to no member: {}.",
             join_with_and(servers)
         ),
+        Situation::CorruptWithoutLoss { servers } => format!(
+            "The data of {} appears to be intact, so `salvage` can repair the corruption. If \
+             `salvage` reports possible data loss, it changes nothing, and `verify --verbose` \
+             shows the steps for that case.",
+            ids_with_noun(servers)
+        ),
         Situation::TooLargeToMap { servers } => format!(
             "The database files of {} are too large to be memory-mapped, but their content is \
              intact.",
@@ -140,10 +146,14 @@ pub(super) fn describe(situation: &Situation) -> String {
         Situation::QuorumLost {
             newest,
             can_elect_leader,
+            has_usable_quorum,
         } => {
-            let mut text = "Fewer than a quorum of the servers are intact, so the cluster must be \
-                            recovered."
-                .to_owned();
+            let reason = if *has_usable_quorum {
+                "The servers that can start may lack the latest blocks"
+            } else {
+                "Fewer than a quorum of the servers are intact"
+            };
+            let mut text = format!("{reason}, so the cluster must be recovered.");
             text += &newest_logs_suffix(newest.as_ref());
             if *can_elect_leader {
                 text += " Do not start these servers before the recovery, because they can elect \
@@ -157,6 +167,9 @@ pub(super) fn describe(situation: &Situation) -> String {
             ids_with_noun(recovered),
             ids_with_noun(others)
         ),
+        Situation::MixedPlans => {
+            "The servers have different recovery plans, so they all need one new plan.".to_owned()
+        }
         Situation::PlanNotApplied { servers } => format!(
             "The recovery plan has not been applied to {} yet.",
             ids_with_noun(servers)

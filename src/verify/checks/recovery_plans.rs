@@ -1,0 +1,70 @@
+//! Checks that all recovered servers were written by one recovery plan.
+//!
+//! Each plan has its own initial leader and unsafe head. In a mix of two plans, the order in which
+//! the servers start decides which of them takes effect.
+
+use crate::raft::SnapshotMeta;
+use crate::report::{Finding, FindingId};
+use crate::state::Node;
+use crate::verify::node_queries::newest_snapshot;
+use crate::verify::vote_records::stored_vote;
+
+/// The part of a server's unused state that is the same for all servers of a plan.
+struct AppliedPlan<'a> {
+    server_id: &'a str,
+    snapshot: &'a SnapshotMeta,
+    /// The initial leader, unless an election has overwritten the planned vote.
+    initial_leader: Option<String>,
+}
+
+impl AppliedPlan<'_> {
+    fn from_node(node: &Node) -> Option<AppliedPlan<'_>> {
+        if !node.is_recovered() {
+            return None;
+        }
+        let snapshot = newest_snapshot(node)?;
+        // A plan uses one term for each voter.
+        let voter_count = snapshot.configuration.voters().count() as u64;
+        let last_planned_term = snapshot.term.0.saturating_add(voter_count);
+        let planned_vote = stored_vote(node).filter(|vote| vote.term.0 <= last_planned_term);
+        Some(AppliedPlan {
+            server_id: &node.id,
+            snapshot,
+            initial_leader: planned_vote.map(|vote| vote.candidate),
+        })
+    }
+
+    /// Names a property in which the two plans differ.
+    fn difference(&self, other: &AppliedPlan<'_>) -> Option<&'static str> {
+        if self.snapshot.crc != other.snapshot.crc {
+            Some("unsafe heads")
+        } else if let (Some(own), Some(other)) = (&self.initial_leader, &other.initial_leader)
+            && own != other
+        {
+            Some("initial leaders")
+        } else if self.snapshot.id != other.snapshot.id {
+            Some("terms or indexes")
+        } else {
+            None
+        }
+    }
+}
+
+/// Reports the first two servers whose unused state comes from different plans. The finding is
+/// about the cluster, because the state does not show which plan was intended.
+pub(crate) fn check(nodes: &[Node]) -> Option<Finding> {
+    let plans: Vec<_> = nodes.iter().filter_map(AppliedPlan::from_node).collect();
+    let reference = plans
+        .iter()
+        .min_by_key(|plan| plan.initial_leader.is_none())?;
+    let (other, difference) = plans
+        .iter()
+        .find_map(|plan| Some((plan, plan.difference(reference)?)))?;
+    let message = format!(
+        "servers {} and {} were written by different recovery plans, with different {difference}. \
+         The cluster may elect no leader, or continue from the wrong block",
+        reference.server_id, other.server_id
+    );
+    let hint = "apply one plan to all servers before you start any of them";
+    Some(Finding::error(FindingId::RecoveryPlansDiffer, message).hint(hint))
+}

@@ -1,0 +1,142 @@
+//! The recovery that `verify` prints makes a plan with the highest stored block and all members.
+
+use std::fs;
+use std::path::Path;
+
+use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+use serde_json::Value;
+
+use crate::common::state::run_in;
+use crate::common::temp_dir;
+use crate::fixtures::cluster::{ABC, Cluster, block_chain, identical_servers, zero_log_metas};
+use crate::fixtures::verify_report::{
+    all_steps, commands, findings_with_id, run_accepting_risks, run_ok, start_groups, verify_json,
+};
+use crate::verify::finding_ids::RECOVERY_PLANS_DIFFER;
+use crate::verify::fixture::verify_status;
+
+/// Runs the `salvage` and `recover` commands that `verify` prints for `state`, compares the steps
+/// with the resulting plan, and returns the number of the planned head.
+#[track_caller]
+fn follow_recovery(state: &Path) -> u64 {
+    let work_dir = temp_dir();
+    let dir = work_dir.path();
+    let state = state.to_str().unwrap();
+    let (code, report) = verify_json(dir, state, &[]);
+    assert_eq!(code, 1, "{report:#}");
+    for command in commands(&report) {
+        assert!(!command.contains("--allow"), "{command}");
+        let args: Vec<&str> = command.split(' ').skip(1).collect();
+        if args[0] == "salvage" {
+            assert_ne!(run_in(dir, &args).0, 2, "{command}");
+        } else if args[0] == "recover" {
+            run_accepting_risks(dir, command);
+        }
+    }
+
+    let plan: Value = serde_json::from_slice(&fs::read(dir.join("plan.json")).unwrap()).unwrap();
+    let members = plan["members"].as_array().unwrap();
+    let ids: Value = members.iter().map(|member| member["id"].clone()).collect();
+    assert_eq!(ids, Value::from(ABC));
+    assert_eq!(start_groups(&report).as_array().unwrap().last(), Some(&ids));
+    assert_eq!(
+        verify_status(dir, state, &["--expect", "plan.json"]),
+        0,
+        "{:#?}",
+        all_steps(&report)
+    );
+    plan["head"]["number"].as_u64().unwrap()
+}
+
+/// Returns a cluster in which a has the blocks up to 109, and b and c have those up to 104.
+fn cluster_with_a_ahead() -> Cluster {
+    let cluster = Cluster::new();
+    cluster
+        .server("a", 2, ABC, &block_chain(9))
+        .server("b", 2, ABC, &block_chain(4))
+        .server("c", 2, ABC, &block_chain(4));
+    cluster
+}
+
+#[test]
+fn blocks_of_a_server_without_its_stable_store_are_kept() {
+    let cluster = cluster_with_a_ahead();
+    fs::remove_file(cluster.path().join("a").join(STABLE_FILE)).unwrap();
+    // No log is missing, so the command runs without a placeholder to fill in.
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    assert!(!commands(&report).concat().contains("URL"));
+    assert_eq!(follow_recovery(cluster.path()), 109);
+}
+
+#[test]
+fn blocks_that_only_salvage_can_read_are_kept() {
+    let cluster = cluster_with_a_ahead();
+    zero_log_metas(&cluster, "a");
+    zero_log_metas(&cluster, "b");
+    assert_eq!(follow_recovery(cluster.path()), 109);
+}
+
+#[test]
+fn blocks_in_replaced_state_are_kept() {
+    let cluster = cluster_with_a_ahead();
+    let replaced = cluster.path().join(".replaced-20260131-235959");
+    fs::create_dir(&replaced).unwrap();
+    fs::rename(cluster.path().join("a"), replaced.join("a")).unwrap();
+    cluster.server("a", 2, ABC, &block_chain(4));
+    for id in ["b", "c"] {
+        fs::remove_file(cluster.path().join(id).join(STABLE_FILE)).unwrap();
+    }
+    assert_eq!(follow_recovery(cluster.path()), 109);
+}
+
+/// Returns a cluster of which only a is left. Its log ends at block 160, and has lost a page.
+fn survivor_with_gap() -> Cluster {
+    let cluster = Cluster::new();
+    cluster.server("a", 2, ABC, &block_chain(60));
+    let log = cluster.path().join("a").join(LOG_FILE);
+    let mut bytes = fs::read(&log).unwrap();
+    bytes[8 * 4096..10 * 4096].fill(0);
+    fs::write(log, bytes).unwrap();
+    cluster
+}
+
+#[test]
+fn only_survivor_keeps_its_peers_and_the_blocks_after_a_lost_page() {
+    assert_eq!(follow_recovery(survivor_with_gap().path()), 160);
+}
+
+fn plan_and_apply(cluster: &Cluster, flags: &[&str]) {
+    let plan = ["recover", "plan", ".", "--output", "plan.json"];
+    run_ok(cluster.path(), &[&plan, flags].concat());
+    run_ok(cluster.path(), &["recover", "apply", "plan.json", "."]);
+    fs::remove_file(cluster.path().join("plan.json")).unwrap();
+}
+
+#[test]
+fn mix_of_two_plans_is_reported_and_replaced_by_one_plan() {
+    // Server b gets the last of a series of plans, which are given by their initial leaders.
+    for (descendant_count, leaders) in [
+        (2, &["b"][..]),
+        (2, &["c"]),
+        (2, &["a", "a"]),
+        (2, &["a", "b"]),
+        (3, &["a"]),
+        (1, &["a", "b"]),
+    ] {
+        let cluster = identical_servers(&block_chain(2));
+        plan_and_apply(&cluster, &["--initial-leader", "a"]);
+        assert_eq!(verify_status(cluster.path(), ".", &[]), 0);
+        let other = identical_servers(&block_chain(descendant_count));
+        for leader in leaders {
+            plan_and_apply(&other, &["--initial-leader", leader]);
+        }
+        fs::remove_dir_all(cluster.path().join("b")).unwrap();
+        fs::rename(other.path().join("b"), cluster.path().join("b")).unwrap();
+
+        let (_, report) = verify_json(cluster.path(), ".", &[]);
+        let findings = findings_with_id(&report, RECOVERY_PLANS_DIFFER);
+        assert_eq!(findings.count(), 1, "{leaders:?}: {}", report["findings"]);
+        let highest = 100 + descendant_count.max(2) as u64;
+        assert_eq!(follow_recovery(cluster.path()), highest, "{leaders:?}");
+    }
+}
