@@ -194,8 +194,13 @@ impl<'a> ClusterView<'a> {
         let Some(op_node) = server.op_node.status() else {
             return false;
         };
-        let has_conductor =
-            server.response().is_some() || server.is_in_other_cluster() || self.is_leader(server);
+        // A paused op-conductor leaves its sequencer active after a transfer, but refuses its blocks.
+        let is_superseded = server.is_paused() == Some(true)
+            && !server.has_override()
+            && self.is_leader_sequencing() == Some(true);
+        let has_conductor = (server.response().is_some() && !is_superseded)
+            || server.is_in_other_cluster()
+            || self.is_leader(server);
         let ignores_conductor = op_node.is_conductor_enabled == Some(false)
             || op_node.program == NodeProgram::Other
             || (op_node.is_on_other_branch && op_node.has_advanced);

@@ -4,6 +4,7 @@
 
 use super::network::Network;
 use super::roster::Contact;
+use crate::payload::{Ancestry, Relation};
 use crate::rpc::responses::RollupConfig;
 use crate::status::observation::{Backend, OpNodeObservation};
 
@@ -23,17 +24,12 @@ pub(super) fn find_wrong_urls(
     cluster_config: RollupConfig,
     network: &Network,
 ) -> Vec<bool> {
-    let is_leader_contradicted = nodes.iter().any(contradicts_proxy);
     let mut results = Vec::new();
     for (index, node) in nodes.iter().enumerate() {
         let is_repeated = nodes.iter().enumerate().any(|(other_index, other)| {
             other_index != index && is_same_op_node(node, other, network)
         });
-        let may_be_leaders = is_leader_contradicted
-            && node
-                .direct
-                .status()
-                .is_some_and(|direct| direct.is_sequencing == Some(true));
+        let may_be_leaders = nodes.iter().any(|leader| may_be_op_node_of(node, leader));
         let is_other_chain = are_different(
             node.rollup_config.genesis_hash(),
             cluster_config.genesis_hash(),
@@ -45,6 +41,20 @@ pub(super) fn find_wrong_urls(
         );
     }
     results
+}
+
+/// Returns whether the sequencer at the URL of `node` may be the one behind the proxy of `leader`,
+/// because the URL of `leader` does not lead there.
+fn may_be_op_node_of(node: &NodeResponses<'_>, leader: &NodeResponses<'_>) -> bool {
+    let (Some(direct), Some(proxied)) = (node.direct.status(), leader.proxied) else {
+        return false;
+    };
+    (leader.direct.status().is_none() || contradicts_proxy(leader))
+        && node.proxied.is_none()
+        && direct.is_sequencing == Some(true)
+        && proxied.is_sequencing == Some(true)
+        && Ancestry::default().relation(direct.unsafe_head, proxied.unsafe_head)
+            != Relation::Diverged
 }
 
 fn contradicts_proxy(node: &NodeResponses<'_>) -> bool {

@@ -93,12 +93,20 @@ pub(super) fn decode_conductor(
 }
 
 /// Decodes the response of an op-node, which may have come through op-conductor.
-fn decode_op_node(response: &BatchResponse) -> Option<OpNodeObservation> {
+fn decode_op_node(response: &BatchResponse, program: NodeProgram) -> Option<OpNodeObservation> {
     let status: SyncStatus = response.result(Query::SyncStatus)?;
+    // If L1 does not respond, kona-node reports a head of zeros, and keeps the last one in
+    // `current_l1`. (kona's service/src/actors/l1_watcher/actor.rs) op-node reports zeros only just
+    // after its start, when its `current_l1` can be hours old.
+    let mut l1_head = status.head_l1.filter(is_set);
+    if program != NodeProgram::OpNode {
+        l1_head = l1_head.or(status.current_l1.filter(is_set));
+    }
     Some(OpNodeObservation {
+        program,
         unsafe_head: Some(status.unsafe_l2).filter(is_set)?,
         safe_head: status.safe_l2.filter(is_set),
-        l1_head: status.head_l1.filter(is_set),
+        l1_head,
         clock: response.clock,
         is_conductor_enabled: response.result(Query::ConductorEnabled),
         is_sequencing: response.result(Query::SequencerActive),
@@ -111,20 +119,11 @@ fn decode_op_node(response: &BatchResponse) -> Option<OpNodeObservation> {
 
 /// Decodes the response to [`OP_NODE_QUERIES`].
 pub(super) fn decode_direct(response: &BatchResponse) -> Option<OpNodeObservation> {
-    let mut op_node = decode_op_node(response)?;
-    op_node.program = response.node_program();
+    let mut op_node = decode_op_node(response, response.node_program())?;
+
     op_node.peer_id = response
         .result::<PeerInfo>(Query::PeerInfo)
         .map(|peer| peer.id);
-
-    // If L1 does not respond, kona-node reports a head of zeros, and keeps the last one here.
-    // (kona's service/src/actors/l1_watcher/actor.rs) In op-node, this is the derivation's block.
-    if op_node.l1_head.is_none() && op_node.program == NodeProgram::Other {
-        op_node.l1_head = response
-            .result::<SyncStatus>(Query::SyncStatus)?
-            .current_l1
-            .filter(is_set);
-    }
 
     let modules: Modules = response.result(Query::Modules).unwrap_or_default();
     for (api, namespace, query) in [
@@ -180,7 +179,10 @@ pub(super) fn decode_proxied(response: &Result<BatchResponse, NoResponse>) -> Pr
         } else {
             ProxyState::Enabled
         },
-        op_node: proxied_backend(decode_op_node(response), response.error(Query::SyncStatus)),
+        op_node: proxied_backend(
+            decode_op_node(response, NodeProgram::Unknown),
+            response.error(Query::SyncStatus),
+        ),
         execution_client: proxied_backend(latest_block, response.error(Query::LatestBlock)),
     }
 }
@@ -235,7 +237,7 @@ mod tests {
         let block = json!({"number": 7, "hash": Hash([1; 32]), "timestamp": 9});
         let zero = json!({"number": 0, "hash": Hash::default(), "timestamp": 0});
         let status = json!({"unsafe_l2": block, "head_l1": zero});
-        let op_node = decode_op_node(&BatchResponse::from_calls([(
+        let op_node = decode_direct(&BatchResponse::from_calls([(
             Query::SyncStatus,
             Ok(status),
         )]))
@@ -251,7 +253,7 @@ mod tests {
 
         let starting =
             BatchResponse::from_calls([(Query::SyncStatus, Ok(json!({"unsafe_l2": zero})))]);
-        assert_eq!(decode_op_node(&starting), None);
+        assert_eq!(decode_direct(&starting), None);
     }
 
     #[test]

@@ -159,3 +159,13 @@ fn unhealthy_servers_get_a_cause_only_with_evidence() {
         .unhealthy(&["e"])
         .assert_state(State::Degraded, &["p2p_disabled", "server_unhealthy"]);
 }
+
+#[test]
+fn paused_former_leader_is_no_split_brain() {
+    let cluster = five_voters().paused(&["e"]).sequencing("e", Some(true));
+    cluster.assert_state(
+        State::Degraded,
+        &["conductor_paused", "follower_sequencing"],
+    );
+    assert_eq!(cluster.forked("e").status().state, State::SplitBrain);
+}

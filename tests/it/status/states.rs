@@ -175,7 +175,9 @@ fn repeated_or_swapped_op_node_url_is_no_second_sequencer() {
     let [leader, follower] = [0, 1].map(|index| format!("'{}'", mock.op_node_urls[index]));
     let repeated = mock.ops_config().replace(&follower, &leader);
     let swapped = repeated.replacen(&leader, &follower, 1);
-    for config in [repeated, swapped] {
+    let port = ClosedPort::new();
+    let swapped_with_dead = repeated.replacen(&leader, &format!("'{}'", port.url()), 1);
+    for config in [repeated, swapped, swapped_with_dead] {
         let dir = temp_dir();
         fs::write(dir.path().join("config.toml"), config).unwrap();
         let cluster = run_json(dir.path(), "status --members config.toml")["live"][0].take();

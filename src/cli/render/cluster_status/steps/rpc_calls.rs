@@ -8,7 +8,7 @@ use crate::cli::render::cluster_status::commands::{self, Call, Receiver};
 use crate::cli::render::server_lists::join_with_and;
 use crate::payload::Hash;
 use crate::status::next_step::PauseReason;
-use crate::status::observation::Observations;
+use crate::status::observation::{ChainProgress, Observations};
 use crate::text::one_line;
 
 pub(super) fn pause(
@@ -52,11 +52,15 @@ pub(super) fn transfer_leadership(
     target_address: &str,
     observations: &Observations,
 ) -> RenderedStep {
-    let text = format!(
+    let mut text = format!(
         "Transfer leadership from {} to {}",
         one_line(leader),
         one_line(target)
     );
+    // No server can start if Raft ends at another block than the op-nodes, which no query shows.
+    if observations.chain.progress != ChainProgress::Advancing {
+        text += ". If the chain stays halted, do not repeat the transfer, but run `status` on the leader's host";
+    }
     let call = Call {
         receiver: Receiver::Conductor,
         servers: &[leader.to_owned()],
