@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds static binaries into oracle/bin. Each argument is a raft version for the oracle, op-conductor:RELEASE for the
-# unmodified op-conductor (a directory of oracle/op-conductor), op-node, op-geth or payments for the real stack (oracle/stack),
+# unmodified op-conductor (a directory of oracle/op-conductor), op-node, op-geth or payments for the real stack,
 # manifests for Kubernetes' types, nfs for a shared directory, blocks for logs of blocks, stub or payload; without arguments, the
 # oracle for every raft version. Quick when nothing changed.
 set -eu
@@ -60,26 +60,30 @@ with_superchain() {
     )
 }
 
+# optimism OUTPUT PROGRAM RELEASE: builds a program of the Optimism module that op-conductor/RELEASE requires.
+optimism() {
+    if [ -d "op-conductor/$3/superchain" ]; then
+        with_superchain "$3"
+        build "$1" "$OPTIMISM/$2/cmd" "$3" -C "op-conductor/$3" "$LIGHT" -modfile="$PWD/bin/optimism-$3.mod"
+        rm -rf "$PWD/bin/optimism-$3" "$PWD/bin/optimism-$3.mod" "$PWD/bin/optimism-$3.sum"
+    else
+        build "$1" "$OPTIMISM/$2/cmd" "$3" -C "op-conductor/$3" "$LIGHT"
+    fi
+}
+
 op_conductor() {
     if [ ! -f "op-conductor/$1/go.mod" ]; then
         echo "expected an op-conductor release of $(cd op-conductor && echo v*), found $1" >&2
         exit 2
     fi
-    set -- "$1" "$PWD/bin/op-conductor-$1"
-    if [ -d "op-conductor/$1/superchain" ]; then
-        with_superchain "$1"
-        build "$2" "$OPTIMISM/op-conductor/cmd" "$1" -C "op-conductor/$1" "$LIGHT" -modfile="$PWD/bin/optimism-$1.mod"
-        rm -rf "$PWD/bin/optimism-$1" "$PWD/bin/optimism-$1.mod" "$PWD/bin/optimism-$1.sum"
-    else
-        build "$2" "$OPTIMISM/op-conductor/cmd" "$1" -C "op-conductor/$1" "$LIGHT"
-    fi
+    optimism "$PWD/bin/op-conductor-$1" op-conductor "$1"
 }
 
 [ $# -gt 0 ] || set -- $RAFT_VERSIONS
 for wanted; do
     case $wanted in
     op-conductor:*) op_conductor "${wanted#op-conductor:}" ;;
-    op-node) build "$PWD/bin/op-node" "$OPTIMISM/op-node/cmd" v0.9.4 -C stack "$LIGHT" ;;
+    op-node) optimism "$PWD/bin/op-node" op-node v1.19.6 ;;
     op-geth) build "$PWD/bin/op-geth" github.com/ethereum/go-ethereum/cmd/geth "" -C stack "$LIGHT" ;;
     # Transactions for that stack.
     payments) build "$PWD/bin/$wanted" ./payments "" -C stack "$LIGHT" ;;

@@ -85,9 +85,12 @@ impl OpNodeCall {
     }
 }
 
-/// Returns the hash in the `head=<hash>:<number>` field of an op-node log line.
+/// Returns the hash in the `unsafe=<hash>:<number>` field of an op-node log line. Older releases
+/// call the field `head`.
 fn parse_head_hash(line: &str) -> Option<&str> {
-    let (_, value) = line.split_once("head=")?;
+    let (_, value) = line
+        .split_once("unsafe=")
+        .or_else(|| line.split_once("head="))?;
     value.trim_start_matches('"').get(..HEX_HASH_LEN)
 }
 
@@ -201,6 +204,9 @@ mod tests {
         let start = parse_call(&start_line).unwrap();
         assert_eq!(start.event, "admin_startSequencer");
         assert_eq!(start.hash, Some(hash));
+        // op-node v1.19.6 has another name for the field.
+        let renamed = parse_call(&start_line.replace("head=", "unsafe=")).unwrap();
+        assert_eq!(renamed.hash, start.hash);
 
         let stop = parse_call("lvl=info msg=\"Sequencer has been stopped\"").unwrap();
         assert_eq!(stop.event, "admin_stopSequencer");

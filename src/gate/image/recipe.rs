@@ -117,11 +117,15 @@ impl Recipe {
 
     /// Returns the recipe for `op-node` or `op-geth`.
     pub(super) fn stack_program(program: &str) -> Recipe {
+        let (release, directory) = match program {
+            "op-node" => ("v1.19.6", "op-conductor/v1.19.6/"),
+            _ => ("v0.9.4", "stack/"),
+        };
         Recipe {
-            image_name: format!("{program}:v0.9.4"),
+            image_name: format!("{program}:{release}"),
             build_target: program.to_owned(),
             binary_name: program.to_owned(),
-            files: select_sources(|path| path.starts_with("stack/")),
+            files: select_sources(|path| path.starts_with(directory)),
         }
     }
 

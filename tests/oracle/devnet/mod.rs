@@ -400,14 +400,20 @@ pub(crate) fn wait_until(description: &str, mut condition: impl FnMut() -> bool)
 }
 
 /// Returns the path of a program that oracle/build.sh builds. Panics if it is missing.
+///
+/// `ORACLE_BIN` selects another directory, to test other releases.
 pub(crate) fn program_path(program: &str) -> PathBuf {
     let file_name = if program == "op-conductor" {
         "op-conductor-v0.9.4"
     } else {
         program
     };
+    let dir = match std::env::var_os("ORACLE_BIN") {
+        Some(dir) => PathBuf::from(dir),
+        None => PathBuf::from("oracle/bin"),
+    };
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("oracle/bin")
+        .join(dir)
         .join(file_name);
     assert!(
         path.is_file(),
