@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -43,6 +44,7 @@ pub struct Endpoint {
     url: RpcUrl,
     headers: Vec<(HeaderName, HeaderValue)>,
     timeout: Duration,
+    ca_file: Option<PathBuf>,
     pub(super) max_response_len: u64,
     pub(super) proxy_settings: ProxySettings,
     agent: CachedAgent,
@@ -88,6 +90,7 @@ impl Endpoint {
             url,
             headers,
             timeout: DEFAULT_TIMEOUT,
+            ca_file: None,
             max_response_len: MAX_RESPONSE_LEN,
             proxy_settings: ProxySettings::from_env(),
             agent: CachedAgent::default(),
@@ -99,6 +102,15 @@ impl Endpoint {
     pub fn with_timeout(self, timeout: Duration) -> Endpoint {
         Endpoint {
             timeout,
+            agent: CachedAgent::default(),
+            ..self
+        }
+    }
+
+    /// Sets a file with certificate authorities that are trusted besides the usual ones.
+    pub(crate) fn with_ca_file(self, ca_file: Option<PathBuf>) -> Endpoint {
+        Endpoint {
+            ca_file,
             agent: CachedAgent::default(),
             ..self
         }
@@ -221,7 +233,8 @@ impl Endpoint {
         self.agent.0.get_or_init(|| {
             let mut config = self.agent_config().proxy(proxy.cloned());
             if self.url.is_https() {
-                config = config.tls_config(TrustStore::from_env().load_tls_config(None));
+                config = config
+                    .tls_config(TrustStore::from_env().load_tls_config(self.ca_file.as_deref()));
             }
             new_agent(config.build())
         })

@@ -721,3 +721,14 @@ fn status_client_trusts_the_ca_file_of_an_address() {
     );
     assert_eq!(response.unwrap().result(Query::Leader), Some(true));
 }
+
+#[test]
+fn endpoint_trusts_its_ca_file() {
+    let endpoint = Endpoint::new(&start_https_server(leader_batch_response()), []).unwrap();
+    let endpoint = endpoint
+        .with_timeout(LONG_TIMEOUT)
+        .with_ca_file(Some(format!("{TLS_DIR}/ca.pem").into()));
+    endpoint
+        .call_raw("conductor_leader", &json!([]), Retry::Never)
+        .unwrap();
+}

@@ -112,11 +112,8 @@ pub(crate) fn from_members_file(
         .map_err(|error| members_file::to_failure(MEMBERS_FLAG, path, error))?;
     let mut targets = Target::from_members_file(&file, list, &headers)
         .map_err(|error| members_failure(path, error))?;
-    if let Some(cert_path) = file.cert_path() {
-        let ca_file = path.parent().unwrap_or(path).join(cert_path);
-        for address in targets.iter_mut().flat_map(Target::addresses_mut) {
-            address.ca_file = Some(ca_file.clone());
-        }
+    for address in targets.iter_mut().flat_map(Target::addresses_mut) {
+        address.ca_file = file.ca_file(path);
     }
     let name = list
         .network

@@ -14,6 +14,7 @@ mod tests;
 
 use std::collections::HashSet;
 use std::fmt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use error::MembersError;
@@ -123,9 +124,10 @@ impl MembersFile {
     }
 
     /// Returns the file with the certificate authorities of op-conductor-ops. A relative path starts
-    /// at the directory of the members file.
-    pub(crate) fn cert_path(&self) -> Option<&str> {
-        self.cert_path.as_deref().filter(|path| !path.is_empty())
+    /// at the directory of `own_path`, from which this members file was read.
+    pub(crate) fn ca_file(&self, own_path: &Path) -> Option<PathBuf> {
+        let cert_path = self.cert_path.as_deref().filter(|path| !path.is_empty())?;
+        Some(own_path.parent()?.join(cert_path))
     }
 
     fn network_names(&self) -> Vec<String> {

@@ -268,11 +268,10 @@ impl Options {
         let mut addresses = Vec::new();
         for server in &list.servers {
             let endpoint = match file.sequencer_setting(&server.id, "node_rpc_url") {
-                Some(url) => Ok(resolve_endpoint(
-                    OP_NODES_FLAG,
-                    &url.to_owned().into(),
-                    headers,
-                )?),
+                Some(url) => Ok(
+                    resolve_endpoint(OP_NODES_FLAG, &url.to_owned().into(), headers)?
+                        .with_ca_file(file.ca_file(path)),
+                ),
                 None => Err("the file has no node_rpc_url for it".to_owned()),
             };
             addresses.push(ClientAddress {
