@@ -1,5 +1,7 @@
 //! Observes a cluster through the URLs that the user names.
 
+use std::time::Duration;
+
 use super::Timeouts;
 use super::local_host::merge_duplicates;
 use super::local_server::{LocalConductor, run_beside};
@@ -23,7 +25,8 @@ pub(crate) fn observe_targets(
     own_netns_id: Option<u64>,
     timeouts: Timeouts,
 ) -> Observations {
-    let network = Network::from_system(timeouts.remote_request);
+    // By default, the system repeats a lost DNS query after 5 s, and waits as long again.
+    let network = Network::from_system(timeouts.remote_request.max(Duration::from_secs(10)));
     let mut targets = distinct_targets(targets, &network);
     let inspected = map_concurrently(local_conductors, |process| {
         let mut local = run_beside(process, own_netns_id, || {
@@ -154,8 +157,6 @@ fn distinct_targets(targets: &[Target], network: &Network) -> Vec<Target> {
 
 #[cfg(test)]
 mod tests {
-
-    use std::time::Duration;
 
     use super::*;
     use crate::status::tests::builder::listening_process;
