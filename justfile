@@ -137,6 +137,15 @@ cluster-differential N:
 random-operations N="200":
     OPERATIONS_COUNT={{N}} cargo test --test it -- random_operations:: --nocapture
 
+# Run N seeds of the simulation of stored state, and count the faults and verdicts (docs/development/state-simulation.md).
+state-simulation N="2000" SEED="0":
+    STATE_COUNT={{N}} STATE_SEED={{SEED}} cargo test --test it -- state_simulation::rules_hold_for_many_seeds --ignored --nocapture
+
+# Run the same simulation on N histories of real Raft.
+state-simulation-real N="100" SEED="0":
+    test -x oracle/bin/oracle-raft-1.7.3 || oracle/build.sh 1.7.3
+    STATE_COUNT={{N}} STATE_SEED={{SEED}} cargo test --features gate --test oracle -- state_simulation:: --nocapture
+
 # Test `salvage` on N corrupt logs and N corrupt stable stores (1,000 take about a minute).
 salvage-attack N="1000":
     SALVAGE_COUNT={{N}} cargo test --test it -- salvage:: --nocapture

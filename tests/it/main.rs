@@ -15,6 +15,8 @@
 mod common;
 #[path = "../../fuzz/harness/mod.rs"]
 mod harness;
+#[path = "../stored_state/mod.rs"]
+mod stored_state;
 
 mod backup;
 mod bolt_corruption;
@@ -55,6 +57,7 @@ mod script_compatibility;
 mod service_user;
 mod snapshot_command;
 mod stale_reports;
+mod state_simulation;
 mod status;
 mod text_output;
 mod undo;

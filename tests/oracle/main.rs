@@ -13,6 +13,8 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+#[path = "../stored_state/mod.rs"]
+mod stored_state;
 
 mod active_cluster_soak;
 mod backup_restore_faults;
@@ -49,6 +51,7 @@ mod repair_advice;
 mod restored_cluster;
 mod salvage;
 mod shared_directory;
+mod state_simulation;
 mod store_writer;
 mod store_writer_detection;
 mod unsafe_head_mismatch;

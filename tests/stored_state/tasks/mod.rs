@@ -1,0 +1,51 @@
+//! The tasks of an operator. Each one injects faults, runs commands, and checks the rules.
+
+mod maintenance;
+mod recovery;
+mod recovery_inputs;
+mod restore;
+mod retention;
+
+use super::host::Host;
+use super::world::World;
+
+#[derive(Debug, Clone, Copy)]
+enum Task {
+    Recover,
+    FollowVerify,
+    Restore,
+    KeepBackups,
+    Restart,
+    Maintain,
+}
+
+const TASKS: &[(Task, usize)] = &[
+    (Task::Recover, 7),
+    (Task::FollowVerify, 2),
+    (Task::Restore, 4),
+    (Task::KeepBackups, 3),
+    (Task::Restart, 2),
+    (Task::Maintain, 2),
+];
+
+impl World {
+    /// Performs a task on a new host. The task is random unless `STATE_TASK` names it.
+    pub(crate) fn perform_task(&mut self) {
+        self.host = Host::new();
+        let head = self.present().head.number;
+        self.trace.push(format!("block {head} is acknowledged"));
+        let mut tasks = TASKS.to_vec();
+        if let Ok(name) = std::env::var("STATE_TASK") {
+            tasks.retain(|(task, _)| format!("{task:?}") == name);
+            assert!(!tasks.is_empty(), "STATE_TASK={name}: no such task");
+        }
+        match self.choose("task", &tasks) {
+            Task::Recover => recovery::recover(self),
+            Task::FollowVerify => recovery::follow_verify(self),
+            Task::Restore => restore::restore(self),
+            Task::KeepBackups => retention::keep_backups(self),
+            Task::Restart => maintenance::restart(self),
+            Task::Maintain => maintenance::maintain(self),
+        }
+    }
+}

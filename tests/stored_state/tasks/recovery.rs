@@ -1,0 +1,257 @@
+//! The operator recovers the cluster from whatever has survived.
+
+use std::collections::BTreeSet;
+
+use super::recovery_inputs::{HeadFlags, INTACT_ORIGINS, Input, ORIGINS, Origin};
+use crate::stored_state::chain::Block;
+use crate::stored_state::disk::Disk;
+use crate::stored_state::host::{Outcome, items, text};
+use crate::stored_state::world::World;
+
+/// The findings with which a plan says that it discards blocks.
+const LOSS_IDS: [&str; 2] = ["RECOVER-003", "RECOVER-016"];
+
+#[derive(Debug, Clone, Copy)]
+enum FollowUp {
+    Apply,
+    OtherSpelling,
+    Collect,
+}
+
+const FOLLOW_UPS: &[(FollowUp, usize)] = &[
+    (FollowUp::Apply, 1),
+    (FollowUp::OtherSpelling, 1),
+    (FollowUp::Collect, 1),
+];
+
+/// Plans a recovery from random inputs, and then applies it or plans it in another way.
+pub(super) fn recover(world: &mut World) {
+    // With only a few origins in each disaster, a quorum of one origin is not rare.
+    let mut origins = ORIGINS.to_vec();
+    world.shuffle(&mut origins);
+    origins.truncate(2 + world.random.index(ORIGINS.len() - 1));
+    if world.random.one_in(5) {
+        origins = INTACT_ORIGINS.to_vec();
+    }
+    let mut inputs = Vec::new();
+    for disk in &world.present().disks {
+        if world.inject("lost server", 6) {
+            continue;
+        }
+        let has_second_input =
+            origins != INTACT_ORIGINS && world.inject("two inputs of a server", 4);
+        for _ in 0..=usize::from(has_second_input) {
+            let origin = world.choose("input", &origins);
+            inputs.extend(Input::new(world, disk, origin));
+        }
+    }
+    if inputs.is_empty() {
+        return;
+    }
+    world.shuffle(&mut inputs);
+    world.maybe_lose_file_times(".");
+    let mut head = HeadFlags::generate(world);
+
+    let command = plan_command(&inputs, &head);
+    let outcome = world.run(&command);
+    check_plan(world, &outcome, &inputs, &head);
+    if origins == INTACT_ORIGINS
+        && world.present().have_all_run()
+        && has_quorum(&inputs)
+        && !head.may_refuse
+    {
+        let rule = "recover: an intact quorum needs no --allow";
+        world.check(rule, outcome.is_success());
+    }
+
+    match world.choose("after the plan", FOLLOW_UPS) {
+        FollowUp::Apply => apply(world, &command, &outcome),
+        FollowUp::OtherSpelling => {
+            inputs.reverse();
+            head.flags.reverse();
+            inputs[0].path = world.host.path_through_link(&inputs[0].path);
+            let other = world.run(&plan_command(&inputs, &head));
+            world.check(
+                "recover: the order and spelling of the inputs do not matter",
+                verdict(&other) == verdict(&outcome) && other.refused_by() == outcome.refused_by(),
+            );
+        }
+        FollowUp::Collect => {
+            for input in &mut inputs {
+                let file = world.host.new_name("collected") + ".json";
+                let collect = format!("recover collect {} --output {file}", input.path);
+                if input.origin != Origin::Backup && world.run(&collect).is_success() {
+                    input.path = file;
+                    // The file is a summary, which need not have more than the highest block.
+                    input.blocks = input.blocks.pop_last().into_iter().collect();
+                }
+            }
+            let other = world.run(&plan_command(&inputs, &head));
+            check_plan(world, &other, &inputs, &head);
+            // No plan is made from logs of two clusters, but the files have no logs to compare.
+            if planned_head(&outcome).is_none() {
+                return;
+            }
+            world.check(
+                "recover: directories and their collect files give the same verdict",
+                other.status == outcome.status
+                    && (!outcome.is_success() || planned_head(&other) == planned_head(&outcome)),
+            );
+        }
+    }
+}
+
+/// Destroys parts of the cluster, and plans the recovery that `verify` prints, if any.
+pub(super) fn follow_verify(world: &mut World) {
+    let present = world.present();
+    let mut inputs = Vec::new();
+    for own in &present.disks {
+        if !inputs.is_empty() && world.inject("lost server", 5) {
+            continue;
+        }
+        let origins = [
+            (Origin::Original, 2),
+            (Origin::Corrupt, 3),
+            (Origin::OldCopy, 2),
+        ];
+        let origin = world.choose("input", &origins);
+        inputs.extend(Input::new(world, own, origin));
+    }
+    let dir = world.host.path("survivors");
+    std::fs::create_dir(&dir).unwrap();
+    for input in &inputs {
+        std::fs::rename(world.host.path(&input.path), dir.join(&input.disk.id)).unwrap();
+    }
+
+    let report = world.run("verify survivors");
+    for step in items(&report.json["what_to_do"]["steps"]) {
+        let command = text(&step["command"]).trim_start_matches("op-conductor-init ");
+        if command.starts_with("salvage ") {
+            world.run(command);
+        }
+        if !command.starts_with("recover plan ") {
+            continue;
+        }
+        // The operator fills in the URLs of the execution clients.
+        let mut head = HeadFlags::default();
+        let mut arguments = Vec::new();
+        let mut words = command.split_whitespace();
+        while let Some(word) = words.next() {
+            if word == "--execution-rpc" {
+                let value = words.next().unwrap();
+                let prefix = &value[..value.find('=').map_or(0, |position| position + 1)];
+                head.add_client(world, prefix, Some(present.head));
+            } else {
+                arguments.push(word);
+            }
+        }
+        arguments.extend(head.flags.iter().map(String::as_str));
+        let outcome = world.run(&arguments.join(" "));
+        let rule = "verify: the recovery that it prints can be planned";
+        world.check(rule, planned_head(&outcome).is_some());
+        return check_plan(world, &outcome, &inputs, &head);
+    }
+}
+
+fn plan_command(inputs: &[Input], head: &HeadFlags) -> String {
+    let paths: Vec<&str> = inputs.iter().map(|input| &*input.path).collect();
+    format!("recover plan {} {}", paths.join(" "), head.flags.join(" "))
+}
+
+pub(super) fn planned_head(outcome: &Outcome) -> Option<Block> {
+    Block::from_json(&outcome.json["plan"]["head"])
+}
+
+fn verdict(outcome: &Outcome) -> (Option<i32>, Option<Block>) {
+    (outcome.status, planned_head(outcome))
+}
+
+/// Returns whether the servers could elect the one with the most up-to-date log.
+fn has_quorum(inputs: &[Input]) -> bool {
+    let disks = inputs.iter().map(|input| &input.disk);
+    let candidate = disks.max_by_key(|disk| disk.position());
+    let Some((_, members)) = candidate.and_then(Disk::members) else {
+        return false;
+    };
+    let votes = members
+        .voters()
+        .filter(|voter| inputs.iter().any(|input| input.disk.id == voter.id));
+    votes.count() * 2 > members.voters().count()
+}
+
+/// Checks the safety of a plan. A refused plan is checked too, because `--allow` would accept it
+/// with no more than the findings that it has.
+fn check_plan(world: &mut World, outcome: &Outcome, inputs: &[Input], head: &HeadFlags) {
+    let Some(planned) = planned_head(outcome) else {
+        return;
+    };
+    world.trace.push(format!("plans block {}", planned.number));
+    let plan = &outcome.json["plan"];
+    let mut errors = outcome.refused_by();
+    errors.extend(
+        items(&plan["overrides"])
+            .iter()
+            .map(|allowed| text(&allowed["id"])),
+    );
+    let admits_loss = LOSS_IDS.iter().any(|id| errors.contains(id));
+
+    let acknowledged = world.present().head;
+    let mut seen = head.blocks.clone();
+    seen.extend(inputs.iter().flat_map(|input| &input.blocks));
+    if let Some(lost) = world.tree.provable_loss(acknowledged, &seen, planned) {
+        world.trace.push(format!("loses block {}", lost.number));
+        let rule = "recover: discarding an acknowledged block needs --allow";
+        if world.check(rule, admits_loss) {
+            let named = seen.iter().filter(|block| block.number >= lost.number);
+            world.check(
+                "recover: the refusal names the highest discarded block",
+                outcome.names_any(&LOSS_IDS, named),
+            );
+        }
+    }
+
+    let mut counted_origins = Vec::new();
+    for id in items(&plan["coverage"]["counted"]) {
+        let own_inputs = inputs.iter().filter(|input| input.disk.id == text(id));
+        let mut origins: Vec<Origin> = own_inputs.map(|input| input.origin).collect();
+        origins.retain(|origin| !matches!(origin, Origin::Backup | Origin::Restored));
+        let rule = "recover: state from a backup does not count toward the quorum";
+        world.check(rule, !origins.is_empty());
+        counted_origins.extend(origins);
+    }
+
+    // The promise assumes that the counted directories are those on which the servers last ran, and
+    // it says nothing about a head from outside of Raft.
+    let is_assumption_true = !counted_origins.contains(&Origin::OldCopy)
+        && !counted_origins.contains(&Origin::OtherCluster);
+    if plan["coverage"]["covered"] == true && is_assumption_true && !admits_loss && !head.may_refuse
+    {
+        world.check(
+            "recover: the promise that no committed entry can be lost is true",
+            world.tree.branch(planned).contains(&acknowledged),
+        );
+    }
+}
+
+/// Accepts the risks of a plan, and applies it.
+fn apply(world: &mut World, command: &str, preview: &Outcome) {
+    let Some(planned) = planned_head(preview) else {
+        return;
+    };
+    let allow = preview.allow_flag();
+    let accepted = world.run(&format!("{command} {allow} --output plan.json"));
+    let rule = "recover: --allow accepts the plan that was shown";
+    if !world.check(rule, verdict(&accepted) == (Some(0), Some(planned))) {
+        return;
+    }
+    let applied = world.run("recover apply plan.json --output-dir recovered");
+    let mut heads = BTreeSet::new();
+    for member in items(&accepted.json["plan"]["members"]) {
+        let disk = Disk::read(&world.host.path("recovered").join(text(&member["id"])));
+        heads.insert(disk.and_then(|disk| disk.head()));
+    }
+    world.check(
+        "recover: every member gets the planned head",
+        applied.is_success() && heads == BTreeSet::from([Some(planned)]),
+    );
+}
