@@ -292,3 +292,15 @@ fn freshly_copied_backup_of_the_go_tool_hides_no_later_backup() {
     assert!(backups.assert_latest(&latest).is_empty());
     backups.assert_metric(SERVER_A, 2021);
 }
+
+#[test]
+fn json_of_recover_plan_names_a_more_advanced_backup() {
+    let backups = Backups::new();
+    let advanced = backups.add_in(2020, &cluster_at(105));
+    backups.add_in(2021, &cluster_at(100));
+
+    let (_, output, _) = backups.run(PLAN);
+    assert_matches_schema("recover-plan", &output);
+    assert_eq!(output["skipped"][0]["backup"], advanced);
+    assert_eq!(output["skipped"][0]["blocks_lost"], 5);
+}

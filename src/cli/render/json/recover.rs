@@ -5,6 +5,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::path_string;
+use crate::backup::SkippedBackup;
 use crate::payload::Hash;
 use crate::recover::{
     ApplyOutcome, ClientFit, ClientKind, CollectedFile, ObservedClient, PlanFile, PlanOutcome,
@@ -21,6 +22,8 @@ pub(crate) struct PlanOutput<'a> {
     refused_by: &'a [&'static str],
     findings: &'a [Finding],
     clients: Vec<ClientOutput<'a>>,
+    /// The backups in a directory of backups that are not among the plan's inputs.
+    skipped: &'a [SkippedBackup],
     plan: &'a PlanFile,
     /// The file that the plan was written to.
     output: Option<String>,
@@ -30,6 +33,7 @@ impl<'a> PlanOutput<'a> {
     pub(crate) fn new(
         planned: &'a PlanOutcome,
         clients: &'a [(ObservedClient, ClientFit)],
+        skipped: &'a [SkippedBackup],
         output: Option<&Path>,
     ) -> Self {
         let is_refused = !planned.refused_by.is_empty();
@@ -38,6 +42,7 @@ impl<'a> PlanOutput<'a> {
             refused_by: &planned.refused_by,
             findings: &planned.findings,
             clients: clients.iter().map(ClientOutput::new).collect(),
+            skipped,
             plan: &planned.file,
             output: if is_refused {
                 None

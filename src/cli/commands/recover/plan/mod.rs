@@ -182,7 +182,7 @@ impl Options {
         set_quiet_findings(&planned.findings, "");
         self.format.print(
             || text::render(&planned, &clients, output),
-            || PlanOutput::new(&planned, &clients, output),
+            || PlanOutput::new(&planned, &clients, &inputs.skipped_backups, output),
         )?;
         if is_accepted {
             return Ok(Verdict::Passed);
