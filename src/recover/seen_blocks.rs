@@ -304,11 +304,17 @@ fn was_overwritten(
     }
 
     // op-node builds a block only after its parent is committed, so a longer tail contradicts the
-    // quorum. (op-node/rollup/sequencing/sequencer.go onBuildSealed)
+    // quorum. (op-node/rollup/sequencing/sequencer.go onBuildSealed) A parent that compaction has
+    // cut off from the head contradicts nothing.
     let parent = ancestry.chain(block.into()).nth(1);
-    let has_kept_parent = parent
+    let is_only_lost_block = parent
         .zip(source.input.tip())
-        .is_some_and(|(parent, head)| fate(ancestry, parent, head.into()) == Fate::Kept);
+        .is_some_and(|(parent, head)| {
+            matches!(
+                fate(ancestry, parent, head.into()),
+                Fate::Kept | Fate::Unknown
+            )
+        });
 
     // Terms order entries only within one history. A recovery starts another history at a distant
     // term, and state that was generated again has other blocks in the same terms.
@@ -321,7 +327,7 @@ fn was_overwritten(
         && !source_blocks
             .iter()
             .any(|own| own.term == block.term && own.index >= block.index);
-    has_kept_parent && is_same_history
+    is_only_lost_block && is_same_history
 }
 
 /// Returns the input's highest block, if it can be read and matches its hash.

@@ -167,6 +167,31 @@ fn last_proposal_of_a_replaced_leader_is_named_and_needs_no_override() {
 }
 
 #[test]
+fn last_proposal_needs_no_override_if_the_block_that_replaced_it_is_compacted() {
+    let cluster = StoppedCluster::new();
+    cluster.store_blocks("a", &other_branch(101));
+    // The others know their own block 101 only as the parent of block 102.
+    let block = main_branch(102)[2].encode();
+    for id in ["b", "c"] {
+        let dir = cluster.state.join(id);
+        let log = dir.join(LOG_FILE);
+        append_log_entry(&log, 5, LATER_TERM, LogType::Noop, None);
+        append_log_entry(&log, 6, LATER_TERM, LogType::Command, Some(&block));
+        let term = LATER_TERM.to_be_bytes();
+        put_store_value(
+            &dir.join(STABLE_FILE),
+            CONF_BUCKET,
+            CURRENT_TERM.as_bytes(),
+            &term,
+        );
+    }
+
+    let output = cluster.plan_both_ways();
+    assert_eq!(output["refused_by"], json!([]));
+    assert_eq!(severity(&output, UNCOMMITTED_BLOCK_DISCARDED), Some("note"));
+}
+
+#[test]
 fn head_from_a_stale_term_is_refused() {
     let cluster = StoppedCluster::new();
     cluster.store_blocks("a", &main_branch(105));
