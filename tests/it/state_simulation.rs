@@ -9,7 +9,18 @@ fn simulate(world: &mut World) {
 
 #[test]
 fn rules_hold_for_fixed_seeds() {
-    run_seeds(0..60, simulate);
+    run_seeds(0..50, simulate);
+}
+
+/// These seeds reach rare situations. If the generator changes, choose them again from a run with
+/// `PROGRAM_UNDER_TEST`, a few for each violated rule.
+#[test]
+fn rules_hold_for_seeds_that_release_0_5_0_fails() {
+    let seeds = [
+        55, 61, 65, 70, 75, 77, 82, 122, 140, 145, 171, 182, 203, 269, 301, 314, 321, 334, 388,
+        411, 470, 484, 490, 585,
+    ];
+    run_seeds(seeds, simulate);
 }
 
 #[test]

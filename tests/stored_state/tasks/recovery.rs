@@ -88,8 +88,10 @@ pub(super) fn recover(world: &mut World) {
             }
             let other = world.run(&plan_command(&inputs, &head));
             check_plan(world, &other, &inputs, &head);
-            // No plan is made from logs of two clusters, but the files have no logs to compare.
-            if planned_head(&outcome).is_none() {
+            // Only the bytes of the logs, which the files lack, reveal two clusters or an altered
+            // entry (CLUSTER-001). The directories then give no plan, or a stricter verdict.
+            let has_altered_entry = outcome.json["findings"].to_string().contains("CLUSTER-001");
+            if planned_head(&outcome).is_none() || has_altered_entry {
                 return;
             }
             world.check(
