@@ -383,7 +383,7 @@ impl Roster {
                         }
                     }
                     _ if contact.id.as_ref() != Some(&listing.id) => {
-                        contact.listed_as = Some(listing.id.clone())
+                        contact.listed_as = Some(listing.id.clone());
                     }
                     _ => {}
                 }

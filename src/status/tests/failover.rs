@@ -27,7 +27,7 @@ fn one_voter_that_can_win_but_not_sequence_leaves_no_fault_tolerance() {
         ),
         (
             five_voters().server("e", |server| {
-                server.member.as_mut().unwrap().address = "127.0.0.1:50050".to_owned()
+                server.member.as_mut().unwrap().address = "127.0.0.1:50050".to_owned();
             }),
             "wrong_raft_address",
         ),
@@ -66,7 +66,7 @@ fn members_whose_addresses_resolve_to_one_endpoint_are_reported() {
     let mut cluster = Cluster::healthy();
     for id in ["b", "c"] {
         cluster = cluster.server(id, |server| {
-            server.raft_endpoints = vec!["192.0.2.2:50050".parse().unwrap()]
+            server.raft_endpoints = vec!["192.0.2.2:50050".parse().unwrap()];
         });
     }
     cluster
@@ -128,7 +128,7 @@ fn paused_leader_without_an_op_node_is_a_halt_unless_on_standby() {
         .paused(&["a"])
         .unhealthy(&["a"])
         .server("a", |server| {
-            server.op_node = Backend::Failed(NoResponse::BackendError)
+            server.op_node = Backend::Failed(NoResponse::BackendError);
         });
     assert_eq!(cluster.status().state, State::Halted);
     assert_eq!(cluster.paused(&ALL).status().state, State::Unknown);

@@ -74,13 +74,13 @@ fn broken_leader_is_replaced_before_it_is_repaired() {
     stalled
         .clone()
         .op_node("a", |node| {
-            node.l1_head.as_mut().unwrap().timestamp = NOW - 1800
+            node.l1_head.as_mut().unwrap().timestamp = NOW - 1800;
         })
         .assert_confirmed_step(transfer_from_a_to("b"));
 
     let without_client = stalled
         .server("a", |server| {
-            server.execution_client = Backend::Failed(NoResponse::BackendError)
+            server.execution_client = Backend::Failed(NoResponse::BackendError);
         })
         .behind("b", 5);
     without_client.assert_confirmed_step(transfer_from_a_to("c"));
@@ -133,7 +133,7 @@ fn blocks_are_replayed_before_a_recovery_or_from_the_state_that_it_replaced() {
         .rotating()
         .log("c", Some(HEAD + 6), LogRelation::AheadWithGap)
         .local("c", |local| {
-            local.replaced_dir = Some(".replaced-1/c".into())
+            local.replaced_dir = Some(".replaced-1/c".into());
         })
         .assert_confirmed_step(replay);
 }
