@@ -16,6 +16,7 @@ pub(crate) mod command;
 mod docker;
 mod environment;
 mod go_oracle;
+pub(crate) mod http_server;
 pub(crate) mod log_corruption;
 pub(crate) mod program;
 pub(crate) mod promtool;
@@ -23,6 +24,7 @@ pub(crate) mod put_sequence;
 mod random;
 pub(crate) mod salvage;
 mod schema;
+pub(crate) mod simulated_cluster;
 pub(crate) mod state;
 
 pub(crate) use bolt_corruption::repair_meta_checksum;

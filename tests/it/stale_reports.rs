@@ -1,15 +1,14 @@
 //! A run that fails never leaves the JUnit or HTML report of an earlier, successful run in place.
 
 use std::fs;
-use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::common::command::{command, format_output};
 use crate::common::program::{PROGRAM, launcher};
+use crate::common::simulated_cluster::{Layout, Process, SimulatedCluster, World};
 use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 
@@ -165,76 +164,27 @@ fn help_leaves_the_reports_alone() {
     assert!(job.junit_passes());
 }
 
-/// Starts the only op-conductor of a cluster, which leads and has just produced a block. Returns
-/// its URL.
-fn start_conductor(is_paused: bool) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let url = format!("http://{address}");
-    std::thread::spawn(move || {
-        for (number, mut stream) in listener.incoming().flatten().enumerate() {
-            let Some(calls) = read_batch(&mut stream) else {
-                continue;
-            };
-            let responses: Vec<Value> = calls
-                .iter()
-                .map(|call| {
-                    let result = match call["method"].as_str().unwrap() {
-                        "conductor_clusterMembership" => {
-                            json!({"servers": [{"id": "a", "addr": address, "suffrage": 0}]})
-                        }
-                        "conductor_leaderWithID" => json!({"id": "a"}),
-                        "conductor_leader"
-                        | "conductor_sequencerHealthy"
-                        | "admin_sequencerActive" => json!(true),
-                        "conductor_paused" => json!(is_paused),
-                        "optimism_syncStatus" => {
-                            json!({"unsafe_l2": {"number": number, "hash": format!("0x{:064x}", 1), "timestamp": 1}})
-                        }
-                        _ => json!(false),
-                    };
-                    json!({"id": call["id"], "result": result})
-                })
-                .collect();
-            let body = Value::from(responses).to_string();
-            _ = write!(
-                stream,
-                "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
-                body.len()
-            );
-        }
-    });
-    url
-}
-
-/// Reads an HTTP request with a batch of RPC calls. Returns `None` for a connection that sends
-/// none.
-fn read_batch(stream: &mut impl Read) -> Option<Vec<Value>> {
-    let mut request = String::new();
-    let mut buffer = [0; 4096];
-    loop {
-        let Ok(len @ 1..) = stream.read(&mut buffer) else {
-            return None;
-        };
-        request += &String::from_utf8_lossy(&buffer[..len]);
-        if let Some(calls) = request
-            .split_once("\r\n\r\n")
-            .and_then(|(_, body)| serde_json::from_str(body).ok())
-        {
-            return Some(calls);
-        }
-    }
+/// Starts a healthy cluster of one server.
+fn start_cluster() -> SimulatedCluster {
+    let mut world = World::new(1_000, 100);
+    let server = world.add_server("a");
+    let cluster = world.form_cluster(&[server]);
+    world.activate_cluster(cluster);
+    SimulatedCluster::start(world, Layout::Localhost)
 }
 
 #[test]
 fn the_reports_of_a_url_have_its_verdict() {
     let job = Job::new();
-    job.assert_fails(&mut job.command(&format!("verify {} {REPORT_FLAGS}", start_conductor(true))));
+    let cluster = start_cluster();
+    let url = cluster.url(Process::Conductor(0));
+    cluster.state().world.servers[0].conductor.is_paused = true;
+    job.assert_fails(&mut job.command(&format!("verify {url} {REPORT_FLAGS}")));
 
-    let healthy = start_conductor(false);
+    cluster.state().world.resume(0).unwrap();
     fs::remove_file(job.dir.path().join(REPORT_FILES[0])).unwrap();
     let output = job
-        .command(&format!("verify {healthy} {REPORT_FLAGS} --format github"))
+        .command(&format!("verify {url} {REPORT_FLAGS} --format github"))
         .output()
         .unwrap();
     assert!(
@@ -252,7 +202,8 @@ fn the_reports_of_a_url_have_its_verdict() {
 #[test]
 fn checks_of_files_are_refused_with_a_url() {
     let job = Job::new();
-    let url = start_conductor(false);
+    let cluster = start_cluster();
+    let url = cluster.url(Process::Conductor(0));
     for flag in [
         "--expect missing.json",
         "--for v0.9.4",

@@ -4,10 +4,11 @@
 //! No request leaves this host, because `--connect-to` sends every connection to a local server.
 
 use std::io::{Read, Write};
-use std::net::TcpListener;
 use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
+
+use crate::common::http_server::{format_response, serve_connections};
 
 const PROXY_TABLE: &str = include_str!("../vectors/proxies.txt");
 
@@ -80,23 +81,18 @@ struct RecordingServer {
 
 impl RecordingServer {
     fn start() -> RecordingServer {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = listener.local_addr().unwrap().port();
         let (sender, requests) = channel();
-        std::thread::spawn(move || {
-            for mut stream in listener.incoming().flatten() {
-                let mut buffer = [0; 4096];
-                let len = stream.read(&mut buffer).unwrap_or(0);
-                let _ = stream.write_all(
-                    b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n",
-                );
-                let request = String::from_utf8_lossy(&buffer[..len]).into_owned();
-                if sender.send(request).is_err() {
-                    return;
-                }
-            }
+        // The first bytes may be a TLS handshake instead of an HTTP request.
+        let address = serve_connections(move |mut stream| {
+            let mut buffer = [0; 4096];
+            let len = stream.read(&mut buffer).unwrap_or(0);
+            _ = sender.send(String::from_utf8_lossy(&buffer[..len]).into_owned());
+            stream.write_all(format_response("403 Forbidden", "").as_bytes())
         });
-        RecordingServer { port, requests }
+        RecordingServer {
+            port: address.port(),
+            requests,
+        }
     }
 }
 

@@ -1,11 +1,10 @@
 //! No error message, in any format, shows a password or a key.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpListener;
 use std::path::Path;
 
 use crate::common::command::{command, format_output};
+use crate::common::http_server::{Response, serve};
 use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 
@@ -14,26 +13,7 @@ const GENERATE: &str =
 
 /// Starts a server that sends the same response to every request, and returns its address.
 fn start_server(status: &'static str, body: String) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            let mut request = Vec::new();
-            let mut buffer = [0; 4096];
-            while !request.ends_with(b"}") && !request.ends_with(b"}]") {
-                let Ok(len @ 1..) = stream.read(&mut buffer) else {
-                    break;
-                };
-                request.extend_from_slice(&buffer[..len]);
-            }
-            _ = write!(
-                stream,
-                "HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
-                body.len()
-            );
-        }
-    });
-    address
+    serve(move |_| Response::new(status, &body)).to_string()
 }
 
 /// Asserts that a command fails without showing `secret`, as text and as JSON. `extra` are

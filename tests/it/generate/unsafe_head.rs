@@ -1,18 +1,15 @@
 //! Tests of how `generate` reads the unsafe head from a file or from an execution client.
 
-use std::io::{Read, Write};
-use std::net::TcpListener;
+use std::fs;
+use std::io::Write;
 use std::path::Path;
 use std::process::Output;
-use std::sync::Arc;
-use std::{fs, thread};
+use std::sync::Mutex;
 
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::common::http_server::{Response, serve, serve_tls};
 use crate::common::program::program;
 use crate::common::temp_dir;
 use crate::fixtures::command_line::{split_args, stderr_text, stdout_text};
@@ -32,75 +29,31 @@ fn dry_run(args: &[&str], variables: &[(&str, &str)]) -> Output {
     command.args(args).output().unwrap()
 }
 
-fn utf8(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).unwrap()
-}
-
 fn read_vector(name: &str) -> String {
     fs::read_to_string(Path::new(PAYLOAD_VECTORS).join(name)).unwrap()
 }
 
 /// Starts a server that responds to each request with the next of `blocks`, and returns its URL.
 fn serve_blocks(blocks: Vec<String>) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    thread::spawn(move || {
-        for block in blocks {
-            let (mut stream, _) = listener.accept().unwrap();
-            let mut request = [0; 4096];
-            let mut len = 0;
-            while !utf8(&request[..len]).contains("\"params\"") {
-                len += stream.read(&mut request[len..]).unwrap();
-            }
-            let body = format!(r#"{{"jsonrpc":"2.0","id":1,"result":{block}}}"#);
-            write!(
-                stream,
-                "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
-                body.len()
-            )
-            .unwrap();
-        }
+    let blocks = Mutex::new(blocks.into_iter());
+    let address = serve(move |_| match blocks.lock().unwrap().next() {
+        Some(block) => block_response(&block),
+        None => Response::Disconnect,
     });
-    url
+    format!("http://{address}")
+}
+
+fn block_response(block: &str) -> Response {
+    Response::new(
+        "200 OK",
+        &format!(r#"{{"jsonrpc":"2.0","id":1,"result":{block}}}"#),
+    )
 }
 
 /// Starts an HTTPS server that responds with block 100, and returns its URL. Its certificate is
 /// signed by the private authority in `ca.pem`.
 fn serve_block_over_tls() -> String {
-    let tls_dir = Path::new(TLS_VECTORS);
-    let chain = vec![CertificateDer::from_pem_file(tls_dir.join("server.pem")).unwrap()];
-    let key = PrivateKeyDer::from_pem_file(tls_dir.join("server.key")).unwrap();
-    let config = ServerConfig::builder()
-        .with_no_client_auth()
-        .with_single_cert(chain, key)
-        .unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let body = format!(
-        r#"{{"jsonrpc":"2.0","id":1,"result":{}}}"#,
-        read_vector("v3.block.json")
-    );
-
-    thread::spawn(move || {
-        for tcp in listener.incoming().flatten() {
-            let connection = ServerConnection::new(Arc::new(config.clone())).unwrap();
-            let mut stream = StreamOwned::new(connection, tcp);
-            // A client that does not trust the certificate sends no request.
-            if stream.read(&mut [0; 4096]).is_ok() {
-                write!(
-                    stream,
-                    "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
-                    body.len()
-                )
-                .unwrap();
-                // Closing the socket with unread request bytes would reset the connection.
-                _ = stream
-                    .flush()
-                    .and_then(|()| stream.read_to_end(&mut Vec::new()));
-            }
-        }
-    });
-    format!("https://localhost:{port}")
+    serve_tls(|_| block_response(&read_vector("v3.block.json")))
 }
 
 /// Returns the JSON of block `number` of a chain that has one block per second and produced block

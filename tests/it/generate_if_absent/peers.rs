@@ -1,13 +1,13 @@
 //! How a server without state learns from its peers whether the cluster has already run.
 
-use std::collections::VecDeque;
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use insta::assert_snapshot;
+use serde_json::{Value, json};
 
 use super::{ABC, FOUR_SERVERS, Volume, read_files};
+use crate::common::http_server::{Response, serve};
 
 /// The leader id that op-conductor reports while there is no leader.
 const NO_LEADER: &str = "";
@@ -15,61 +15,26 @@ const NO_LEADER: &str = "";
 /// Starts a mock op-conductor whose cluster has the members `ids`, and returns its URL. Successive
 /// queries for the leader return `leaders` in order, and the last one from then on.
 fn start_mock_conductor(ids: &[&str], leaders: &[&str]) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let servers: Vec<String> = ids
+    let servers: Vec<Value> = ids
         .iter()
-        .map(|id| format!(r#"{{"id":"{id}","addr":"{id}.example:50050","suffrage":0}}"#))
+        .map(|id| json!({"id": id, "addr": format!("{id}.example:50050"), "suffrage": 0}))
         .collect();
-    let membership = format!(r#"{{"servers":[{}],"version":4}}"#, servers.join(","));
-    let mut leaders: VecDeque<String> = leaders
+    let leaders: Vec<Value> = leaders
         .iter()
-        .map(|id| format!(r#"{{"id":"{id}","addr":"x:1","suffrage":0}}"#))
+        .map(|id| json!({"id": id, "addr": "x:1", "suffrage": 0}))
         .collect();
-
-    std::thread::spawn(move || {
-        for stream in listener.incoming() {
-            let mut stream = stream.unwrap();
-            let request = read_request(&mut stream);
-            if request.contains("\"conductor_clusterMembership\"") {
-                write_response(&mut stream, &membership);
-                continue;
+    let query_count = AtomicUsize::new(0);
+    let address = serve(move |request| {
+        Response::json_rpc(request, |method, _| {
+            if method == "conductor_clusterMembership" {
+                return Ok(json!({"servers": servers, "version": 4}));
             }
-            assert!(
-                request.contains("\"conductor_leaderWithID\""),
-                "unexpected request: {request}"
-            );
-            write_response(&mut stream, &leaders[0]);
-            if leaders.len() > 1 {
-                leaders.pop_front();
-            }
-        }
+            assert_eq!(method, "conductor_leaderWithID");
+            let position = query_count.fetch_add(1, Ordering::Relaxed);
+            Ok(leaders[position.min(leaders.len() - 1)].clone())
+        })
     });
-    url
-}
-
-/// Reads an HTTP request whose body is one JSON object.
-fn read_request(stream: &mut TcpStream) -> String {
-    let mut request = Vec::new();
-    while !request.ends_with(b"}") {
-        let mut buffer = [0; 512];
-        let len = stream.read(&mut buffer).unwrap();
-        assert!(len > 0);
-        request.extend_from_slice(&buffer[..len]);
-    }
-    String::from_utf8_lossy(&request).into_owned()
-}
-
-/// Writes an HTTP response with the JSON-RPC result `result`.
-fn write_response(stream: &mut TcpStream, result: &str) {
-    let body = format!(r#"{{"jsonrpc":"2.0","id":1,"result":{result}}}"#);
-    let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close";
-    write!(
-        stream,
-        "{head}\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    )
-    .unwrap();
+    format!("http://{address}")
 }
 
 #[test]
@@ -155,8 +120,7 @@ fn first_start_is_required_if_all_peers_are_down() {
 /// The peer accepts connections and never responds, as it may behind a firewall or proxy.
 #[test]
 fn unresponsive_peer_prevents_generation() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
+    let url = format!("http://{}", serve(|_| Response::Hang));
     let volume = Volume::new();
     let (code, output) = volume.start(
         "a",

@@ -1,17 +1,16 @@
 //! The safety check that refuses to replace a member's state while its cluster has a leader.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 
 use serde_json::{Value, json};
 
 use super::ABC;
 use super::finding_ids::{CLUSTER_HAS_LEADER, COMMITTED_ENTRIES_AT_RISK};
 use crate::common::command::command;
+use crate::common::http_server::{Request, Response, exchange, serve_connections};
 use crate::common::state::{V3_PAYLOAD_PATH, read_file_tree};
 use crate::common::temp_dir;
 
@@ -27,50 +26,33 @@ struct MockCluster {
 impl MockCluster {
     /// Starts three mock members on local ports, with `b` as the leader.
     fn start() -> Arc<MockCluster> {
-        let listeners = ABC.map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
-        let mock = Arc::new(MockCluster {
-            addresses: listeners
-                .each_ref()
-                .map(|listener| listener.local_addr().unwrap().to_string()),
+        Arc::new_cyclic(|mock: &Weak<MockCluster>| MockCluster {
+            addresses: ABC.map(|id| {
+                let mock = mock.clone();
+                let address = serve_connections(move |stream| {
+                    let Some(mock) = mock.upgrade() else {
+                        return Ok(());
+                    };
+                    mock.connection_count.fetch_add(1, Ordering::SeqCst);
+                    exchange(stream, |request| mock.respond(id, request))
+                });
+                address.to_string()
+            }),
             has_leader: AtomicBool::new(true),
             connection_count: AtomicUsize::new(0),
-        });
-        for (id, listener) in ABC.into_iter().zip(listeners) {
-            let mock = Arc::clone(&mock);
-            std::thread::spawn(move || {
-                for stream in listener.incoming().flatten() {
-                    mock.serve(id, stream);
-                }
-            });
-        }
-        mock
+        })
     }
 
     /// Responds to one batch of RPC calls. Server `a` closes the connection without a response.
-    fn serve(&self, id: &str, mut stream: TcpStream) {
-        self.connection_count.fetch_add(1, Ordering::SeqCst);
-        let mut request = Vec::new();
-        let mut buffer = [0; 4096];
-        while let Ok(len @ 1..) = stream.read(&mut buffer) {
-            if id == "a" {
-                return;
-            }
-            request.extend_from_slice(&buffer[..len]);
-            if let Some(calls) = parse_batch(&request) {
-                let body =
-                    Value::from_iter(calls.iter().map(|call| self.respond(id, call))).to_string();
-                _ = write!(
-                    stream,
-                    "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
-                    body.len()
-                );
-                return;
-            }
+    fn respond(&self, id: &str, request: &Request) -> Response {
+        if id == "a" {
+            return Response::Disconnect;
         }
+        Response::json_rpc(request, |method, _| Ok(self.result(id, method)))
     }
 
-    /// Returns the response of server `id` to one RPC call.
-    fn respond(&self, id: &str, call: &Value) -> Value {
+    /// Returns the result of server `id` for one RPC call.
+    fn result(&self, id: &str, method: &str) -> Value {
         let leader = if self.has_leader.load(Ordering::SeqCst) {
             "b"
         } else {
@@ -83,22 +65,15 @@ impl MockCluster {
             .collect();
         let now = jiff::Timestamp::now().as_second();
         let block = json!({"number": 7, "hash": "0xab", "timestamp": now});
-        let result = match call["method"].as_str().unwrap() {
+        match method {
             "conductor_clusterMembership" => json!({"servers": servers}),
             "conductor_leaderWithID" => json!({"id": leader}),
             "conductor_leader" | "admin_sequencerActive" => json!(id == leader),
             "optimism_syncStatus" => json!({"unsafe_l2": block}),
             "optimism_rollupConfig" => json!({"block_time": 1}),
             _ => json!(false),
-        };
-        json!({"id": call["id"], "result": result})
+        }
     }
-}
-
-/// Returns the RPC calls in an HTTP request, or `None` if the request is still incomplete.
-fn parse_batch(request: &[u8]) -> Option<Vec<Value>> {
-    let header_len = request.windows(4).position(|bytes| bytes == b"\r\n\r\n")?;
-    serde_json::from_slice(&request[header_len + 4..]).ok()
 }
 
 /// The host of server `a`, whose op-conductor is configured but stopped.

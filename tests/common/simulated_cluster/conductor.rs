@@ -1,0 +1,300 @@
+//! op-conductor: its health check, its control loop and its RPC methods.
+//!
+//! The function names in parentheses are those of op-conductor/conductor/service.go.
+
+use serde_json::{Value, json};
+
+use super::raft::Member;
+use super::world::{Liveness, Process, World};
+use crate::common::http_server::{ErrorObject, RpcResult};
+
+/// The value of `--healthcheck.interval`, which is also the pause after a failed action.
+const INTERVAL_MS: u64 = 1_000;
+/// The methods that op-conductor forwards to op-node. (op-conductor/rpc/api.go)
+const NODE_PROXY_METHODS: [&str; 4] = [
+    "admin_sequencerActive",
+    "optimism_syncStatus",
+    "optimism_rollupConfig",
+    "optimism_outputAtBlock",
+];
+
+/// The result of a health check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Health {
+    Healthy,
+    Unhealthy,
+    ConnectionDown,
+}
+
+/// The three facts on which the control loop acts.
+#[derive(Debug, Clone, Copy, Default)]
+struct LoopState {
+    is_leader: bool,
+    is_healthy: bool,
+    is_active: bool,
+}
+
+/// The state of an op-conductor.
+#[derive(Debug, Clone)]
+pub(crate) struct Conductor {
+    pub(crate) liveness: Liveness,
+    /// The index of the cluster whose state the server has.
+    pub(crate) cluster: Option<usize>,
+    /// Raft messages pass only between servers with the same value.
+    pub(crate) partition: usize,
+    pub(crate) is_paused: bool,
+    /// Whether `conductor_overrideLeader` is in force.
+    pub(crate) has_override: bool,
+    /// The value of `--rpc.enable-proxy`.
+    pub(crate) has_proxy: bool,
+    /// Whether rollup-boost reports that its builder is down.
+    pub(crate) is_builder_down: bool,
+    pub(crate) health: Health,
+    /// Whether op-conductor believes that its sequencer is active. It asks only when it resumes.
+    believes_active: bool,
+    previous: LoopState,
+    retry_at_ms: u64,
+}
+
+impl Conductor {
+    pub(super) fn new() -> Conductor {
+        Conductor {
+            liveness: Liveness::Down,
+            cluster: None,
+            partition: 0,
+            is_paused: false,
+            has_override: false,
+            has_proxy: true,
+            is_builder_down: false,
+            health: Health::Healthy,
+            believes_active: false,
+            previous: LoopState::default(),
+            retry_at_ms: 0,
+        }
+    }
+
+    pub(super) fn crash(&mut self) {
+        *self = Conductor {
+            cluster: self.cluster,
+            partition: self.partition,
+            has_proxy: self.has_proxy,
+            is_builder_down: self.is_builder_down,
+            ..Conductor::new()
+        };
+    }
+}
+
+impl World {
+    /// Runs the health check if it is due, and one round of the control loop. (loopAction)
+    pub(super) fn run_conductor(&mut self, server: usize) {
+        if self.servers[server].conductor.liveness != Liveness::Running {
+            return;
+        }
+        if self.now_ms.is_multiple_of(INTERVAL_MS) {
+            self.servers[server].conductor.health = self.check_health(server);
+        }
+        let conductor = &self.servers[server].conductor;
+        // The loop follows Raft's leadership, and ignores an override.
+        let state = LoopState {
+            is_leader: self.is_raft_leader(server),
+            is_healthy: conductor.health == Health::Healthy,
+            is_active: conductor.believes_active,
+        };
+        let is_waiting = state.is_leader && self.now_ms < conductor.retry_at_ms;
+        if conductor.is_paused || is_waiting {
+            return;
+        }
+        match self.act(server, state) {
+            Ok(()) => self.servers[server].conductor.previous = state,
+            Err(_) => self.servers[server].conductor.retry_at_ms = self.now_ms + INTERVAL_MS,
+        }
+    }
+
+    /// Checks a server's health. (op-conductor/health/monitor.go healthCheck)
+    fn check_health(&self, server: usize) -> Health {
+        let node = &self.servers[server].node;
+        if node.liveness != Liveness::Running {
+            Health::ConnectionDown
+        } else if self.head_age_ms(server) > self.unsafe_interval_ms {
+            Health::Unhealthy
+        } else if !node.flags.has_p2p {
+            Health::ConnectionDown
+        } else if self.peer_count(server) == 0 || self.servers[server].conductor.is_builder_down {
+            Health::Unhealthy
+        } else {
+            Health::Healthy
+        }
+    }
+
+    /// Starts or stops the sequencer, or gives up leadership. (action)
+    fn act(&mut self, server: usize, state: LoopState) -> Result<(), ErrorObject> {
+        let conductor = &self.servers[server].conductor;
+        let previous = conductor.previous;
+        let is_connected = conductor.health != Health::ConnectionDown;
+        match (state.is_leader, state.is_healthy, state.is_active) {
+            (false, _, false) | (true, true, true) => Ok(()),
+            (false, _, true) => self.stop_own_sequencer(server),
+            (true, true, false) => self.start_own_sequencer(server),
+            (true, false, false) => {
+                // After a halt all servers are unhealthy, so a new leader tries to start anyway.
+                let may_start = !previous.is_leader && !previous.is_active && is_connected;
+                if may_start && self.start_own_sequencer(server).is_ok() {
+                    return Ok(());
+                }
+                Ok(self.transfer_leadership(server, None)?)
+            }
+            (true, false, true) => {
+                if previous.is_leader && !previous.is_healthy && !previous.is_active && is_connected
+                {
+                    return Err("waiting for sequencing to become healthy by itself".into());
+                }
+                let stop_result = self.stop_own_sequencer(server);
+                self.transfer_leadership(server, None)?;
+                stop_result
+            }
+        }
+    }
+
+    /// Starts the sequencer on Raft's unsafe head. (startSequencer)
+    fn start_own_sequencer(&mut self, server: usize) -> Result<(), ErrorObject> {
+        let cluster = self.servers[server].conductor.cluster.unwrap();
+        let head = self.clusters[cluster].unsafe_head.ok_or("no unsafe head")?;
+        let node = &mut self.servers[server].node;
+        if node.is_client_down || node.liveness != Liveness::Running || !node.flags.has_admin_api {
+            return Err("failed to reach the sequencer".into());
+        }
+        // op-conductor posts the block if op-node lacks only this one.
+        if head.number == node.head.number + 1 && self.blocks.contains(head, node.head) {
+            node.head = head;
+        }
+        if node.head != head {
+            return Err("unsafe head mismatch".into());
+        }
+        match self.call(
+            Process::Node(server),
+            "admin_startSequencer",
+            &json!([head.hash()]),
+        ) {
+            Err(error) if error.message != "sequencer already running" => return Err(error),
+            _ => self.servers[server].conductor.believes_active = true,
+        }
+        Ok(())
+    }
+
+    /// Stops the sequencer. (stopSequencer)
+    fn stop_own_sequencer(&mut self, server: usize) -> Result<(), ErrorObject> {
+        match self.call(Process::Node(server), "admin_stopSequencer", &Value::Null) {
+            Err(error) if error.message != "sequencer not running" => return Err(error),
+            _ => self.servers[server].conductor.believes_active = false,
+        }
+        Ok(())
+    }
+
+    /// Resumes the control loop, which requires a response from op-node. (Resume)
+    pub(crate) fn resume(&mut self, server: usize) -> Result<(), &'static str> {
+        let is_active = self
+            .call(Process::Node(server), "admin_sequencerActive", &Value::Null)
+            .map_err(|_| "cannot resume because failed to get sequencer active status")?;
+        let conductor = &mut self.servers[server].conductor;
+        conductor.believes_active = is_active == true;
+        conductor.is_paused = false;
+        Ok(())
+    }
+
+    /// Returns the result of `conductor_leader`. (Leader)
+    pub(crate) fn claims_leadership(&self, server: usize) -> bool {
+        self.servers[server].conductor.has_override || self.is_raft_leader(server)
+    }
+
+    pub(super) fn waits_for_frozen_node(&self, server: usize, method: &str) -> bool {
+        let server = &self.servers[server];
+        server.node.liveness == Liveness::Frozen
+            && (method == "conductor_resume"
+                || server.conductor.has_proxy && NODE_PROXY_METHODS.contains(&method))
+    }
+
+    pub(super) fn call_conductor(
+        &mut self,
+        server: usize,
+        method: &str,
+        params: &Value,
+    ) -> RpcResult {
+        let conductor = &mut self.servers[server].conductor;
+        match method {
+            "conductor_pause" => conductor.is_paused = true,
+            "conductor_resume" => self.resume(server)?,
+            "conductor_overrideLeader" => conductor.has_override = params[0] == true,
+            // A follower reports success. (op-conductor/consensus/raft.go TransferLeader)
+            "conductor_transferLeader" => {
+                if self.is_raft_leader(server) {
+                    self.transfer_leadership(server, None)?;
+                }
+            }
+            "conductor_transferLeaderToServer" => {
+                let target = self
+                    .servers
+                    .iter()
+                    .position(|target| params[1] == target.raft_address);
+                self.transfer_leadership(
+                    server,
+                    Some(target.ok_or("leadership transfer timeout")?),
+                )?;
+            }
+            _ => return self.query_conductor(server, method, params),
+        }
+        Ok(Value::Null)
+    }
+
+    fn query_conductor(&mut self, server: usize, method: &str, params: &Value) -> RpcResult {
+        let conductor = &self.servers[server].conductor;
+        Ok(match method {
+            "conductor_leader" => json!(self.claims_leadership(server)),
+            "conductor_leaderOverridden" => json!(conductor.has_override),
+            "conductor_paused" => json!(conductor.is_paused),
+            "conductor_active" => json!(!conductor.is_paused),
+            "conductor_stopped" => json!(false),
+            "conductor_sequencerHealthy" => json!(conductor.health == Health::Healthy),
+            "conductor_leaderWithID" if conductor.has_override => {
+                json!({"id": "N/A (Leader overridden)", "addr": "N/A", "suffrage": 0})
+            }
+            "conductor_leaderWithID" => match self.known_leader(server) {
+                Some(leader) => self.member_json(&Member::voter(leader)),
+                None => json!({"id": "", "addr": "", "suffrage": 0}),
+            },
+            "conductor_clusterMembership" => {
+                let members = &self.clusters[conductor.cluster.unwrap()].members;
+                let servers = members.iter().map(|member| self.member_json(member));
+                Value::from_iter([("servers", servers.collect()), ("version", json!(0))])
+            }
+            "rpc_modules" if conductor.has_proxy => {
+                json!({"rpc": "1.0", "conductor": "1.0", "admin": "1.0", "eth": "1.0", "optimism": "1.0"})
+            }
+            "rpc_modules" => json!({"rpc": "1.0", "conductor": "1.0"}),
+            _ if conductor.has_proxy => return self.forward(server, method, params),
+            _ => return Err(ErrorObject::unknown_method(method)),
+        })
+    }
+
+    /// Forwards a call, and only then checks for leadership. (op-conductor/rpc/node_proxy.go)
+    fn forward(&mut self, server: usize, method: &str, params: &Value) -> RpcResult {
+        let result = if method == "eth_getBlockByNumber" {
+            self.execution_block(server, &params[0])?
+        } else if NODE_PROXY_METHODS.contains(&method) {
+            self.call(Process::Node(server), method, params)?
+        } else {
+            return Err(ErrorObject::unknown_method(method));
+        };
+        if !self.claims_leadership(server) {
+            return Err("refusing to proxy request to non-leader sequencer".into());
+        }
+        Ok(result)
+    }
+
+    fn member_json(&self, member: &Member) -> Value {
+        json!({
+            "id": self.servers[member.server].id,
+            "addr": self.servers[member.address_of].raft_address,
+            "suffrage": u8::from(!member.is_voter),
+        })
+    }
+}

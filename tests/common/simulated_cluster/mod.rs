@@ -1,0 +1,345 @@
+//! A simulated cluster, which serves the RPC of op-conductor and op-node on loopback.
+//!
+//! [`World`] has the truth and upstream's rules, and this file connects it to sockets and to the
+//! clock. No thread drives the world. It catches up with the clock whenever it is accessed.
+//! tests/oracle/cluster_status/conformance.rs compares it with the real programs.
+
+mod chain;
+mod conductor;
+mod gateway;
+mod node;
+mod raft;
+mod world;
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::ops::{Deref, DerefMut};
+use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+pub(crate) use chain::Block;
+pub(crate) use conductor::Health;
+use gateway::Hook;
+pub(crate) use gateway::{Call, Failure, Gateway, Interference};
+use jiff::Timestamp;
+pub(crate) use node::{Node, NodeFlags};
+use serde_json::Value;
+use world::TICK_MS;
+pub(crate) use world::{Liveness, Process, Server, World};
+
+use super::http_server::{
+    ErrorObject, HttpServer, Request, Response, RpcResult, exchange, has_client_left, json_rpc_body,
+};
+
+/// The addresses of the servers. In both layouts, the RPC addresses that `status` derives from the
+/// Raft addresses belong to this cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Layout {
+    /// All servers are on 127.0.0.1, and each Raft address is the RPC address of op-conductor.
+    Localhost,
+    /// Each server has its own loopback address, and all use the same ports. This needs Linux.
+    SeparateHosts,
+}
+
+/// A world whose processes serve RPC until this value is dropped.
+pub(crate) struct SimulatedCluster {
+    state: Arc<Mutex<State>>,
+    addresses: BTreeMap<Process, SocketAddr>,
+    /// Each proxy with the processes behind it.
+    proxies: Vec<(HttpServer, Vec<Process>)>,
+}
+
+/// The world, and all that lies between it and its clients.
+pub(crate) struct State {
+    pub(crate) world: World,
+    /// All calls that were received, in order.
+    pub(crate) calls: Vec<Call>,
+    /// The difference between the clocks of all servers and that of this host.
+    pub(crate) clock_offset_seconds: i64,
+    gateways: BTreeMap<Process, Gateway>,
+    hooks: Vec<Hook>,
+    ports: Vec<(Process, HttpServer)>,
+    /// The time up to which the world has advanced. If `None`, time stands until the next request.
+    advanced_to: Option<Instant>,
+}
+
+/// Exclusive access to the [`State`]. On its release, the ports of crashed processes are closed.
+pub(crate) struct StateGuard<'a>(MutexGuard<'a, State>);
+
+impl SimulatedCluster {
+    /// Gives the servers of `world` their addresses. Time begins to pass with the first request.
+    pub(crate) fn start(world: World, layout: Layout) -> SimulatedCluster {
+        static NEXT_SUBNET: AtomicU8 = AtomicU8::new(0);
+
+        let subnet = NEXT_SUBNET.fetch_add(1, Ordering::Relaxed);
+        let servers = world.indexes();
+        let mut cluster = SimulatedCluster {
+            state: Arc::new(Mutex::new(State {
+                world,
+                calls: Vec::new(),
+                clock_offset_seconds: 0,
+                gateways: BTreeMap::new(),
+                hooks: Vec::new(),
+                ports: Vec::new(),
+                advanced_to: None,
+            })),
+            addresses: BTreeMap::new(),
+            proxies: Vec::new(),
+        };
+
+        // On separate hosts, the system chooses the ports of the first server for all of them.
+        let mut ports = [0; 3];
+        for server in servers {
+            let host = match layout {
+                Layout::Localhost => Ipv4Addr::LOCALHOST,
+                Layout::SeparateHosts => {
+                    Ipv4Addr::new(127, 75, subnet, u8::try_from(server + 1).unwrap())
+                }
+            };
+            let node = cluster.open_rpc_port(Process::Node(server), (host, ports[0]).into());
+            let conductor =
+                cluster.open_rpc_port(Process::Conductor(server), (host, ports[1]).into());
+            let mut state = cluster.state();
+            let mut raft = conductor;
+            if layout == Layout::SeparateHosts {
+                let port = HttpServer::start((host, ports[2]).into(), |_| Ok(()));
+                raft = port.address();
+                state.ports.push((Process::Conductor(server), port));
+                ports = [node.port(), conductor.port(), raft.port()];
+            }
+            state.world.servers[server].host = host.to_string();
+            state.world.servers[server].raft_address = raft.to_string();
+        }
+        cluster
+    }
+
+    fn open_rpc_port(&mut self, process: Process, address: SocketAddr) -> SocketAddr {
+        let port = self.listen(address, vec![process]);
+        let address = port.address();
+        self.addresses.insert(process, address);
+        self.state().ports.push((process, port));
+        address
+    }
+
+    /// Starts a proxy on 127.0.0.1 that passes requests to `backends` in turn, and returns its URL.
+    /// With one backend, it is a forwarded port. With several, it is a load balancer.
+    pub(crate) fn start_proxy(&mut self, backends: Vec<Process>) -> String {
+        let proxy = self.listen((Ipv4Addr::LOCALHOST, 0).into(), backends.clone());
+        let url = format!("http://{}", proxy.address());
+        self.proxies.push((proxy, backends));
+        url
+    }
+
+    fn listen(&self, address: SocketAddr, backends: Vec<Process>) -> HttpServer {
+        let state = Arc::downgrade(&self.state);
+        let request_count = AtomicUsize::new(0);
+        HttpServer::start(address, move |stream| {
+            exchange(stream, |request| {
+                let Some(state) = state.upgrade() else {
+                    return Response::Disconnect;
+                };
+                let turn = request_count.fetch_add(1, Ordering::Relaxed);
+                route(&state, &backends, turn, request, stream)
+            })
+        })
+    }
+
+    /// Locks the state. The servers do not respond while the guard is held.
+    pub(crate) fn state(&self) -> StateGuard<'_> {
+        StateGuard::new(&self.state)
+    }
+
+    pub(crate) fn url(&self, process: Process) -> String {
+        format!("http://{}", self.addresses[&process])
+    }
+
+    /// Returns the processes that a request to `url` can reach. The scheme may be omitted.
+    pub(crate) fn processes_at(&self, url: &str) -> Vec<Process> {
+        let address = url
+            .trim_start_matches("http://")
+            .trim_end_matches('/')
+            .parse()
+            .ok();
+        for (proxy, backends) in &self.proxies {
+            if Some(proxy.address()) == address {
+                return backends.clone();
+            }
+        }
+        let processes = self.addresses.keys().copied();
+        processes
+            .filter(|process| Some(self.addresses[process]) == address)
+            .collect()
+    }
+}
+
+/// Passes a request to the backend whose `turn` it is, among those that are up.
+fn route(
+    state: &Mutex<State>,
+    backends: &[Process],
+    turn: usize,
+    request: &Request,
+    stream: &TcpStream,
+) -> Response {
+    let mut guard = StateGuard::new(state);
+    let mut backends = backends.to_vec();
+    backends.retain(|&process| guard.world.liveness(process) != Liveness::Down);
+    if backends.is_empty() {
+        return Failure::BAD_GATEWAY.response(&Value::Null);
+    }
+    let process = backends[turn % backends.len()];
+    let delay = guard.gateway(process).delay;
+    if !delay.is_zero() {
+        drop(guard);
+        thread::sleep(delay);
+        guard = StateGuard::new(state);
+    }
+    // Otherwise a busy host could delay the effect of a call beyond any timeout.
+    if has_client_left(stream) {
+        return Response::Disconnect;
+    }
+    guard.respond(process, request)
+}
+
+impl State {
+    pub(crate) fn gateway(&mut self, process: Process) -> &mut Gateway {
+        self.gateways.entry(process).or_default()
+    }
+
+    /// Runs `hook` before each call, with the world, the call and all earlier calls.
+    pub(crate) fn intercept(
+        &mut self,
+        hook: impl FnMut(&mut World, &Call, &[Call]) -> Option<Interference> + Send + 'static,
+    ) {
+        self.hooks.push(Box::new(hook));
+    }
+
+    /// Removes all hooks, and the settings of all gateways.
+    pub(crate) fn clear_access_faults(&mut self) {
+        self.hooks.clear();
+        self.gateways.clear();
+    }
+
+    /// Stops the time until the next request. That request sets the servers' clocks to this host's,
+    /// so the world can be advanced at will in between.
+    pub(crate) fn stop_clock(&mut self) {
+        self.advanced_to = None;
+    }
+
+    fn respond(&mut self, process: Process, request: &Request) -> Response {
+        if self.advanced_to.is_none() {
+            self.advanced_to = Some(Instant::now());
+            let now = Timestamp::now().as_second() + self.clock_offset_seconds;
+            self.world.genesis_time += now - self.world.unix_time(self.world.now_ms);
+        }
+        if let Some((name, value)) = self.gateway(process).required_header
+            && request.header(name) != Some(value)
+        {
+            return Response::new("401 Unauthorized", "");
+        }
+
+        let request = request.json();
+        let mut request_failure = None;
+        let body = json_rpc_body(&request, |method, params| {
+            let call = Call {
+                process,
+                method: method.to_owned(),
+                params: params.clone(),
+            };
+            let outcome = self.execute(&call);
+            self.calls.push(call);
+            outcome.unwrap_or_else(|failure| {
+                request_failure.get_or_insert(failure);
+                Ok(Value::Null)
+            })
+        });
+        match request_failure {
+            Some(failure) => failure.response(&request),
+            None => {
+                Response::new("200 OK", &body).with_date(self.world.unix_time(self.world.now_ms))
+            }
+        }
+    }
+
+    /// Returns the outcome of a call, or the failure of its whole request.
+    fn execute(&mut self, call: &Call) -> Result<RpcResult, Failure> {
+        let gateway = self.gateway(call.process);
+        if let Some(failure) = gateway.outage {
+            return Err(failure);
+        }
+        if gateway.blocked_methods.contains(&call.method.as_str()) {
+            // This is the error of proxyd. (backend.go ErrMethodNotWhitelisted)
+            return Ok(Err(ErrorObject {
+                code: -32601,
+                message: "rpc method is not whitelisted".to_owned(),
+            }));
+        }
+        if self.world.liveness(call.process) == Liveness::Down {
+            return Err(Failure::Disconnect);
+        }
+
+        let mut hooks = self.hooks.iter_mut();
+        match hooks.find_map(|hook| hook(&mut self.world, call, &self.calls)) {
+            None if self.world.hangs(call.process, &call.method) => Err(Failure::Hang),
+            None => Ok(self.world.call(call.process, &call.method, &call.params)),
+            Some(Interference::Reply(result)) => Ok(result),
+            Some(Interference::Fail {
+                failure,
+                takes_effect,
+                is_permanent,
+            }) => {
+                if takes_effect {
+                    _ = self.world.call(call.process, &call.method, &call.params);
+                }
+                if failure == Failure::Crash {
+                    self.world.crash(call.process);
+                } else if is_permanent {
+                    self.gateway(call.process).outage = Some(failure);
+                }
+                Err(failure)
+            }
+        }
+    }
+}
+
+impl StateGuard<'_> {
+    /// Locks the state, and lets the world catch up with the clock.
+    fn new(state: &Mutex<State>) -> StateGuard<'_> {
+        let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(advanced_to) = state.advanced_to {
+            let elapsed_ms = u64::try_from(advanced_to.elapsed().as_millis()).unwrap();
+            let whole_ticks_ms = elapsed_ms - elapsed_ms % TICK_MS;
+            state.world.advance(whole_ticks_ms);
+            state.advanced_to = Some(advanced_to + Duration::from_millis(whole_ticks_ms));
+        }
+        StateGuard(state)
+    }
+}
+
+impl Deref for StateGuard<'_> {
+    type Target = State;
+
+    fn deref(&self) -> &State {
+        &self.0
+    }
+}
+
+impl DerefMut for StateGuard<'_> {
+    fn deref_mut(&mut self) -> &mut State {
+        &mut self.0
+    }
+}
+
+impl Drop for StateGuard<'_> {
+    fn drop(&mut self) {
+        let State { world, ports, .. } = &mut *self.0;
+        for (process, port) in ports {
+            if world.liveness(*process) == Liveness::Down {
+                port.close();
+            } else {
+                port.open();
+            }
+        }
+    }
+}

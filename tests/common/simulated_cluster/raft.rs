@@ -1,0 +1,169 @@
+//! Raft as op-conductor sees it: the members, the leader, and the last committed block.
+//!
+//! Messages and terms are not simulated. tests/model covers those.
+
+use super::chain::Block;
+use super::world::{Liveness, World};
+
+/// The time from the loss of a leader to the election of the next one.
+const ELECTION_MS: u64 = 1_500;
+
+/// An entry of a cluster's configuration.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Member {
+    pub(crate) server: usize,
+    /// The server whose Raft address the entry has. Any other than `server` is a mistake.
+    pub(crate) address_of: usize,
+    pub(crate) is_voter: bool,
+}
+
+impl Member {
+    pub(crate) fn voter(server: usize) -> Member {
+        Member {
+            server,
+            address_of: server,
+            is_voter: true,
+        }
+    }
+}
+
+/// The replicated state of one cluster.
+#[derive(Debug, Clone)]
+pub(crate) struct Raft {
+    pub(crate) members: Vec<Member>,
+    pub(crate) leader: Option<usize>,
+    /// The highest block in the log.
+    pub(crate) unsafe_head: Option<Block>,
+    /// The server that wins the next election if it can. Real Raft may elect any voter.
+    pub(crate) favorite: usize,
+    election_at_ms: u64,
+}
+
+impl Raft {
+    pub(super) fn new(members: Vec<Member>) -> Raft {
+        Raft {
+            leader: Some(members[0].server),
+            members,
+            unsafe_head: None,
+            favorite: 0,
+            election_at_ms: 0,
+        }
+    }
+
+    pub(crate) fn servers(&self) -> Vec<usize> {
+        self.members.iter().map(|member| member.server).collect()
+    }
+
+    pub(crate) fn voters(&self) -> Vec<usize> {
+        let voters = self.members.iter().filter(|member| member.is_voter);
+        voters.map(|member| member.server).collect()
+    }
+
+    /// Returns the voters in a circle that begins at the server `first`.
+    fn voters_from(&self, first: usize) -> Vec<usize> {
+        let mut voters = self.voters();
+        voters.sort_by_key(|&server| server < first);
+        voters
+    }
+}
+
+impl World {
+    /// Returns whether the Raft messages of the server `sender` arrive at `member`.
+    fn reaches(&self, cluster: usize, sender: usize, member: &Member) -> bool {
+        let receiver = &self.servers[member.server].conductor;
+        receiver.liveness == Liveness::Running
+            && receiver.cluster == Some(cluster)
+            && receiver.partition == self.servers[sender].conductor.partition
+            && (member.address_of == member.server || sender == member.server)
+    }
+
+    fn has_quorum(&self, cluster: usize, server: usize) -> bool {
+        let mut margin = 0;
+        for member in &self.clusters[cluster].members {
+            if member.is_voter {
+                margin += if self.reaches(cluster, server, member) {
+                    1
+                } else {
+                    -1
+                };
+            }
+        }
+        margin > 0 && self.reaches(cluster, server, &Member::voter(server))
+    }
+
+    /// Returns the leader from which a server receives heartbeats, which may be the server itself.
+    pub(crate) fn known_leader(&self, server: usize) -> Option<usize> {
+        let cluster = self.servers[server].conductor.cluster?;
+        let raft = &self.clusters[cluster];
+        let member = raft.members.iter().find(|member| member.server == server)?;
+        raft.leader
+            .filter(|&leader| self.reaches(cluster, leader, member))
+    }
+
+    pub(crate) fn is_raft_leader(&self, server: usize) -> bool {
+        let conductor = &self.servers[server].conductor;
+        let Some(cluster) = conductor.cluster else {
+            return false;
+        };
+        self.clusters[cluster].leader == Some(server) && conductor.liveness == Liveness::Running
+    }
+
+    /// Deposes a leader that has no quorum, and elects another one after the election timeout.
+    pub(super) fn run_election(&mut self, cluster: usize) {
+        let raft = &self.clusters[cluster];
+        if let Some(leader) = raft.leader {
+            if !self.has_quorum(cluster, leader) {
+                self.clusters[cluster].leader = None;
+                self.clusters[cluster].election_at_ms = self.now_ms + ELECTION_MS;
+            }
+        } else if self.now_ms >= raft.election_at_ms {
+            // A member with a wrong address receives no entries, so its log is too old to win.
+            let winner = raft.voters_from(raft.favorite).into_iter().find(|&server| {
+                self.has_quorum(cluster, server)
+                    && raft
+                        .members
+                        .iter()
+                        .any(|member| member.address_of == server)
+            });
+            self.clusters[cluster].leader = winner;
+            self.clusters[cluster].election_at_ms = self.now_ms + ELECTION_MS;
+        }
+    }
+
+    /// Transfers leadership to `target`, or else to the next voter that the leader reaches.
+    /// (hashicorp/raft raft.go leadershipTransfer, op-conductor's transferLeaderRoundRobin)
+    pub(crate) fn transfer_leadership(
+        &mut self,
+        leader: usize,
+        target: Option<usize>,
+    ) -> Result<(), &'static str> {
+        if !self.is_raft_leader(leader) {
+            return Err("node is not the leader");
+        }
+        if target == Some(leader) {
+            return Err("cannot transfer leadership to itself");
+        }
+        let cluster = self.servers[leader].conductor.cluster.unwrap();
+        let voters = self.clusters[cluster].voters_from(leader);
+        if voters.len() == 1 {
+            return Err("cannot find peer");
+        }
+        let successor = voters.into_iter().find(|&server| {
+            server != leader
+                && target.is_none_or(|target| target == server)
+                && self.known_leader(server) == Some(leader)
+        });
+        self.clusters[cluster].leader = Some(successor.ok_or("leadership transfer timeout")?);
+        Ok(())
+    }
+
+    /// Commits a block. The state machine keeps the one with the highest number, on any branch.
+    /// (op-conductor/consensus/raft_fsm.go Apply)
+    pub(super) fn commit(&mut self, leader: usize, block: Block) {
+        let cluster = self.servers[leader].conductor.cluster.unwrap();
+        let head = &mut self.clusters[cluster].unsafe_head;
+        if head.is_none_or(|head| head.number < block.number) {
+            *head = Some(block);
+        }
+    }
+}
