@@ -2,18 +2,20 @@
 
 use std::sync::Mutex;
 use std::thread;
+use std::time::Duration;
 
 use op_conductor_init::handover::{
     Cause, Error, SequencingStatus, Step, Timeouts, Watcher, hand_over,
 };
 
-use super::mock_state::{Fault, InjectedFault, NetworkState, Role, RpcCall, TICK, block_hash};
+use super::network::{BLOCK_TIME_MS, InjectedFault, NetworkState, Role, RpcCall};
 use super::{
-    LONG_TIMEOUT, LONG_TIMEOUTS, MockNetwork, SHORT_TIMEOUT, Termination, Terminator,
+    LONG_TIMEOUT, LONG_TIMEOUTS, Network, SHORT_TIMEOUT, Termination, Terminator,
     assert_handover_completes, run_handover, run_program,
 };
 use crate::common::command::format_output;
 use crate::common::program::launcher;
+use crate::common::simulated_cluster::Failure;
 use crate::fixtures::command_line::stderr_text;
 
 const SHORT_TIMEOUTS: Timeouts = Timeouts {
@@ -23,12 +25,12 @@ const SHORT_TIMEOUTS: Timeouts = Timeouts {
 
 /// A watcher that records the steps, and may change the network after each.
 struct Meddler<'a, F> {
-    network: &'a MockNetwork,
+    network: &'a Network,
     after_step: F,
     steps: Mutex<Vec<Step>>,
 }
 
-impl<F: Fn(&Step, &mut NetworkState)> Watcher for Meddler<'_, F> {
+impl<F: Fn(&Step, &mut NetworkState<'_>)> Watcher for Meddler<'_, F> {
     fn step(&self, step: &Step) {
         (self.after_step)(step, &mut self.network.state());
         self.steps.lock().unwrap().push(step.clone());
@@ -41,8 +43,8 @@ impl<F: Fn(&Step, &mut NetworkState)> Watcher for Meddler<'_, F> {
 
 /// Runs a handover to the leader's op-node that must fail. Returns its error and its steps.
 pub(super) fn run_failing_handover(
-    network: &MockNetwork,
-    after_step: impl Fn(&Step, &mut NetworkState),
+    network: &Network,
+    after_step: impl Fn(&Step, &mut NetworkState<'_>),
 ) -> (Error, Vec<Step>) {
     let watcher = Meddler {
         network,
@@ -55,17 +57,16 @@ pub(super) fn run_failing_handover(
 }
 
 /// Returns a network in which `to` sequences at block 5000, and the other op-node stays at 1000.
-fn network_with_lagging_old_node(to: Role) -> MockNetwork {
-    MockNetwork::with(|state| {
-        state.active = [to == Role::Single, to == Role::Leader];
-        state.heads = [1000; 2];
-        state.heads[to as usize] = 5000;
-        state.unsigned_node = Some(to);
+fn network_with_lagging_old_node(to: Role) -> Network {
+    Network::with(|state| {
+        state.set_active([to == Role::Single, to == Role::Leader]);
+        state.set_heads([1000; 2]);
+        state.set_head(to, 5000);
     })
 }
 
-fn assert_no_sequencer_was_touched(network: &MockNetwork) {
-    let calls = network.state().calls.clone();
+fn assert_no_sequencer_was_touched(network: &Network) {
+    let calls = network.state().calls();
     assert!(
         !calls.iter().any(RpcCall::starts_or_stops_sequencer),
         "{calls:?}"
@@ -85,7 +86,7 @@ fn sequencer_that_was_active_already_is_not_stopped_for_a_lagging_op_node() {
 
 #[test]
 fn sequencer_that_was_active_already_is_not_stopped_by_an_interruption() {
-    let network = MockNetwork::with(|state| state.active = [false, true]);
+    let network = Network::with(|state| state.set_active([false, true]));
     let watcher = Terminator::new(1, Termination::Signal);
     let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
     let error = hand_over(&nodes, LONG_TIMEOUTS, &watcher).unwrap_err();
@@ -96,8 +97,8 @@ fn sequencer_that_was_active_already_is_not_stopped_by_an_interruption() {
 #[test]
 fn higher_block_of_another_branch_does_not_confirm_the_handover() {
     let network = network_with_lagging_old_node(Role::Leader);
-    network.state().heads[Role::Single as usize] = 9000;
-    network.state().is_single_forked = true;
+    network.state().set_head(Role::Single, 9000);
+    network.state().fork(Role::Single);
     let (error, _) = run_failing_handover(&network, |_, _| {});
     assert!(matches!(error, Error::Silent { .. }), "{error}");
     assert_no_sequencer_was_touched(&network);
@@ -105,21 +106,25 @@ fn higher_block_of_another_branch_does_not_confirm_the_handover() {
 
 #[test]
 fn handover_is_confirmed_although_the_two_heads_never_match() {
-    let network = MockNetwork::with(|state| state.is_catching_up = true);
+    let network = Network::new();
+    network.state().catch_up_forever();
     run_handover(&network, Role::Leader, LONG_TIMEOUT, LONG_TIMEOUT).unwrap();
     assert_eq!(network.active_sequencers(), [Role::Leader]);
 }
 
 #[test]
 fn old_op_node_that_follows_far_behind_confirms_the_handover() {
-    let network = MockNetwork::with(|state| state.unsigned_node = Some(Role::Leader));
+    let network = Network::with(|state| state.cut_off(Role::Single));
     let watcher = Meddler {
         network: &network,
         // The new sequencer is far ahead when it is first queried, and one block has arrived.
-        after_step: |step: &Step, state: &mut NetworkState| {
+        after_step: |step: &Step, state: &mut NetworkState<'_>| {
             if step.result == "started" {
-                state.heads[Role::Leader as usize] += 100;
-                state.heads[Role::Single as usize] += 1;
+                state.world.advance(100 * BLOCK_TIME_MS);
+                let new_head = state.node(Role::Leader).head;
+                let number = state.node(Role::Single).head.number + 1;
+                state.node(Role::Single).head =
+                    state.world.blocks.ancestor(new_head, number).unwrap();
             }
         },
         steps: Mutex::default(),
@@ -131,7 +136,7 @@ fn old_op_node_that_follows_far_behind_confirms_the_handover() {
 
 #[test]
 fn interruption_before_the_confirmation_rolls_back() {
-    let network = MockNetwork::with(|state| state.unsigned_node = Some(Role::Leader));
+    let network = Network::with(|state| state.node(Role::Leader).flags.has_signing_key = false);
     // The steps are the stop, the start and the first block.
     let watcher = Terminator::new(3, Termination::Signal);
     let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
@@ -180,8 +185,8 @@ fn commands_to_go_back_work_as_pasted() {
 
     assert!(output.status.success(), "{}", format_output(&output));
     assert_eq!(network.active_sequencers(), [Role::Single]);
-    assert_eq!(network.state().starts, [(Role::Single, 1000)]);
-    assert!(!network.state().had_two_sequencers);
+    assert_eq!(network.state().starts(), [(Role::Single, 1000)]);
+    assert!(!network.state().had_two_sequencers());
 }
 
 fn commands_in(stderr: &str) -> Vec<&str> {
@@ -192,50 +197,50 @@ fn commands_in(stderr: &str) -> Vec<&str> {
 #[test]
 fn new_sequencer_is_not_stopped_for_an_op_node_below_the_halted_chain() {
     let network = network_with_lagging_old_node(Role::Leader);
-    network.state().active = [false; 2];
+    network.state().set_active([false; 2]);
     let (error, _) = run_failing_handover(&network, |_, _| {});
     assert!(matches!(error, Error::Silent { .. }), "{error}");
     assert!(
         !error.to_string().contains("admin_startSequencer"),
         "{error}"
     );
-    assert_eq!(network.state().starts, [(Role::Leader, 5000)]);
+    assert_eq!(network.state().starts(), [(Role::Leader, 5000)]);
     assert_eq!(network.active_sequencers(), [Role::Leader]);
 }
 
 #[test]
 fn old_sequencer_is_not_started_below_a_head_that_was_seen_before() {
     let network = network_with_lagging_old_node(Role::Leader);
-    network.state().active = [false; 2];
+    network.state().set_active([false; 2]);
     // The new sequencer fails to start, although it has passed the checks.
     let (error, _) = run_failing_handover(&network, |_, state| {
-        state.is_conductor_unreachable = true;
+        state.node(Role::Leader).flags.has_conductor_url = false;
     });
     assert!(matches!(error, Error::Halted { .. }), "{error}");
-    assert_eq!(network.state().starts, []);
+    assert_eq!(network.state().starts(), []);
 }
 
 #[test]
 fn old_sequencer_is_not_restarted_below_its_own_last_block() {
-    let network = MockNetwork::new();
+    let network = Network::new();
     // The old op-node loses blocks right after its stop, and the new sequencer fails to start.
     let (error, _) = run_failing_handover(&network, |step, state| {
         if step.what == "admin_stopSequencer" {
-            state.heads[Role::Single as usize] = 3;
-            state.is_conductor_unreachable = true;
+            state.set_head(Role::Single, 3);
+            state.node(Role::Leader).flags.has_conductor_url = false;
         }
     });
     assert!(matches!(error, Error::Halted { .. }), "{error}");
-    assert_eq!(network.state().starts, []);
+    assert_eq!(network.state().starts(), []);
 }
 
 #[test]
 fn rollback_names_the_blocks_that_it_abandons() {
-    let network = MockNetwork::with(|state| state.unsigned_node = Some(Role::Leader));
+    let network = Network::with(|state| state.node(Role::Leader).flags.has_signing_key = false);
     let last_new_block = Mutex::new(0);
     let (error, steps) = run_failing_handover(&network, |step, state| {
         if step.what == "admin_stopSequencer" {
-            *last_new_block.lock().unwrap() = state.heads[Role::Leader as usize];
+            *last_new_block.lock().unwrap() = state.node(Role::Leader).head.number;
         }
     });
 
@@ -243,7 +248,7 @@ fn rollback_names_the_blocks_that_it_abandons() {
         panic!("{error}");
     };
     assert!(matches!(**cause, Cause::Unpublished { .. }), "{error}");
-    let (_, parent) = *network.state().starts.last().unwrap();
+    let (_, parent) = *network.state().starts().last().unwrap();
     let blocks = format!("{} to {}", parent + 1, last_new_block.lock().unwrap());
     assert!(
         steps
@@ -256,9 +261,9 @@ fn rollback_names_the_blocks_that_it_abandons() {
 #[test]
 fn rollback_of_a_halted_chain_names_the_head_of_the_new_op_node_only_if_it_may_be_lost() {
     for is_relation_known in [true, false] {
-        let network = MockNetwork::with(|state| {
-            state.active = [false; 2];
-            state.heads = [105, 103];
+        let network = Network::with(|state| {
+            state.set_active([false; 2]);
+            state.set_heads([105, 103]);
             if !is_relation_known {
                 state.reject(Role::Single, "optimism_outputAtBlock", "200 OK", "pruned");
             }
@@ -277,10 +282,10 @@ fn rollback_of_a_halted_chain_names_the_head_of_the_new_op_node_only_if_it_may_b
 #[test]
 fn operator_chooses_the_branch_of_a_halted_chain() {
     for heads in [[105, 103], [103, 103], [103, 105]] {
-        let network = MockNetwork::with(|state| {
-            state.active = [false; 2];
-            state.heads = heads;
-            state.is_single_forked = true;
+        let network = Network::with(|state| {
+            state.set_active([false; 2]);
+            state.set_heads(heads);
+            state.fork(Role::Single);
         });
         let (error, _) = run_failing_handover(&network, |_, _| {});
         assert!(matches!(error, Error::Diverged { .. }), "{error}");
@@ -291,11 +296,11 @@ fn operator_chooses_the_branch_of_a_halted_chain() {
 
 #[test]
 fn quiet_rollback_names_the_blocks_that_it_abandons() {
-    let network = MockNetwork::with(|state| state.unsigned_node = Some(Role::Leader));
+    let network = Network::with(|state| state.node(Role::Leader).flags.has_signing_key = false);
     let mut args = network.handover_args();
     args.push("--quiet".to_owned());
     let stderr = stderr_text(&run_program(&args));
-    let (_, parent) = *network.state().starts.last().unwrap();
+    let (_, parent) = *network.state().starts().last().unwrap();
     assert!(
         stderr.contains(&format!("blocks {} to", parent + 1)) && stderr.contains("still publish"),
         "{stderr}"
@@ -304,14 +309,14 @@ fn quiet_rollback_names_the_blocks_that_it_abandons() {
 
 #[test]
 fn restart_with_an_unknown_outcome_names_the_blocks_and_the_head_of_the_new_op_node() {
-    let network = MockNetwork::with(|state| state.unsigned_node = Some(Role::Leader));
-    network.state().injected_fault = Some(InjectedFault {
+    let network = Network::with(|state| state.node(Role::Leader).flags.has_signing_key = false);
+    network.state().inject(InjectedFault {
         call: RpcCall {
             phase: 3,
             role: Role::Single,
             method: "admin_startSequencer".to_owned(),
         },
-        fault: Fault::Gateway,
+        fault: Failure::BAD_GATEWAY,
         takes_effect: false,
         is_permanent: true,
     });
@@ -324,18 +329,18 @@ fn restart_with_an_unknown_outcome_names_the_blocks_and_the_head_of_the_new_op_n
     let Error::Unclear { block, .. } = error else {
         panic!("{error}");
     };
-    let new_head = network.state().heads[Role::Leader as usize];
-    assert_eq!(block.to_string(), block_hash(new_head));
+    let new_head = network.state().node(Role::Leader).head;
+    assert_eq!(block.to_string(), new_head.hash());
 }
 
 /// Makes the first start or stop of a sequencer fail.
-fn inject_fault(network: &MockNetwork, method: &str, fault: Fault, takes_effect: bool) {
+fn inject_fault(network: &Network, method: &str, fault: Failure, takes_effect: bool) {
     let (phase, role) = match method {
         "admin_stopSequencer" => (0, Role::Single),
         _ => (1, Role::Leader),
     };
     let method = method.to_owned();
-    network.state().injected_fault = Some(InjectedFault {
+    network.state().inject(InjectedFault {
         call: RpcCall {
             phase,
             role,
@@ -349,12 +354,19 @@ fn inject_fault(network: &MockNetwork, method: &str, fault: Fault, takes_effect:
 
 #[test]
 fn old_sequencer_continues_from_a_later_block_than_the_one_that_its_stop_returned() {
-    let network = MockNetwork::with(|state| state.completes_block_on_stop = true);
-    inject_fault(&network, "admin_startSequencer", Fault::Crash, true);
+    let network = Network::with(|state| {
+        state.before("admin_stopSequencer", |world| world.advance(BLOCK_TIME_MS));
+    });
+    inject_fault(&network, "admin_startSequencer", Failure::Crash, true);
     // The new sequencer has published a block before it crashed.
     let (error, _) = run_failing_handover(&network, |step, state| {
-        if step.what == "admin_startSequencer" && state.starts.len() == 1 {
-            state.heads[Role::Single as usize] += 1;
+        if step.what == "admin_startSequencer" && state.starts().len() == 1 {
+            let parent = state.node(Role::Single).head;
+            state.node(Role::Single).head =
+                state
+                    .world
+                    .blocks
+                    .add_child(parent, Role::Leader.server(), true);
         }
     });
     assert!(matches!(error, Error::Returned { .. }), "{error}");
@@ -363,10 +375,12 @@ fn old_sequencer_continues_from_a_later_block_than_the_one_that_its_stop_returne
 
 #[test]
 fn stop_that_takes_effect_before_its_repetition_is_rolled_back() {
-    let network = MockNetwork::new();
-    let overloaded = Fault::GatewayError("503 Service Unavailable");
+    let network = Network::new();
+    let overloaded = Failure::GatewayError("503 Service Unavailable");
     inject_fault(&network, "admin_stopSequencer", overloaded, false);
-    network.state().is_stop_pending = true;
+    network.state().before("admin_stopSequencer", |world| {
+        world.servers[Role::Single.server()].node.is_active = false;
+    });
     let (error, _) = run_failing_handover(&network, |_, _| {});
     assert!(matches!(error, Error::Returned { .. }), "{error}");
     assert_eq!(network.active_sequencers(), [Role::Single]);
@@ -374,12 +388,17 @@ fn stop_that_takes_effect_before_its_repetition_is_rolled_back() {
 
 #[test]
 fn start_that_takes_effect_after_the_rollback_is_undone() {
-    let network = MockNetwork::new();
-    inject_fault(&network, "admin_startSequencer", Fault::Gateway, false);
+    let network = Network::new();
+    inject_fault(
+        &network,
+        "admin_startSequencer",
+        Failure::BAD_GATEWAY,
+        false,
+    );
     let (error, _) = run_failing_handover(&network, |step, state| {
-        state.is_conductor_unreachable = true;
+        state.node(Role::Leader).flags.has_conductor_url = false;
         if step.result == "started" {
-            state.active[Role::Leader as usize] = true;
+            state.node(Role::Leader).is_active = true;
         }
     });
     assert!(matches!(error, Error::Returned { .. }), "{error}");
@@ -389,14 +408,19 @@ fn start_that_takes_effect_after_the_rollback_is_undone() {
 #[test]
 fn rollback_needs_attention_while_a_failed_start_can_still_take_effect() {
     for is_reachable in [true, false] {
-        let network = MockNetwork::new();
-        inject_fault(&network, "admin_startSequencer", Fault::Gateway, false);
+        let network = Network::new();
+        inject_fault(
+            &network,
+            "admin_startSequencer",
+            Failure::BAD_GATEWAY,
+            false,
+        );
         let (error, _) = run_failing_handover(&network, |step, state| {
-            state.is_conductor_unreachable = true;
+            state.node(Role::Leader).flags.has_conductor_url = false;
             // The new op-node stays at the block of the call, and would therefore accept it.
-            state.is_leader_behind = true;
+            state.cut_off(Role::Leader);
             if step.result == "started" && !is_reachable {
-                state.unresponsive = Some((Role::Leader, Fault::Gateway));
+                state.gateway(Role::Leader.process()).outage = Some(Failure::BAD_GATEWAY);
             }
         });
         assert!(matches!(error, Error::Returned { .. }), "{error}");
@@ -406,9 +430,9 @@ fn rollback_needs_attention_while_a_failed_start_can_still_take_effect() {
 
 #[test]
 fn old_sequencer_that_starts_again_by_itself_is_reported() {
-    let network = MockNetwork::new();
+    let network = Network::new();
     let (error, _) = run_failing_handover(&network, |step, state| {
-        state.active[Role::Single as usize] |= step.what == "first block";
+        state.node(Role::Single).is_active |= step.what == "first block";
     });
     assert!(!error.is_refusal(), "{error}");
     assert!(error.to_string().contains("admin_stopSequencer"), "{error}");
@@ -416,17 +440,21 @@ fn old_sequencer_that_starts_again_by_itself_is_reported() {
 
 #[test]
 fn old_sequencer_that_starts_during_the_wait_for_health_is_reported() {
-    let network = MockNetwork::with(|state| state.starts_single_during_health_check = true);
+    let network = Network::with(|state| {
+        state.before("conductor_sequencerHealthy", |world| {
+            world.servers[Role::Single.server()].node.is_active = true;
+        });
+    });
     let error = run_handover(&network, Role::Leader, LONG_TIMEOUT, LONG_TIMEOUT).unwrap_err();
     assert!(matches!(error, Error::Forked { .. }), "{error}");
-    assert_eq!(network.state().paused, [true; 2]);
+    assert_eq!(network.state().paused(), [true; 2]);
 }
 
 #[test]
 fn new_sequencer_that_stops_after_its_first_block_is_reported() {
-    let network = MockNetwork::new();
+    let network = Network::new();
     let (error, _) = run_failing_handover(&network, |step, state| {
-        state.active[Role::Leader as usize] &= step.what != "first block";
+        state.node(Role::Leader).is_active &= step.what != "first block";
     });
     assert!(
         matches!(error, Error::StoppedUnexpectedly { .. }),
@@ -437,10 +465,10 @@ fn new_sequencer_that_stops_after_its_first_block_is_reported() {
 
 #[test]
 fn old_sequencer_that_stops_after_the_rollback_is_reported() {
-    let network = MockNetwork::new();
+    let network = Network::new();
     let (error, _) = run_failing_handover(&network, |step, state| {
-        state.is_conductor_unreachable = true;
-        state.active[Role::Single as usize] &= step.result != "started";
+        state.node(Role::Leader).flags.has_conductor_url = false;
+        state.node(Role::Single).is_active &= step.result != "started";
     });
     assert!(
         matches!(error, Error::StoppedUnexpectedly { .. }),
@@ -452,34 +480,34 @@ fn old_sequencer_that_stops_after_the_rollback_is_reported() {
 #[test]
 fn old_cluster_is_not_resumed_beside_the_new_sequencer_after_a_failed_pause() {
     // The single op-node is active already, and Raft has no head on which the cluster would start.
-    let network = MockNetwork::with(|state| state.paused = [false; 2]);
-    network.state().injected_fault = Some(InjectedFault {
+    let network = Network::with(|state| state.set_paused([false; 2]));
+    network.state().inject(InjectedFault {
         call: RpcCall {
             phase: 0,
             role: Role::Follower,
             method: "conductor_pause".to_owned(),
         },
-        fault: Fault::Gateway,
+        fault: Failure::BAD_GATEWAY,
         takes_effect: false,
         is_permanent: false,
     });
     let error = run_handover(&network, Role::Single, LONG_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
     assert!(!error.is_refusal(), "{error}");
-    assert_eq!(network.state().paused, [true, false], "{error}");
+    assert_eq!(network.state().paused(), [true, false], "{error}");
 }
 
 #[test]
 fn handover_succeeds_if_gossip_takes_longer_than_a_block() {
-    let network = MockNetwork::with(|state| state.is_gossip_slow = true);
+    let network = Network::with(|state| state.node(Role::Leader).lag_ms = BLOCK_TIME_MS + 100);
     assert_handover_completes(&network, Role::Leader, "slow gossip");
 }
 
 #[test]
 fn op_node_that_stops_responding_is_listed_as_not_checked() {
-    let network = MockNetwork::new();
+    let network = Network::new();
     let watcher = Meddler {
         network: &network,
-        after_step: |step: &Step, state: &mut NetworkState| {
+        after_step: |step: &Step, state: &mut NetworkState<'_>| {
             if step.what == "first block" {
                 state.reject(Role::Single, "admin_sequencerActive", "502 Bad Gateway", "");
             }
@@ -505,16 +533,16 @@ fn op_node_that_stops_responding_is_listed_as_not_checked() {
 fn stop_that_takes_effect_after_the_grace_period_is_rolled_back() {
     // The grace period is a quarter of the timeout, so it allows at most 21 queries.
     const QUERY_COUNT: usize = 28;
-    let network = MockNetwork::new();
-    inject_fault(&network, "admin_stopSequencer", Fault::Gateway, false);
+    let network = Network::new();
+    inject_fault(&network, "admin_stopSequencer", Failure::BAD_GATEWAY, false);
     let result = thread::scope(|scope| {
         let handover =
             scope.spawn(|| run_handover(&network, Role::Leader, LONG_TIMEOUT, SHORT_TIMEOUT * 4));
         while !handover.is_finished() {
-            thread::sleep(TICK);
+            thread::sleep(Duration::from_millis(30));
             let mut state = network.state();
-            if state.calls.iter().filter(|call| call.phase == 1).count() >= QUERY_COUNT {
-                state.active[Role::Single as usize] = false;
+            if state.calls().iter().filter(|call| call.phase == 1).count() >= QUERY_COUNT {
+                state.node(Role::Single).is_active = false;
                 break;
             }
         }
@@ -526,10 +554,12 @@ fn stop_that_takes_effect_after_the_grace_period_is_rolled_back() {
 
 #[test]
 fn rollback_names_the_old_conductors_that_an_earlier_run_has_paused() {
-    let network = MockNetwork::with_two_clusters();
-    network.state().old_conductor_paused = Some(true);
+    let network = Network::with_two_clusters();
+    network.state().world.servers[Role::OldConductor.server()]
+        .conductor
+        .is_paused = true;
     let (error, _) = run_failing_handover(&network, |_, state| {
-        state.is_conductor_unreachable = true;
+        state.node(Role::Leader).flags.has_conductor_url = false;
     });
     assert!(
         matches!(&error, Error::LeftPaused { urls, .. } if urls == network.old_conductor_url.as_slice()),
@@ -540,9 +570,9 @@ fn rollback_names_the_old_conductors_that_an_earlier_run_has_paused() {
 
 #[test]
 fn status_after_a_rollback_ignores_the_abandoned_head() {
-    let network = MockNetwork::with(|state| {
-        state.heads = [7, 5000];
-        state.unsigned_node = Some(Role::Single);
+    let network = Network::with(|state| {
+        state.set_heads([7, 5000]);
+        state.node(Role::Single).flags.has_signing_key = false;
     });
     let status = SequencingStatus::query(&network.nodes(Role::Leader, LONG_TIMEOUT));
     assert!(matches!(status.chain, Some((..5000, true))), "{status:?}");

@@ -8,9 +8,8 @@ use insta::assert_snapshot;
 use op_conductor_init::handover::{Cause, Error};
 use serde_json::Value;
 
-use super::mock_network::{FROM_ARG, TO_ARG};
-use super::mock_state::{Fault, Role};
-use super::{MockNetwork, run_program};
+use super::network::{FROM_ARG, Role, TO_ARG};
+use super::{Network, run_program};
 use crate::common::command::command;
 use crate::common::program::empty_dir;
 use crate::fixtures::command_line::{stderr_text, stdout_json, stdout_text};
@@ -29,7 +28,7 @@ fn error_hint(args: &[String]) -> String {
 }
 
 /// Runs `handover --format json`, checks the exit status and the schema, and returns the output.
-fn run_with_json(network: &MockNetwork, extra_args: &[&str], expected_status: i32) -> Value {
+fn run_with_json(network: &Network, extra_args: &[&str], expected_status: i32) -> Value {
     let mut args = network.handover_args();
     args.extend(
         ["--format", "json"]
@@ -52,7 +51,7 @@ fn run_with_json(network: &MockNetwork, extra_args: &[&str], expected_status: i3
 
 #[test]
 fn hint_for_two_active_sequencers_stops_the_one_without_a_leading_conductor() {
-    let network = MockNetwork::with(|state| state.active = [true; 2]);
+    let network = Network::with(|state| state.set_active([true; 2]));
     let hint = error_hint(&network.handover_args());
     assert!(
         hint.contains(network.url(Role::Single)) && !hint.contains(network.url(Role::Leader)),
@@ -62,11 +61,15 @@ fn hint_for_two_active_sequencers_stops_the_one_without_a_leading_conductor() {
 
 #[test]
 fn error_reports_the_current_sequencing_status() {
-    let network = MockNetwork::with(|state| {
-        state.active = [false; 2];
-        state.healthy[1] = false;
+    let network = Network::with(|state| {
+        state.set_active([false; 2]);
+        state.make_unhealthy(Role::Follower);
     });
-    network.state().unresponsive = Some((Role::Leader, Fault::Crash));
+    network.state().world.crash(Role::Leader.process());
+    // The next health check must not change the output.
+    network
+        .state()
+        .answer(Role::Conductor, "conductor_sequencerHealthy", true.into());
 
     let stderr = stderr_text(&run_program(&network.handover_args()));
 
@@ -85,15 +88,16 @@ fn error_reports_the_current_sequencing_status() {
 
 #[test]
 fn hint_for_a_rejected_start_depends_on_the_reason() {
-    let unreachable_conductor = MockNetwork::with(|state| state.is_conductor_unreachable = true);
+    let unreachable_conductor =
+        Network::with(|state| state.node(Role::Leader).flags.has_conductor_url = false);
     let hint = error_hint(&unreachable_conductor.handover_args());
     assert!(
         hint.contains("--conductor.rpc") && !hint.contains("--sequencer.enabled"),
         "{hint}"
     );
 
-    let disabled = MockNetwork::ready_for(Role::Single);
-    disabled.state().is_single_disabled = true;
+    let disabled = Network::ready_for(Role::Single);
+    disabled.state().node(Role::Single).flags.has_sequencer = false;
     let mut rollback_args = disabled.handover_args();
     rollback_args.swap(FROM_ARG, TO_ARG);
     let hint = error_hint(&rollback_args);
@@ -107,7 +111,7 @@ fn hint_for_a_rejected_start_depends_on_the_reason() {
 /// that repeats the command must succeed.
 #[test]
 fn handover_to_the_active_sequencer_succeeds_and_mentions_the_flags() {
-    let network = MockNetwork::new();
+    let network = Network::new();
     let mut args = network.handover_args();
     args.swap(FROM_ARG, TO_ARG);
     let dry_run_args = [&args[..], &["--dry-run".to_owned()]].concat();
@@ -126,7 +130,7 @@ fn handover_to_the_active_sequencer_succeeds_and_mentions_the_flags() {
 
 #[test]
 fn json_has_the_steps_the_first_block_and_the_error() {
-    let network = MockNetwork::new();
+    let network = Network::new();
     assert_eq!(
         run_with_json(&network, &["--dry-run"], 0)["calls"][0]["method"],
         "admin_stopSequencer"
@@ -140,7 +144,7 @@ fn json_has_the_steps_the_first_block_and_the_error() {
     );
     assert!(result["first_block"]["number"].as_u64().unwrap() > 7);
 
-    let both_active = MockNetwork::with(|state| state.active = [true; 2]);
+    let both_active = Network::with(|state| state.set_active([true; 2]));
     assert_eq!(
         run_with_json(&both_active, &[], 2)["error"]["exit_status"],
         2
@@ -150,7 +154,7 @@ fn json_has_the_steps_the_first_block_and_the_error() {
 #[test]
 fn ctrl_c_leaves_the_old_sequencer_active() {
     // The command waits for a block that never comes.
-    let network = MockNetwork::with(|state| state.stuck_node = Some(Role::Single));
+    let network = Network::with(|state| state.node(Role::Single).is_l1_down = true);
     let args = network.handover_args();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let child = command(empty_dir(), &args)
@@ -158,7 +162,7 @@ fn ctrl_c_leaves_the_old_sequencer_active() {
         .spawn()
         .unwrap();
 
-    while network.state().calls.len() < 40 {
+    while network.state().calls().len() < 40 {
         thread::sleep(Duration::from_millis(10));
     }
     rustix::process::kill_process(

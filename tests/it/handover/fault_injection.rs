@@ -7,11 +7,12 @@ use std::thread;
 
 use op_conductor_init::handover::{Error, hand_over};
 
-use super::mock_state::{Fault, InjectedFault, Role, RpcCall};
+use super::network::{InjectedFault, Role, RpcCall};
 use super::{
-    LONG_TIMEOUT, LONG_TIMEOUTS, MockNetwork, SHORT_TIMEOUT, TARGETS, Termination, Terminator,
+    LONG_TIMEOUT, LONG_TIMEOUTS, Network, SHORT_TIMEOUT, TARGETS, Termination, Terminator,
     assert_handover_completes, run_handover,
 };
+use crate::common::simulated_cluster::Failure;
 
 /// The RPC methods that change the state of a server.
 const MUTATING_METHODS: [&str; 4] = [
@@ -24,13 +25,13 @@ const MUTATING_METHODS: [&str; 4] = [
 const WORKER_COUNT: usize = 20;
 
 /// Starts a network that is ready for a handover to the given op-node.
-type StartNetwork = fn(Role) -> MockNetwork;
+type StartNetwork = fn(Role) -> Network;
 
 /// Returns the faults to inject, for each call that a successful handover makes.
 fn enumerate_faults(to: Role, start_network: StartNetwork) -> Vec<InjectedFault> {
     let network = start_network(to);
     run_handover(&network, to, LONG_TIMEOUT, LONG_TIMEOUT).unwrap();
-    let calls: BTreeSet<RpcCall> = network.state().calls.iter().cloned().collect();
+    let calls: BTreeSet<RpcCall> = network.state().calls().iter().cloned().collect();
     let has_two_clusters = calls.iter().any(|call| call.role == Role::OldConductor);
 
     let mut faults = Vec::new();
@@ -42,13 +43,13 @@ fn enumerate_faults(to: Role, start_network: StartNetwork) -> Vec<InjectedFault>
         }
 
         for fault in [
-            Fault::Refused,
-            Fault::Gateway,
-            Fault::GatewayError("200 OK"),
-            Fault::GatewayError("429 Too Many Requests"),
-            Fault::GatewayError("503 Service Unavailable"),
-            Fault::Disconnect,
-            Fault::Hang,
+            Failure::REFUSED,
+            Failure::BAD_GATEWAY,
+            Failure::GatewayError("200 OK"),
+            Failure::GatewayError("429 Too Many Requests"),
+            Failure::GatewayError("503 Service Unavailable"),
+            Failure::Disconnect,
+            Failure::Hang,
         ] {
             let transient = InjectedFault {
                 call: call.clone(),
@@ -56,7 +57,7 @@ fn enumerate_faults(to: Role, start_network: StartNetwork) -> Vec<InjectedFault>
                 takes_effect: false,
                 is_permanent: false,
             };
-            if fault == Fault::Refused {
+            if fault == Failure::REFUSED {
                 faults.push(transient);
             } else if is_mutating {
                 faults.push(transient.clone());
@@ -69,7 +70,7 @@ fn enumerate_faults(to: Role, start_network: StartNetwork) -> Vec<InjectedFault>
                     is_permanent: true,
                     ..transient
                 });
-            } else if fault == Fault::Hang {
+            } else if fault == Failure::Hang {
                 faults.push(transient.clone());
                 faults.push(InjectedFault {
                     is_permanent: true,
@@ -85,15 +86,15 @@ fn enumerate_faults(to: Role, start_network: StartNetwork) -> Vec<InjectedFault>
 /// and that a second handover completes.
 fn assert_fault_is_safe(to: Role, start_network: StartNetwork, injected: &InjectedFault) {
     let network = start_network(to);
-    network.state().injected_fault = Some(injected.clone());
+    network.state().inject(injected.clone());
 
     // Only a hang needs the short timeout. On a loaded host, other calls may then time out too.
-    let hangs = injected.fault == Fault::Hang;
+    let hangs = injected.fault == Failure::Hang;
     let call_timeout = if hangs { SHORT_TIMEOUT } else { LONG_TIMEOUT };
     let outcome = run_handover(&network, to, call_timeout, SHORT_TIMEOUT * 2);
 
     let active = network.active_sequencers();
-    let had_two_sequencers = network.state().had_two_sequencers;
+    let had_two_sequencers = network.state().had_two_sequencers();
     let error = outcome.as_ref().err().map(ToString::to_string);
     let case = format!("to {to:?}, {injected:?}: {error:?}");
     assert!(!had_two_sequencers, "{case}: two op-nodes sequenced");
@@ -138,23 +139,23 @@ fn assert_all_faults_are_safe(to: Role, start_network: StartNetwork) {
 
 #[test]
 fn migration_is_safe_if_any_call_fails() {
-    assert_all_faults_are_safe(Role::Leader, MockNetwork::ready_for);
+    assert_all_faults_are_safe(Role::Leader, Network::ready_for);
 }
 
 #[test]
 fn rollback_is_safe_if_any_call_fails() {
-    assert_all_faults_are_safe(Role::Single, MockNetwork::ready_for);
+    assert_all_faults_are_safe(Role::Single, Network::ready_for);
 }
 
 #[test]
 fn handover_between_clusters_is_safe_if_any_call_fails() {
-    assert_all_faults_are_safe(Role::Leader, |_| MockNetwork::with_two_clusters());
+    assert_all_faults_are_safe(Role::Leader, |_| Network::with_two_clusters());
 }
 
 /// Asserts that the right op-node is active after a handover was ended at `step`, and that a second
 /// handover completes.
 fn assert_termination_is_safe(to: Role, step: usize, termination: Termination) {
-    let network = MockNetwork::ready_for(to);
+    let network = Network::ready_for(to);
     let watcher = Terminator::new(step, termination);
     let case = format!("to {to:?}, {termination:?} at step {step}");
 

@@ -4,9 +4,9 @@ use std::process::{Command, Output};
 
 use op_conductor_init::handover::{Error, dry_run};
 
-use super::mock_network::{FROM_ARG, TO_ARG};
-use super::mock_state::{Fault, InjectedFault, Role, RpcCall};
-use super::{LONG_TIMEOUT, MockNetwork, run_handover, run_program};
+use super::network::{FROM_ARG, InjectedFault, Role, RpcCall, TO_ARG};
+use super::{LONG_TIMEOUT, Network, run_handover, run_program};
+use crate::common::simulated_cluster::Failure;
 use crate::fixtures::command_line::{stderr_text, stdout_text};
 
 /// Runs the `curl` command in `stderr` with these variables. A shell function prints the arguments
@@ -29,7 +29,7 @@ fn run_suggested_command(stderr: &str, variables: &[(&str, &str)]) -> Output {
 
 #[test]
 fn emergency_command_reads_the_url_and_the_headers_from_variables() {
-    let network = MockNetwork::with(|state| state.active = [true; 2]);
+    let network = Network::with(|state| state.set_active([true; 2]));
     let with_path = format!("{}/path-s3cret", network.url(Role::Single));
     let with_password = network.url(Role::Single).replace("://", "://user:s3cret@");
     for url in [with_path, with_password] {
@@ -65,8 +65,8 @@ fn emergency_command_reads_the_url_and_the_headers_from_variables() {
 
 #[test]
 fn error_of_a_gateway_is_shown_with_its_status_and_its_message() {
-    let fault = Fault::GatewayError("500 Internal Server Error");
-    let network = MockNetwork::with(|state| state.unresponsive = Some((Role::Leader, fault)));
+    let fault = Failure::GatewayError("500 Internal Server Error");
+    let network = Network::with(|state| state.gateway(Role::Leader.process()).outage = Some(fault));
     let stderr = stderr_text(&run_program(&network.handover_args()));
     assert!(
         stderr.contains("500: no backends available") && !stderr.contains("--rpc.enable-admin"),
@@ -81,15 +81,15 @@ fn handover_continues_if_a_failed_call_has_taken_effect() {
         (Role::Leader, 1, Role::Leader, "admin_startSequencer"),
         (Role::Leader, 2, Role::Follower, "conductor_resume"),
     ] {
-        let network = MockNetwork::ready_for(to);
+        let network = Network::ready_for(to);
         let call = RpcCall {
             phase,
             role,
             method: method.to_owned(),
         };
-        network.state().injected_fault = Some(InjectedFault {
+        network.state().inject(InjectedFault {
             call: call.clone(),
-            fault: Fault::GatewayError("500 Internal Server Error"),
+            fault: Failure::GatewayError("500 Internal Server Error"),
             takes_effect: true,
             is_permanent: false,
         });
@@ -97,34 +97,34 @@ fn handover_continues_if_a_failed_call_has_taken_effect() {
         let outcome = run_handover(&network, to, LONG_TIMEOUT, LONG_TIMEOUT);
 
         assert!(outcome.is_ok(), "{method}: {outcome:?}");
-        assert!(network.state().calls.contains(&call), "{method}");
+        assert!(network.state().calls().contains(&call), "{method}");
         assert_eq!(network.active_sequencers(), [to], "{method}");
     }
 }
 
 #[test]
 fn trial_start_is_repeated_while_the_gateway_is_overloaded() {
-    let network = MockNetwork::new();
+    let network = Network::new();
     let call = RpcCall {
         phase: 0,
         role: Role::Leader,
         method: "a start without effect".to_owned(),
     };
-    network.state().injected_fault = Some(InjectedFault {
+    network.state().inject(InjectedFault {
         call: call.clone(),
-        fault: Fault::GatewayError("503 Service Unavailable"),
+        fault: Failure::GatewayError("503 Service Unavailable"),
         takes_effect: false,
         is_permanent: false,
     });
     run_handover(&network, Role::Leader, LONG_TIMEOUT, LONG_TIMEOUT).unwrap();
-    assert!(network.state().calls.contains(&call));
+    assert!(network.state().calls().contains(&call));
 }
 
 #[test]
 fn op_nodes_behind_one_gateway_are_distinguished_by_their_flags() {
     // Both paths lead to one active op-node. Its peer id reveals that, and the error names both
     // URLs.
-    let network = MockNetwork::new();
+    let network = Network::new();
     let gateway = network.url(Role::Single);
     let mut args = network.handover_args();
     args[FROM_ARG] = format!("{gateway}/first");
@@ -141,7 +141,7 @@ fn op_nodes_behind_one_gateway_are_distinguished_by_their_flags() {
 #[test]
 fn persistent_gateway_error_is_not_taken_for_a_rejected_trial_start() {
     for status in ["200 OK", "403 Forbidden", "502 Bad Gateway"] {
-        let network = MockNetwork::new();
+        let network = Network::new();
         network
             .state()
             .reject(Role::Leader, "admin_startSequencer", status, "no backends");
@@ -152,7 +152,7 @@ fn persistent_gateway_error_is_not_taken_for_a_rejected_trial_start() {
 
 #[test]
 fn missing_admin_api_is_recognized_under_the_status_of_a_gateway() {
-    let network = MockNetwork::new();
+    let network = Network::new();
     let message = "the method admin_sequencerActive does not exist/is not available";
     network.state().reject(
         Role::Leader,

@@ -1,4 +1,4 @@
-//! Tests of `handover` against mock op-nodes and op-conductors that can fail at any call.
+//! Tests of `handover` against simulated op-nodes and op-conductors that can fail at any call.
 //!
 //! Two op-nodes must never sequence at the same time, and one must keep sequencing whenever the
 //! command can determine that this is safe.
@@ -7,29 +7,30 @@ mod chain_progress;
 mod cli_output;
 mod fault_injection;
 mod gateway;
-mod mock_network;
-mod mock_server;
-mod mock_state;
+mod network;
 mod other_programs;
 mod preconditions;
 mod rollback;
 mod two_clusters;
 
+use std::collections::BTreeMap;
 use std::process::Output;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-pub(crate) use mock_network::MockNetwork;
-use mock_state::Role;
+pub(crate) use network::Network;
+use network::Role;
 use op_conductor_init::handover::{Error, HandoverOutcome, Step, Timeouts, Watcher, hand_over};
 
 use crate::common::command::run;
 use crate::common::program::empty_dir;
+use crate::common::simulated_cluster::Failure;
 
 /// The name under which the programs in tests/released/library, which are never edited, import the
-/// mock network.
-pub(crate) type World = MockNetwork;
+/// network.
+pub(crate) type World = Network;
 
 /// The timeout where a call may hang. The expected outcome must not depend on whether other calls
 /// time out too.
@@ -90,7 +91,7 @@ impl Watcher for Terminator {
 /// Runs a handover to the op-node `to`. `wait_timeout` limits the wait for health and for the first
 /// block.
 fn run_handover(
-    network: &MockNetwork,
+    network: &Network,
     to: Role,
     call_timeout: Duration,
     wait_timeout: Duration,
@@ -107,7 +108,7 @@ fn run_handover(
 }
 
 /// Asserts that a handover to `to` succeeds, regardless of what earlier attempts left behind.
-fn assert_handover_completes(network: &MockNetwork, to: Role, case: &str) {
+fn assert_handover_completes(network: &Network, to: Role, case: &str) {
     let outcome = run_handover(network, to, LONG_TIMEOUT, LONG_TIMEOUT);
     assert!(
         outcome.is_ok(),
@@ -118,16 +119,19 @@ fn assert_handover_completes(network: &MockNetwork, to: Role, case: &str) {
 
     let state = network.state();
     assert_eq!(
-        state.paused,
+        state.paused(),
         [to == Role::Single; 2],
         "{case}: only the op-conductors of the active sequencer are resumed"
     );
     assert_ne!(
-        state.old_conductor_paused,
+        state.old_conductor_paused(),
         Some(false),
         "{case}: the old cluster stays paused"
     );
-    assert!(!state.had_two_sequencers, "{case}: two op-nodes sequenced");
+    assert!(
+        !state.had_two_sequencers(),
+        "{case}: two op-nodes sequenced"
+    );
 }
 
 /// Runs the program with the given arguments.
@@ -139,7 +143,7 @@ fn run_program(args: &[String]) -> Output {
 #[test]
 fn handover_and_rollback_succeed_in_both_directions() {
     for to in TARGETS {
-        let network = MockNetwork::ready_for(to);
+        let network = Network::ready_for(to);
         assert_handover_completes(&network, to, "ready");
         assert_handover_completes(&network, to.other_node(), "rollback");
         assert_handover_completes(&network, to.other_node(), "a second time");
@@ -148,7 +152,7 @@ fn handover_and_rollback_succeed_in_both_directions() {
 
 #[test]
 fn concurrent_handovers_start_only_one_sequencer() {
-    let network = MockNetwork::new();
+    let network = Network::new();
     thread::scope(|scope| {
         let handovers = [0, 1].map(|_| {
             scope.spawn(|| run_handover(&network, Role::Leader, LONG_TIMEOUT, LONG_TIMEOUT))
@@ -157,15 +161,37 @@ fn concurrent_handovers_start_only_one_sequencer() {
         assert!(succeeded.contains(&true), "at least one handover succeeds");
     });
     assert_eq!(network.active_sequencers(), [Role::Leader]);
-    assert!(!network.state().had_two_sequencers);
+    assert!(!network.state().had_two_sequencers());
+}
+
+/// Lets each server accept three calls at first, and then ten in a second. Returns a flag that is
+/// set when a call is rejected.
+fn limit_rate(network: &Network) -> Arc<AtomicBool> {
+    const CALL_COST_MS: u64 = 100;
+    let was_limited = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&was_limited);
+    let mut paid_until_ms = BTreeMap::new();
+    network.state().intercept(move |world, call, earlier| {
+        let paid = paid_until_ms
+            .entry(call.process)
+            .or_insert(world.now_ms - 3 * CALL_COST_MS);
+        // A busy host may never reach the limit, so one call is rejected in any case.
+        if *paid >= world.now_ms || earlier.len() == 3 {
+            flag.store(true, Ordering::Relaxed);
+            return Some(Failure::Status("429 Too Many Requests").into());
+        }
+        *paid = (*paid).max(world.now_ms - 10 * CALL_COST_MS) + CALL_COST_MS;
+        None
+    });
+    was_limited
 }
 
 #[test]
 fn rate_limited_calls_are_retried() {
     for to in TARGETS {
-        let network = MockNetwork::ready_for(to);
-        network.state().rate_limit_tokens = Some([3; 4]);
+        let network = Network::ready_for(to);
+        let was_rate_limited = limit_rate(&network);
         assert_handover_completes(&network, to, "ten calls in a second");
-        assert!(network.state().was_rate_limited);
+        assert!(was_rate_limited.load(Ordering::Relaxed));
     }
 }

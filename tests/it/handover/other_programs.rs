@@ -3,17 +3,18 @@
 use op_conductor_init::handover::{Cause, Error, dry_run};
 
 use super::chain_progress::run_failing_handover;
-use super::mock_state::{Fault, Role};
-use super::{LONG_TIMEOUT, MockNetwork, run_handover, run_program};
+use super::network::Role;
+use super::{LONG_TIMEOUT, Network, run_handover, run_program};
+use crate::common::simulated_cluster::Failure;
 use crate::fixtures::command_line::{stderr_text, stdout_json};
 
 /// The errors for `rpc_modules` of kona-node, and of a gateway that allows few methods.
 const MODULES_ERRORS: [&str; 2] = ["Method not found", "rpc method is not whitelisted"];
 
 /// Returns a network in which the new node behaves like kona-node.
-fn kona_network(modules_error: &'static str) -> MockNetwork {
-    MockNetwork::with(|state| {
-        state.ignores_conductor = true;
+fn kona_network(modules_error: &'static str) -> Network {
+    Network::with(|state| {
+        state.node(Role::Leader).is_kona = true;
         state.reject(Role::Leader, "rpc_modules", "200 OK", modules_error);
     })
 }
@@ -23,14 +24,16 @@ fn leadership_fences_only_op_node() {
     for modules_error in MODULES_ERRORS {
         let network = kona_network(modules_error);
         // The node is stalled for now, so the absence of blocks proves nothing.
-        network.state().stuck_node = Some(Role::Leader);
+        network.state().before("admin_startSequencer", |world| {
+            world.servers[Role::Leader.server()].node.is_client_down = true;
+        });
         let (error, steps) = run_failing_handover(&network, |step, state| {
             if step.result == "started" {
-                state.unresponsive = Some((Role::Leader, Fault::Gateway));
+                state.gateway(Role::Leader.process()).outage = Some(Failure::BAD_GATEWAY);
             }
         });
         assert!(matches!(error, Error::Unclear { .. }), "{error}");
-        assert!(!network.state().had_two_sequencers);
+        assert!(!network.state().had_two_sequencers());
         let mut before_stop = steps
             .iter()
             .take_while(|step| step.what != "admin_stopSequencer");
@@ -40,21 +43,21 @@ fn leadership_fences_only_op_node() {
 
 #[test]
 fn op_node_whose_blocks_keep_arriving_is_not_fenced() {
-    let network = MockNetwork::with(|state| state.ignores_conductor = true);
+    let network = Network::with(|state| state.node(Role::Leader).has_override = true);
     let (error, _) = run_failing_handover(&network, |step, state| {
         if step.result == "started" {
-            state.unresponsive = Some((Role::Leader, Fault::Gateway));
-            state.is_catching_up = true;
+            state.gateway(Role::Leader.process()).outage = Some(Failure::BAD_GATEWAY);
+            state.catch_up_forever();
         }
     });
     assert!(matches!(error, Error::Unclear { .. }), "{error}");
-    assert!(!network.state().had_two_sequencers);
+    assert!(!network.state().had_two_sequencers());
 }
 
 #[test]
 fn dry_run_warns_only_if_the_new_node_cannot_be_fenced() {
     for (network, expected) in [
-        (MockNetwork::new(), false),
+        (Network::new(), false),
         (kona_network(MODULES_ERRORS[0]), true),
     ] {
         let mut args = network.handover_args();
@@ -68,19 +71,21 @@ fn dry_run_warns_only_if_the_new_node_cannot_be_fenced() {
 #[test]
 fn handover_to_the_node_of_a_follower_is_rolled_back() {
     let network = kona_network(MODULES_ERRORS[0]);
-    network.state().third_node_active = Some(false);
+    network
+        .state()
+        .answer(Role::Conductor, "admin_sequencerActive", false.into());
     let (error, _) = run_failing_handover(&network, |_, _| {});
     assert!(
         matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::LeaderNotSequencing { .. })),
         "{error}"
     );
     assert_eq!(network.active_sequencers(), [Role::Single]);
-    assert_eq!(network.state().paused, [true; 2]);
+    assert_eq!(network.state().paused(), [true; 2]);
 }
 
 #[test]
 fn only_op_node_can_take_over_without_the_proxy_of_the_leader() {
-    let [op_node, kona] = [MockNetwork::new(), kona_network(MODULES_ERRORS[0])].map(|network| {
+    let [op_node, kona] = [Network::new(), kona_network(MODULES_ERRORS[0])].map(|network| {
         network
             .state()
             .reject(Role::Conductor, "admin_sequencerActive", "200 OK", "no");
@@ -94,18 +99,29 @@ fn only_op_node_can_take_over_without_the_proxy_of_the_leader() {
 fn new_sequencer_is_not_started_if_the_old_leader_still_has_one() {
     let network = kona_network(MODULES_ERRORS[0]);
     network.state().make_cluster_active();
-    network.state().third_node_active = Some(true);
+    network
+        .state()
+        .answer(Role::Conductor, "admin_sequencerActive", true.into());
     let error = run_handover(&network, Role::Single, LONG_TIMEOUT, LONG_TIMEOUT).unwrap_err();
     assert!(
         matches!(error, Error::WrongSequencerStopped { .. }),
         "{error}"
     );
-    assert_eq!(network.state().starts, []);
+    assert_eq!(network.state().starts(), []);
 }
 
 #[test]
 fn sequencer_that_accepts_the_trial_start_is_stopped_again() {
-    let network = MockNetwork::with(|state| state.ignores_start_hash = true);
+    let network = Network::with(|state| {
+        state.before("admin_startSequencer", |world| {
+            world.servers[Role::Leader.server()].node.is_active = true;
+        });
+        state.answer(
+            Role::Leader,
+            "admin_startSequencer",
+            serde_json::Value::Null,
+        );
+    });
     let error = dry_run(&network.nodes(Role::Leader, LONG_TIMEOUT)).unwrap_err();
     assert!(!error.is_refusal(), "{error}");
     assert_eq!(network.active_sequencers(), [Role::Single]);

@@ -2,16 +2,17 @@
 
 use op_conductor_init::handover::nodes::{Conductor, OpNode};
 use op_conductor_init::handover::{Cause, Error, Nodes, dry_run};
+use serde_json::{Value, json};
 
-use super::mock_network::{CONDUCTOR_ARG, FOLLOWER_ARG, FROM_ARG, TO_ARG};
-use super::mock_state::{NetworkState, Role, RpcCall};
-use super::{LONG_TIMEOUT, MockNetwork, SHORT_TIMEOUT, run_handover, run_program};
+use super::network::{CONDUCTOR_ARG, FOLLOWER_ARG, FROM_ARG, NetworkState, Role, RpcCall, TO_ARG};
+use super::{LONG_TIMEOUT, Network, SHORT_TIMEOUT, run_handover, run_program};
+use crate::common::simulated_cluster::Block;
 use crate::fixtures::command_line::stderr_text;
 
 /// Asserts that a handover and its dry run are refused with `expected_hint` after `change`, without
 /// starting or stopping a sequencer. Returns the error.
-fn assert_refused(expected_hint: &str, change: impl FnOnce(&mut NetworkState)) -> Error {
-    let network = MockNetwork::with(change);
+fn assert_refused(expected_hint: &str, change: impl FnOnce(&mut NetworkState<'_>)) -> Error {
+    let network = Network::with(change);
     let active_before = network.active_sequencers();
 
     let dry_run_error = dry_run(&network.nodes(Role::Leader, LONG_TIMEOUT)).unwrap_err();
@@ -24,7 +25,7 @@ fn assert_refused(expected_hint: &str, change: impl FnOnce(&mut NetworkState)) -
         error.hint()
     );
     assert_eq!(network.active_sequencers(), active_before, "{error}");
-    let calls = &network.state().calls;
+    let calls = &network.state().calls();
     assert!(
         !calls.iter().any(RpcCall::starts_or_stops_sequencer),
         "{error}: {calls:?}"
@@ -32,50 +33,69 @@ fn assert_refused(expected_hint: &str, change: impl FnOnce(&mut NetworkState)) -
     error
 }
 
+/// Returns the rollup configuration of a chain that begins with the block `genesis`.
+fn rollup_config(genesis: u64, block_seconds: u64) -> Value {
+    let hash = Block::initial(genesis).hash();
+    json!({"genesis": {"l2": {"hash": hash, "number": 0}}, "block_time": block_seconds})
+}
+
 #[test]
 fn failed_precondition_is_refused_before_anything_changes() {
-    let error = assert_refused("URL", |state| state.conductor_genesis = 9);
+    let error = assert_refused("URL", |state| {
+        state.answer(
+            Role::Conductor,
+            "optimism_rollupConfig",
+            rollup_config(9, 1),
+        );
+    });
     assert!(matches!(error, Error::OtherChain { .. }), "{error:?}");
 
     let error = assert_refused("--execution.rpc", |state| {
-        state.client_error = Some("401 Unauthorized");
+        state.reject(
+            Role::Conductor,
+            "eth_getBlockByNumber",
+            "200 OK",
+            "401 Unauthorized",
+        );
     });
     assert!(matches!(error, Error::NoClient { .. }), "{error:?}");
 
     let error = assert_refused("--conductor.rpc", |state| {
-        state.is_conductor_unreachable = true;
+        state.node(Role::Leader).flags.has_conductor_url = false;
     });
     assert!(matches!(error, Error::NoStart { .. }), "{error:?}");
 
     let error = assert_refused("conductor_transferLeaderToServer", |state| {
-        state.is_follower_leader = true;
+        state.world.clusters[0].leader = Some(Role::Follower.server());
     });
     assert!(
         matches!(&error, Error::NotLeader { leader, .. } if leader == "c"),
         "{error:?}"
     );
 
-    let error = assert_refused("admin_stopSequencer", |state| state.active = [true; 2]);
+    let error = assert_refused("admin_stopSequencer", |state| state.set_active([true; 2]));
     assert!(matches!(error, Error::BothActive { .. }), "{error:?}");
 
     let error = assert_refused("conductor_sequencerHealthy", |state| {
-        state.healthy[1] = false;
+        state.make_unhealthy(Role::Follower);
     });
     assert!(matches!(error, Error::Unhealthy { .. }), "{error:?}");
 
-    let error = assert_refused("`handover`", |state| state.stuck_node = Some(Role::Single));
+    let error = assert_refused("`handover`", |state| {
+        state.node(Role::Single).is_l1_down = true
+    });
     assert!(
         matches!(&error, Error::Kept { cause, .. } if matches!(**cause, Cause::NoBlock { .. })),
         "{error:?}"
     );
 
     let error = assert_refused("--from", |state| {
-        state.active = [false; 2];
-        state.has_third_sequencer = true;
+        state.set_active([false; 2]);
+        state.start_third_sequencer();
     });
     assert!(matches!(error, Error::OtherSequencer), "{error:?}");
 
-    let error = assert_refused("p2p", |state| state.is_leader_behind = true);
+    let error = assert_refused("p2p", |state| state.cut_off(Role::Leader));
     assert!(
         matches!(&error, Error::Kept { cause, .. } if matches!(**cause, Cause::Behind { .. })),
         "{error:?}"
@@ -84,15 +104,15 @@ fn failed_precondition_is_refused_before_anything_changes() {
 
 #[test]
 fn refusal_after_pausing_names_the_paused_conductors() {
-    let network = MockNetwork::with(|state| {
-        state.active = [false; 2];
-        state.has_third_sequencer = true;
-        state.paused = [true, false];
+    let network = Network::with(|state| {
+        state.set_active([false; 2]);
+        state.start_third_sequencer();
+        state.set_paused([true, false]);
     });
 
     let error = run_handover(&network, Role::Leader, LONG_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
 
-    assert_eq!(network.state().paused, [true; 2]);
+    assert_eq!(network.state().paused(), [true; 2]);
     assert!(
         matches!(&error, Error::LeftPaused { urls, .. } if urls == &[network.url(Role::Follower)]),
         "{error:?}"
@@ -108,7 +128,7 @@ fn refusal_after_pausing_names_the_paused_conductors() {
 /// Asserts that the command is refused with the hint of `expected` if the argument at
 /// `duplicate_arg` is any spelling of the URL at `original_arg`.
 fn assert_duplicate_is_refused(
-    network: &MockNetwork,
+    network: &Network,
     original_arg: usize,
     duplicate_arg: usize,
     expected: &Error,
@@ -131,7 +151,7 @@ fn assert_duplicate_is_refused(
 
 #[test]
 fn duplicate_server_is_detected_in_any_spelling_of_its_url() {
-    let network = MockNetwork::new();
+    let network = Network::new();
     assert_duplicate_is_refused(
         &network,
         FROM_ARG,
@@ -144,15 +164,15 @@ fn duplicate_server_is_detected_in_any_spelling_of_its_url() {
         FOLLOWER_ARG,
         &Error::OneConductor { url: String::new() },
     );
-    assert_eq!(network.state().calls, [], "no server is queried");
+    assert_eq!(network.state().calls(), [], "no server is queried");
 }
 
 #[test]
 fn wrong_kind_of_server_at_a_url_is_reported() {
-    let network = MockNetwork::new();
-    let nodes = network.nodes(Role::Leader, SHORT_TIMEOUT);
+    let network = Network::new();
+    let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
 
-    let to = OpNode::new(network.endpoint(Role::Conductor), SHORT_TIMEOUT);
+    let to = OpNode::new(network.endpoint(Role::Conductor), LONG_TIMEOUT);
     let error = dry_run(&Nodes {
         to,
         ..nodes.clone()
@@ -170,10 +190,7 @@ fn wrong_kind_of_server_at_a_url_is_reported() {
         "{error}"
     );
 
-    let conductors = vec![Conductor::new(
-        network.endpoint(Role::Leader),
-        SHORT_TIMEOUT,
-    )];
+    let conductors = vec![Conductor::new(network.endpoint(Role::Leader), LONG_TIMEOUT)];
     let error = dry_run(&Nodes {
         conductors,
         ..nodes
@@ -194,9 +211,9 @@ fn wrong_kind_of_server_at_a_url_is_reported() {
 
 #[test]
 fn op_node_without_sequencer_enabled_is_refused() {
-    let network = MockNetwork::ready_for(Role::Single);
-    network.state().is_single_disabled = true;
-    let error = dry_run(&network.nodes(Role::Single, SHORT_TIMEOUT)).unwrap_err();
+    let network = Network::ready_for(Role::Single);
+    network.state().node(Role::Single).flags.has_sequencer = false;
+    let error = dry_run(&network.nodes(Role::Single, LONG_TIMEOUT)).unwrap_err();
     assert!(
         error.hint().unwrap().contains("--sequencer.enabled"),
         "{error}"
@@ -206,8 +223,8 @@ fn op_node_without_sequencer_enabled_is_refused() {
 
 #[test]
 fn dry_run_lists_the_calls_without_making_them() {
-    let network = MockNetwork::new();
-    let calls: Vec<&str> = dry_run(&network.nodes(Role::Leader, SHORT_TIMEOUT))
+    let network = Network::new();
+    let calls: Vec<&str> = dry_run(&network.nodes(Role::Leader, LONG_TIMEOUT))
         .unwrap()
         .into_iter()
         .map(|(_, call)| call)
@@ -221,7 +238,7 @@ fn dry_run_lists_the_calls_without_making_them() {
     ];
     assert_eq!(calls, expected);
 
-    let received = &network.state().calls;
+    let received = &network.state().calls();
     assert!(
         received
             .iter()
@@ -239,22 +256,27 @@ fn stalled_sequencer_that_a_leader_reports_prevents_the_handover() {
         (Role::Single, true),
         (Role::Leader, false),
     ] {
-        let network = MockNetwork::with(|state| {
-            state.active = [is_single_active, false];
-            state.third_node_active = Some(true);
+        let network = Network::with(|state| {
+            state.set_active([is_single_active, false]);
+            state.answer(Role::Conductor, "admin_sequencerActive", true.into());
         });
         let error = run_handover(&network, to, LONG_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
         assert!(matches!(error, Error::ThirdSequencer { .. }), "{error}");
         assert_eq!(error.is_refusal(), !is_single_active);
-        assert_eq!(network.state().starts, []);
+        assert_eq!(network.state().starts(), []);
     }
 }
 
 #[test]
 fn halted_chain_is_not_continued_below_the_head_that_a_leader_reports() {
     let error = assert_refused("--from", |state| {
-        state.active = [false; 2];
-        state.third_node_lead = 3;
+        state.set_active([false; 2]);
+        let head = json!({"number": 10, "hash": Block::initial(10).hash(), "timestamp": 0});
+        state.answer(
+            Role::Conductor,
+            "optimism_syncStatus",
+            json!({"unsafe_l2": head}),
+        );
     });
     assert!(
         matches!(error, Error::LeaderHasOtherBlock { .. }),
@@ -265,22 +287,26 @@ fn halted_chain_is_not_continued_below_the_head_that_a_leader_reports() {
 #[test]
 fn dry_run_of_an_incomplete_handover_fails_if_an_op_node_lags() {
     for (active, heads) in [([false, false], [5000, 7]), ([false, true], [7, 5000])] {
-        let network = MockNetwork::with(|state| {
-            state.active = active;
-            state.heads = heads;
-            state.unsigned_node = Some(Role::Leader);
+        let network = Network::with(|state| {
+            state.set_active(active);
+            state.set_heads(heads);
+            state.node(Role::Leader).flags.has_signing_key = false;
         });
         let error = dry_run(&network.nodes(Role::Leader, LONG_TIMEOUT)).unwrap_err();
         assert!(
             matches!(error, Error::NoStart { .. } | Error::Silent { .. }),
             "{error}"
         );
-        assert_eq!(network.state().active, active);
+        assert_eq!(network.state().active(), active);
     }
 }
 
 #[test]
 fn absurd_block_time_is_an_error() {
-    let network = MockNetwork::with(|state| state.block_seconds = u64::MAX);
+    let network = Network::with(|state| {
+        for role in [Role::Single, Role::Leader, Role::Conductor] {
+            state.answer(role, "optimism_rollupConfig", rollup_config(0, u64::MAX));
+        }
+    });
     assert_eq!(run_program(&network.handover_args()).status.code(), Some(2));
 }

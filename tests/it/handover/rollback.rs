@@ -4,18 +4,19 @@ use std::thread;
 
 use op_conductor_init::handover::{Cause, Error, hand_over};
 
-use super::mock_state::{Fault, InjectedFault, Role, RpcCall};
+use super::network::{InjectedFault, Role, RpcCall};
 use super::{
-    LONG_TIMEOUT, LONG_TIMEOUTS, MockNetwork, SHORT_TIMEOUT, TARGETS, Termination, Terminator,
+    LONG_TIMEOUT, LONG_TIMEOUTS, Network, SHORT_TIMEOUT, TARGETS, Termination, Terminator,
     assert_handover_completes, run_handover,
 };
+use crate::common::simulated_cluster::{Failure, Layout};
 
 /// op-node waits for a block before it stops, unless its op-conductor is not the leader.
 #[test]
 fn stuck_new_sequencer_is_stopped_if_possible() {
     // An op-node without op-conductor cannot be stopped while it is stuck.
-    let network = MockNetwork::ready_for(Role::Single);
-    network.state().stuck_node = Some(Role::Single);
+    let network = Network::ready_for(Role::Single);
+    network.state().node(Role::Single).is_l1_down = true;
     let error = run_handover(&network, Role::Single, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
     assert!(matches!(error, Error::Stuck { .. }), "{error}");
     assert_eq!(
@@ -27,7 +28,7 @@ fn stuck_new_sequencer_is_stopped_if_possible() {
     assert_handover_completes(&network, Role::Single, "the op-node is no longer stuck");
 
     // The leader's op-node can be stopped after a leadership transfer.
-    let network = MockNetwork::with(|state| state.stuck_node = Some(Role::Leader));
+    let network = Network::with(|state| state.node(Role::Leader).is_l1_down = true);
     let error = run_handover(&network, Role::Leader, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
     assert!(matches!(error, Error::Returned { .. }), "{error}");
     assert_eq!(network.active_sequencers(), [Role::Single]);
@@ -35,13 +36,13 @@ fn stuck_new_sequencer_is_stopped_if_possible() {
 
 /// Runs a handover in which the new sequencer crashes or hangs right after its start, and returns
 /// the error. A hanging sequencer could continue at any time.
-fn fail_after_start(network: &MockNetwork, to: Role, fault: Fault) -> Error {
+fn fail_after_start(network: &Network, to: Role, fault: Failure) -> Error {
     let call = RpcCall {
         phase: 1,
         role: to,
         method: "admin_startSequencer".to_owned(),
     };
-    network.state().injected_fault = Some(InjectedFault {
+    network.state().inject(InjectedFault {
         call,
         fault,
         takes_effect: true,
@@ -49,14 +50,14 @@ fn fail_after_start(network: &MockNetwork, to: Role, fault: Fault) -> Error {
     });
 
     // Only a hang needs the short timeout.
-    let call_timeout = if fault == Fault::Crash {
+    let call_timeout = if fault == Failure::Crash {
         LONG_TIMEOUT
     } else {
         SHORT_TIMEOUT * 3
     };
     let error = run_handover(network, to, call_timeout, SHORT_TIMEOUT * 3).unwrap_err();
     assert!(
-        !network.state().had_two_sequencers,
+        !network.state().had_two_sequencers(),
         "{to:?}, {fault:?}: {error}"
     );
     error
@@ -64,15 +65,15 @@ fn fail_after_start(network: &MockNetwork, to: Role, fault: Fault) -> Error {
 
 #[test]
 fn failed_new_sequencer_loses_leadership_before_the_old_one_resumes() {
-    for fault in [Fault::Crash, Fault::Hang] {
-        let network = MockNetwork::ready_for(Role::Leader);
+    for fault in [Failure::Crash, Failure::Hang] {
+        let network = Network::ready_for(Role::Leader);
         let error = fail_after_start(&network, Role::Leader, fault);
         assert!(matches!(error, Error::Returned { .. }), "{error}");
         assert!(
             matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::Fenced { .. })),
             "{error}"
         );
-        assert!(network.state().is_follower_leader);
+        assert!(network.state().is_follower_leader());
         assert_eq!(network.active_sequencers(), [Role::Single], "{error}");
 
         network.clear_faults();
@@ -81,21 +82,21 @@ fn failed_new_sequencer_loses_leadership_before_the_old_one_resumes() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs the address 127.0.0.2")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 fn failed_rollback_resumes_the_cluster_only_if_a_remote_port_is_closed() {
-    for (host, fault, old_resumes) in [
-        ("127.0.0.2", Fault::Crash, true),
-        ("127.0.0.1", Fault::Crash, false),
-        ("127.0.0.2", Fault::Hang, false),
+    for (layout, fault, old_resumes) in [
+        (Layout::SeparateHosts, Failure::Crash, true),
+        (Layout::Localhost, Failure::Crash, false),
+        (Layout::SeparateHosts, Failure::Hang, false),
     ] {
-        let network = MockNetwork::on_host(host);
+        let network = Network::with_layout(layout);
         network.state().make_cluster_active();
 
         let error = fail_after_start(&network, Role::Single, fault);
         assert_eq!(
             matches!(error, Error::Returned { .. }),
             old_resumes,
-            "{host}, {fault:?}: {error}"
+            "{layout:?}, {fault:?}: {error}"
         );
         assert_eq!(
             network.active_sequencers().contains(&Role::Leader),
@@ -109,7 +110,7 @@ fn failed_rollback_resumes_the_cluster_only_if_a_remote_port_is_closed() {
             "{hint}"
         );
         assert_eq!(
-            network.state().paused,
+            network.state().paused(),
             [!old_resumes; 2],
             "the op-conductors are resumed together with their sequencer"
         );
@@ -122,8 +123,8 @@ fn failed_rollback_resumes_the_cluster_only_if_a_remote_port_is_closed() {
 #[test]
 fn handover_is_rolled_back_if_no_peer_accepts_the_new_blocks() {
     for to in TARGETS {
-        let network = MockNetwork::ready_for(to);
-        network.state().unsigned_node = Some(to);
+        let network = Network::ready_for(to);
+        network.state().node(to).flags.has_signing_key = false;
         let error = run_handover(&network, to, LONG_TIMEOUT, SHORT_TIMEOUT * 3).unwrap_err();
         assert!(
             error.hint().unwrap().contains("--p2p.sequencer.key"),
@@ -135,7 +136,7 @@ fn handover_is_rolled_back_if_no_peer_accepts_the_new_blocks() {
 
 #[test]
 fn unpaused_conductors_start_no_second_sequencer_after_a_rollback() {
-    let network = MockNetwork::with(|state| state.paused = [false; 2]);
+    let network = Network::with(|state| state.set_paused([false; 2]));
 
     // Interrupt after two pauses, the stop and the start. By then, Raft may have stored a block of
     // the new sequencer.
@@ -157,14 +158,14 @@ fn unpaused_conductors_start_no_second_sequencer_after_a_rollback() {
 
 #[test]
 fn sequencer_managed_by_its_conductor_is_not_rolled_back() {
-    let network = MockNetwork::with(|state| {
+    let network = Network::with(|state| {
         state.make_cluster_active();
-        state.stuck_node = Some(Role::Leader);
+        state.node(Role::Leader).is_l1_down = true;
     });
     let error = run_handover(&network, Role::Leader, SHORT_TIMEOUT, SHORT_TIMEOUT).unwrap_err();
     assert!(matches!(error, Error::Silent { .. }), "{error}");
     assert_eq!(network.active_sequencers(), [Role::Leader]);
-    let calls = &network.state().calls;
+    let calls = &network.state().calls();
     assert!(
         !calls.iter().any(RpcCall::starts_or_stops_sequencer),
         "{calls:?}"

@@ -2,14 +2,21 @@
 
 use std::process::Output;
 
-use super::mock_state::Role;
-use super::{MockNetwork, run_program};
+use serde_json::json;
+
+use super::network::Role;
+use super::{Network, run_program};
 use crate::fixtures::command_line::{stderr_text, stdout_text};
 
 /// Runs a handover between two such clusters, and passes the old op-conductor with `flag`.
-fn hand_over_with(flag: &str) -> (MockNetwork, Output) {
-    let network = MockNetwork::with_two_clusters();
-    network.state().has_same_members = true;
+fn hand_over_with(flag: &str) -> (Network, Output) {
+    let network = Network::with_two_clusters();
+    let members = json!({"servers": [{"id": "x", "addr": "x:1", "suffrage": 0}], "version": 1});
+    for role in [Role::Conductor, Role::Follower, Role::OldConductor] {
+        network
+            .state()
+            .answer(role, "conductor_clusterMembership", members.clone());
+    }
     let mut args = network.handover_args();
     args.extend([
         flag.to_owned(),
@@ -27,7 +34,7 @@ fn clusters_with_the_same_members_are_refused_without_old_conductor() {
     assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert!(stderr.contains("--old-conductor"), "{stderr}");
     assert_eq!(network.active_sequencers(), [Role::Single]);
-    assert_eq!(network.state().old_conductor_paused, Some(false));
+    assert_eq!(network.state().old_conductor_paused(), Some(false));
 }
 
 #[test]
@@ -38,7 +45,7 @@ fn old_conductor_distinguishes_clusters_with_the_same_members() {
     assert_eq!(network.active_sequencers(), [Role::Leader]);
 
     let state = network.state();
-    assert_eq!(state.old_conductor_paused, Some(true));
-    assert_eq!(state.paused, [false; 2]);
-    assert!(!state.had_two_sequencers);
+    assert_eq!(state.old_conductor_paused(), Some(true));
+    assert_eq!(state.paused(), [false; 2]);
+    assert!(!state.had_two_sequencers());
 }

@@ -15,7 +15,7 @@ use crate::common::program::launcher;
 use crate::common::state::{FileTree, read_file_tree};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::{BLOCK_100, start_client_at};
-use crate::handover::MockNetwork;
+use crate::handover::Network;
 
 /// The result of a line. The status and the output are those of the last command that ran.
 #[derive(Default)]
@@ -154,7 +154,7 @@ struct Mocks {
     /// Each placeholder with the URL of its server.
     urls: Vec<(&'static str, String)>,
     /// The mocks for `handover` stop when this is dropped.
-    _network: Option<MockNetwork>,
+    _network: Option<Network>,
     /// The file of `{members}` is deleted when this is dropped.
     _members_file: Option<NamedTempFile>,
 }
@@ -188,7 +188,7 @@ impl Mocks {
             .iter()
             .any(|placeholder| line.contains(placeholder))
         {
-            let started = MockNetwork::new();
+            let started = Network::new();
             urls.extend(HANDOVER_PLACEHOLDERS.into_iter().zip(started.urls.clone()));
             network = Some(started);
         }

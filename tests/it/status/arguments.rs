@@ -4,7 +4,7 @@ use std::fs;
 
 use insta::assert_snapshot;
 
-use super::mock_cluster::MockCluster;
+use super::test_cluster::TestCluster;
 use super::{assert_state, run_json};
 use crate::common::command::{command, format_output};
 use crate::common::state::create_test_cluster;
@@ -13,11 +13,11 @@ use crate::fixtures::command_line::{run_line, split_args, stdout_json, stdout_te
 
 #[test]
 fn invalid_and_inapplicable_arguments_are_refused_before_any_request() {
-    let mock = MockCluster::start();
-    let url = &mock.conductor_urls[0];
+    let servers = TestCluster::start();
+    let url = &servers.conductor_urls[0];
     let dir = temp_dir();
     create_test_cluster(dir.path());
-    let config = mock.ops_config();
+    let config = servers.ops_config();
     fs::write(dir.path().join("config.toml"), &config).unwrap();
     fs::write(
         dir.path().join("bad-port.toml"),
@@ -68,7 +68,7 @@ fn invalid_and_inapplicable_arguments_are_refused_before_any_request() {
             "{flags}"
         );
     }
-    assert_eq!(mock.behavior().calls, []);
+    assert_eq!(servers.calls(), []);
     assert_snapshot!(transcript);
 }
 
@@ -132,27 +132,30 @@ fn settings_of_verify_apply_unless_status_has_its_own() {
 
 #[test]
 fn settings_for_findings_do_not_prevent_a_check_by_url() {
-    let mock = MockCluster::start();
+    let servers = TestCluster::start();
     let dir = temp_dir();
-    let output = command(dir.path(), &split_args(&format!("status {}", mock.urls())))
-        .envs([
-            ("OP_CONDUCTOR_INIT_VERIFY_IGNORE", "PAY-002"),
-            ("OP_CONDUCTOR_INIT_VERIFY_FAIL_ON", "warning"),
-        ])
-        .output()
-        .unwrap();
+    let output = command(
+        dir.path(),
+        &split_args(&format!("status {}", servers.urls())),
+    )
+    .envs([
+        ("OP_CONDUCTOR_INIT_VERIFY_IGNORE", "PAY-002"),
+        ("OP_CONDUCTOR_INIT_VERIFY_FAIL_ON", "warning"),
+    ])
+    .output()
+    .unwrap();
     assert!(output.status.success(), "{}", format_output(&output));
 }
 
 #[test]
 fn headers_are_sent_and_never_printed() {
-    let mock = MockCluster::start_halted();
-    mock.behavior().required_header = Some("x-key: hunter2");
+    let servers = TestCluster::start_halted();
+    servers.require_header("x-key", "hunter2");
     let dir = temp_dir();
-    fs::write(dir.path().join("config.toml"), mock.ops_config()).unwrap();
+    fs::write(dir.path().join("config.toml"), servers.ops_config()).unwrap();
     fs::write(dir.path().join("headers"), "X-Key: hunter2\n").unwrap();
 
-    let refused = format_output(&run_line(dir.path(), &format!("status {}", mock.urls())));
+    let refused = format_output(&run_line(dir.path(), &format!("status {}", servers.urls())));
     assert!(
         refused.starts_with("exit 2") && refused.contains("401"),
         "{refused}"
@@ -165,12 +168,12 @@ fn headers_are_sent_and_never_printed() {
     assert_state(&output["live"][0], "halted", 1);
     assert!(!output.to_string().contains("hunter2"), "{output:#}");
 
-    mock.behavior().is_paused = false;
-    mock.behavior().is_advancing = true;
-    mock.behavior().sequencers.push("n1");
+    servers.state().world.activate_cluster(0);
+    servers.state().world.advance(60_000);
+    servers.state().stop_clock();
     let by_url = run_json(
         dir.path(),
-        &format!("status {} --rpc-header X-Key:hunter2", mock.urls()),
+        &format!("status {} --rpc-header X-Key:hunter2", servers.urls()),
     );
     assert_state(&by_url["live"][0], "healthy", 0);
 }

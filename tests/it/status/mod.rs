@@ -1,13 +1,13 @@
-//! Tests of `status` against mock servers.
+//! Tests of `status` against a simulated cluster.
 //!
 //! Every test names a URL, a members file or a directory. Without one, `status` would query the
 //! op-conductors that happen to run on this host. tests/oracle/cluster_status covers that form.
 
 mod arguments;
-mod mock_cluster;
 mod output;
 mod repetition;
 mod states;
+mod test_cluster;
 
 use std::path::Path;
 

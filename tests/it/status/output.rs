@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::json;
 
-use super::mock_cluster::{ClosedPort, IDS, MockCluster};
+use super::test_cluster::{ClosedPort, IDS, TestCluster};
 use super::{run_json, status};
 use crate::common::command::format_output;
 use crate::common::program::launcher;
@@ -14,9 +14,12 @@ use crate::fixtures::command_line::{run_line, stdout_json, stdout_text};
 
 #[test]
 fn json_of_a_healthy_cluster_says_nothing_else() {
-    let mock = MockCluster::start();
+    let servers = TestCluster::start();
     for subcommand in ["status", "verify"] {
-        let output = run_json(temp_dir().path(), &format!("{subcommand} {}", mock.urls()));
+        let output = run_json(
+            temp_dir().path(),
+            &format!("{subcommand} {}", servers.urls()),
+        );
         assert_eq!(output["verdict"], "fine");
         assert_eq!(output["live"][0]["problems"], json!([]));
         assert_eq!(output["live"][0]["step"], json!(null));
@@ -34,13 +37,13 @@ fn json_of_a_healthy_cluster_says_nothing_else() {
 
 #[test]
 fn reports_are_written() {
-    let mock = MockCluster::start();
+    let servers = TestCluster::start();
     let dir = temp_dir();
     let output = run_line(
         dir.path(),
         &format!(
             "status {} --junit report.xml --html report.html",
-            mock.urls()
+            servers.urls()
         ),
     );
     assert!(
@@ -93,10 +96,10 @@ fn gauges_report_an_unknown_state_if_nothing_responds() {
 #[test]
 #[ignore = "extended: needs promtool"]
 fn gauges_are_valid_and_serve_the_alert_rules() {
-    let mock = MockCluster::start();
+    let servers = TestCluster::start();
     let output = run_line(
         temp_dir().path(),
-        &format!("status {} --format prometheus", mock.urls()),
+        &format!("status {} --format prometheus", servers.urls()),
     );
     assert_metrics_serve_alert_group(&stdout_text(&output), "op-conductor-cluster");
 }
@@ -104,9 +107,9 @@ fn gauges_are_valid_and_serve_the_alert_rules() {
 #[test]
 #[ignore = "extended: needs curl"]
 fn resume_command_works_as_pasted_despite_a_proxy() {
-    let mock = MockCluster::start_halted();
-    let cluster = status(&mock.urls());
-    mock.behavior().calls.clear();
+    let servers = TestCluster::start_halted();
+    let cluster = status(&servers.urls());
+    servers.state().calls.clear();
 
     let proxy = ClosedPort::new();
     let command = cluster["step"]["only_if"]["command"].as_str().unwrap();
@@ -117,7 +120,7 @@ fn resume_command_works_as_pasted_despite_a_proxy() {
         .unwrap();
     assert!(output.status.success(), "{command}\n{output:?}");
     assert_eq!(
-        mock.behavior().calls,
+        servers.calls(),
         IDS.map(|id| (id, "conductor_resume".to_owned()))
     );
 }

@@ -5,22 +5,23 @@ use std::process::Stdio;
 use std::thread;
 use std::time::Duration;
 
-use super::mock_cluster::{ClosedPort, MockCluster};
+use super::test_cluster::{ClosedPort, TestCluster};
 use super::{assert_state, status};
 use crate::common::command::command;
+use crate::common::simulated_cluster::{Failure, Process};
 use crate::common::temp_dir;
 
 #[test]
 fn wait_outlasts_an_outage() {
-    let mock = MockCluster::start();
-    mock.behavior().hanging = vec!["n1"];
+    let servers = TestCluster::start();
+    servers.state().gateway(Process::Conductor(0)).outage = Some(Failure::Hang);
     thread::scope(|scope| {
-        let waiting = scope.spawn(|| status(&format!("{} --wait 10m", mock.conductor_urls[0])));
+        let waiting = scope.spawn(|| status(&format!("{} --wait 10m", servers.conductor_urls[0])));
         // The first check gets no response, which would end a run without --wait.
-        while mock.behavior().calls.is_empty() && !waiting.is_finished() {
+        while servers.calls().is_empty() && !waiting.is_finished() {
             thread::sleep(Duration::from_millis(10));
         }
-        mock.behavior().hanging.clear();
+        servers.state().clear_access_faults();
         assert_state(&waiting.join().unwrap(), "healthy", 0);
     });
 }
@@ -52,9 +53,9 @@ fn watch_repeats_until_its_reader_is_gone() {
 
 #[test]
 fn timeout_allows_for_a_slow_gateway() {
-    let mock = MockCluster::start();
-    mock.behavior().leader_delay = Duration::from_millis(2500);
-    let url = &mock.conductor_urls[0];
+    let servers = TestCluster::start();
+    servers.state().gateway(Process::Conductor(0)).delay = Duration::from_millis(2500);
+    let url = &servers.conductor_urls[0];
     assert_state(&status(url), "unknown", 2);
     assert_state(&status(&format!("{url} --timeout 1m")), "healthy", 0);
 }
