@@ -80,6 +80,9 @@ pub mod generate;
 pub mod handover;
 pub mod head;
 mod host;
+#[cfg(test)]
+#[path = "../tests/common/http_server.rs"]
+mod http_server;
 pub mod payload;
 pub mod plan;
 pub mod raft;

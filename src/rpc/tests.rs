@@ -1,21 +1,20 @@
 //! Tests of the clients against local mock servers.
 
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener, TcpStream, ToSocketAddrs};
-use std::sync::Arc;
-use std::thread::{JoinHandle, sleep, spawn};
+use std::sync::Mutex;
+use std::sync::mpsc::{Receiver, channel};
+use std::thread::sleep;
 use std::time::Duration;
 
 use rustix::io::Errno;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::json;
 
 use super::endpoint::Retry;
 use super::proxy_settings::ProxySettings;
 use super::*;
 use crate::head::{self, Source, UnsafeHead};
+use crate::http_server::{Request, Response, format_response, serve_connections, serve_tls};
 use crate::payload::Envelope;
 
 const BLOCK_JSON: &str = include_str!("../../tests/vectors/payload/v4-3-txs.block.json");
@@ -27,21 +26,26 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(600);
 /// An HTTP server that handles one request.
 struct MockServer {
     url: String,
-    thread: JoinHandle<String>,
+    request: Receiver<String>,
 }
 
 impl MockServer {
     /// Starts a server that reads a request, and then calls `respond`.
     fn start(respond: impl FnOnce(&mut TcpStream) + Send + 'static) -> MockServer {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        let thread = spawn(move || {
-            let (mut stream, _) = listener.accept().unwrap();
-            let request = read_request(&mut stream).unwrap();
-            respond(&mut stream);
-            request
+        let (sender, request) = channel();
+        let unused = Mutex::new(Some((respond, sender)));
+        let address = serve_connections(move |stream| {
+            let Some((respond, sender)) = unused.lock().unwrap().take() else {
+                return Ok(());
+            };
+            let Request { head, body } = Request::read(stream)?;
+            respond(&mut stream.try_clone()?);
+            sender.send(head + &body).map_err(io::Error::other)
         });
-        MockServer { url, thread }
+        MockServer {
+            url: format!("http://{address}"),
+            request,
+        }
     }
 
     /// Starts a server that sends a fixed response.
@@ -55,36 +59,13 @@ impl MockServer {
 
     /// Waits for the server to finish, and returns the request that it received.
     fn into_request(self) -> String {
-        self.thread.join().unwrap()
+        self.request.recv().unwrap()
     }
-}
-
-/// Reads a `CONNECT` request, or a request with a JSON-RPC call or batch.
-fn read_request(stream: &mut impl Read) -> io::Result<String> {
-    let mut request = String::new();
-    let mut buffer = [0; 4096];
-    loop {
-        let len = stream.read(&mut buffer)?;
-        request += &String::from_utf8_lossy(&buffer[..len]);
-        let is_complete = request.split_once("\r\n\r\n").is_some_and(|(head, body)| {
-            head.starts_with("CONNECT") || serde_json::from_str::<serde_json::Value>(body).is_ok()
-        });
-        if len == 0 || is_complete {
-            return Ok(request);
-        }
-    }
-}
-
-fn http_response(status: &str, body: &str) -> String {
-    format!(
-        "HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
-        body.len()
-    )
 }
 
 /// Returns an HTTP response with a JSON-RPC result.
 fn result_response(result: &str) -> String {
-    http_response(
+    format_response(
         "200 OK",
         &format!(r#"{{"jsonrpc":"2.0","id":1,"result":{result}}}"#),
     )
@@ -149,7 +130,7 @@ fn block_is_requested_once_with_its_transactions() {
 
 #[test]
 fn each_failure_has_its_own_message() {
-    let forbidden = error_for_response(http_response("403 Forbidden", "go away\nplease"));
+    let forbidden = error_for_response(format_response("403 Forbidden", "go away\nplease"));
     assert!(
         forbidden.ends_with("HTTP status 403: go away"),
         "{forbidden}"
@@ -157,17 +138,17 @@ fn each_failure_has_its_own_message() {
 
     let rpc_error = r#"{"error":{"code":-32601,"message":"method not found"}}"#;
     for (response, expected) in [
-        (http_response("200 OK", "<html>"), "line 1 column 1"),
+        (format_response("200 OK", "<html>"), "line 1 column 1"),
         (
-            http_response("200 OK", r#"{"result":null}"#),
+            format_response("200 OK", r#"{"result":null}"#),
             &JsonError::NoBlock.to_string(),
         ),
         (
-            http_response("400 Bad Request", rpc_error),
+            format_response("400 Bad Request", rpc_error),
             "HTTP status 400: method not found",
         ),
         (
-            http_response("200 OK", r#"{"error":"no"}"#),
+            format_response("200 OK", r#"{"error":"no"}"#),
             r#"error 0: "no""#,
         ),
         (String::new(), "http://127.0.0.1:"),
@@ -253,7 +234,7 @@ fn key_that_the_server_repeats_is_redacted() {
             "no key abcdefgh",
             r#"{"error":{"code":1,"message":"no key abcdefgh of 12345678, 87654321"}}"#,
         ] {
-            let server = MockServer::responding(http_response(status, body));
+            let server = MockServer::responding(format_response(status, body));
             let url = format!("{}/v2/abcdefgh?key=12345678", server.url);
             let endpoint = Endpoint::new(&url, ["Authorization: Bearer 87654321"]).unwrap();
             let error = load_block(endpoint, BlockId::Latest).unwrap_err();
@@ -452,7 +433,7 @@ fn user_header_replaces_the_derived_one_for_a_proxy() {
 
 #[test]
 fn https_goes_through_a_proxy_tunnel() {
-    let proxy = MockServer::responding(http_response("403 Forbidden", ""));
+    let proxy = MockServer::responding(format_response("403 Forbidden", ""));
     let error =
         call_through_proxy(&proxy, "https://seq-1.example/key", "X-Key: secret").unwrap_err();
 
@@ -494,7 +475,7 @@ fn only_a_refused_connection_proves_that_a_server_is_down() {
         unresponsive.local_addr().unwrap()
     )));
 
-    let other_server = MockServer::responding(http_response("404 Not Found", "nothing here"));
+    let other_server = MockServer::responding(format_response("404 Not Found", "nothing here"));
     assert!(!is_proven_down(&other_server.url));
 }
 
@@ -553,13 +534,13 @@ fn failed_call_reports_whether_it_may_have_had_an_effect() {
     assert_eq!(call_with_response(result_response("5")).unwrap(), 5);
 
     let rejection = r#"{"result":null,"error":{"code":-32000,"message":"sequencer not running"}}"#;
-    let error = call_with_response(http_response("200 OK", rejection)).unwrap_err();
+    let error = call_with_response(format_response("200 OK", rejection)).unwrap_err();
     assert_eq!(error.rpc_error_message(), Some("sequencer not running"));
     assert!(error.had_no_effect());
 
     for response in [
         String::new(),
-        http_response("502 Bad Gateway", "no upstream"),
+        format_response("502 Bad Gateway", "no upstream"),
         result_response("\"five\""),
     ] {
         let error = call_with_response(response).unwrap_err();
@@ -568,7 +549,7 @@ fn failed_call_reports_whether_it_may_have_had_an_effect() {
     }
 
     for status in ["429 Too Many Requests", "503 Service Unavailable"] {
-        let error = call_with_response(http_response(status, "")).unwrap_err();
+        let error = call_with_response(format_response(status, "")).unwrap_err();
         assert!(error.is_retryable(), "{error}");
         assert!(!error.had_no_effect(), "{error}");
     }
@@ -583,7 +564,7 @@ fn json_rpc_error_from_a_gateway_does_not_prove_that_the_call_had_no_effect() {
     let error = json!({"code": -32000, "message": "backend timeout"});
     let body = format!("{:#}", json!({"jsonrpc": "2.0", "id": 1, "error": error}));
     for status in [200, 400, 408, 429, 500, 502, 503, 504] {
-        let response = http_response(&format!("{status} Reason"), &body);
+        let response = format_response(&format!("{status} Reason"), &body);
         let error = call_with_response(response).unwrap_err();
         assert!(!error.had_no_effect(), "{error}");
         assert_eq!(error.response_message(), Some("backend timeout"));
@@ -597,13 +578,13 @@ fn connection_is_reused_for_the_next_call() {
     let server = MockServer::start(|stream| {
         let response = result_response("5").replace("Connection: close\r\n", "");
         stream.write_all(response.as_bytes()).unwrap();
-        read_request(stream).unwrap();
+        Request::read(&*stream).unwrap();
         stream.write_all(response.as_bytes()).unwrap();
     });
     let endpoint = server.endpoint();
     assert_eq!(call_test_method(&endpoint).unwrap(), 5);
     assert_eq!(call_test_method(&endpoint).unwrap(), 5);
-    // The server accepts only one connection. Joining its thread surfaces any panic in it.
+    // The server serves only one connection. Waiting for its request surfaces any panic in it.
     server.into_request();
 }
 
@@ -634,7 +615,7 @@ fn membership_in_an_unknown_format_is_an_error() {
 
 /// Returns a response to a batch whose only result is true.
 fn leader_batch_response() -> String {
-    http_response("200 OK", r#"[{"jsonrpc":"2.0","id":0,"result":true}]"#)
+    format_response("200 OK", r#"[{"jsonrpc":"2.0","id":0,"result":true}]"#)
 }
 
 #[test]
@@ -665,31 +646,7 @@ fn status_client_connects_to_the_address_that_the_caller_resolves() {
 
 /// Starts an HTTPS server whose certificate the test CA has signed, and returns its URL.
 fn start_https_server(response: String) -> String {
-    let certificate = CertificateDer::from_pem_file(format!("{TLS_DIR}/server.pem")).unwrap();
-    let key = PrivateKeyDer::from_pem_file(format!("{TLS_DIR}/server.key")).unwrap();
-    let config = ServerConfig::builder()
-        .with_no_client_auth()
-        .with_single_cert(vec![certificate], key)
-        .unwrap();
-    let config = Arc::new(config);
-
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!(
-        "https://localhost:{}",
-        listener.local_addr().unwrap().port()
-    );
-    spawn(move || {
-        for connection in listener.incoming().flatten() {
-            let session = ServerConnection::new(Arc::clone(&config)).unwrap();
-            let mut stream = StreamOwned::new(session, connection);
-            // A client that does not trust the certificate sends no request.
-            if read_request(&mut stream).is_ok() {
-                _ = stream.write_all(response.as_bytes());
-                _ = stream.flush();
-            }
-        }
-    });
-    url
+    serve_tls(move |_| Response::Raw(response.clone()))
 }
 
 #[test]

@@ -1,14 +1,12 @@
 //! Tests of the observer against mock op-conductors on loopback.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::{Target, Timeouts, observe_targets};
+use crate::http_server::{Response, serve};
 use crate::payload::Hash;
 use crate::status::classify::classify;
 use crate::status::cluster_status::State;
@@ -33,11 +31,16 @@ struct MockCluster {
 }
 
 impl MockCluster {
-    fn call(&mut self, position: usize, request: &Value) -> Result<Value, &'static str> {
+    fn call(
+        &mut self,
+        position: usize,
+        method: &str,
+        params: &Value,
+    ) -> Result<Value, &'static str> {
         let is_healthy = self.unhealthy_id != Some(IDS[position]);
         let members = [0, 1, 2]
             .map(|index| json!({"id": IDS[index], "addr": self.addresses[index], "suffrage": 0}));
-        match request["method"].as_str().unwrap() {
+        match method {
             "conductor_leader" if position == 0 && self.leaderless_responses > 0 => {
                 self.leaderless_responses -= 1;
                 Ok(json!(false))
@@ -50,9 +53,7 @@ impl MockCluster {
                 Ok(json!(false))
             }
             "eth_getBlockByNumber" if !is_healthy => Err("connection refused"),
-            "eth_getBlockByNumber" if request["params"][0] != "latest" => {
-                Err("pruned history unavailable")
-            }
+            "eth_getBlockByNumber" if params[0] != "latest" => Err("pruned history unavailable"),
             _ if position != 0 => {
                 self.refused_calls[position] += 1;
                 Err("refusing to proxy request to non-leader sequencer")
@@ -70,17 +71,17 @@ impl MockCluster {
     fn observe(self, failover: Duration) -> (Observations, [usize; 3]) {
         let cluster = Arc::new(Mutex::new(self));
         let targets = [0, 1, 2].map(|position| {
-            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-            cluster.lock().unwrap().addresses[position] =
-                listener.local_addr().unwrap().to_string();
-            let url = format!("http://{}", listener.local_addr().unwrap());
-            let cluster = Arc::clone(&cluster);
-            thread::spawn(move || {
-                for stream in listener.incoming().flatten() {
-                    // A probe of the Raft port sends no request.
-                    _ = respond(&stream, &cluster, position);
-                }
+            let shared = Arc::clone(&cluster);
+            let address = serve(move |request| {
+                let mut cluster = shared.lock().unwrap();
+                // The clock stands at the time of the head.
+                Response::json_rpc(request, |method, params| {
+                    Ok(cluster.call(position, method, params)?)
+                })
+                .with_date(60)
             });
+            cluster.lock().unwrap().addresses[position] = address.to_string();
+            let url = format!("http://{address}");
             Target::from_url(&url, &[]).unwrap()
         });
         let timeouts = Timeouts {
@@ -92,40 +93,6 @@ impl MockCluster {
         let refused_calls = cluster.lock().unwrap().refused_calls;
         (observations, refused_calls)
     }
-}
-
-/// Reads one batch and responds to it, with a clock that stands at the time of the head.
-fn respond(
-    mut stream: &TcpStream,
-    cluster: &Mutex<MockCluster>,
-    position: usize,
-) -> io::Result<()> {
-    let mut reader = BufReader::new(stream);
-    let mut body = Vec::new();
-    for line in reader.by_ref().lines() {
-        let line = line?;
-        if line.is_empty() {
-            break;
-        }
-        if let Some(len) = line.strip_prefix("content-length: ") {
-            body.resize(len.parse().unwrap(), 0);
-        }
-    }
-    reader.read_exact(&mut body)?;
-
-    let mut responses = Vec::new();
-    for request in serde_json::from_slice::<Vec<Value>>(&body)? {
-        responses.push(match cluster.lock().unwrap().call(position, &request) {
-            Ok(result) => json!({"id": request["id"], "result": result}),
-            Err(message) => json!({"id": request["id"], "error": {"message": message}}),
-        });
-    }
-    let body = Value::Array(responses).to_string();
-    write!(
-        stream,
-        "HTTP/1.1 200 OK\r\ndate: Thu, 01 Jan 1970 00:01:00 GMT\r\ncontent-length: {}\r\n\r\n{body}",
-        body.len()
-    )
 }
 
 #[test]
