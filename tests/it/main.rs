@@ -23,6 +23,8 @@ mod bolt_corruption;
 mod bolt_write_compatibility;
 mod ci_integration;
 mod cli;
+#[cfg(target_os = "linux")]
+mod cluster_simulation;
 mod compact;
 mod corrupt_log;
 mod docker_script;

@@ -1,0 +1,144 @@
+//! Runs `status` and `handover` on simulated clusters with random faults, follows their output, and
+//! checks the result against the truth. docs/development/cluster-simulation.md describes the checks.
+//!
+//! The checks read only the world, the exit status and the JSON output. They use nothing from the
+//! library.
+
+mod access;
+mod faults;
+mod handover;
+mod harm;
+mod operator;
+mod run;
+mod status;
+mod truth;
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Mutex;
+use std::thread;
+use std::time::Duration;
+
+use run::{Run, Severity, Violation};
+
+use crate::common::env_number;
+
+/// The seeds of `cargo test`. Most of them fail with release 0.5.0. A change to the generators gives
+/// each seed another world, so choose the seeds again after one.
+const ORDINARY_SEEDS: &[u64] = &[
+    0, 6, 10, 13, 19, 28, 54, 56, 60, 64, 75, 82, 111, 122, 123, 156, 167, 178, 211, 280, 356, 372,
+    637, 643, 789,
+];
+/// How often a seed is tried before a result counts that a timeout could explain.
+const MAX_ATTEMPTS: usize = 3;
+/// The pause between the starts of two workers, which spreads the load of their first commands.
+const START_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The results of many seeds.
+#[derive(Default)]
+struct Summary {
+    counts: BTreeMap<String, usize>,
+    failed_seeds: Vec<u64>,
+}
+
+/// Runs one seed, and repeats it while its failure may be due to a busy host.
+fn run_seed(seed: u64) -> (Run, Result<(), Violation>) {
+    let mut attempt = 1;
+    loop {
+        let mut run = Run::new(seed, attempt);
+        if attempt > 1 {
+            run.count("seeds", "repeated");
+        }
+        let simulate = if seed % 3 == 2 {
+            handover::simulate
+        } else {
+            status::simulate
+        };
+        let result = catch_unwind(AssertUnwindSafe(|| simulate(&mut run)))
+            .unwrap_or_else(|_| Err(Violation::safety("panic", "see the message above")));
+        match &result {
+            Err(violation)
+                if violation.severity == Severity::IfRepeated && attempt < MAX_ATTEMPTS =>
+            {
+                attempt += 1;
+            }
+            _ => return (run, result),
+        }
+    }
+}
+
+impl Summary {
+    fn add(&mut self, seed: u64, mut run: Run, result: Result<(), Violation>) {
+        if let Err(Violation { check, detail, .. }) = result {
+            println!("seed {seed}: {check}: {detail}\n{}", run.history());
+            println!("  repeat with: just cluster-simulation 1 {seed}\n");
+            run.count("violation", check);
+            self.failed_seeds.push(seed);
+        }
+        run.count("seeds", "total");
+        for label in run.labels {
+            *self.counts.entry(label).or_default() += 1;
+        }
+    }
+}
+
+/// Runs the seeds concurrently, prints how often each fault and verdict occurred, and asserts that
+/// all seeds pass.
+fn assert_seeds_pass(seeds: &[u64]) {
+    let worker_count = usize::try_from(env_number("CLUSTER_WORLDS", 24)).unwrap();
+    let queue = Mutex::new(seeds.iter().copied());
+    let summary = Mutex::new(Summary::default());
+    thread::scope(|scope| {
+        for _ in 0..worker_count.min(seeds.len()) {
+            scope.spawn(|| {
+                loop {
+                    let Some(seed) = queue.lock().unwrap().next() else {
+                        break;
+                    };
+                    let (run, result) = run_seed(seed);
+                    summary.lock().unwrap().add(seed, run, result);
+                }
+            });
+            thread::sleep(START_INTERVAL);
+        }
+    });
+
+    let mut summary = summary.into_inner().unwrap();
+    // A case that the generator never reaches must show up, with a count of zero.
+    for label in [
+        faults::labels(),
+        access::labels(),
+        status::labels(),
+        handover::labels(),
+    ]
+    .concat()
+    {
+        summary.counts.entry(label).or_default();
+    }
+    for (label, count) in &summary.counts {
+        println!("{count:6} {label}");
+    }
+    summary.failed_seeds.sort_unstable();
+    assert!(
+        summary.failed_seeds.is_empty(),
+        "failed seeds: {:?}",
+        summary.failed_seeds
+    );
+}
+
+#[test]
+fn ordinary_seeds_are_safe_and_useful() {
+    assert_seeds_pass(ORDINARY_SEEDS);
+}
+
+#[test]
+#[ignore = "extended: takes more than a minute"]
+fn consecutive_seeds_are_safe_and_useful() {
+    let first_seeds = std::env::var("CLUSTER_SEED").unwrap_or_else(|_| "0".to_owned());
+    let mut seeds = Vec::new();
+    for first in first_seeds.split(',') {
+        let first: u64 = first.trim().parse().expect("CLUSTER_SEED lists numbers");
+        seeds.extend(first..first + env_number("CLUSTER_COUNT", 120));
+    }
+    assert_seeds_pass(&seeds);
+}
