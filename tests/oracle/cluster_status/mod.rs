@@ -5,6 +5,7 @@
 //! `STATUS_SCENARIOS` to parts of their descriptions, separated by commas.
 
 mod cluster;
+mod conformance;
 mod environments;
 mod incidents;
 mod operator;
@@ -60,6 +61,15 @@ async fn unusual_environments_cause_no_false_alarm() {
             two_clusters::check_cluster_in_other_network_namespace(&mut cluster);
         }
     })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn simulated_cluster_answers_like_the_real_programs() {
+    run_alone(
+        "simulated_cluster_answers_like_the_real_programs",
+        conformance::compare_all_events,
+    )
     .await;
 }
 

@@ -28,7 +28,9 @@ pub(crate) fn call(url: &str, method: &str) -> Option<Value> {
 
 /// Calls a method with parameters. Returns `None` if the call fails.
 pub(crate) fn call_with(url: &str, method: &str, params: &Value) -> Option<Value> {
-    send_request(url, method, params)?.get("result").cloned()
+    send_request(url, method, params, REQUEST_TIMEOUT)?
+        .get("result")
+        .cloned()
 }
 
 /// Returns whether a method without parameters succeeds with the result `true`.
@@ -39,7 +41,7 @@ pub(crate) fn returns_true(url: &str, method: &str) -> bool {
 /// Calls a method and returns the error message, which is empty if the call succeeds. Panics if
 /// there is no response.
 pub(crate) fn error_message(url: &str, method: &str, params: &Value) -> String {
-    let response = send_request(url, method, params).unwrap();
+    let response = send_request(url, method, params, REQUEST_TIMEOUT).unwrap();
     response["error"]["message"]
         .as_str()
         .unwrap_or_default()
@@ -63,9 +65,14 @@ pub(crate) fn parse_quantity(value: &Value) -> Option<u64> {
 }
 
 /// Sends one request and returns the response object, or `None` if no valid response arrives.
-fn send_request(url: &str, method: &str, params: &Value) -> Option<Value> {
+pub(crate) fn send_request(
+    url: &str,
+    method: &str,
+    params: &Value,
+    timeout: Duration,
+) -> Option<Value> {
     let config = ureq::Agent::config_builder()
-        .timeout_global(Some(REQUEST_TIMEOUT))
+        .timeout_global(Some(timeout))
         .proxy(None)
         .build();
     let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});

@@ -1,0 +1,348 @@
+//! Sends the same calls to the simulated cluster and to real op-conductor and op-node.
+//!
+//! After each event, every process of both clusters must give the same answer to every query, and
+//! the same op-nodes must receive blocks.
+
+use std::mem::discriminant;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use super::cluster::{LocalCluster, unsafe_head};
+use crate::common::simulated_cluster::Process::{self, Conductor, Node};
+use crate::common::simulated_cluster::{Layout, NodeFlags, SimulatedCluster, World};
+use crate::devnet::{SERVERS, TIMEOUT, rpc};
+
+/// The time for which the heads are watched. It covers two blocks.
+const WATCH_TIME: Duration = Duration::from_millis(2_200);
+/// The keys whose values differ between any two chains, so that only their types are compared.
+const VARIABLE_KEYS: [&str; 9] = [
+    "addr",
+    "addresses",
+    "connected",
+    "hash",
+    "number",
+    "parentHash",
+    "peerID",
+    "timestamp",
+    "version",
+];
+/// The read-only calls. Each goes to both programs, which also compares the missing methods.
+const QUERIES: [(&str, &str); 20] = [
+    ("admin_conductorEnabled", "[]"),
+    ("admin_sequencerActive", "[]"),
+    ("conductor_active", "[]"),
+    ("conductor_clusterMembership", "[]"),
+    ("conductor_leader", "[]"),
+    ("conductor_leaderOverridden", "[]"),
+    ("conductor_leaderWithID", "[]"),
+    ("conductor_paused", "[]"),
+    ("conductor_sequencerHealthy", "[]"),
+    ("conductor_stopped", "[]"),
+    ("eth_chainId", "[]"),
+    ("eth_getBlockByNumber", r#"["latest", false]"#),
+    ("eth_getBlockByNumber", r#"["0x7fffffff", false]"#),
+    ("opp2p_peerStats", "[]"),
+    ("opp2p_self", "[]"),
+    ("optimism_outputAtBlock", r#"["0x0"]"#),
+    ("optimism_outputAtBlock", r#"["0x7fffffff"]"#),
+    ("optimism_rollupConfig", "[]"),
+    ("optimism_syncStatus", "[]"),
+    ("rpc_modules", "[]"),
+];
+
+/// Something that happens to both clusters.
+#[derive(Debug, Clone, Copy)]
+enum Event {
+    Call(Process, &'static str),
+    /// A call of `admin_startSequencer` with the op-node's own head.
+    Start(usize),
+    /// A call of `admin_startSequencer` with the zero hash.
+    TrialStart(usize),
+    Transfer {
+        from: usize,
+        to: usize,
+    },
+    Override(usize, bool),
+    Crash(Process),
+    RestartNode(usize, NodeFlags),
+    StopExecutionClient(usize),
+}
+
+/// The events, which begin on a halted chain with paused op-conductors and the leader 0.
+const EVENTS: &[Event] = &[
+    // Without an unsafe head in Raft, only a manual start on the leader works.
+    Event::Call(Conductor(0), "conductor_resume"),
+    Event::Call(Conductor(0), "conductor_pause"),
+    Event::Call(Node(0), "admin_stopSequencer"),
+    Event::Start(1),
+    Event::TrialStart(0),
+    Event::Start(0),
+    Event::TrialStart(0),
+    // A sequencer that loses leadership stays active, and publishes nothing.
+    Event::Call(Conductor(1), "conductor_transferLeader"),
+    Event::Transfer { from: 1, to: 2 },
+    Event::Transfer { from: 0, to: 0 },
+    Event::Transfer { from: 0, to: 1 },
+    Event::TrialStart(0),
+    // A resumed follower stops its sequencer, and a resumed leader starts its own.
+    Event::Call(Conductor(0), "conductor_resume"),
+    Event::Call(Conductor(1), "conductor_resume"),
+    Event::Call(Conductor(2), "conductor_resume"),
+    Event::Transfer { from: 1, to: 2 },
+    // op-conductor does not notice a stop until it is resumed.
+    Event::Call(Node(2), "admin_stopSequencer"),
+    Event::Call(Conductor(2), "conductor_resume"),
+    // An override changes the answers of a follower, but starts no sequencer.
+    Event::Override(0, true),
+    Event::TrialStart(0),
+    Event::Override(0, false),
+    // An unhealthy leader passes leadership to the only other voter.
+    Event::Crash(Conductor(0)),
+    Event::TrialStart(0),
+    Event::Crash(Node(2)),
+    Event::Call(Conductor(2), "conductor_resume"),
+    // Without its op-conductor, a sequencer publishes only after an override.
+    Event::Crash(Conductor(1)),
+    Event::Call(Node(1), "admin_overrideLeader"),
+    Event::Call(Node(1), "admin_stopSequencer"),
+    // Flags and programs are missing.
+    Event::RestartNode(
+        2,
+        NodeFlags {
+            has_admin_api: false,
+            has_p2p: false,
+            ..NodeFlags::MEMBER
+        },
+    ),
+    Event::Call(Conductor(2), "conductor_resume"),
+    Event::RestartNode(
+        2,
+        NodeFlags {
+            has_conductor: false,
+            has_sequencer: false,
+            ..NodeFlags::MEMBER
+        },
+    ),
+    Event::TrialStart(2),
+    Event::Call(Node(2), "admin_stopSequencer"),
+    Event::StopExecutionClient(2),
+];
+
+/// A real cluster and a simulated one.
+struct Pair {
+    real: LocalCluster,
+    simulated: SimulatedCluster,
+}
+
+pub(super) fn compare_all_events() {
+    let mut pair = Pair::start();
+    pair.wait_until_alike();
+    for event in EVENTS {
+        println!("==== {event:?}");
+        pair.apply(*event);
+    }
+}
+
+impl Pair {
+    fn start() -> Pair {
+        let mut real = LocalCluster::start(1);
+        let mut world = World::new(1_000, 0);
+        // The health of a halted chain would otherwise depend on the speed of this host.
+        world.unsafe_interval_ms = 3_600_000;
+        for host in real.hosts() {
+            let flags = real.conductor_flags.get_mut(&host).unwrap();
+            flags.extend(["--paused", "--healthcheck.unsafe-interval=3600"].map(str::to_owned));
+            // The longest lease that Raft allows keeps a busy host from causing an election.
+            flags.extend(
+                ["--raft.heartbeat-timeout=1s", "--raft.lease-timeout=1s"].map(str::to_owned),
+            );
+            real.start_conductor(&host);
+            world.add_server(real.server_id(&host));
+        }
+        real.transfer_leadership(&real.devnet.host(0));
+        world.form_cluster(&SERVERS);
+        Pair {
+            real,
+            simulated: SimulatedCluster::start(world, Layout::SeparateHosts),
+        }
+    }
+
+    /// Applies an event to both clusters, and compares them.
+    fn apply(&mut self, event: Event) {
+        let world = self.simulated.state().world.clone();
+        let devnet = &mut self.real.devnet;
+        match event {
+            Event::Call(process, method) => return self.change(process, method, [&json!([]); 2]),
+            Event::Start(server) => {
+                let real = json!([unsafe_head(&devnet.host(server))["hash"]]);
+                let simulated = json!([world.servers[server].node.head.hash()]);
+                return self.change(Node(server), "admin_startSequencer", [&real, &simulated]);
+            }
+            Event::TrialStart(server) => {
+                let params = json!([format!("0x{:064x}", 0)]);
+                return self.change(Node(server), "admin_startSequencer", [&params; 2]);
+            }
+            Event::Transfer { from, to } => {
+                let target = &world.servers[to];
+                let real = json!([target.id, devnet.raft_address(to)]);
+                let simulated = json!([target.id, target.raft_address]);
+                return self.change(
+                    Conductor(from),
+                    "conductor_transferLeaderToServer",
+                    [&real, &simulated],
+                );
+            }
+            Event::Override(server, value) => {
+                return self.change(
+                    Conductor(server),
+                    "conductor_overrideLeader",
+                    [&json!([value]); 2],
+                );
+            }
+            Event::Crash(process) => {
+                let (host, program) = match process {
+                    Conductor(server) => (devnet.host(server), "op-conductor"),
+                    Node(server) => (devnet.host(server), "op-node"),
+                };
+                devnet.send_signal(&host, program, rustix::process::Signal::KILL);
+                self.simulated.state().world.crash(process);
+            }
+            Event::RestartNode(server, flags) => self.restart_node(server, flags),
+            Event::StopExecutionClient(server) => {
+                devnet.stop_program(&devnet.host(server), "op-geth");
+                self.simulated.state().world.servers[server]
+                    .node
+                    .is_client_down = true;
+            }
+        }
+        self.wait_until_alike();
+    }
+
+    fn restart_node(&mut self, server: usize, flags: NodeFlags) {
+        let devnet = &mut self.real.devnet;
+        let host = devnet.host(server);
+        let mut args = devnet.standalone_node_flags(&host);
+        args.extend([
+            "--sequencer.stopped".to_owned(),
+            format!("--conductor.rpc={}", devnet.conductor_url(server)),
+            format!("--conductor.enabled={}", flags.has_conductor),
+            format!("--rpc.enable-admin={}", flags.has_admin_api),
+            format!("--sequencer.enabled={}", flags.has_sequencer),
+            format!("--p2p.disable={}", !flags.has_p2p),
+        ]);
+        devnet.start_program(&host, "op-node", &args);
+
+        let mut state = self.simulated.state();
+        state.world.servers[server].node.flags = flags;
+        state.world.restart(Node(server));
+    }
+
+    /// Returns the URL of `process` in the real cluster, and that in the simulated one.
+    fn urls(&self, process: Process) -> [String; 2] {
+        let real = match process {
+            Conductor(server) => self.real.devnet.conductor_url(server),
+            Node(server) => self.real.devnet.node_url(server),
+        };
+        [real, self.simulated.url(process)]
+    }
+
+    /// Returns the real response and the simulated one. A missing response is `null`.
+    fn send(&self, process: Process, method: &str, params: [&Value; 2]) -> [Value; 2] {
+        let urls = self.urls(process);
+        [0, 1].map(|side| {
+            rpc::send_request(&urls[side], method, params[side], TIMEOUT).unwrap_or_default()
+        })
+    }
+
+    /// Sends a call that may change the clusters, and compares its responses and its effects.
+    fn change(&self, process: Process, method: &str, params: [&Value; 2]) {
+        let [real, simulated] = self.send(process, method, params);
+        assert!(
+            is_alike("", &real, &simulated),
+            "real: {real}\nsimulated: {simulated}"
+        );
+        if real.get("result").is_some() {
+            self.wait_until_alike();
+        }
+    }
+
+    /// Lets the simulated cluster settle, and waits until the real one is in the same state.
+    fn wait_until_alike(&self) {
+        self.simulated.state().world.advance(10_000);
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            let differences = self.find_differences();
+            if differences.is_empty() {
+                return;
+            }
+            assert!(
+                Instant::now() < deadline,
+                "{}\n{}",
+                self.real.devnet.log_tails(),
+                differences.join("\n")
+            );
+        }
+    }
+
+    fn find_differences(&self) -> Vec<String> {
+        let mut differences = Vec::new();
+        let earlier_heads = self.heads();
+        sleep(WATCH_TIME);
+        let heads = self.heads();
+        for server in SERVERS {
+            let [real, simulated] =
+                [0, 1].map(|side| heads[server][side] != earlier_heads[server][side]);
+            if real != simulated {
+                differences.push(format!(
+                    "op-node {server} gets blocks: real {real}, simulated {simulated}"
+                ));
+            }
+        }
+
+        for process in [SERVERS.map(Conductor), SERVERS.map(Node)].concat() {
+            for (method, params) in QUERIES {
+                let params: Value = serde_json::from_str(params).unwrap();
+                let [real, simulated] = self.send(process, method, [&params; 2]);
+                if !is_alike("", &real, &simulated) {
+                    differences.push(format!(
+                        "{process:?} {method}{params}: real {real}, simulated {simulated}"
+                    ));
+                }
+            }
+        }
+        differences
+    }
+
+    fn heads(&self) -> [[Option<Value>; 2]; 3] {
+        SERVERS.map(|server| self.urls(Node(server)).map(|url| rpc::unsafe_head(&url)))
+    }
+}
+
+/// Returns whether the `simulated` value of `key` matches the `real` one, which may have more keys.
+fn is_alike(key: &str, real: &Value, simulated: &Value) -> bool {
+    if VARIABLE_KEYS.contains(&key) {
+        return discriminant(real) == discriminant(simulated);
+    }
+    match (real, simulated) {
+        (Value::Object(real), Value::Object(simulated)) => simulated
+            .iter()
+            .all(|(key, value)| real.get(key).is_some_and(|real| is_alike(key, real, value))),
+        (Value::Array(real), Value::Array(simulated)) => {
+            real.len() == simulated.len()
+                && real
+                    .iter()
+                    .zip(simulated)
+                    .all(|(real, simulated)| is_alike(key, real, simulated))
+        }
+        // A real error also has addresses and hashes between its parts.
+        (Value::String(real), Value::String(simulated)) if key == "message" => {
+            simulated.split(": ").all(|part| real.contains(part))
+        }
+        (Value::String(real), Value::String(simulated)) if real.starts_with("0x") => {
+            real.len() == simulated.len()
+        }
+        _ => real == simulated,
+    }
+}
