@@ -290,7 +290,12 @@ fn publish(
             findings: Vec::new(),
         });
     }
-    output.inherit_owner(manifest.files.iter().map(|file| file.uid))?;
+    // A cluster.json that everyone may read discloses nothing, whoever owns it.
+    let private_files = manifest
+        .files
+        .iter()
+        .filter(|file| file.path != CLUSTER_FILE || file.mode & 0o004 == 0);
+    output.inherit_owner(private_files.map(|file| file.uid))?;
     Ok(output.publish(staged_name, candidate_names(&name, extension))?)
 }
 

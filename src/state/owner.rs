@@ -42,7 +42,10 @@ pub(super) fn restored_owner(root: &Root, dir: &StateDir, recorded: Owner) -> Op
         read_owner(root.path())
     };
     let existing = server_owner(dir);
-    first_service_user([existing, of_root, Some(recorded)]).or(existing)
+    first_service_user([existing])
+        .or_else(|| cluster_owner(root.path(), &[]))
+        .or(first_service_user([of_root, Some(recorded)]))
+        .or(existing)
 }
 
 fn first_service_user(owners: impl IntoIterator<Item = Option<Owner>>) -> Option<Owner> {

@@ -194,3 +194,33 @@ fn backup_into_a_server_directory_that_cannot_be_listed_is_refused() {
     );
     assert_eq!(host.run("ls -A state/a/backups").stdout, b"");
 }
+
+#[test]
+#[ignore = "extended: needs root"]
+fn restore_by_root_takes_the_owner_of_the_other_servers_without_a_warning() {
+    let host = Host::new();
+    host.expect(
+        0,
+        "chown -R 4712 state; ./tool backup state old; chown -R 4711 state",
+    );
+    host.expect(
+        0,
+        "chown 0 state; rm -r state/b; ./tool restore old state --force >out",
+    );
+    host.expect(1, "grep NODE-007 out");
+    host.expect(0, "$SERVICE verify state");
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn backup_by_root_is_usable_although_root_owns_the_cluster_file() {
+    let host = Host::new();
+    host.expect(
+        0,
+        "chown 0 state/cluster.json; chmod 644 state/cluster.json",
+    );
+    host.expect(
+        0,
+        "./tool backup state backups; $SERVICE backups verify backups",
+    );
+}
