@@ -97,14 +97,27 @@ pub(super) fn check_blocks_kept(
 
 /// Returns the fate of a block of `server`, and the restored unsafe head that decides it.
 ///
-/// Unless the same server keeps the block, a majority must. The others could otherwise elect a
-/// leader that lacks it.
+/// Unless the same server keeps the block, a majority of the voters must. The others could
+/// otherwise elect a leader that lacks it.
 fn fate_in_cluster(
     server: &str,
     tip: &Tip,
     restored: &[Node],
     ancestry: &Ancestry,
 ) -> (Fate, Option<Head>) {
+    let newest = restored.iter().max_by_key(|node| {
+        let (index, term) = node.last();
+        (term, index)
+    });
+    let members = newest
+        .and_then(Node::members)
+        .map(|latest| latest.configuration)
+        .unwrap_or_default();
+    let voter_ids: BTreeSet<&str> = members.voters().map(|voter| voter.id.as_str()).collect();
+    let has_voter = restored
+        .iter()
+        .any(|node| voter_ids.contains(node.id.as_str()));
+
     let mut fates = Vec::new();
     for node in restored {
         let fate = fate_on_server(tip, node, ancestry);
@@ -112,7 +125,9 @@ fn fate_in_cluster(
         if fate == Fate::Kept && node.id == server {
             return (fate, head);
         }
-        fates.push((fate, head));
+        if !has_voter || voter_ids.contains(node.id.as_str()) {
+            fates.push((fate, head));
+        }
     }
     // A majority does at least as well as the server in the middle.
     fates.sort_by_key(|(fate, head)| (*fate, Reverse(head.map(|head| head.number))));

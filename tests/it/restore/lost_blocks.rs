@@ -12,7 +12,9 @@ use tempfile::TempDir;
 use super::finding_ids::{CURRENT_STATE_UNREADABLE, LOG_ROLLBACK, PARTIAL_RESTORE};
 use super::{ABC, numbers_in, restore};
 use crate::backup::back_up;
-use crate::common::state::{append_log_entry, create_test_cluster, read_file_tree, run};
+use crate::common::state::{
+    append_log_entry, create_test_cluster, read_file_tree, run, write_file_tree,
+};
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{
     Entry, block, block_chain, identical_servers, noops, zero_log_metas,
@@ -241,4 +243,26 @@ fn replaced_directory_is_never_a_destination() {
         assert_eq!(restore(backup.path(), &destination, &["--force"]).0, 1);
     }
     assert!(read_file_tree(current.path()) == before);
+}
+
+#[test]
+fn directories_of_other_servers_than_voters_do_not_keep_a_block() {
+    let old = identical_servers(&[noops(2, 10), block_chain(1)].concat());
+    let ahead = identical_servers(&[noops(2, 10), block_chain(2)].concat());
+    fs::remove_dir_all(old.path().join("a")).unwrap();
+    for name in ["a", "a.bak", "a.old"] {
+        write_file_tree(
+            &old.path().join(name),
+            &read_file_tree(&ahead.path().join("a")),
+        );
+    }
+    let backups = temp_dir();
+    back_up(old.path(), backups.path(), &[]);
+
+    let current = identical_servers(&block_chain(2));
+    assert_names_blocks(
+        &dry_run(backups.path(), current.path(), &[]),
+        "error",
+        &[102],
+    );
 }
