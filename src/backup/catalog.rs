@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::SUMS_FILE;
 use super::condition::Condition;
 use super::error::Error;
 use super::info::BackupInfo;
@@ -89,8 +90,8 @@ pub(crate) struct LatestBackupTime<'a> {
 /// Lists the backups in `directory`, oldest first, without verifying them.
 ///
 /// A backup that cannot be opened is sorted by the time in its name, and one that is dated in the
-/// future by its unsafe head. A backup that a user has renamed is listed only if it can be opened.
-/// [`prune`](super::prune) never removes a renamed or linked one.
+/// future by its unsafe head. A backup that a user has renamed is listed too.
+/// [`prune`](super::prune) never removes a renamed backup or a symbolic link.
 pub fn list(directory: &Path) -> Result<Vec<BackupInfo>, Error> {
     let entries = Catalog::read(directory)?.entries;
     Ok(entries.into_iter().map(|entry| entry.info).collect())
@@ -101,9 +102,9 @@ impl Catalog {
     pub(crate) fn read(directory: &Path) -> Result<Catalog, Error> {
         let mut entries = Vec::new();
         for (name, naming) in find_backup_names(directory)? {
-            let entry = CatalogEntry::read(directory, name, naming);
-            let is_unrelated = naming == Naming::Renamed && entry.info.problem.is_some();
-            if !is_unrelated && !was_removed(&entry.path) {
+            if let Some(entry) = CatalogEntry::read(directory, name, naming)
+                && !was_removed(&entry.path)
+            {
                 entries.push(entry);
             }
         }
@@ -179,9 +180,17 @@ impl Catalog {
 }
 
 impl CatalogEntry {
-    fn read(directory: &Path, name: String, naming: Naming) -> CatalogEntry {
+    /// Returns `None` if the entry turns out to be no backup.
+    fn read(directory: &Path, name: String, naming: Naming) -> Option<CatalogEntry> {
         let path = directory.join(&name);
         let opened = Backup::open(&path);
+        if naming == Naming::Renamed
+            && opened
+                .as_ref()
+                .is_err_and(|error| is_unrelated(&path, error))
+        {
+            return None;
+        }
         let manifest = match &opened {
             Ok(backup) if backup.has_modified_manifest() => ManifestStatus::Corrupt,
             Ok(_) => ManifestStatus::Intact,
@@ -200,7 +209,7 @@ impl CatalogEntry {
         let is_from_future = info
             .created
             .is_some_and(|created| created.duration_since(utc_now()) > MAX_CLOCK_SKEW);
-        CatalogEntry {
+        Some(CatalogEntry {
             path,
             info,
             is_from_future,
@@ -210,7 +219,7 @@ impl CatalogEntry {
             servers,
             empty_ids: BTreeSet::new(),
             condition: OnceCell::new(),
-        }
+        })
     }
 
     /// Returns the condition of the backup, which the first call verifies.
@@ -285,6 +294,13 @@ impl CatalogEntry {
             .filter_map(|server| server.info.configuration.as_ref())
             .max_by_key(|configuration| configuration.index)
     }
+}
+
+/// Returns whether `error`, from opening an entry without a backup's name, shows that the entry is
+/// something else. A truncated or unreadable archive may well be a backup.
+fn is_unrelated(path: &Path, error: &Error) -> bool {
+    let has_checksums = matches!(presence(&path.join(SUMS_FILE)), Ok(Presence::File));
+    error.is_corruption() && !matches!(error, Error::Archive { .. }) && !has_checksums
 }
 
 /// Returns whether a backup that was seen earlier is gone, as after a concurrent `prune`.

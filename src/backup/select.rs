@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::catalog::{Catalog, CatalogEntry, ManifestStatus};
 use super::condition::{Corruption, Grade};
 use super::error::{Error, NoBackup};
+use super::names::has_backup_name;
 use crate::cluster::find_member_id;
 use crate::report::{lossy_path, with_sources};
 
@@ -263,13 +264,21 @@ impl<'a> Choice<'a> {
         }
 
         for entry in others {
-            if entry.manifest == ManifestStatus::Unreadable {
-                self.skip(
-                    entry,
-                    SkipCause::Unreadable,
-                    entry.info.problem.as_deref().unwrap_or_default(),
-                );
-            }
+            let cause = match entry.manifest {
+                ManifestStatus::Unreadable => SkipCause::Unreadable,
+                // Without a date in its name, this may have been the latest backup.
+                ManifestStatus::Corrupt
+                    if entry.info.created.is_none() && !has_backup_name(&entry.path) =>
+                {
+                    SkipCause::Corrupt
+                }
+                ManifestStatus::Corrupt | ManifestStatus::Intact => continue,
+            };
+            self.skip(
+                entry,
+                cause,
+                entry.info.problem.as_deref().unwrap_or_default(),
+            );
         }
     }
 

@@ -304,3 +304,21 @@ fn json_of_recover_plan_names_a_more_advanced_backup() {
     assert_eq!(output["skipped"][0]["backup"], advanced);
     assert_eq!(output["skipped"][0]["blocks_lost"], 5);
 }
+
+#[test]
+fn truncated_archive_is_reported_although_it_was_renamed() {
+    let backups = Backups::new();
+    backups.add_in(2020, &cluster_at(101));
+    fs::write(
+        backups.path("backups", "before-upgrade.tar.zst"),
+        b"\x28\xb5\x2f\xfd\x04",
+    )
+    .unwrap();
+
+    assert_eq!(backups.run("backups verify backups").0, 1);
+    let (code, restored, _) = backups.run("restore backups new --dry-run");
+    assert_eq!(
+        (code, &restored["skipped"][0]["cause"]),
+        (0, &json!("corrupt"))
+    );
+}
