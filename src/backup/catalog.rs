@@ -282,6 +282,14 @@ impl CatalogEntry {
             .map(|server| server.id.as_str())
     }
 
+    /// Returns whether the backup's cluster has a member in common with `members`.
+    pub(super) fn shares_member_with(&self, members: &Configuration) -> bool {
+        self.configuration().is_some_and(|latest| {
+            let servers = latest.servers.clone();
+            have_common_member(&Configuration { servers }, members)
+        })
+    }
+
     /// Returns the address of the first member, by which messages name the cluster.
     pub(super) fn first_address(&self) -> Option<&str> {
         Some(&self.configuration()?.servers.first()?.address)

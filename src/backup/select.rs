@@ -11,7 +11,9 @@ use super::condition::{Corruption, Grade};
 use super::error::{Error, NoBackup};
 use super::names::has_backup_name;
 use crate::cluster::find_member_id;
+use crate::raft::Configuration;
 use crate::report::{lossy_path, with_sources};
+use crate::state::{CheckLevel, Node, ServerDirs};
 
 /// The backups that were chosen from a directory.
 #[derive(Debug)]
@@ -53,12 +55,17 @@ pub(crate) enum SkipCause {
 }
 
 /// Chooses the latest backups in `directory` that together hold all voters, or `only_server`. They
-/// all belong to the cluster of the latest backup.
+/// all belong to one cluster: that of the state in `destination` if it has a backup, and otherwise
+/// that of the latest backup.
 ///
 /// An unusable backup is always skipped. One whose only corruption is a wrong block hash is skipped
 /// only if an older backup of the same servers is intact. An error about the cluster is not
 /// corruption, and is left to the safety checks of the caller.
-pub(crate) fn select(directory: &Path, only_server: Option<&str>) -> Result<Selection, Error> {
+pub(crate) fn select(
+    directory: &Path,
+    only_server: Option<&str>,
+    destination: Option<&Path>,
+) -> Result<Selection, Error> {
     let catalog = Catalog::read(directory)?;
     let mut choice = Choice {
         candidates: catalog
@@ -71,7 +78,7 @@ pub(crate) fn select(directory: &Path, only_server: Option<&str>) -> Result<Sele
         chosen: Vec::new(),
         skipped: Vec::new(),
     };
-    choice.keep_one_cluster(directory)?;
+    choice.keep_one_cluster(directory, destination)?;
     choice.choose_latest()?;
     choice.report_contradictions();
     choice.into_selection(directory)
@@ -87,15 +94,19 @@ struct Choice<'a> {
 }
 
 impl<'a> Choice<'a> {
-    /// Removes the candidates of all clusters but that of the latest backup, even if it is corrupt.
-    fn keep_one_cluster(&mut self, directory: &Path) -> Result<(), Error> {
+    /// Removes the candidates of all clusters but one, even if its latest backup is corrupt.
+    fn keep_one_cluster(
+        &mut self,
+        directory: &Path,
+        destination: Option<&Path>,
+    ) -> Result<(), Error> {
         let mut with_state = self.candidates.clone();
         with_state.retain(|entry| !entry.is_empty(self.only_server));
         let is_latest_identified = with_state
             .first()
             .is_some_and(|entry| entry.cluster.is_some());
         let mut clusters = BTreeSet::new();
-        let latest_of_each: Vec<_> = with_state
+        let mut latest_of_each: Vec<_> = with_state
             .into_iter()
             .filter(|entry| {
                 entry
@@ -103,6 +114,11 @@ impl<'a> Choice<'a> {
                     .is_some_and(|cluster| clusters.insert(cluster))
             })
             .collect();
+        if latest_of_each.len() > 1
+            && let Some(members) = destination.and_then(read_members)
+        {
+            latest_of_each.sort_by_key(|entry| !entry.shares_member_with(&members));
+        }
         let Some((latest, others)) = latest_of_each.split_first() else {
             return Ok(());
         };
@@ -118,7 +134,7 @@ impl<'a> Choice<'a> {
 
         for other in others {
             let reason = format!(
-                "it belongs to the cluster of {}, but the latest backup belongs to the cluster of {}",
+                "it belongs to the cluster of {}, but the chosen backup belongs to the cluster of {}",
                 other.first_address().unwrap_or_default(),
                 latest.first_address().unwrap_or_default()
             );
@@ -353,6 +369,17 @@ impl SkippedBackup {
             blocks_lost: None,
         }
     }
+}
+
+/// Returns the members that the state in `directory` lists. Unreadable state is left to the safety
+/// checks of the caller.
+fn read_members(directory: &Path) -> Option<Configuration> {
+    let servers = ServerDirs::find(directory).ok()?;
+    let latest = servers
+        .dirs()
+        .iter()
+        .find_map(|dir| Node::load(dir, CheckLevel::Content).ok()?.members())?;
+    Some(Configuration::clone(&latest.configuration))
 }
 
 /// Returns whether a backup holds the server `id`, or has no manifest to rule that out.

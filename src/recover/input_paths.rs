@@ -109,7 +109,7 @@ impl Inputs {
 
     /// Adds the newest backup of each server from a directory of backups.
     fn add_newest_backups(&mut self, directory: &Path) -> Result<(), Error> {
-        let selection = backup::select(directory, None)?;
+        let selection = backup::select(directory, None, None)?;
         self.skipped_backups.extend(selection.skipped);
         for path in &selection.backups {
             self.add_path(path)?;

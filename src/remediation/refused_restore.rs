@@ -105,7 +105,7 @@ fn is_healthy(report: &Report) -> bool {
 /// Chooses a recovery from the plan's backup. If that holds a single server, the backups of the
 /// other servers in the same directory are included.
 fn choose_backups_to_recover(plan: &RestorePlan) -> RestartMethod {
-    if let Ok(selection) = backup::select(parent(&plan.backup), None)
+    if let Ok(selection) = backup::select(parent(&plan.backup), None, Some(&plan.backup))
         && plan.is_refused_by(FindingId::RestoreSingleServer)
         && selection.backups.len() > 1
     {

@@ -23,8 +23,13 @@ pub(crate) enum LatestBackup {
 }
 
 /// Returns `path` if it is a backup or replaced state. For a directory of backups, returns the
-/// latest intact backup of `server_id`, or by default of all servers.
-pub(crate) fn choose_backup(path: &Path, server_id: Option<&str>) -> Result<BackupChoice, Error> {
+/// latest intact backup of `server_id`, or by default of all servers. Among several clusters, that
+/// of the state in `destination` is preferred.
+pub(crate) fn choose_backup(
+    path: &Path,
+    server_id: Option<&str>,
+    destination: &Path,
+) -> Result<BackupChoice, Error> {
     if !is_directory_of_backups(path)? {
         return Ok(BackupChoice {
             latest: LatestBackup::Restorable(path.to_owned()),
@@ -35,7 +40,7 @@ pub(crate) fn choose_backup(path: &Path, server_id: Option<&str>) -> Result<Back
     let Selection {
         mut backups,
         skipped,
-    } = backup::select(path, server_id)?;
+    } = backup::select(path, server_id, Some(destination))?;
     let latest = if backups.len() == 1 {
         LatestBackup::Restorable(backups.remove(0))
     } else {

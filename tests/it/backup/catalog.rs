@@ -322,3 +322,15 @@ fn truncated_archive_is_reported_although_it_was_renamed() {
         (0, &json!("corrupt"))
     );
 }
+
+#[test]
+fn restore_prefers_the_cluster_of_its_destination() {
+    let backups = Backups::new();
+    let own = backups.add_in(2020, &cluster_at(101));
+    assert_eq!(backups.run("restore backups new --force").0, 0);
+    backups.add_in(2021, &other_cluster_at(105));
+
+    let (code, restored, stderr) = backups.run("restore backups new --dry-run");
+    assert_eq!(code, 0, "{stderr}");
+    assert_eq!(restored["plan"]["backup"], own);
+}

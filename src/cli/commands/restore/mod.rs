@@ -171,8 +171,11 @@ impl Options {
 
     /// Returns the backup to restore, and the corrupt backups that were skipped in favor of it.
     fn select_backup(&self) -> Result<(PathBuf, Vec<SkippedBackup>), Failure> {
-        let BackupChoice { latest, skipped } =
-            restore::choose_backup(&self.backup_dir, self.node.as_deref())?;
+        let BackupChoice { latest, skipped } = restore::choose_backup(
+            &self.backup_dir,
+            self.node.as_deref(),
+            self.state_dir.path(),
+        )?;
         report_skipped(&skipped);
         let backups = match latest {
             LatestBackup::Restorable(backup) => return Ok((backup, skipped)),
