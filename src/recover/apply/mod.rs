@@ -200,19 +200,19 @@ impl LockedGroup<'_> {
             !self.group.is_server_dir() && all_servers.iter().any(TargetServer::needs_write);
 
         if ids_to_write.is_empty() && !needs_cluster_file {
-            return Ok(PreparedGroup::UpToDate(self.replacement));
+            return Ok(PreparedGroup::UpToDate(Box::new(self.replacement)));
         }
         let stage = stage_group(self.replacement, self.group, &ids_to_write, plan, file)?;
-        Ok(PreparedGroup::Staged(stage))
+        Ok(PreparedGroup::Staged(Box::new(stage)))
     }
 }
 
 /// A locked group of servers that is ready to be committed.
 enum PreparedGroup {
     /// The new state is staged and verified.
-    Staged(Stage),
+    Staged(Box<Stage>),
     /// Nothing needs to be written.
-    UpToDate(Replacement),
+    UpToDate(Box<Replacement>),
 }
 
 impl PreparedGroup {
