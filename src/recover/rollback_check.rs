@@ -55,7 +55,10 @@ fn newest_directories(inputs: &[Input]) -> Vec<StateDir> {
             continue;
         }
         let newest = newest_by_id.entry(&input.facts.id).or_insert(input);
-        if input.facts.last_log_id() > newest.facts.last_log_id() {
+        // The hash breaks ties, so that the order of the arguments does not matter.
+        if (input.facts.last_log_id(), &input.facts.sha256)
+            > (newest.facts.last_log_id(), &newest.facts.sha256)
+        {
             *newest = input;
         }
     }

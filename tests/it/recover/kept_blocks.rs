@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::*;
 use crate::common::command::command;
+use crate::common::log_corruption::corrupt_block;
 use crate::common::state::run_in;
 use crate::fixtures::execution_client::start_rpc_server;
 
@@ -189,6 +190,22 @@ fn last_proposal_needs_no_override_if_the_block_that_replaced_it_is_compacted() 
     let output = cluster.plan_both_ways();
     assert_eq!(output["refused_by"], json!([]));
     assert_eq!(severity(&output, UNCOMMITTED_BLOCK_DISCARDED), Some("note"));
+}
+
+#[test]
+fn order_of_two_equally_long_logs_of_one_server_does_not_matter() {
+    let cluster = StoppedCluster::new();
+    let copy = StoppedCluster::new();
+    let blocks = main_branch(102);
+    cluster.store_blocks("a", &blocks);
+    cluster.store_blocks("b", &blocks);
+    copy.store_blocks("b", &blocks);
+    corrupt_block(&copy.state.join("b").join(LOG_FILE), &blocks[1].encode());
+
+    let altered = copy.server("b");
+    let (_, first) = cluster.recover(&format!("plan state/a state/b {altered}"));
+    let (_, second) = cluster.recover(&format!("plan state/a {altered} state/b"));
+    assert_eq!(first["refused_by"], second["refused_by"]);
 }
 
 #[test]
