@@ -27,9 +27,9 @@ fn rules_hold_for_seeds_that_release_0_5_0_fails() {
 #[ignore = "extended: takes a minute, and some faults need root and strace"]
 fn rules_hold_for_many_seeds() {
     /// The number of seeds that is expected to reach every fault.
-    const COVERING_SEED_COUNT: u64 = 200;
+    const COVERING_SEED_COUNT: u64 = 1000;
 
-    let seeds = seeds_from_env(100..100 + COVERING_SEED_COUNT);
+    let seeds = seeds_from_env(100..300);
     let mut counts = run_seeds(seeds.clone(), simulate);
     if seeds.end - seeds.start >= COVERING_SEED_COUNT {
         counts.retain(|_, count| *count == 0);

@@ -234,7 +234,14 @@ fn restore_latest(world: &mut World, backups: &[Backup]) {
     let has_blocks = backups
         .iter()
         .any(|backup| !backup.is_corrupt && !backup.valuable_disks(world).is_empty());
-    if has_blocks && !has_unreadable_backup && !backups.iter().any(Backup::is_foreign) {
+    // A plan from a nonvoter needs `--initial-leader`.
+    let mut disks = backups.iter().flat_map(|backup| &backup.disks);
+    let has_nonvoter = disks.any(|disk| disk.has_run() && !disk.is_voter());
+    if has_blocks
+        && !has_nonvoter
+        && !has_unreadable_backup
+        && !backups.iter().any(Backup::is_foreign)
+    {
         world.check(
             "backups: a valid backup yields a plan, or is named in the refusal",
             planned_head(&plan).is_some() || backups.iter().any(|backup| names(&plan, backup)),
