@@ -69,7 +69,11 @@ impl<'a> ClientComparison<'a> {
     /// Returns the findings of `recover plan` about the clients of named servers. The client of a
     /// bare URL has a stricter check of its own.
     pub(super) fn check_for_plan(&self, members: &Configuration) -> Vec<Finding> {
-        let can_start = !self.ready_voters(members).is_empty();
+        let is_bare_client_ready = self
+            .clients
+            .iter()
+            .any(|client| client.server.is_none() && self.fit(client) == ClientFit::Ready);
+        let can_start = is_bare_client_ready || !self.ready_voters(members).is_empty();
         let mut findings = Vec::new();
         for client in self.clients {
             let Some(id) = &client.server else { continue };

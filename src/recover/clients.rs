@@ -141,6 +141,7 @@ pub(crate) fn observe_clients(
         let Ok(latest) = client.latest else { continue };
         let mut heights = heights.clone();
         if client.kind == ClientKind::OpNode {
+            // An op-node on a fork still has the oldest stored block, which identifies its chain.
             heights.extend(base_height);
         }
         client.ancestors = heights
@@ -151,7 +152,7 @@ pub(crate) fn observe_clients(
             client.payload = address.payload(latest);
         }
     }
-    exclude_other_chains(&mut clients, &stored_hashes, base_height);
+    exclude_other_chains(&mut clients, &stored_hashes);
     clients.sort_by_key(|client| (client.server.clone(), client.kind));
     clients
 }
@@ -160,13 +161,8 @@ pub(crate) fn observe_clients(
 /// chains.
 ///
 /// Raft state does not name its chain. An op-node that has a stored block shows which genesis block
-/// is the right one. Without such a witness, an op-node is excluded only if it already differs at
-/// `base_height`, below all stored blocks.
-fn exclude_other_chains(
-    clients: &mut [ObservedClient],
-    stored_hashes: &HashSet<Hash>,
-    base_height: Option<u64>,
-) {
+/// is the right one. Without such a witness none is excluded, because a fork looks the same.
+fn exclude_other_chains(clients: &mut [ObservedClient], stored_hashes: &HashSet<Hash>) {
     let own_genesis = clients
         .iter()
         .filter(|client| {
@@ -176,18 +172,10 @@ fn exclude_other_chains(
         })
         .find_map(|client| client.genesis);
     for client in clients {
-        let is_other_chain = match (own_genesis, client.genesis) {
-            (Some(own), Some(genesis)) => genesis != own,
-            _ => {
-                client
-                    .blocks()
-                    .any(|block| Some(block.number) == base_height)
-                    && client
-                        .blocks()
-                        .all(|block| !stored_hashes.contains(&block.hash))
-            }
-        };
-        if client.kind == ClientKind::OpNode && is_other_chain {
+        if own_genesis
+            .zip(client.genesis)
+            .is_some_and(|(own, genesis)| own != genesis)
+        {
             client.latest = Err("it follows another chain than the Raft state".to_owned());
             client.ancestors.clear();
             client.is_sequencing = None;

@@ -340,7 +340,8 @@ pub(super) fn check_release_decodes_head(head: &Head, release: Option<Release>) 
 /// op-conductor could not start sequencing otherwise (RECOVER-007).
 pub(super) fn check_execution_client(head: &Head, client: ExecutionClient) -> Option<Finding> {
     let message = explain_head_mismatch(head, &client.head, "the planned head")?;
-    let hint = "stop sequencing, and use the execution client's latest block as the head";
+    let hint = "stop sequencing, and use the execution client's latest block as the head, by \
+                leaving out --head and --block";
     Some(Finding::error(FindingId::RecoveryExecutionClientMismatch, message).hint(hint))
 }
 

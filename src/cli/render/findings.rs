@@ -82,7 +82,6 @@ pub(crate) fn finding_text(finding: &Finding) -> String {
 fn flags_for_hint(id: FindingId) -> Option<&'static str> {
     match id {
         FindingId::RecoveryRisksSplitBrain => Some("--set ID=HOST:PORT"),
-        FindingId::RecoveryExecutionClientMismatch => Some("--execution-rpc alone"),
         FindingId::RestoreDirectoryNameMismatch => Some("--state-dir"),
         _ => None,
     }
