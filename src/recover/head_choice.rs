@@ -154,7 +154,11 @@ fn choose_default_head(seen: &SeenBlocks<'_>) -> Result<ChosenHead, Error> {
         .into_iter()
         .filter(|candidate| seen.keeps_source_head((&candidate.head).into()))
         .min_by_key(|candidate| Reverse(candidate.head.number));
-    if let Some(highest) = highest {
+    // A client at the source's own head does not settle an ambiguity, because it may be outdated.
+    if let Some(highest) = highest
+        && (source.facts().last_head.is_none()
+            || Some(highest.head.number) > source.facts().head_number())
+    {
         return Ok(highest);
     }
     refuse_ambiguous_head(source.facts())?;

@@ -12,7 +12,7 @@ use super::replacement_traces::ReplacementTraces;
 use super::stored_heads::{HeadTracker, LoggedBlock, WhichHead, read_head};
 use super::{Error, copy_detection};
 use crate::durable;
-use crate::payload::StoredHead;
+use crate::payload::{Envelope, StoredHead};
 use crate::raft::{Index, Log, LogType, Term};
 use crate::report::Severity;
 use crate::state::entries::block_head;
@@ -150,6 +150,25 @@ impl Input {
                 Ok(which.select(highest.as_ref(), last.as_ref()).cloned())
             }
         }
+    }
+
+    /// Returns the encoding of `block`, which is the highest or the last block, if it can be read
+    /// and matches its hash.
+    pub(super) fn read_valid_head(&self, block: LoggedBlock) -> Option<Vec<u8>> {
+        let which = if Some(block) == self.tip() {
+            WhichHead::Highest
+        } else {
+            WhichHead::Last
+        };
+        let bytes = self.read_head(which).ok()??;
+        Envelope::decode(&bytes).ok()?.check_hash().ok()?;
+        Some(bytes)
+    }
+
+    /// Returns the block that was stored last if it is not the highest, as after a reorg.
+    pub(super) fn last_block_if_not_tip(&self) -> Option<LoggedBlock> {
+        self.facts.last_head.as_ref()?;
+        self.recent_blocks.last().copied()
     }
 
     /// Returns the server's head. If a corrupt snapshot has lost it, this is the log's last block.

@@ -10,8 +10,8 @@ use super::clients::ObservedClient;
 use super::input::Input;
 use super::quorum_coverage::Coverage;
 use super::source_server::SourceServer;
-use super::stored_heads::{LoggedBlock, WhichHead};
-use crate::payload::{Ancestry, BlockRef, Envelope, Hash, Relation};
+use super::stored_heads::LoggedBlock;
+use crate::payload::{Ancestry, BlockRef, Hash, Relation};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId};
 use crate::state::TERM_DISTANCE;
@@ -72,7 +72,7 @@ pub(super) fn describe_discarded(ancestry: &Ancestry, tip: BlockRef, head: Block
     )
 }
 
-/// The newest block of an input, if the source server's log does not account for it.
+/// The highest or the last block of an input, if the source server's log does not account for it.
 pub(super) struct OtherTip<'a> {
     pub(super) input: &'a Input,
     pub(super) block: LoggedBlock,
@@ -110,8 +110,14 @@ impl<'a> SeenBlocks<'a> {
 
         let mut other_tips = Vec::new();
         let source_blocks = &source.input.recent_blocks;
-        for input in inputs {
-            let Some(block) = input.tip() else { continue };
+        let tips = inputs.iter().flat_map(|input| {
+            input
+                .tip()
+                .into_iter()
+                .chain(input.last_block_if_not_tip())
+                .map(move |block| (input, block))
+        });
+        for (input, block) in tips {
             // If the source's log has replaced this block, the cluster has abandoned it already.
             if source_blocks
                 .iter()
@@ -120,7 +126,7 @@ impl<'a> SeenBlocks<'a> {
             {
                 continue;
             }
-            let payload = read_valid_head(input);
+            let payload = input.read_valid_head(block);
             let is_corrupt_duplicate =
                 payload.is_none() && source_blocks.iter().any(|own| own.is_same_entry(&block));
             if !is_corrupt_duplicate {
@@ -230,8 +236,7 @@ impl<'a> SeenBlocks<'a> {
     /// keeps. That is only a warning, because op-conductor ignores such a block too.
     /// (op-conductor consensus/raft_fsm.go Apply)
     fn check_last_source_block(&self, head: BlockRef) -> Option<Finding> {
-        self.source.facts().last_head.as_ref()?;
-        let last = BlockRef::from(*self.source.input.recent_blocks.last()?);
+        let last = BlockRef::from(self.source.input.last_block_if_not_tip()?);
         if fate(&self.ancestry, last, head) != Fate::OtherBranch {
             return None;
         }
@@ -328,11 +333,4 @@ fn was_overwritten(
             .iter()
             .any(|own| own.term == block.term && own.index >= block.index);
     is_only_lost_block && is_same_history
-}
-
-/// Returns the input's highest block, if it can be read and matches its hash.
-fn read_valid_head(input: &Input) -> Option<Vec<u8>> {
-    let bytes = input.read_head(WhichHead::Highest).ok()??;
-    Envelope::decode(&bytes).ok()?.check_hash().ok()?;
-    Some(bytes)
 }

@@ -399,3 +399,25 @@ fn apply_warns_about_clients_that_are_behind_or_down() {
     assert_eq!(severity(&output, CLIENT_BEHIND), Some("warning"));
     assert_eq!(severity(&output, NOT_CHECKED), Some("warning"));
 }
+
+#[test]
+fn reorg_in_a_log_is_not_undone_silently() {
+    let cluster = StoppedCluster::new();
+    let with_reorg = [main_branch(104), other_branch(101).split_off(1)].concat();
+    cluster.store_blocks("a", &with_reorg);
+    cluster.store_blocks("b", &main_branch(104));
+    let outdated = start_client(main_branch(104));
+    assert_eq!(
+        cluster
+            .recover(&format!("plan state --execution-rpc c={outdated}"))
+            .0,
+        2
+    );
+
+    // Now the source is a server that lacks the reorg.
+    fs::remove_file(cluster.state.join("a").join(STABLE_FILE)).unwrap();
+    assert_eq!(
+        cluster.plan_both_ways()["refused_by"],
+        json!([HEAD_REPLACED])
+    );
+}
