@@ -5,10 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Error;
-use super::facts::{History, Position, ServerFacts};
+use super::facts::{Damage, History, Position, ServerFacts};
 use super::input::{Input, Origin};
 use crate::payload::Hash;
 use crate::raft::{Index, Term};
+use crate::report::FindingId;
 use crate::state::StateDir;
 use crate::verify;
 
@@ -24,6 +25,7 @@ struct Rollback {
 /// # Errors
 /// Fails if the directories belong to two clusters.
 pub(super) fn mark_rolled_back(inputs: &mut [Input]) -> Result<(), Error> {
+    mark_corrupt_heads(inputs);
     let mut rollbacks = compare_directories(inputs)?;
     // Collected facts have no log, so these checks use only what `recover collect` records.
     rollbacks.extend(voters_lacking_leader_term(inputs));
@@ -46,12 +48,40 @@ pub(super) fn mark_rolled_back(inputs: &mut [Input]) -> Result<(), Error> {
     Ok(())
 }
 
+/// Marks an input as corrupt if its head fails its hash, and another input has a different version
+/// of that entry. The conflict would otherwise discredit the intact servers too.
+///
+/// A wrong hash alone proves nothing, because the block may belong to an unknown hard fork.
+fn mark_corrupt_heads(inputs: &mut [Input]) {
+    for position in 0..inputs.len() {
+        let input = &inputs[position];
+        let Some(tip) = input.tip().filter(|tip| !tip.in_snapshot) else {
+            continue;
+        };
+        let mut all_blocks = inputs.iter().flat_map(|other| &other.recent_blocks);
+        if input.read_valid_head(tip).is_none()
+            && all_blocks
+                .any(|other| !other.in_snapshot && other.is_same_entry(&tip) && *other != tip)
+        {
+            inputs[position].facts.damage.push(Damage {
+                id: FindingId::BlockHashMismatch.code().to_owned(),
+                message: format!("the block at index {} does not match its hash", tip.index),
+            });
+        }
+    }
+}
+
 /// Returns the directory that each stopped server would restart from. If several disks of one
 /// server are given, the one with the most up-to-date log is chosen.
 fn newest_directories(inputs: &[Input]) -> Vec<StateDir> {
     let mut newest_by_id: BTreeMap<&str, &Input> = BTreeMap::new();
     for input in inputs {
-        if !is_restart_state(input) || input.origin != Origin::Directory {
+        let has_corrupt_head = input
+            .facts
+            .damage
+            .iter()
+            .any(|damage| damage.id == FindingId::BlockHashMismatch.code());
+        if !is_restart_state(input) || input.origin != Origin::Directory || has_corrupt_head {
             continue;
         }
         let newest = newest_by_id.entry(&input.facts.id).or_insert(input);

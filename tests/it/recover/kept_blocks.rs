@@ -421,3 +421,17 @@ fn reorg_in_a_log_is_not_undone_silently() {
         json!([HEAD_REPLACED])
     );
 }
+
+#[test]
+fn corrupt_block_number_on_one_server_does_not_discredit_the_others() {
+    const NUMBER_OFFSET: usize = 32 + 404;
+    let cluster = StoppedCluster::new();
+    let mut block = main_branch(101)[1].encode();
+    block[NUMBER_OFFSET + 2] ^= 1;
+    let log = cluster.state.join("a").join(LOG_FILE);
+    append_log_entry(&log, 5, LEADER_TERM, LogType::Command, Some(&block));
+
+    let output = cluster.plan_both_ways();
+    assert_eq!(output["refused_by"], json!([]));
+    assert_eq!(output["plan"]["head"]["number"], 101);
+}
