@@ -6,10 +6,12 @@
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
+use serde::{Deserialize, Serialize};
+
 use super::{Hash, Head};
 
 /// The identity of a block, and of its parent if that is known.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BlockRef {
     pub(crate) number: u64,
     pub(crate) hash: Hash,

@@ -12,7 +12,7 @@ use super::facts::ServerFacts;
 use super::input::{BlockLocation, Input, Origin};
 use super::rollback_check::mark_rolled_back;
 use super::stored_heads::{LoggedBlock, WhichHead};
-use crate::payload::{Head, StoredHead};
+use crate::payload::{BlockRef, Head, StoredHead};
 use crate::state::ServerDirs;
 use crate::text::{check_version, decode_text};
 
@@ -49,6 +49,9 @@ pub struct CollectedServer {
     /// The identities of the newest blocks. Releases up to 0.5.0 did not record them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     recent_blocks: Vec<LoggedBlock>,
+    /// See [`Input::hidden_tip`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    hidden_tip: Option<BlockRef>,
 }
 
 /// Collects the facts about the servers in `path`, which is a server's directory or the parent of
@@ -83,6 +86,7 @@ impl CollectedServer {
             .len()
             .saturating_sub(MAX_COLLECTED_BLOCKS);
         Ok(CollectedServer {
+            hidden_tip: input.hidden_tip,
             recent_blocks: input.recent_blocks[first..].to_vec(),
             origin: Some(input.origin),
             facts: input.facts,
@@ -102,6 +106,7 @@ impl CollectedServer {
         let is_origin_unknown = matches!(self.origin, Some(Origin::Collected) | None);
         let head = locate_head(&self.facts, highest.as_deref());
         let mut input = Input {
+            hidden_tip: self.hidden_tip,
             recent_blocks: self.recent_blocks,
             origin,
             path: path.to_owned(),

@@ -1,6 +1,6 @@
 //! Reads one server's directory as an input of a recovery plan.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
@@ -12,9 +12,10 @@ use super::replacement_traces::ReplacementTraces;
 use super::stored_heads::{HeadTracker, LoggedBlock, WhichHead, read_head};
 use super::{Error, copy_detection};
 use crate::durable;
-use crate::payload::{Envelope, StoredHead};
+use crate::payload::{BlockRef, Envelope, StoredHead};
 use crate::raft::{Index, Log, LogType, Term};
 use crate::report::Severity;
+use crate::state::block_scan::{may_hide_blocks, scan_blocks};
 use crate::state::entries::block_head;
 use crate::state::{CheckLevel, Node, ServerDirs, StateDir, lock_shared, snapshots};
 
@@ -48,6 +49,8 @@ pub struct Input {
     /// The newest blocks of the log in its order, after the snapshot's block. They include the
     /// highest block.
     pub(super) recent_blocks: Vec<LoggedBlock>,
+    /// The highest block in the bytes of a corrupt log, if it is above all readable blocks.
+    pub(super) hidden_tip: Option<BlockRef>,
     /// The time at which a leader appended the last entry of the log.
     pub(super) last_appended_at: Option<Timestamp>,
     /// Whether the facts were collected by a release that did not record if they came from a copy.
@@ -123,6 +126,7 @@ impl Input {
         Ok(Input {
             origin,
             path: given_path.to_owned(),
+            hidden_tip: find_hidden_tip(dir, &node),
             recent_blocks: builder.recent_blocks(&node),
             facts: builder.finish(&node),
             blocks: BlockLocation::Directory(dir.path().to_owned()),
@@ -269,6 +273,27 @@ impl FactsBuilder {
             sha256: self.hash.finish(node),
         }
     }
+}
+
+/// Returns the value of [`Input::hidden_tip`].
+fn find_hidden_tip(dir: &StateDir, node: &Node) -> Option<BlockRef> {
+    if !may_hide_blocks(node) {
+        return None;
+    }
+    let blocks = scan_blocks(&dir.log_path());
+    let readable = node.head.map(|stored| stored.head);
+    let known: HashSet<_> = blocks
+        .iter()
+        .chain(&readable)
+        .map(|block| (block.number, block.hash))
+        .collect();
+    // The number of a block is trusted only if its parent confirms it.
+    blocks
+        .iter()
+        .filter(|block| known.contains(&(block.number.wrapping_sub(1), block.parent_hash)))
+        .filter(|block| readable.is_none_or(|head| block.number > head.number))
+        .max_by_key(|block| block.number)
+        .map(BlockRef::from)
 }
 
 /// Returns the findings of `node` that are errors.

@@ -13,7 +13,7 @@ use super::source_server::SourceServer;
 use super::stored_heads::LoggedBlock;
 use crate::payload::{Ancestry, BlockRef, Hash, Relation};
 use crate::raft::Index;
-use crate::report::{Finding, FindingId};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::TERM_DISTANCE;
 
 /// What becomes of a block if the chain continues from a head.
@@ -86,6 +86,9 @@ pub(super) struct OtherTip<'a> {
 pub(super) struct SeenBlocks<'a> {
     pub(super) source: SourceServer<'a>,
     pub(super) other_tips: Vec<OtherTip<'a>>,
+    /// The blocks that were found in corrupt logs, and cannot be read from them.
+    hidden_tips: Vec<(&'a Input, BlockRef)>,
+    has_quorum: bool,
     pub(super) clients: &'a [ObservedClient],
     pub(super) ancestry: Ancestry,
 }
@@ -142,6 +145,11 @@ impl<'a> SeenBlocks<'a> {
         SeenBlocks {
             source,
             other_tips,
+            hidden_tips: inputs
+                .iter()
+                .filter_map(|input| Some((input, input.hidden_tip?)))
+                .collect(),
+            has_quorum: coverage.covered,
             clients,
             ancestry,
         }
@@ -150,20 +158,19 @@ impl<'a> SeenBlocks<'a> {
     /// Returns whether `head` provably keeps the source server's head, and discards no other block
     /// that may be committed.
     pub(super) fn are_kept_by(&self, head: BlockRef) -> bool {
-        let stored = self.other_tips.iter().filter(|tip| !tip.is_uncommitted);
-        let published = self.clients.iter().flat_map(ObservedClient::blocks);
-        let discards_block = stored
-            .map(|tip| tip.block.into())
-            .chain(published)
-            .any(|block| {
-                matches!(
-                    fate(&self.ancestry, block, head),
-                    Fate::Above | Fate::OtherBranch
-                )
-            });
-        !discards_block
-            && self.keeps_source_head(head)
-            && self.check_last_source_block(head).is_none()
+        let mut published = self.clients.iter().flat_map(ObservedClient::blocks);
+        !published.any(|block| self.is_discarded(block, head))
+            && self
+                .check_kept_by(head)
+                .iter()
+                .all(|finding| finding.severity < Severity::Warning)
+    }
+
+    fn is_discarded(&self, block: BlockRef, head: BlockRef) -> bool {
+        matches!(
+            fate(&self.ancestry, block, head),
+            Fate::Above | Fate::OtherBranch
+        )
     }
 
     /// Returns whether `block` is the source server's head or provably continues it. Any block
@@ -229,7 +236,38 @@ impl<'a> SeenBlocks<'a> {
             };
             findings.push(finding.in_node(&tip.input.facts.id));
         }
+        for &(input, block) in &self.hidden_tips {
+            if self.is_discarded(block, head) {
+                findings.push(
+                    self.hidden_tip_finding(block, head)
+                        .in_node(&input.facts.id),
+                );
+            }
+        }
         findings
+    }
+
+    /// Names the discarded blocks of a corrupt log. Their terms are unknown, but a quorum proves
+    /// that a single block which it lacks was never committed.
+    fn hidden_tip_finding(&self, block: BlockRef, head: BlockRef) -> Finding {
+        let message = format!(
+            "the plan discards {} in the corrupt part of this server's log",
+            describe_discarded(&self.ancestry, block, head)
+        );
+        let is_single_proposal = self.source.input.tip().is_some_and(|stored| {
+            let chain = self.ancestry.chain(block).take(2);
+            chain
+                .filter(|link| self.is_discarded(*link, stored.into()))
+                .count()
+                == 1
+        });
+        if self.has_quorum && is_single_proposal {
+            return Finding::note(FindingId::RecoveryDiscardsUncommittedBlock, message);
+        }
+        Finding::error(FindingId::RecoveryChangesHead, message).hint(
+            "run `salvage` on this server and add its output to the inputs, or pass an execution \
+             client that has these blocks",
+        )
     }
 
     /// Names the source's last block if it is on another branch than the highest, which `head`

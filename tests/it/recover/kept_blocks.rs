@@ -435,3 +435,17 @@ fn corrupt_block_number_on_one_server_does_not_discredit_the_others() {
     assert_eq!(output["refused_by"], json!([]));
     assert_eq!(output["plan"]["head"]["number"], 101);
 }
+
+#[test]
+fn blocks_in_an_unreadable_log_are_not_discarded_silently() {
+    for (last, refused_by) in [(102, json!([])), (110, json!([HEAD_REPLACED]))] {
+        let cluster = StoppedCluster::new();
+        cluster.store_blocks("a", &main_branch(last));
+        let log = cluster.state.join("a").join(LOG_FILE);
+        let mut bytes = fs::read(&log).unwrap();
+        bytes[..2 * 4096].fill(0);
+        fs::write(log, bytes).unwrap();
+
+        assert_eq!(cluster.plan_both_ways()["refused_by"], refused_by);
+    }
+}
