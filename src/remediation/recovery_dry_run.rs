@@ -146,7 +146,7 @@ impl DryRun<'_> {
         });
         let may_lack_blocks = !planned.file.coverage.covered && !has_every_log;
         if self.head_source != RecoveryHead::Stored {
-            self.flags.clients = PlanClients::SourceOfHead;
+            self.flags.clients = PlanClients::SourceOfHead(planned.file.ids());
         } else if may_lack_blocks || self.context.invocation.has_clients {
             self.flags.clients = PlanClients::OfServers(planned.file.ids());
         }
@@ -219,9 +219,9 @@ impl DryRun<'_> {
 
     /// Ends the dry run, because the plan needs a block from an execution client.
     fn finish_without_head(&mut self) -> Attempt {
-        self.flags.clients = PlanClients::SourceOfHead;
         let members = self.planned_members().servers;
-        let servers = members.iter().map(|server| server.id.clone()).collect();
+        let servers: Vec<String> = members.iter().map(|server| server.id.clone()).collect();
+        self.flags.clients = PlanClients::SourceOfHead(servers.clone());
         Attempt::Finished(PlannerResult::NeedsExecutionClient { servers })
     }
 

@@ -129,8 +129,9 @@ pub(crate) enum PlanClients {
     Optional,
     /// The clients of these servers, which may have blocks that the state lacks.
     OfServers(Vec<String>),
-    /// One client, whose latest block becomes the unsafe head.
-    SourceOfHead,
+    /// One client, whose latest block becomes the unsafe head, and the clients of these servers,
+    /// whose blocks that choice may discard.
+    SourceOfHead(Vec<String>),
 }
 
 /// The members of a recovered cluster.

@@ -158,7 +158,10 @@ fn proposal_text(proposal: &RecoveryProposal) -> String {
             " To compare it with the execution clients, add --execution-rpc ID=URL for each server."
         }
         PlanClients::OfServers(_) => " Replace each URL with that server's execution client.",
-        PlanClients::SourceOfHead => "",
+        PlanClients::SourceOfHead(_) => {
+            " Replace the first URL with the execution client that has the highest block of the \
+             branch to keep, and each other URL with that server's client."
+        }
     };
     if proposal.has_lost_members {
         text += KEEP_LOST_MEMBERS;
@@ -232,9 +235,12 @@ fn plan_flags(options: &PlanFlags) -> Vec<String> {
     if let Some(id) = &options.initial_leader {
         flags.push(flag_with_value("--initial-leader", &shell_quote(id)));
     }
+    if matches!(options.clients, PlanClients::SourceOfHead(_)) {
+        flags.push("--execution-rpc URL".to_owned());
+    }
     match &options.clients {
         PlanClients::Optional => {}
-        PlanClients::OfServers(ids) => {
+        PlanClients::OfServers(ids) | PlanClients::SourceOfHead(ids) => {
             for id in ids {
                 flags.push(flag_with_value(
                     "--execution-rpc",
@@ -242,7 +248,6 @@ fn plan_flags(options: &PlanFlags) -> Vec<String> {
                 ));
             }
         }
-        PlanClients::SourceOfHead => flags.push("--execution-rpc URL".to_owned()),
     }
     if options.allows_rollback {
         flags.push(format!("--allow {}", FindingId::RecoveryChangesHead.code()));
