@@ -248,6 +248,7 @@ impl State {
                 params: params.clone(),
             };
             let outcome = self.execute(&call);
+            self.world.count_producers();
             self.calls.push(call);
             outcome.unwrap_or_else(|failure| {
                 request_failure.get_or_insert(failure);

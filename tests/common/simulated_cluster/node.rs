@@ -238,7 +238,6 @@ impl World {
         }
         self.starts.push((server, node.head));
         self.servers[server].node.is_active = true;
-        self.count_producers();
         Ok(Value::Null)
     }
 

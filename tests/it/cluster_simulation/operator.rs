@@ -159,9 +159,9 @@ fn start_manually(world: &mut World) {
         .iter()
         .map(|&server| world.servers[server].node.head.number)
         .max();
-    for server in voters {
+    for &server in &voters {
         let head = world.servers[server].node.head;
-        if Some(head.number) != highest || !world.producers().is_empty() {
+        if Some(head.number) != highest || voters.iter().any(|&voter| world.is_producing(voter)) {
             continue;
         }
         if let Some(leader) = world.clusters[0].leader {

@@ -261,7 +261,10 @@ impl Observation<'_> {
 
     /// Checks the report of a cluster without any fault.
     fn check_no_false_alarm(&self) -> Result<(), Violation> {
-        if !self.access.is_reliable() && self.access.fault != Some(AccessFault::Glitch) {
+        // If the first request to the only URL fails, the right answer is "unknown".
+        let is_glitch_covered =
+            self.access.fault == Some(AccessFault::Glitch) && self.access.view != View::OneUrl;
+        if !self.access.is_reliable() && !is_glitch_covered {
             return Ok(());
         }
         let tolerance = self.after.clusters[0].voters().len() / 2;
