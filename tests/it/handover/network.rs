@@ -258,6 +258,8 @@ impl Network {
             node.liveness = Liveness::Running;
             node.is_l1_down = false;
         }
+        // op-conductor notices the repair at its next health check.
+        state.world.advance(1_000);
     }
 
     /// Returns the op-nodes that sequence and can publish their blocks.
