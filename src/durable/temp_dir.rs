@@ -2,7 +2,7 @@
 //! those of a killed process.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::atomic_create::remove_abandoned_stages;
 use super::directory::Directory;
@@ -18,13 +18,15 @@ const MAX_ATTEMPTS: u32 = 100;
 /// A temporary directory that is removed on drop.
 #[derive(Debug)]
 pub(crate) struct TempDir {
-    dir: tempfile::TempDir,
+    /// A directory inside the locked one, so that its users can take locks of their own.
+    path: PathBuf,
+    _dir: tempfile::TempDir,
     _lock: Directory,
 }
 
 impl TempDir {
     pub(crate) fn path(&self) -> &Path {
-        self.dir.path()
+        &self.path
     }
 
     fn new_in(parent: &Path, purpose: &str) -> io::Result<TempDir> {
@@ -41,7 +43,13 @@ impl TempDir {
             // If the file system has no locks, no other process can lock and remove the directory.
             let is_ours = try_flock(&lock, LockKind::Exclusive).unwrap_or(true);
             if is_ours && dir.path().try_exists()? {
-                return Ok(TempDir { dir, _lock: lock });
+                let path = dir.path().join(purpose);
+                std::fs::create_dir(&path)?;
+                return Ok(TempDir {
+                    path,
+                    _dir: dir,
+                    _lock: lock,
+                });
             }
         }
         Err(io::Error::other("another process keeps removing it"))
