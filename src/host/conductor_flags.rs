@@ -1,6 +1,7 @@
 //! Parses the flags of an op-conductor that identify its server, its storage and its endpoints.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 /// The flags that are retained, each with op-conductor's default value. All other flags are
 /// discarded, because they may hold secrets. (op-conductor/flags/flags.go, op-service/rpc/cli.go)
@@ -44,8 +45,16 @@ const SIMILARLY_NAMED_PROGRAMS: [&str; 3] =
 pub(super) const ENV_PREFIX: &str = "OP_CONDUCTOR_";
 
 /// The effective values of the [`RETAINED_FLAGS`] of one op-conductor.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct ConductorFlags(BTreeMap<&'static str, String>);
+
+/// The URLs of the backends are left out, because they may hold secrets.
+impl fmt::Debug for ConductorFlags {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = self.0.iter().filter(|(flag, _)| !flag.ends_with(".rpc"));
+        f.debug_map().entries(shown).finish()
+    }
+}
 
 impl ConductorFlags {
     /// Resolves the flags from command-line arguments (without the program name) and environment
@@ -169,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_that_may_hold_secrets_are_discarded() {
+    fn flags_that_may_hold_secrets_are_not_shown() {
         let flags = ConductorFlags::parse(
             ["--execution.rpc=http://key"],
             [("OP_CONDUCTOR_SUPERVISOR_RPC", "http://key")],
