@@ -81,8 +81,11 @@ fn modified_backup_counts_as_damage() {
         .unwrap();
     bytes[block_offset + 40] ^= 1;
     fs::write(&log_path, &bytes).unwrap();
-    assert_eq!(list_damage(&path), ["a: BACKUP-002"]);
-    assert_eq!(list_damage(pack_archive(&path).path()), ["a: BACKUP-002"]);
+    assert_eq!(list_damage(&path), ["a: BACKUP-002", "a: PAY-001"]);
+    assert_eq!(
+        list_damage(pack_archive(&path).path()),
+        ["a: BACKUP-002", "a: PAY-001"]
+    );
 
     fs::remove_file(&log_path).unwrap();
     assert_eq!(list_damage(&path)[0], "a: BACKUP-001");

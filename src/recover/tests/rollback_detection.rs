@@ -147,11 +147,12 @@ fn cluster_with_corrupt_block(corrupt_id: &str) -> TestCluster {
     cluster
 }
 
-/// A server with a corrupt block lacks the real entry, so it is treated as rolled back.
+/// A server with a corrupt block lacks the real entry, so it does not count toward the quorum.
 #[test]
 fn corrupt_block_excludes_only_its_own_server() {
     let cluster = cluster_with_corrupt_block("b");
-    assert_eq!(rolled_back_ids(&cluster.compared_inputs()), ["b"]);
+    let coverage = default_plan(cluster.compared_inputs()).file.coverage;
+    assert_eq!(uncounted_ids(&coverage), ["b"]);
 
     // Server a would otherwise be the source, because it has the lowest id.
     let cluster = cluster_with_corrupt_block("a");

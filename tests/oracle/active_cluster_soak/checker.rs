@@ -334,9 +334,12 @@ impl<'a> SoakChecker<'a> {
             initial_leader,
             "--output",
             path_str(&plan_file),
+            // The servers have run since the backup, so restored state is no quorum.
+            "--allow",
+            "RECOVER-001,RECOVER-002",
         ]);
         let report = self.run_json(&args).await;
-        assert_eq!(report["plan"]["coverage"]["covered"], true, "{report:#}");
+        assert_eq!(report["plan"]["coverage"]["covered"], false, "{report:#}");
 
         self.run_json(&[
             "recover",
