@@ -348,7 +348,7 @@ fn every_command_syncs_files_before_publishing_and_names_before_exiting() {
     );
     assert_durable(root, &["backups", "prune", directories, "--keep", "1"], 0);
 
-    // Plan and apply a recovery.
+    // Plan and apply a recovery. Restored state has the same risks as its backup.
     let plan = &path_arg(root, "plan.json");
     assert_durable(
         root,
@@ -357,7 +357,7 @@ fn every_command_syncs_files_before_publishing_and_names_before_exiting() {
             "plan",
             state,
             "--allow",
-            "RECOVER-001",
+            "RECOVER-001,RECOVER-002",
             "--output",
             plan,
         ],
