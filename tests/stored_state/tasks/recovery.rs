@@ -204,6 +204,11 @@ fn check_plan(world: &mut World, outcome: &Outcome, inputs: &[Input], head: &Hea
         world.trace.push(format!("loses block {}", lost.number));
         let rule = "recover: discarding an acknowledged block needs --allow";
         if world.check(rule, admits_loss) {
+            // The program may also find a higher block in the corrupt part of a log.
+            let corrupt = inputs
+                .iter()
+                .filter(|input| input.origin == Origin::Corrupt);
+            seen.extend(corrupt.flat_map(|input| input.disk.blocks()));
             let named = seen.iter().filter(|block| block.number >= lost.number);
             world.check(
                 "recover: the refusal names the highest discarded block",

@@ -76,6 +76,8 @@ pub(super) fn restore(world: &mut World) {
         world.trace.push(format!("loses block {}", lost.number));
         let rule = "restore: discarding an acknowledged block needs --allow";
         if world.check(rule, refused_by.contains("GUARD-004")) {
+            // The program may also find a higher block in the corrupt part of a log.
+            seen.extend(present.disks.iter().flat_map(Disk::blocks));
             let named = seen.iter().filter(|block| block.number >= lost.number);
             world.check(
                 "restore: the refusal names the highest discarded block",
