@@ -23,6 +23,18 @@ fn rules_hold_for_seeds_that_release_0_5_0_fails() {
     run_seeds(seeds, simulate);
 }
 
+/// Each seed fails without the named safety rule, whose absence the other fixed seeds do not detect.
+#[test]
+fn rules_hold_for_seeds_that_need_one_safety_rule() {
+    let seeds = [
+        202, // A more advanced backup with an earlier date is reported.
+        213, // A plan is compared with the execution clients of named servers.
+        221, // An empty backup is skipped.
+        227, // `prune` keeps the most advanced backup.
+    ];
+    run_seeds(seeds, simulate);
+}
+
 #[test]
 #[ignore = "extended: takes a minute, and some faults need root and strace"]
 fn rules_hold_for_many_seeds() {

@@ -273,6 +273,10 @@ fn check_choice(world: &mut World, backups: &[Backup], chosen: &[&Backup], outco
     }
     let rule = "backups: a more advanced backup is not passed over in silence";
     world.check(rule, best_named_height >= best_height);
+    if best_height > 0 {
+        let rule = "backups: an empty backup does not take the place of one with blocks";
+        world.check(rule, chosen.iter().all(|backup| backup.kind != Kind::Empty));
+    }
 
     // A backup from the future has no place in time, and an empty one belongs to no cluster.
     let latest = backups.iter().max_by_key(|backup| backup.date).unwrap();
