@@ -235,6 +235,9 @@ pub enum Error {
     Forked { from: String, to: String },
     /// The sequencer at `url` should be active after the switch or its rollback, but has stopped.
     StoppedUnexpectedly { url: String },
+    /// The op-node at `url` has taken over, and any op-conductors are resumed, but it has since lost
+    /// its leadership or stopped responding.
+    Unconfirmed { url: String },
     /// The op-conductor at `leader` reports an active sequencer that is neither of the two
     /// op-nodes. `beside` is the URL of the new op-node, if that is active too.
     ThirdSequencer {
@@ -336,6 +339,7 @@ impl Error {
             | Error::LeftPaused { .. }
             | Error::Forked { .. }
             | Error::StoppedUnexpectedly { .. }
+            | Error::Unconfirmed { .. }
             | Error::WrongSequencerStopped { .. }
             | Error::TrialStartAccepted { .. } => EndState::Unsettled,
         }
@@ -497,6 +501,11 @@ impl Error {
                 format!(
                     "another process stopped the sequencer at {url}, so this command did not \
                      start a sequencer"
+                )
+            }
+            Error::Unconfirmed { url } => {
+                format!(
+                    "{url} has taken over, but has since lost its leadership or stopped responding"
                 )
             }
             Error::StoppedUnexpectedly { url } => {
@@ -680,6 +689,10 @@ impl Error {
                  the chain, and that its --conductor.rpc points to the leader's op-conductor"
             }
             Error::Kept { cause, .. } | Error::Returned { cause, .. } => cause.hint(),
+            Error::Unconfirmed { .. } => {
+                "do not start the old sequencer. Check the new op-node, and run `status` to see \
+                 whether its cluster, which was resumed, has failed over"
+            }
             Error::StoppedElsewhere { .. } | Error::StoppedUnexpectedly { .. } => {
                 "if no other `handover` is running, run the command again to complete the handover"
             }

@@ -104,6 +104,13 @@ impl<'a> Handover<'a> {
         ))
     }
 
+    /// Returns whether the new sequencer's op-conductor says that it is no longer the leader.
+    pub(super) fn has_new_leader_stepped_down(&self) -> bool {
+        self.conductors(Side::New)
+            .first()
+            .is_some_and(|leader| matches!(leader.client().is_leader(), Ok(false)))
+    }
+
     /// Returns the leader of the old cluster, if it reports that its op-node is sequencing.
     pub(super) fn find_old_leader_with_sequencer(&self) -> Option<&'a Conductor> {
         self.conductors(Side::Old)

@@ -150,8 +150,15 @@ impl<'a> Handover<'a> {
             // The operator must inspect the sequencers first, so op-conductor must not start one.
             Err(error) => return Err(error.after_pausing(&paused)),
         };
+        // The cluster is resumed in either case, because only a resumed one can fail over.
+        let is_confirmed = self.is_new_sequencer_in_charge();
         self.resume_new_cluster()
             .map_err(|cause| self.incomplete_error(cause.into()))?;
+        if !is_confirmed {
+            return Err(Error::Unconfirmed {
+                url: self.nodes.to.to_string(),
+            });
+        }
 
         Ok(HandoverOutcome {
             block: switch.first_new_block.block,
@@ -159,6 +166,22 @@ impl<'a> Handover<'a> {
             is_cluster: self.initial.to.has_conductor,
             is_moved: work != RemainingWork::Confirm,
         })
+    }
+
+    /// Returns whether the new sequencer can still publish after the wait for health. If it does not
+    /// respond, only a further block at the old op-node shows that.
+    fn is_new_sequencer_in_charge(&self) -> bool {
+        if self.has_new_leader_stepped_down() {
+            return false;
+        }
+        if let Ok(state) = query_sequencer_state(&self.nodes.to) {
+            return state == SequencerState::Active;
+        }
+        let mut first_seen = None;
+        self.wait_for_head(&self.nodes.from, Instant::now(), |head| {
+            head.number > *first_seen.get_or_insert(head.number)
+        })
+        .is_ok()
     }
 
     /// Reports what the preconditions could not check, and whether a rollback may be impossible.

@@ -577,3 +577,18 @@ fn status_after_a_rollback_ignores_the_abandoned_head() {
     let status = SequencingStatus::query(&network.nodes(Role::Leader, LONG_TIMEOUT));
     assert!(matches!(status.chain, Some((..5000, true))), "{status:?}");
 }
+
+#[test]
+fn handover_fails_but_resumes_if_leadership_moves_during_the_wait_for_health() {
+    let network = Network::with(|state| {
+        state.before("conductor_sequencerHealthy", |world| {
+            let leader = Role::Leader.server();
+            if world.servers[leader].node.is_active && world.is_raft_leader(leader) {
+                world.transfer_leadership(leader, None).unwrap();
+            }
+        });
+    });
+    let error = run_handover(&network, Role::Leader, LONG_TIMEOUT, LONG_TIMEOUT).unwrap_err();
+    assert!(matches!(error, Error::Unconfirmed { .. }), "{error}");
+    assert_eq!(network.state().paused(), [false; 2]);
+}
