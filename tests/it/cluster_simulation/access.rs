@@ -100,7 +100,7 @@ pub(super) fn disturb_gateway(
             });
         }
         AccessFault::Slow => {
-            state.gateway(process).delay = Duration::from_millis(run.choose(&[300, 700]))
+            state.gateway(process).delay = Duration::from_millis(run.choose(&[300, 700]));
         }
         AccessFault::FewMethods => {
             for server in state.world.indexes() {
@@ -182,7 +182,7 @@ impl Access {
                 AccessFault::Duplicate => urls[0] = format!("{}/", urls[1]),
                 AccessFault::Swapped => urls.swap(0, 1),
                 AccessFault::Misnamed => {
-                    names = names.iter().map(|id| format!("host-{id}")).collect()
+                    names = names.iter().map(|id| format!("host-{id}")).collect();
                 }
                 _ => {}
             }

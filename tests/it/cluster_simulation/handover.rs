@@ -187,7 +187,7 @@ fn disturb_access(
                 cluster.start_proxy(members.into_iter().map(Process::Conductor).collect());
         }
         AccessFault::Duplicate => {
-            urls[2] = cluster.start_proxy(cluster.processes_at(&urls[member % 2]))
+            urls[2] = cluster.start_proxy(cluster.processes_at(&urls[member % 2]));
         }
         AccessFault::Swapped if run.random.one_in(2) => urls.swap(0, 1),
         AccessFault::Swapped => std::mem::swap(&mut arguments.from, &mut arguments.to),

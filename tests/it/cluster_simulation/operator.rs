@@ -57,10 +57,10 @@ pub(super) fn read_changes(
     for call in read_calls(command.as_str().unwrap_or_default(), cluster)? {
         match call.process {
             Process::Conductor(server) if conditions(step).contains(&"op_node_restarted") => {
-                changes.insert(0, Change::RestartNode(server))
+                changes.insert(0, Change::RestartNode(server));
             }
             Process::Node(server) if text.contains("afterwards, restart") => {
-                later_restarts.push(Change::RestartNode(server))
+                later_restarts.push(Change::RestartNode(server));
             }
             _ => {}
         }

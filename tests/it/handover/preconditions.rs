@@ -82,7 +82,7 @@ fn failed_precondition_is_refused_before_anything_changes() {
     assert!(matches!(error, Error::Unhealthy { .. }), "{error:?}");
 
     let error = assert_refused("`handover`", |state| {
-        state.node(Role::Single).is_l1_down = true
+        state.node(Role::Single).is_l1_down = true;
     });
     assert!(
         matches!(&error, Error::Kept { cause, .. } if matches!(**cause, Cause::NoBlock { .. })),
