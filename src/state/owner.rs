@@ -41,11 +41,8 @@ pub(super) fn restored_owner(root: &Root, dir: &StateDir, recorded: Owner) -> Op
     } else {
         read_owner(root.path())
     };
-    let existing = server_owner(dir);
-    first_service_user([existing])
-        .or_else(|| cluster_owner(root.path(), &[]))
-        .or(first_service_user([of_root, Some(recorded)]))
-        .or(existing)
+    let existing = server_owner(dir).or_else(|| cluster_owner(root.path(), &[]));
+    first_service_user([existing, of_root, Some(recorded)]).or(existing)
 }
 
 fn first_service_user(owners: impl IntoIterator<Item = Option<Owner>>) -> Option<Owner> {
