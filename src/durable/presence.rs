@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::error::IoError;
 
-/// What is at a path, after symbolic links are followed.
+/// The kind of entry at a path, after symbolic links are followed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Presence {
     Absent,

@@ -1,5 +1,6 @@
 //! Lists the op-conductors of this host, and the reasons why that list may be incomplete.
 
+use std::path::Path;
 use std::time::Duration;
 use std::{env, fmt};
 
@@ -91,7 +92,7 @@ impl Processes {
     }
 
     /// Returns the op-conductors in this network namespace that use one of `dirs`, running or not.
-    pub(crate) fn conductors_using(&self, dirs: &[&std::path::Path]) -> Vec<ConductorProcess> {
+    pub(crate) fn conductors_using(&self, dirs: &[&Path]) -> Vec<ConductorProcess> {
         let mut conductors = self.conductors();
         conductors.retain(|conductor| {
             conductor.netns_id == self.own_netns_id()

@@ -28,7 +28,7 @@ impl From<&Head> for BlockRef {
     }
 }
 
-/// What one block is to another.
+/// The relation of one block to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Relation {
     Same,

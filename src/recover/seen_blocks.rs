@@ -16,7 +16,7 @@ use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::TERM_DISTANCE;
 
-/// What becomes of a block if the chain continues from a head.
+/// The outcome for a block if the chain continues from a head.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
     Kept,

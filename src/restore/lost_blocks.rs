@@ -15,7 +15,7 @@ use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::{self, Entries, block_head};
 
-/// What a restore does to a block, from the best case to the worst.
+/// The effect of a restore on a block, from the best case to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fate {
     Kept,
