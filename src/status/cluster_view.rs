@@ -191,9 +191,6 @@ impl<'a> ClusterView<'a> {
     /// there first. kona-node publishes the block even if that fails. A program that is not
     /// recognized is taken for op-node, unless it is seen to extend another branch.
     pub(super) fn can_publish(&self, server: &ServerObservation) -> bool {
-        let Some(op_node) = server.op_node.status() else {
-            return false;
-        };
         // A paused op-conductor leaves its sequencer active after a transfer, but refuses its blocks.
         let is_superseded = server.is_paused() == Some(true)
             && !server.has_override()
@@ -201,10 +198,12 @@ impl<'a> ClusterView<'a> {
         let has_conductor = (server.response().is_some() && !is_superseded)
             || server.is_in_other_cluster()
             || self.is_leader(server);
-        let ignores_conductor = op_node.is_conductor_enabled == Some(false)
-            || op_node.program == NodeProgram::Other
-            || (op_node.is_on_other_branch && op_node.has_advanced);
-        op_node.is_sequencing == Some(true) && (has_conductor || ignores_conductor)
+        let ignores_conductor = server.op_node.status().is_some_and(|op_node| {
+            op_node.is_conductor_enabled == Some(false)
+                || op_node.program == NodeProgram::Other
+                || (op_node.is_on_other_branch && op_node.has_advanced)
+        });
+        server.is_sequencing() == Some(true) && (has_conductor || ignores_conductor)
     }
 
     /// Returns the servers other than the leader that can publish blocks.
@@ -317,7 +316,12 @@ impl ServerObservation {
 
     /// Returns the result of `admin_sequencerActive`.
     pub(super) fn is_sequencing(&self) -> Option<bool> {
-        self.op_node.status()?.is_sequencing
+        match &self.op_node {
+            Backend::Failed(NoResponse::NoHead {
+                is_seen_sequencing: true,
+            }) => Some(true),
+            op_node => op_node.status()?.is_sequencing,
+        }
     }
 
     /// Returns whether a query to the op-node or the execution client failed.

@@ -73,6 +73,8 @@ pub(crate) enum Cause {
     },
     ExecutionClientDown,
     OpNodeDown,
+    /// op-node responds, but reports no unsafe head.
+    OpNodeWithoutHead,
     /// op-conductor responds, but the requests that it forwards to its op-node and its execution
     /// client time out.
     BackendUnresponsive,
@@ -192,6 +194,7 @@ impl Cause {
             Cause::WaitingForLock { .. } => "waiting_for_lock",
             Cause::ExecutionClientDown => "execution_client_down",
             Cause::OpNodeDown => "op_node_down",
+            Cause::OpNodeWithoutHead => "op_node_without_head",
             Cause::BackendUnresponsive => "backend_unresponsive",
             Cause::AdminApiMissing => "admin_api_missing",
             Cause::UnitFailing { .. } => "unit_failing",

@@ -238,7 +238,7 @@ fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<C
         Backend::Failed(reason)
             if is_remote
                 && server.op_node_rpc.is_some()
-                && *reason != NoResponse::BackendError
+                && !matches!(reason, NoResponse::BackendError | NoResponse::NoHead { .. })
                 && server.is_healthy() != Some(false) =>
         {
             None
@@ -251,6 +251,7 @@ fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<C
             Some(Cause::ExecutionClientDown)
         }
         (Some(NoResponse::Refused | NoResponse::BackendError), _) => Some(Cause::OpNodeDown),
+        (Some(NoResponse::NoHead { .. }), _) => Some(Cause::OpNodeWithoutHead),
         (Some(NoResponse::Timeout), _) | (_, Backend::Failed(NoResponse::Timeout)) => {
             Some(Cause::BackendUnresponsive)
         }

@@ -117,7 +117,9 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         Cause::ExecutionClientDown => {
             failed_dependency(view, status, &affected, Dependency::ExecutionClient)
         }
-        Cause::OpNodeDown => failed_dependency(view, status, &affected, Dependency::OpNode),
+        Cause::OpNodeDown | Cause::OpNodeWithoutHead => {
+            failed_dependency(view, status, &affected, Dependency::OpNode)
+        }
         Cause::BackendUnresponsive | Cause::ConductorStarting => {
             failed_dependency(view, status, &affected, Dependency::OpNodeOrExecutionClient)
         }

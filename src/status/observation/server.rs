@@ -133,6 +133,9 @@ pub(crate) enum NoResponse {
     /// op-conductor forwarded the call, and returned its backend's error.
     #[error("op-conductor gets no result from it")]
     BackendError,
+    /// op-node responds, but its sync status fails or has a head of zeros.
+    #[error("op-node reports no unsafe head")]
+    NoHead { is_seen_sequencing: bool },
 }
 
 /// The responses of an op-conductor. A field is `None` if its method failed or does not exist.

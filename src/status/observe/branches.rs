@@ -32,11 +32,15 @@ pub(super) fn compare_branches(
             .any(|other| ancestry.relation(tip.head, other.head) == Relation::Diverged)
     });
     if !has_evident_fork && !to_highest.contains(&Branches::Diverged) {
-        observations.chain.branches = if to_highest.contains(&Branches::Unknown) {
-            Branches::Unknown
-        } else {
-            Branches::Same
-        };
+        let has_unseen_branch = observations.all_servers().any(|server| {
+            server.is_sequencing() == Some(true) && server.op_node.status().is_none()
+        });
+        observations.chain.branches =
+            if has_unseen_branch || to_highest.contains(&Branches::Unknown) {
+                Branches::Unknown
+            } else {
+                Branches::Same
+            };
         return;
     }
 

@@ -143,6 +143,21 @@ pub(super) fn decode_direct(response: &BatchResponse) -> Option<OpNodeObservatio
     Some(op_node)
 }
 
+/// Returns why a response has no unsafe head. It blames op-node only if op-node has answered.
+pub(super) fn missing_head_reason(response: &BatchResponse) -> NoResponse {
+    let is_sequencing: Option<bool> = response.result(Query::SequencerActive);
+    let is_seen_sequencing = is_sequencing == Some(true);
+    let has_zero_head = response.result::<SyncStatus>(Query::SyncStatus).is_some();
+    let has_answered =
+        is_sequencing.is_some() || response.result::<IgnoredAny>(Query::RollupConfig).is_some();
+    let has_failed = has_answered && response.error(Query::SyncStatus) == Some(CallError::Other);
+    if has_zero_head || has_failed || is_seen_sequencing {
+        NoResponse::NoHead { is_seen_sequencing }
+    } else {
+        NoResponse::InvalidResponse
+    }
+}
+
 /// Returns whether a block is real. An op-node that is starting reports blocks that are all zeros.
 fn is_set(block: &BlockRef) -> bool {
     block.hash != Hash::default()
@@ -179,10 +194,13 @@ pub(super) fn decode_proxied(response: &Result<BatchResponse, NoResponse>) -> Pr
         } else {
             ProxyState::Enabled
         },
-        op_node: proxied_backend(
+        op_node: match (
             decode_op_node(response, NodeProgram::Unknown),
             response.error(Query::SyncStatus),
-        ),
+        ) {
+            (None, None) => Backend::Failed(missing_head_reason(response)),
+            (op_node, error) => proxied_backend(op_node, error),
+        },
         execution_client: proxied_backend(latest_block, response.error(Query::LatestBlock)),
     }
 }
@@ -254,6 +272,37 @@ mod tests {
         let starting =
             BatchResponse::from_calls([(Query::SyncStatus, Ok(json!({"unsafe_l2": zero})))]);
         assert_eq!(decode_direct(&starting), None);
+        assert_eq!(
+            missing_head_reason(&starting),
+            NoResponse::NoHead {
+                is_seen_sequencing: false
+            }
+        );
+    }
+
+    #[test]
+    fn failing_sync_status_is_blamed_on_an_op_node_that_answers() {
+        for (is_active, expected) in [
+            (
+                Ok(json!(true)),
+                NoResponse::NoHead {
+                    is_seen_sequencing: true,
+                },
+            ),
+            (
+                Ok(json!(false)),
+                NoResponse::NoHead {
+                    is_seen_sequencing: false,
+                },
+            ),
+            (Err(CallError::Other), NoResponse::InvalidResponse),
+        ] {
+            let response = BatchResponse::from_calls([
+                (Query::SyncStatus, Err(CallError::Other)),
+                (Query::SequencerActive, is_active),
+            ]);
+            assert_eq!(missing_head_reason(&response), expected);
+        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ use super::progress::{DEFAULT_BLOCK_TIME, ProgressTracker};
 use super::raft_log::LogExtent;
 use super::responses::{
     CONDUCTOR_QUERIES, FOLLOWER_PROXY_QUERIES, LEADER_PROXY_QUERIES, OP_NODE_QUERIES,
-    ProxiedBackends, decode_conductor, decode_direct, decode_proxied,
+    ProxiedBackends, decode_conductor, decode_direct, decode_proxied, missing_head_reason,
 };
 use super::roster::{ConductorResponse, Contact, Roster};
 use crate::host::threads::{join, map_concurrently};
@@ -268,12 +268,14 @@ impl<'a> Sampler<'a> {
                 .as_ref()
                 .ok()
                 .and_then(|response| response.result(Query::RollupConfig));
-            sample.server.op_node = match response.map(|response| decode_direct(&response)) {
-                Ok(Some(op_node)) => Backend::Responding(OpNodeObservation {
+            let decoded = response.and_then(|response| {
+                decode_direct(&response).ok_or_else(|| missing_head_reason(&response))
+            });
+            sample.server.op_node = match decoded {
+                Ok(op_node) => Backend::Responding(OpNodeObservation {
                     response_time,
                     ..op_node
                 }),
-                Ok(None) => Backend::Failed(NoResponse::InvalidResponse),
                 Err(reason) => Backend::Failed(reason),
             };
         }
@@ -579,8 +581,15 @@ fn add_proxied_backends(server: &mut ServerObservation, backends: ProxiedBackend
             direct.is_sequencing = proxied.is_sequencing;
             direct.missing_apis.retain(|api| *api != NodeApi::Admin);
         }
+        // A follower's op-conductor does not show whether the response had a head.
+        (Backend::Failed(NoResponse::NoHead { .. }), Backend::Reachable) => {}
         (Backend::NotVisible, _)
-        | (Backend::Failed(_), Backend::Responding(_) | Backend::Reachable) => {
+        | (
+            Backend::Failed(_),
+            Backend::Responding(_)
+            | Backend::Reachable
+            | Backend::Failed(NoResponse::NoHead { .. }),
+        ) => {
             server.op_node = backends.op_node;
         }
         _ => {}

@@ -64,6 +64,7 @@ impl Cause {
             | Cause::ServerUnhealthy => FailoverImpact::NoStandby,
             Cause::ExecutionClientDown
             | Cause::OpNodeDown
+            | Cause::OpNodeWithoutHead
             | Cause::BackendUnresponsive
             | Cause::AdminApiMissing
             | Cause::OpNodeBehind { .. } => FailoverImpact::CannotStart,
@@ -126,6 +127,7 @@ impl Cause {
             | Cause::WaitingForLock { .. }
             | Cause::ExecutionClientDown
             | Cause::OpNodeDown
+            | Cause::OpNodeWithoutHead
             | Cause::BackendUnresponsive
             | Cause::AdminApiMissing
             | Cause::UnitFailing { .. }

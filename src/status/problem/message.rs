@@ -69,6 +69,7 @@ impl fmt::Display for Problem {
                 write!(f, "the execution client of {ids} does not respond")
             }
             Cause::OpNodeDown => write!(f, "the op-node of {ids} does not respond"),
+            Cause::OpNodeWithoutHead => write!(f, "the op-node of {ids} reports no unsafe head"),
             Cause::BackendUnresponsive => write!(
                 f,
                 "requests to the op-node or the execution client of {ids} time out"

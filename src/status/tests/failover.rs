@@ -169,3 +169,22 @@ fn paused_former_leader_is_no_split_brain() {
     );
     assert_eq!(cluster.forked("e").status().state, State::SplitBrain);
 }
+
+#[test]
+fn op_node_without_a_head_is_a_problem_despite_the_health_flag() {
+    for (is_seen_sequencing, state, problems) in [
+        (false, State::Degraded, &["op_node_without_head"][..]),
+        (
+            true,
+            State::SplitBrain,
+            &["multiple_sequencers", "op_node_without_head"],
+        ),
+    ] {
+        five_voters()
+            .server("e", |server| {
+                server.op_node = Backend::Failed(NoResponse::NoHead { is_seen_sequencing });
+            })
+            .assert_state(state, problems)
+            .assert_tolerance(Some(0));
+    }
+}
