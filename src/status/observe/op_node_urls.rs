@@ -6,7 +6,7 @@ use super::network::Network;
 use super::roster::Contact;
 use crate::payload::{Ancestry, Relation};
 use crate::rpc::responses::RollupConfig;
-use crate::status::observation::{Backend, OpNodeObservation};
+use crate::status::observation::{Backend, BlockRef, OpNodeObservation};
 
 /// The responses of one server's op-node, by both ways of reaching it.
 #[derive(Debug)]
@@ -15,6 +15,8 @@ pub(super) struct NodeResponses<'a> {
     pub(super) direct: &'a Backend<OpNodeObservation>,
     pub(super) proxied: Option<&'a OpNodeObservation>,
     pub(super) rollup_config: RollupConfig,
+    /// The number of the head in an earlier sample, preferably from the proxy.
+    pub(super) earlier_number: Option<u64>,
 }
 
 /// Returns for each server whether other responses contradict its op-node URL. `cluster_config` is
@@ -22,6 +24,7 @@ pub(super) struct NodeResponses<'a> {
 pub(super) fn find_wrong_urls(
     nodes: &[NodeResponses<'_>],
     cluster_config: RollupConfig,
+    ancestry: &Ancestry,
     network: &Network,
 ) -> Vec<bool> {
     let mut results = Vec::new();
@@ -29,7 +32,9 @@ pub(super) fn find_wrong_urls(
         let is_repeated = nodes.iter().enumerate().any(|(other_index, other)| {
             other_index != index && is_same_op_node(node, other, network)
         });
-        let may_be_leaders = nodes.iter().any(|leader| may_be_op_node_of(node, leader));
+        let may_be_leaders = nodes
+            .iter()
+            .any(|leader| may_be_op_node_of(node, leader, ancestry));
         let is_other_chain = are_different(
             node.rollup_config.genesis_hash(),
             cluster_config.genesis_hash(),
@@ -45,7 +50,11 @@ pub(super) fn find_wrong_urls(
 
 /// Returns whether the sequencer at the URL of `node` may be the one behind the proxy of `leader`,
 /// because the URL of `leader` does not lead there.
-fn may_be_op_node_of(node: &NodeResponses<'_>, leader: &NodeResponses<'_>) -> bool {
+fn may_be_op_node_of(
+    node: &NodeResponses<'_>,
+    leader: &NodeResponses<'_>,
+    ancestry: &Ancestry,
+) -> bool {
     let (Some(direct), Some(proxied)) = (node.direct.status(), leader.proxied) else {
         return false;
     };
@@ -53,8 +62,27 @@ fn may_be_op_node_of(node: &NodeResponses<'_>, leader: &NodeResponses<'_>) -> bo
         && node.proxied.is_none()
         && direct.is_sequencing == Some(true)
         && proxied.is_sequencing == Some(true)
-        && Ancestry::default().relation(direct.unsafe_head, proxied.unsafe_head)
-            != Relation::Diverged
+        && do_heads_move_together(
+            [direct.unsafe_head, proxied.unsafe_head],
+            node.earlier_number.max(leader.earlier_number),
+            ancestry,
+        )
+}
+
+/// Returns whether two heads behave like those of one sequencer. Its responses within a sample can
+/// be any number of blocks apart, but neither is below a head that it has reported earlier.
+fn do_heads_move_together(
+    [left, right]: [BlockRef; 2],
+    earlier_number: Option<u64>,
+    ancestry: &Ancestry,
+) -> bool {
+    match ancestry.relation(left, right) {
+        Relation::Same => true,
+        Relation::Diverged => false,
+        Relation::Ancestor | Relation::Descendant | Relation::Unknown => {
+            earlier_number.is_none_or(|earlier| left.number.min(right.number) >= earlier)
+        }
+    }
 }
 
 fn contradicts_proxy(node: &NodeResponses<'_>) -> bool {
@@ -87,4 +115,23 @@ fn is_same_op_node(left: &NodeResponses<'_>, right: &NodeResponses<'_>, network:
 /// Returns whether both values are known, and differ.
 pub(super) fn are_different<T: PartialEq>(left: Option<T>, right: Option<T>) -> bool {
     left.zip(right).is_some_and(|(left, right)| left != right)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sequencer_that_stays_below_an_earlier_head_is_another_process() {
+        let heads = [97, 100].map(|number| BlockRef {
+            number,
+            ..BlockRef::default()
+        });
+        for (earlier, expected) in [(None, true), (Some(97), true), (Some(98), false)] {
+            assert_eq!(
+                do_heads_move_together(heads, earlier, &Ancestry::default()),
+                expected
+            );
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! Takes one sample of a cluster: queries its servers, and then reads the local logs.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::Timeouts;
@@ -52,6 +53,8 @@ pub(super) struct Sampler<'a> {
     pace: PaceTracker,
     /// The parents of all heads that were seen.
     ancestry: Ancestry,
+    /// The number of each server's latest head, even if its URL was taken to be wrong.
+    head_numbers: BTreeMap<String, u64>,
     leaders: LeaderTracker,
     /// The contacts of the latest sample.
     contacts: Vec<Contact>,
@@ -83,6 +86,7 @@ impl<'a> Sampler<'a> {
             tracker: ProgressTracker::new(timeouts.failover),
             pace: PaceTracker::default(),
             ancestry: Ancestry::default(),
+            head_numbers: BTreeMap::new(),
             leaders: LeaderTracker::default(),
             contacts: Vec::new(),
             rollup_config: RollupConfig::default(),
@@ -355,9 +359,17 @@ impl<'a> Sampler<'a> {
                     .as_ref()
                     .and_then(|backends| backends.op_node.status()),
                 rollup_config: sample.direct_config.unwrap_or_default(),
+                earlier_number: self.head_numbers.get(&sample.server.id).copied(),
             })
             .collect();
-        let wrong_urls = find_wrong_urls(&nodes, self.rollup_config, self.network);
+        let wrong_urls = find_wrong_urls(&nodes, self.rollup_config, &self.ancestry, self.network);
+        for (node, sample) in nodes.iter().zip(&samples) {
+            if let Some(op_node) = node.proxied.or(node.direct.status()) {
+                self.ancestry.insert(op_node.unsafe_head);
+                self.head_numbers
+                    .insert(sample.server.id.clone(), op_node.unsafe_head.number);
+            }
+        }
 
         let mut servers = Vec::new();
         for (sample, has_wrong_url) in samples.into_iter().zip(wrong_urls) {
