@@ -185,6 +185,13 @@ impl<'a> ClusterView<'a> {
         self.observations.chain.branches == Branches::Diverged
     }
 
+    /// Returns whether the leader sequences below a head that is not known to be on its branch.
+    pub(super) fn may_leader_extend_shorter_branch(&self) -> bool {
+        self.observations.chain.branches != Branches::Same
+            && self.is_leader_sequencing() == Some(true)
+            && self.leader.is_some_and(|leader| self.is_behind(leader))
+    }
+
     /// Returns whether a server's sequencer is active, and may be able to publish its blocks.
     ///
     /// A leader's op-node stays active when its op-conductor dies, but it must commit each block

@@ -121,14 +121,7 @@ pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &A
                     can_take_over(view, server)
                 })
         }
-        Effect::Stops(ids) => {
-            let is_one_branch = view.observations.chain.branches == Branches::Same;
-            view.leader.is_some_and(|leader| !view.is_behind(leader))
-                && holds_for_all(view, ids, |server| {
-                    does_leader_continue_without(view, server)
-                        && (is_one_branch || !view.can_publish(server))
-                })
-        }
+        Effect::Stops(ids) => holds_for_all(view, ids, |server| can_stop(view, server)),
         Effect::StopsByChoice(ids) => holds_for_all(view, ids, |server| {
             does_leader_continue_without(view, server)
         }),
@@ -155,10 +148,30 @@ fn holds_for_all(
         })
 }
 
+/// Returns whether stopping a follower's sequencer neither halts the chain nor chooses a branch.
+fn can_stop(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    let is_one_branch = view.observations.chain.branches == Branches::Same;
+    let is_idle = !view.can_publish(server)
+        && server
+            .op_node
+            .status()
+            .is_some_and(|op_node| !op_node.has_advanced);
+    view.leader.is_some_and(|leader| !view.is_behind(leader))
+        && does_leader_continue_without(view, server)
+        && (is_one_branch || is_idle)
+}
+
 fn can_resume(view: &ClusterView<'_>, status: &ClusterStatus, server: &ServerObservation) -> bool {
     if view.is_leader_sequencing() != Some(true) {
         // The server may start on its own head, if Raft lacks the later blocks too.
         return !view.is_behind(server);
+    }
+    if view.may_leader_extend_shorter_branch() {
+        return false;
+    }
+    // A follower stops its sequencer as soon as it is resumed.
+    if !view.is_leader(server) {
+        return server.is_sequencing() != Some(true) || can_stop(view, server);
     }
     // An unhealthy leader stops its sequencer as soon as it is resumed.
     let stops_chain =

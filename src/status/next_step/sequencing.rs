@@ -229,6 +229,9 @@ pub(super) fn resume(
     status: &ClusterStatus,
     paused: &[&ServerObservation],
 ) -> Vec<Action> {
+    if view.may_leader_extend_shorter_branch() {
+        return vec![Action::ChooseBranch];
+    }
     // A leader that is resumed while it catches up is unhealthy, and would give up leadership.
     let chain = &view.observations.chain;
     if let Some(leader) = view
@@ -269,6 +272,14 @@ pub(super) fn resume(
         actions.push(Action::ResumeConductors {
             servers: server_ids(&resumable),
         });
+    }
+    let sequencing_followers: Vec<_> = paused
+        .iter()
+        .copied()
+        .filter(|server| server.is_sequencing() == Some(true) && !view.is_leader(server))
+        .collect();
+    if view.is_leader_sequencing() == Some(true) && !sequencing_followers.is_empty() {
+        actions.extend(stop_extra_sequencers(view, &sequencing_followers));
     }
     actions
 }

@@ -137,3 +137,24 @@ fn blocks_are_replayed_before_a_recovery_or_from_the_state_that_it_replaced() {
         })
         .assert_confirmed_step(replay);
 }
+
+#[test]
+fn resume_does_not_choose_between_heads_of_unknown_relation() {
+    let mut follower = cluster()
+        .paused(&["c"])
+        .sequencing("c", Some(true))
+        .behind("c", 50)
+        .op_node("c", |node| node.has_advanced = true);
+    follower.assert_step(Action::ResumeConductors {
+        servers: ids(&["c"]),
+    });
+    follower.0.chain.branches = Branches::Unknown;
+    follower.assert_step(Action::AbandonOtherBranches {
+        servers: ids(&["c"]),
+        leader: "a".to_owned(),
+    });
+
+    let mut leader = cluster().paused(&ALL).behind("a", 50);
+    leader.0.chain.branches = Branches::Unknown;
+    leader.assert_step(Action::ChooseBranch);
+}
