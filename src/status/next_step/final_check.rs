@@ -131,7 +131,9 @@ pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &A
                 None => does_leader_continue_without(view, server),
             })
         }
-        Effect::StopsAllAndStarts => can_raft_commit(view) && !view.is_forked(),
+        Effect::StopsAllAndStarts => {
+            can_raft_commit(view) && !view.is_forked() && does_chain_survive_resume(view, status)
+        }
     }
 }
 
@@ -173,9 +175,14 @@ fn can_resume(view: &ClusterView<'_>, status: &ClusterStatus, server: &ServerObs
     if !view.is_leader(server) {
         return server.is_sequencing() != Some(true) || can_stop(view, server);
     }
-    // An unhealthy leader stops its sequencer as soon as it is resumed.
+    does_chain_survive_resume(view, status)
+}
+
+/// Returns whether a running chain continues once the leader is resumed. An unhealthy leader then
+/// stops its sequencer, so another voter must be ready.
+fn does_chain_survive_resume(view: &ClusterView<'_>, status: &ClusterStatus) -> bool {
     let stops_chain =
-        view.is_advancing() && view.is_leader(server) && server.is_healthy() == Some(false);
+        view.is_advancing() && view.leader.and_then(ServerObservation::is_healthy) == Some(false);
     !stops_chain || status.quorum.is_some_and(|quorum| quorum.ready > 0)
 }
 

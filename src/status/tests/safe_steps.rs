@@ -158,3 +158,13 @@ fn resume_does_not_choose_between_heads_of_unknown_relation() {
     leader.0.chain.branches = Branches::Unknown;
     leader.assert_step(Action::ChooseBranch);
 }
+
+#[test]
+fn override_is_kept_if_no_server_would_sequence_after_the_return_to_raft() {
+    cluster()
+        .overridden("a")
+        .unhealthy(&ALL)
+        .assert_step(Action::KeepOverride {
+            servers: ids(&["a"]),
+        });
+}
