@@ -23,7 +23,9 @@ pub(super) const CONDUCTOR_QUERIES: [Query; 7] = [
 ];
 /// The calls that the leader forwards to its op-node and its execution client. They are a separate
 /// batch, because one call that hangs delays its entire batch.
-pub(super) const LEADER_PROXY_QUERIES: [Query; 4] = [
+pub(super) const LEADER_PROXY_QUERIES: [Query; 5] = [
+    // op-conductor answers this call itself, which shows whose backends have responded.
+    Query::LeaderWithId,
     Query::SyncStatus,
     Query::RollupConfig,
     Query::SequencerActive,
@@ -90,6 +92,15 @@ pub(super) fn decode_conductor(
         is_stopped: response.result(Query::Stopped),
         is_healthy: response.result(Query::SequencerHealthy),
     })
+}
+
+/// Returns whether the response to [`LEADER_PROXY_QUERIES`] names another leader than the same URL
+/// did in `earlier`. Either leadership has moved, or a load balancer has chosen another server.
+pub(super) fn names_other_leader(response: &BatchResponse, earlier: &ConductorObservation) -> bool {
+    let named = response.result::<LeaderInfo>(Query::LeaderWithId);
+    named
+        .zip(earlier.leader_id.as_ref())
+        .is_some_and(|(leader, earlier_id)| leader.id != *earlier_id)
 }
 
 /// Decodes the response of an op-node, which may have come through op-conductor.
@@ -238,6 +249,16 @@ mod tests {
         let observed = conductor(true, OVERRIDDEN_LEADER_ID, json!({"servers": []})).unwrap();
         assert!(observed.has_override && !observed.is_leader);
         assert_eq!(observed.leader_id, None);
+    }
+
+    #[test]
+    fn proxied_response_must_name_the_same_leader() {
+        let earlier = conductor(true, "a", json!({"servers": []})).unwrap();
+        for (id, expected) in [("a", false), ("b", true), (OVERRIDDEN_LEADER_ID, true)] {
+            let response =
+                BatchResponse::from_calls([(Query::LeaderWithId, Ok(json!({"id": id})))]);
+            assert_eq!(names_other_leader(&response, &earlier), expected);
+        }
     }
 
     #[test]

@@ -15,6 +15,7 @@ use super::raft_log::LogExtent;
 use super::responses::{
     CONDUCTOR_QUERIES, FOLLOWER_PROXY_QUERIES, LEADER_PROXY_QUERIES, OP_NODE_QUERIES,
     ProxiedBackends, decode_conductor, decode_direct, decode_proxied, missing_head_reason,
+    names_other_leader,
 };
 use super::roster::{ConductorResponse, Contact, Roster};
 use crate::host::threads::{join, map_concurrently};
@@ -247,7 +248,9 @@ impl<'a> Sampler<'a> {
                 .as_ref()
                 .is_ok_and(|conductor| conductor.is_leader || conductor.has_override);
         let mut server = self.blank_server(contact);
-        server.conductor = response.and_then(|response| self.roster.accept(contact, response));
+        server.conductor = response
+            .clone()
+            .and_then(|response| self.roster.accept(contact, response));
         // The leader of another cluster may be a second sequencer of this chain.
         let proxy_address =
             if forwards_calls && (server.conductor.is_ok() || server.is_in_other_cluster()) {
@@ -259,6 +262,10 @@ impl<'a> Sampler<'a> {
             || Some(self.timed_query(contact, contact.op_node.as_ref()?, &OP_NODE_QUERIES)),
             || Some(self.timed_query(contact, proxy_address?, &LEADER_PROXY_QUERIES)),
         );
+        let proxied = match (&proxied, &response) {
+            (Some((Ok(batch), _)), Ok(earlier)) if names_other_leader(batch, earlier) => None,
+            _ => proxied,
+        };
         self.check_raft_address(contact, &mut server);
 
         let mut sample = ServerSample {
