@@ -243,7 +243,7 @@ fn can_defeat_failover(view: &ClusterView<'_>, problem: &Problem) -> bool {
     let mut affected = view
         .servers()
         .filter(|server| problem.affects(server.label()));
-    match problem.cause.failover_impact() {
+    match view.failover_impact(problem) {
         FailoverImpact::None => false,
         // A voter that is taken for a nonvoter is still counted as ready.
         FailoverImpact::NoStandby => {

@@ -5,6 +5,7 @@ use super::observation::{
     Backend, Branches, ChainProgress, ConductorObservation, Identity, NoResponse, Observations,
     PortState, ServerObservation,
 };
+use super::problem::{Cause, FailoverImpact, Problem};
 use crate::host::StartupStage;
 use crate::raft::Suffrage;
 use crate::rpc::NodeProgram;
@@ -218,6 +219,16 @@ impl<'a> ClusterView<'a> {
         self.servers()
             .filter(|server| self.can_publish(server) && !self.is_leader(server))
             .collect()
+    }
+
+    /// Returns what `problem` means for a failover, in which no nonvoter has to be reached.
+    pub(super) fn failover_impact(&self, problem: &Problem) -> FailoverImpact {
+        if problem.cause == Cause::WrongRaftAddress
+            && !self.voters().any(|voter| problem.affects(&voter.id))
+        {
+            return FailoverImpact::None;
+        }
+        problem.cause.failover_impact()
     }
 
     /// Returns whether a server is proven not to serve Raft. A timeout never proves that.

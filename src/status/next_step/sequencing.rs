@@ -376,7 +376,7 @@ fn possible_successors<'a>(
 ) -> impl Iterator<Item = &'a ServerObservation> {
     // A problem that names no server, such as the halt itself, is the reason for the transfer.
     let is_blocked = status.problems.iter().any(|problem| {
-        problem.cause.failover_impact() == FailoverImpact::BlocksFailover
+        view.failover_impact(problem) == FailoverImpact::BlocksFailover
             && !problem.servers.is_empty()
     });
     view.voters().filter(move |server| {

@@ -1,6 +1,7 @@
 //! A step is judged by the state that it leads to.
 
 use super::builder::{ALL, Cluster, HEAD, NOW, check, ids, transfer_from_a_to};
+use crate::raft::Suffrage;
 use crate::status::next_step::{Action, Dependency, Runbook};
 use crate::status::observation::{
     Backend, Branches, ChainProgress, Identity, LogRelation, NoResponse,
@@ -167,4 +168,19 @@ fn override_is_kept_if_no_server_would_sequence_after_the_return_to_raft() {
         .assert_step(Action::KeepOverride {
             servers: ids(&["a"]),
         });
+}
+
+#[test]
+fn wrong_address_of_a_nonvoter_does_not_block_a_failover() {
+    let cluster = Cluster::with_voters(&["a", "b", "c", "d"]).server("d", |server| {
+        let member = server.member.as_mut().unwrap();
+        member.suffrage = Suffrage::Nonvoter;
+        member.address = "0.0.0.0:50050".to_owned();
+    });
+    cluster
+        .assert_tolerance(Some(1))
+        .assert_step(Action::FollowRunbook(Runbook::ChangeAddress));
+    cluster
+        .halted()
+        .assert_confirmed_step(transfer_from_a_to("b"));
 }

@@ -230,7 +230,7 @@ pub(super) fn follow_runbook(runbook: Runbook) -> RenderedStep {
         ),
         Runbook::ReplayBlocks => "Follow \"Replay blocks\" in docs/guides/operations.md".to_owned(),
         Runbook::ChangeMembership => "Follow \"Add a server\" or \"Remove a server\" in docs/guides/operations.md, if the membership is wrong".to_owned(),
-        Runbook::ChangeAddress => "Correct the address with conductor_addServerAsVoter on the leader, which needs no halt. `status --verbose` shows the addresses, and `explain wrong_raft_address` has the details".to_owned(),
+        Runbook::ChangeAddress => "Correct the address on the leader, which needs no halt. Call conductor_addServerAsVoter for a voter, and conductor_addServerAsNonvoter for a nonvoter. `status --verbose` shows the addresses, and `explain wrong_raft_address` has the details".to_owned(),
         Runbook::LeaveOtherCluster => "Check that every URL belongs to this cluster. If a server has left it, stop that op-conductor, remove its --raft.bootstrap, and follow docs/runbooks/replace-server.md".to_owned(),
         Runbook::ServerWithoutState => "Follow \"Add a server\" in docs/guides/operations.md if the server is new. If it has lost its state, follow docs/runbooks/replace-server.md or, if the cluster has no leader, docs/runbooks/disaster-recovery.md".to_owned(),
         Runbook::DisasterRecovery => "Follow docs/runbooks/disaster-recovery.md".to_owned(),
