@@ -1,5 +1,6 @@
 //! Finds the failed conditions that involve several servers, or the chain.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::problem_list::ProblemList;
@@ -165,8 +166,19 @@ fn check_raft_addresses(view: &ClusterView<'_>, problems: &mut ProblemList) {
         problems.add_by_name(Cause::WrongRaftAddress, &member.id);
     }
 
-    for server in servers {
-        let sharing_count = servers
+    // Outside the cluster's network, any of the names may resolve to one gateway.
+    let comparable: Vec<_> = servers
+        .iter()
+        .filter(|server| {
+            let is_literal = server
+                .member
+                .as_ref()
+                .is_some_and(|member| member.address.parse::<SocketAddr>().is_ok());
+            is_literal || view.observations.vantage != Vantage::Remote
+        })
+        .collect();
+    for server in &comparable {
+        let sharing_count = comparable
             .iter()
             .filter(|other| {
                 other
@@ -175,10 +187,7 @@ fn check_raft_addresses(view: &ClusterView<'_>, problems: &mut ProblemList) {
                     .any(|endpoint| server.raft_endpoints.contains(endpoint))
             })
             .count();
-        // Outside the cluster's network, every name may resolve to one gateway.
-        let is_gateway =
-            view.observations.vantage == Vantage::Remote && sharing_count == members.servers.len();
-        if sharing_count > 1 && !is_gateway {
+        if sharing_count > 1 {
             problems.add_by_name(Cause::WrongRaftAddress, &server.id);
         }
     }

@@ -62,14 +62,16 @@ fn lag_is_measured_in_seconds_and_allows_for_slow_responses() {
 }
 
 #[test]
-fn members_whose_addresses_resolve_to_one_endpoint_are_reported() {
+fn members_whose_addresses_resolve_to_one_endpoint_are_reported_only_on_a_members_host() {
     let mut cluster = Cluster::healthy();
     for id in ["b", "c"] {
         cluster = cluster.server(id, |server| {
             server.raft_endpoints = vec!["192.0.2.2:50050".parse().unwrap()];
         });
     }
+    cluster.assert_state(State::Healthy, &[]);
     cluster
+        .on_host("a")
         .assert_state(State::Degraded, &["wrong_raft_address"])
         .assert_tolerance(Some(0));
 }
