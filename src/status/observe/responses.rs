@@ -136,7 +136,7 @@ pub(super) fn decode_direct(response: &BatchResponse) -> Option<OpNodeObservatio
         .result::<PeerInfo>(Query::PeerInfo)
         .map(|peer| peer.id);
 
-    let modules: Modules = response.result(Query::Modules).unwrap_or_default();
+    let modules: Option<Modules> = response.result(Query::Modules);
     for (api, namespace, query) in [
         (NodeApi::Admin, "admin", Query::SequencerActive),
         (NodeApi::P2p, "opp2p", Query::PeerStats),
@@ -146,8 +146,13 @@ pub(super) fn decode_direct(response: &BatchResponse) -> Option<OpNodeObservatio
             Some(CallError::MethodNotFound) => op_node.program == NodeProgram::Other,
             _ => false,
         };
-        // If the node lists the namespace, then a gateway has refused the method.
-        if lacks_method && !modules.contains_key(namespace) {
+        let may_be_gateway = match &modules {
+            Some(modules) => modules.contains_key(namespace),
+            // op-node always lists its modules, whereas kona-node never does. A missing p2p API is
+            // reported only if the health check confirms it.
+            None => api == NodeApi::Admin && op_node.program != NodeProgram::Other,
+        };
+        if lacks_method && !may_be_gateway {
             op_node.missing_apis.push(api);
         }
     }
@@ -358,6 +363,17 @@ mod tests {
             decode_direct(&response).unwrap().missing_apis,
             [NodeApi::Admin]
         );
+    }
+
+    #[test]
+    fn admin_api_is_not_missing_if_a_gateway_hides_the_modules_too() {
+        let block = json!({"number": 7, "hash": Hash([1; 32]), "timestamp": 9});
+        let response = BatchResponse::from_calls([
+            (Query::Modules, Err(CallError::UnknownMethod)),
+            (Query::SyncStatus, Ok(json!({"unsafe_l2": block}))),
+            (Query::SequencerActive, Err(CallError::UnknownMethod)),
+        ]);
+        assert_eq!(decode_direct(&response).unwrap().missing_apis, []);
     }
 
     #[test]
