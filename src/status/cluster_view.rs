@@ -163,10 +163,17 @@ impl<'a> ClusterView<'a> {
             .unsafe_head
             .timestamp
             .abs_diff(op_node.unsafe_head.timestamp);
-        let block_time = self.observations.chain.block_time.unwrap_or_default();
-        let tolerated = MIN_TOLERATED_LAG_SECONDS.max(2 * block_time.as_secs())
-            + highest.response_time.max(op_node.response_time).as_secs();
+        let mut tolerated = self.tolerated_lag_seconds();
+        if !op_node.is_lag_confirmed {
+            tolerated += highest.response_time.max(op_node.response_time).as_secs();
+        }
         (self.is_stalled() || seconds > tolerated).then_some(seconds)
+    }
+
+    /// Returns the lag that is normal between two heads that were read at the same moment.
+    pub(super) fn tolerated_lag_seconds(&self) -> u64 {
+        let block_time = self.observations.chain.block_time.unwrap_or_default();
+        MIN_TOLERATED_LAG_SECONDS.max(2 * block_time.as_secs())
     }
 
     /// Returns whether a server's op-node is seen to lack blocks that are not merely on their way.

@@ -209,6 +209,8 @@ pub(crate) struct OpNodeObservation {
     pub missing_apis: Vec<NodeApi>,
     /// The duration of the query. The head may be that much older or newer than the other heads.
     pub response_time: Duration,
+    /// Whether a second query has shown that slow responses do not explain this op-node's lag.
+    pub is_lag_confirmed: bool,
     /// Whether the head has risen since the first sample.
     pub has_advanced: bool,
     /// Whether the head has diverged from the leader's or, if that was not seen, from the highest.

@@ -2,6 +2,7 @@
 //! hosts that the user or the cluster's membership names.
 
 mod branches;
+mod lag;
 mod leader_changes;
 mod load_balancer;
 mod local_host;

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::Timeouts;
 use super::branches::{compare_branches, find_last_common_block};
+use super::lag::confirm_lag;
 use super::leader_changes::{LeaderTracker, named_leaders};
 use super::local_server::{LocalConductor, run_in_namespace};
 use super::network::Network;
@@ -20,12 +21,13 @@ use super::responses::{
 use super::roster::{ConductorResponse, Contact, Roster};
 use crate::host::threads::{join, map_concurrently};
 use crate::payload::{Ancestry, Hash};
-use crate::rpc::responses::{ExecutionBlock, OutputAtBlock, RollupConfig};
+use crate::rpc::responses::{ExecutionBlock, OutputAtBlock, RollupConfig, SyncStatus};
 use crate::rpc::{BatchResponse, Query, RpcAddress};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{
-    Backend, ChainObservation, ChainProgress, Identity, NoResponse, NodeApi, Observations,
-    OpNodeObservation, Pace, PortState, ProxyState, RpcEndpoint, ServerObservation, Vantage,
+    Backend, BlockRef, ChainObservation, ChainProgress, Identity, NoResponse, NodeApi,
+    Observations, OpNodeObservation, Pace, PortState, ProxyState, RpcEndpoint, ServerObservation,
+    Vantage,
 };
 
 /// How often the responses of one sample can lead to further addresses.
@@ -148,6 +150,7 @@ impl<'a> Sampler<'a> {
         drop_duplicate_responses(&mut observations);
 
         self.observe_chain(&mut observations);
+        confirm_lag(&mut observations, |server| self.query_head(server));
         observations.leader_changes = self.leaders.record(named_leaders(&observations));
         self.observe_local_servers(&mut observations, LogExtent::Tail);
         self.request_timeout = self.request_timeout.max(self.timeouts.request);
@@ -517,6 +520,18 @@ impl<'a> Sampler<'a> {
                 .find(|local| local.process.id == server.id);
             server.local = local.map(|local| local.facts.clone());
         }
+    }
+
+    /// Asks for the unsafe head alone, so that no other call delays the response.
+    fn query_head(&self, server: &ServerObservation) -> Option<BlockRef> {
+        let contact = self.contact(server)?;
+        let address = if server.proxy == ProxyState::Enabled {
+            contact.conductor.as_ref()?
+        } else {
+            contact.op_node.as_ref()?
+        };
+        let response = self.query(contact, address, &[Query::SyncStatus]).ok()?;
+        Some(response.result::<SyncStatus>(Query::SyncStatus)?.unsafe_l2)
     }
 
     /// Asks the op-node or else the execution client of `server` for the hash of a block.
