@@ -16,7 +16,7 @@ use super::cluster_status::{
 };
 use super::cluster_view::ClusterView;
 use super::observation::{
-    Backend, ChainProgress, Identity, NoResponse, Observations, ServerObservation,
+    Backend, Branches, ChainProgress, Identity, NoResponse, Observations, ServerObservation,
 };
 use super::problem::{Cause, FailoverImpact, Problem};
 
@@ -271,12 +271,20 @@ fn not_checked(view: &ClusterView<'_>) -> Vec<NotChecked> {
     let mut unchecked_conductors = Vec::new();
     let mut unchecked_op_nodes = Vec::new();
     let mut assumed = Vec::new();
+    let mut without_l1_head = Vec::new();
     for server in view.voters() {
         if is_conductor_unchecked(view, server) {
             unchecked_conductors.push(server.id.clone());
         }
         if server.identity == Identity::Assumed {
             assumed.push(server.id.clone());
+        }
+        if server
+            .op_node
+            .status()
+            .is_some_and(|op_node| op_node.l1_head.is_none())
+        {
+            without_l1_head.push(server.id.clone());
         }
         if server.is_sequencing().is_none() {
             unchecked_op_nodes.push(server.id.clone());
@@ -288,10 +296,17 @@ fn not_checked(view: &ClusterView<'_>) -> Vec<NotChecked> {
         (Check::ConductorState, unchecked_conductors),
         (Check::Sequencing, unchecked_op_nodes),
         (Check::Identity, assumed),
+        (Check::L1, without_l1_head),
     ] {
         if !servers.is_empty() {
             not_checked.push(NotChecked { check, servers });
         }
+    }
+    if view.observations.chain.branches == Branches::Unknown && view.highest_block().is_some() {
+        not_checked.push(NotChecked {
+            check: Check::Branch,
+            servers: Vec::new(),
+        });
     }
     if !view
         .servers()

@@ -228,6 +228,10 @@ pub(crate) enum Check {
     RaftLog,
     /// Whether each URL leads to a different member.
     Identity,
+    /// Whether the heads of the op-nodes are on one branch.
+    Branch,
+    /// Whether op-node receives L1 blocks.
+    L1,
 }
 
 impl Check {
@@ -238,6 +242,8 @@ impl Check {
             Check::Sequencing => "sequencing",
             Check::RaftLog => "raft_log",
             Check::Identity => "identity",
+            Check::Branch => "branch",
+            Check::L1 => "l1",
         }
     }
 }

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use super::builder::{ALL, Cluster, HEAD, NOW, block};
 use crate::rpc::NodeProgram;
-use crate::status::cluster_status::State;
-use crate::status::observation::{Backend, ChainProgress, NoResponse, NodeApi, Pace, PortState};
+use crate::status::cluster_status::{Check, State};
+use crate::status::observation::{
+    Backend, Branches, ChainProgress, NoResponse, NodeApi, Pace, PortState,
+};
 
 fn five_voters() -> Cluster {
     Cluster::with_voters(&["a", "b", "c", "d", "e"]).with_members_file()
@@ -189,4 +191,19 @@ fn op_node_without_a_head_is_a_problem_despite_the_health_flag() {
             .assert_state(state, problems)
             .assert_tolerance(Some(0));
     }
+}
+
+#[test]
+fn unknown_branch_and_l1_head_are_listed_as_not_checked() {
+    let mut cluster = five_voters()
+        .on_host("a")
+        .op_node("e", |node| node.l1_head = None);
+    cluster.0.chain.branches = Branches::Unknown;
+    let not_checked = cluster
+        .assert_state(State::Healthy, &[])
+        .status()
+        .not_checked;
+    let checks: Vec<_> = not_checked.iter().map(|entry| entry.check).collect();
+    assert_eq!(checks, [Check::L1, Check::Branch]);
+    assert_eq!(not_checked[0].servers, ["e"]);
 }

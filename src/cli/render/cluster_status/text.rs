@@ -72,6 +72,13 @@ fn status_sections(
     if (status.problems.is_empty() && !observations.is_empty()) || verbosity == Verbosity::Verbose {
         details += &not_checked_line(&status.not_checked);
         details += &private_rpc_line(status, observations);
+    } else if let Some(branch) = status
+        .not_checked
+        .iter()
+        .find(|entry| entry.check == Check::Branch)
+    {
+        // An unseen fork changes what the next step discards.
+        details += &not_checked_line(std::slice::from_ref(branch));
     }
 
     let mut sections = vec![
@@ -401,6 +408,8 @@ fn describe_check(not_checked: &NotChecked) -> String {
         Check::ConductorState => format!("the state of op-conductor on {}", join_with_and(servers)),
         Check::Sequencing => format!("whether {} sequencing", ids_with_verb(servers, "is", "are")),
         Check::Identity => format!("whether the URLs really lead to {}", join_with_and(servers)),
+        Check::Branch => "whether the op-nodes are on one branch".to_owned(),
+        Check::L1 => format!("whether L1 blocks reach {}", join_with_and(servers)),
         Check::RaftLog => "whether blocks are committed to Raft".to_owned(),
     }
 }

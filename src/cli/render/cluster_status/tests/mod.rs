@@ -78,6 +78,7 @@ fn op_node(is_sequencing: bool) -> Backend<OpNodeObservation> {
             number: 4713,
             ..BlockRef::default()
         },
+        l1_head: Some(BlockRef::default()),
         is_sequencing: Some(is_sequencing),
         ..OpNodeObservation::default()
     })
