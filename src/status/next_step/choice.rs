@@ -1,7 +1,7 @@
 //! Lists the possible actions for each problem, and chooses the first that passes the final check.
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use super::final_check::is_safe;
+use super::final_check::{can_raft_commit, is_safe};
 use super::{Action, Dependency, NextStep, PauseReason, Runbook, sequencing, server_repair};
 use crate::host::StartupStage;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus, State};
@@ -59,13 +59,11 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             Action::ClearOverride {
                 servers: servers.clone(),
             },
-            Action::FollowRunbook(Runbook::ReturnToRaft),
-            Action::KeepOverride { servers },
+            return_to_raft(view, servers),
         ],
-        Cause::ConductorDisabled if affected.iter().any(|server| view.can_publish(server)) => vec![
-            Action::FollowRunbook(Runbook::ReturnToRaft),
-            Action::KeepOverride { servers },
-        ],
+        Cause::ConductorDisabled if affected.iter().any(|server| view.can_publish(server)) => {
+            vec![return_to_raft(view, servers)]
+        }
         Cause::WrongRaftAddress => vec![Action::FollowRunbook(Runbook::ChangeAddress)],
         Cause::RaftAheadOfChain { .. } => vec![sequencing::replay_blocks(&affected)],
         Cause::RaftOnOtherBranch { .. }
@@ -153,6 +151,15 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         | Cause::ConductorFrozen(_) => {
             Vec::from_iter(server_repair::repair(view, &problem.cause, &affected))
         }
+    }
+}
+
+/// Returns the action for `servers` that bypass Raft, which they must do until it has a leader.
+fn return_to_raft(view: &ClusterView<'_>, servers: Vec<String>) -> Action {
+    if can_raft_commit(view) {
+        Action::FollowRunbook(Runbook::ReturnToRaft)
+    } else {
+        Action::KeepOverride { servers }
     }
 }
 

@@ -222,7 +222,7 @@ fn does_leader_continue_without(view: &ClusterView<'_>, server: &ServerObservati
 }
 
 /// Returns whether Raft has a leader. Overrides hide it, if a quorum of the voters has one.
-fn can_raft_commit(view: &ClusterView<'_>) -> bool {
+pub(super) fn can_raft_commit(view: &ClusterView<'_>) -> bool {
     view.leader.is_some()
         || view.voters().filter(|server| server.has_override()).count() >= view.quorum()
 }

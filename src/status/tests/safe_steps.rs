@@ -161,13 +161,11 @@ fn resume_does_not_choose_between_heads_of_unknown_relation() {
 }
 
 #[test]
-fn override_is_kept_if_no_server_would_sequence_after_the_return_to_raft() {
+fn unhealthy_servers_are_examined_before_a_return_to_raft() {
     cluster()
         .overridden("a")
         .unhealthy(&ALL)
-        .assert_step(Action::KeepOverride {
-            servers: ids(&["a"]),
-        });
+        .assert_step(Action::RunStatusOn { servers: ids(&ALL) });
 }
 
 #[test]
