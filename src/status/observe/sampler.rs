@@ -127,7 +127,7 @@ impl<'a> Sampler<'a> {
             ..Observations::default()
         };
         let results = map_concurrently(&responses, |(contact, response)| {
-            self.observe_server(contact, response.clone())
+            self.observe_server(contact, response)
         });
         self.contacts = responses.into_iter().map(|(contact, _)| contact).collect();
         let mut samples = Vec::new();
@@ -244,7 +244,7 @@ impl<'a> Sampler<'a> {
     }
 
     /// Queries the backends of a server, and probes its Raft port.
-    fn observe_server(&self, contact: &Contact, response: ConductorResponse) -> ServerSample {
+    fn observe_server(&self, contact: &Contact, response: &ConductorResponse) -> ServerSample {
         // A load balancer may send the next request to another server.
         let forwards_calls = contact.identity != Identity::Guessed
             && response
@@ -265,7 +265,7 @@ impl<'a> Sampler<'a> {
             || Some(self.timed_query(contact, contact.op_node.as_ref()?, &OP_NODE_QUERIES)),
             || Some(self.timed_query(contact, proxy_address?, &LEADER_PROXY_QUERIES)),
         );
-        let proxied = match (&proxied, &response) {
+        let proxied = match (&proxied, response) {
             (Some((Ok(batch), _)), Ok(earlier)) if names_other_leader(batch, earlier) => None,
             _ => proxied,
         };
