@@ -269,3 +269,20 @@ fn replaced_state_is_ignored_once_all_voters_were_replaced_and_used() {
 fn origin_of(directory: &Path) -> Origin {
     Input::read(&StateDir::new(directory)).unwrap().origin
 }
+
+/// The lost server e may have completed the quorum for the entries that c and d lack.
+#[test]
+fn long_lag_of_a_minority_beside_a_lost_server_is_no_rollback() {
+    let cluster = TestCluster::empty();
+    let mut log = vec![
+        bootstrap(&["a", "b", "c", "d", "e"]),
+        block(2, 5, BLOCK_100),
+        noop(3, 5),
+        noop(4, 5),
+    ];
+    log[3].appended_at = AppendedAt::from_unix(1_700_000_060, 0);
+    for (id, len) in [("a", 4), ("b", 3), ("c", 2), ("d", 2)] {
+        cluster.write_server(id, &log[..len], 5, None);
+    }
+    assert_eq!(default_plan(cluster.compared_inputs()).refused_by, NO_IDS);
+}

@@ -53,6 +53,8 @@ struct UnderReplicatedTail<'a> {
     first_index: Index,
     /// Ids of the checked voters that lack the last entry.
     lagging_voters: Vec<&'a str>,
+    /// The first entry that no quorum can have, even if the unchecked voters have every entry.
+    first_without_quorum: Option<Index>,
 }
 
 impl<'a> RollbackCheck<'a> {
@@ -268,12 +270,15 @@ impl<'a> RollbackCheck<'a> {
         let UnderReplicatedTail {
             first_index: first,
             lagging_voters,
+            first_without_quorum,
         } = self.under_replicated_tail(members, holder)?;
         let last = last_index(holder);
-        let seconds = seconds_spent_appending(holder, first)?;
-        let outlasts_lease = seconds > MAX_LEADER_LEASE.as_secs();
-        let fault_tolerance = members.voters().count() - members.quorum();
-        let suggests_rollback = outlasts_lease && lagging_voters.len() > fault_tolerance;
+        // Entries that no leader appended, such as generated ones, need no warning.
+        seconds_spent_appending(holder, first)?;
+        let seconds = first_without_quorum
+            .and_then(|index| seconds_spent_appending(holder, index))
+            .unwrap_or(0);
+        let suggests_rollback = seconds > MAX_LEADER_LEASE.as_secs();
 
         let mut message = describe_under_replicated_entries(&holder.id, first, last);
         if suggests_rollback {
@@ -306,6 +311,7 @@ impl<'a> RollbackCheck<'a> {
 
         let mut match_indexes = Vec::new();
         let mut lagging_voters = Vec::new();
+        let mut first_missing = Vec::new();
         for voter in members.voters() {
             let Some(log) = self.logs.find(&voter.id).filter(|log| log.is_known()) else {
                 match_indexes.push(Index(0));
@@ -319,6 +325,7 @@ impl<'a> RollbackCheck<'a> {
             match_indexes.push(match_index);
             if match_index < last {
                 lagging_voters.push(log.id());
+                first_missing.push(Index(match_index.0 + 1));
             }
         }
 
@@ -328,9 +335,12 @@ impl<'a> RollbackCheck<'a> {
         if last_on_quorum >= last {
             return None;
         }
+        first_missing.sort_unstable();
+        let fault_tolerance = match_indexes.len() - members.quorum();
         Some(UnderReplicatedTail {
             first_index: Index(last_on_quorum.0 + 1),
             lagging_voters,
+            first_without_quorum: first_missing.get(fault_tolerance).copied(),
         })
     }
 
