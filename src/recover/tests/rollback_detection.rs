@@ -274,7 +274,7 @@ fn origin_of(directory: &Path) -> Origin {
 #[test]
 fn long_lag_of_a_minority_beside_a_lost_server_is_no_rollback() {
     let cluster = TestCluster::empty();
-    let mut log = vec![
+    let mut log = [
         bootstrap(&["a", "b", "c", "d", "e"]),
         block(2, 5, BLOCK_100),
         noop(3, 5),
