@@ -148,9 +148,14 @@ pub(super) fn decode_direct(response: &BatchResponse) -> Option<OpNodeObservatio
         };
         let may_be_gateway = match &modules {
             Some(modules) => modules.contains_key(namespace),
-            // op-node always lists its modules, whereas kona-node never does. A missing p2p API is
-            // reported only if the health check confirms it.
-            None => api == NodeApi::Admin && op_node.program != NodeProgram::Other,
+            // op-node always lists its modules, whereas kona-node never does. So if both calls fail
+            // in the same words, those may be a gateway's. A missing p2p API is reported only if
+            // the health check confirms it.
+            None => {
+                api == NodeApi::Admin
+                    && op_node.program != NodeProgram::Other
+                    && response.error(Query::Modules) == response.error(query)
+            }
         };
         if lacks_method && !may_be_gateway {
             op_node.missing_apis.push(api);

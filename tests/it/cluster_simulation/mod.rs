@@ -26,8 +26,8 @@ use crate::common::env_number;
 /// The seeds of `cargo test`. Most of them fail with release 0.5.0. A change to the generators gives
 /// each seed another world, so choose the seeds again after one.
 const ORDINARY_SEEDS: &[u64] = &[
-    0, 6, 10, 13, 19, 28, 54, 56, 60, 64, 75, 82, 111, 122, 123, 156, 167, 178, 211, 280, 356, 372,
-    637, 643, 789, 10333, 11874,
+    0, 6, 10, 13, 19, 28, 54, 56, 60, 64, 72, 75, 82, 111, 122, 123, 156, 167, 178, 211, 280, 356,
+    372, 637, 643, 789, 10333, 11874,
 ];
 /// How often a seed is tried before a result counts that a timeout could explain.
 const MAX_ATTEMPTS: usize = 3;
