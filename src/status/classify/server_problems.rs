@@ -76,7 +76,16 @@ fn server_causes(
 ) -> Vec<Cause> {
     let mut causes = server.local.as_ref().map(host_causes).unwrap_or_default();
     let is_outsider = server.member.is_none() && view.is_membership_known();
-    if is_outsider && (server.local.is_some() || server.response().is_some()) {
+    // A listed server that is silent may have been removed. But the word of a sole member proves
+    // nothing, because that server may have bootstrapped itself while the real cluster is down.
+    let may_be_removed = server.local.is_none()
+        && server.response().is_none()
+        && view
+            .servers()
+            .filter(|other| other.member.is_some())
+            .count()
+            > 1;
+    if is_outsider && !may_be_removed {
         causes.push(Cause::NotAMember);
     }
 

@@ -27,7 +27,7 @@ use crate::common::env_number;
 /// each seed another world, so choose the seeds again after one.
 const ORDINARY_SEEDS: &[u64] = &[
     0, 6, 10, 13, 19, 28, 54, 56, 60, 64, 72, 75, 82, 111, 122, 123, 156, 167, 178, 211, 280, 356,
-    372, 637, 643, 789, 10333, 11874,
+    372, 637, 643, 789, 10333, 11874, 1000593,
 ];
 /// How often a seed is tried before a result counts that a timeout could explain.
 const MAX_ATTEMPTS: usize = 3;
