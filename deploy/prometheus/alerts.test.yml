@@ -83,12 +83,24 @@ tests:
     input_series:
       - { series: 'op_conductor_init_status_timestamp_seconds{cluster="main"}', values: 0 60 120x10 }
     alert_rule_test:
-      - { alertname: OpConductorStatusStale, eval_time: 7m, exp_alerts: [] }
+      - { alertname: OpConductorStatusStale, eval_time: 6m, exp_alerts: [] }
       - alertname: OpConductorStatusStale
-        eval_time: 8m
+        eval_time: 7m
         exp_alerts:
           - exp_labels: { cluster: main, severity: warning }
             exp_annotations: { summary: The status of main has not been updated for more than 5 minutes. }
+
+  - name: a wrong clock of the host neither raises nor hides staleness
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_status_timestamp_seconds{cluster="slow"}', values: -3600+60x12 }
+      - { series: 'op_conductor_init_status_timestamp_seconds{cluster="fast"}', values: 3600x12 }
+    alert_rule_test:
+      - alertname: OpConductorStatusStale
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { cluster: fast, severity: warning }
+            exp_annotations: { summary: The status of fast has not been updated for more than 5 minutes. }
 
   - name: one host stops reporting while another continues
     interval: 1m

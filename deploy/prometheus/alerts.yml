@@ -57,9 +57,10 @@ groups:
         annotations:
           summary: The cluster {{ $labels.cluster }} is paused, and does not control the active sequencer.
 
-      # node_exporter keeps serving the last file if the job that writes it has stopped.
+      # node_exporter keeps serving the last file if the job that writes it has stopped. The
+      # timestamp is compared with its own earlier value, because the host's clock may be wrong.
       - alert: OpConductorStatusStale
-        expr: time() - op_conductor_init_status_timestamp_seconds > 5 * 60
+        expr: op_conductor_init_status_timestamp_seconds == op_conductor_init_status_timestamp_seconds offset 5m
         labels:
           severity: warning
         annotations:
