@@ -64,7 +64,7 @@
 //! gate       a copy of the state -> real Raft or op-conductor in containers
 //! ```
 //!
-//! `docs/architecture.md` in the repository describes all modules, including the private ones.
+//! `docs/development/code.md` in the repository describes all modules, including the private ones.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 

@@ -92,7 +92,7 @@ impl<'a> ClientComparison<'a> {
                 )
                 .hint(
                     "replay the missing blocks from the Raft log, or let the client sync, and run \
-                     this command again (\"Replay blocks\" in docs/guides/operations.md)",
+                     this command again (\"Replay blocks\" in docs/runbooks/chain-halted.md)",
                 );
             }
             findings.push(finding);
@@ -125,7 +125,7 @@ impl<'a> ClientComparison<'a> {
                 let hint = format!(
                     "if no other client has the missing blocks, replay them from block {} of the \
                      old Raft log, which `recover apply` keeps in .replaced-<time> (\"Replay \
-                     blocks\" in docs/guides/operations.md)",
+                     blocks\" in docs/runbooks/chain-halted.md)",
                     latest.number + 1
                 );
                 Some(

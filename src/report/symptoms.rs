@@ -10,8 +10,19 @@ use super::explain::{MIN_FRAGMENT_LEN, collapse_whitespace, contains_at_word_sta
 const DOCUMENT: &str = include_str!("../../docs/runbooks/log-messages.md");
 const STATUS_RUNBOOK: &str = include_str!("../../docs/runbooks/chain-halted.md");
 const OPERATIONS_GUIDE: &str = include_str!("../../docs/guides/operations.md");
-/// The start of a Markdown link to a section of the operations guide.
-const PROCEDURE_LINK: &str = "](../guides/operations.md#";
+/// The documents whose sections are printed after a fix that links to them.
+const PROCEDURE_DOCUMENTS: [ProcedureDocument; 2] = [
+    ProcedureDocument {
+        link_start: "chain-halted.md#",
+        path: "docs/runbooks/chain-halted.md",
+        text: STATUS_RUNBOOK,
+    },
+    ProcedureDocument {
+        link_start: "../guides/operations.md#",
+        path: "docs/guides/operations.md",
+        text: OPERATIONS_GUIDE,
+    },
+];
 /// Words that a keyword search ignores.
 const STOP_WORDS: [&str; 17] = [
     "a", "an", "the", "is", "are", "was", "has", "my", "our", "all", "how", "do", "does", "i",
@@ -32,21 +43,43 @@ pub struct Symptom {
 }
 
 impl Symptom {
-    /// Returns the sections of the operations guide that the fix links to, each starting with its
-    /// title.
-    pub(crate) fn procedures(&self) -> impl Iterator<Item = &'static str> {
+    /// Returns the procedures that the fix links to.
+    pub(crate) fn procedures(&self) -> impl Iterator<Item = Procedure> {
         self.cure
-            .split(PROCEDURE_LINK)
+            .split("](")
             .skip(1)
-            .filter_map(|link| procedure(link.split(')').next()?))
+            .filter_map(|link| find_procedure(link.split(')').next()?))
     }
 }
 
-/// Returns the section of the operations guide that has this Markdown anchor.
-fn procedure(anchor: &str) -> Option<&'static str> {
-    OPERATIONS_GUIDE.split("\n## ").skip(1).find(|section| {
-        let title = section.lines().next().unwrap_or_default();
-        title.to_lowercase().replace(' ', "-") == anchor
+struct ProcedureDocument {
+    /// The start of a link from docs/runbooks/ to one of the document's sections.
+    link_start: &'static str,
+    path: &'static str,
+    text: &'static str,
+}
+
+/// A section of a runbook or a guide.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Procedure {
+    /// The path of the document, to which the links in the section are relative.
+    pub document: &'static str,
+    /// The section, starting with its title.
+    pub markdown: &'static str,
+}
+
+/// Returns the procedure that a link from docs/runbooks/ points to.
+fn find_procedure(link: &str) -> Option<Procedure> {
+    PROCEDURE_DOCUMENTS.iter().find_map(|document| {
+        let anchor = link.strip_prefix(document.link_start)?;
+        let markdown = document.text.split("\n## ").skip(1).find(|section| {
+            let title = section.lines().next().unwrap_or_default();
+            title.to_lowercase().replace(' ', "-") == anchor
+        })?;
+        Some(Procedure {
+            document: document.path,
+            markdown,
+        })
     })
 }
 
@@ -334,8 +367,11 @@ mod tests {
             .filter(|section| !section.starts_with("Other topics"))
             .count();
         assert_eq!(all().len(), entry_count, "an entry cannot be parsed");
-        for symptom in all() {
-            let link_count = symptom.cure.matches(PROCEDURE_LINK).count();
+        for symptom in all().iter().chain(STATUS_PROBLEMS.iter()) {
+            let link_count: usize = PROCEDURE_DOCUMENTS
+                .iter()
+                .map(|document| symptom.cure.matches(document.link_start).count())
+                .sum();
             assert_eq!(
                 symptom.procedures().count(),
                 link_count,

@@ -201,12 +201,12 @@ pub(crate) enum Dependency {
 pub(crate) enum Runbook {
     /// docs/runbooks/chain-halted.md.
     ChainHalted,
-    /// "Start the sequencer manually" in docs/guides/operations.md.
+    /// "Start the sequencer manually" in docs/runbooks/chain-halted.md.
     ManualStart,
     /// Pause all op-conductors, restart the op-node that bypasses Raft and clear any
     /// `conductor_overrideLeader`, and then follow the procedure of [`Runbook::ManualStart`].
     ReturnToRaft,
-    /// "Replay blocks" in docs/guides/operations.md.
+    /// "Replay blocks" in docs/runbooks/chain-halted.md.
     ReplayBlocks,
     /// "Add a server" and "Remove a server" in docs/guides/operations.md.
     ChangeMembership,

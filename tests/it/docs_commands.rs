@@ -93,6 +93,19 @@ fn every_documented_command_is_accepted() {
     assert!(count > 20, "only {count} commands were found");
 }
 
+/// A runbook repeats the function, so that a reader in an incident needs no second document.
+#[test]
+fn every_definition_of_the_rpc_function_is_the_same() {
+    let mut definitions = Vec::new();
+    for path in user_documents() {
+        let commands = shell_blocks(&fs::read_to_string(path).unwrap());
+        let lines = commands.lines().filter(|line| line.starts_with("rpc() "));
+        definitions.extend(lines.map(str::to_owned));
+    }
+    definitions.dedup();
+    assert_eq!(definitions.len(), 1, "{definitions:#?}");
+}
+
 /// Returns the lines of a document's `sh` blocks, without the indentation that they have in a list.
 fn shell_blocks(document: &str) -> String {
     let blocks = document

@@ -339,8 +339,34 @@ fn readme_shows_the_output_of_the_quick_start() {
 
     let mut readme = Document::open("README.md");
     readme.run(&host, "cargo run -- generate", 0);
-    readme.run(&host, "cargo run -- verify", 0);
     readme.finish();
+}
+
+#[test]
+fn new_cluster_guide_shows_the_output_of_generate() {
+    let mut guide = Document::open("docs/guides/new-cluster.md");
+    guide.run(&Host::new(), "op-conductor-init generate", 0);
+    guide.finish();
+}
+
+#[test]
+fn sample_members_file_describes_a_cluster() {
+    let guide = fs::read_to_string("docs/guides/monitoring.md").unwrap();
+    let (_, rest) = guide.split_once("```toml\n").unwrap();
+    let (sample, _) = rest.split_once("```").unwrap();
+    let host = Host::new();
+    fs::write(host.path("config.toml"), sample).unwrap();
+
+    host.prepare(&[
+        "generate",
+        "--members",
+        "config.toml",
+        "--initial-leader",
+        SERVERS[0],
+    ]);
+    for id in SERVERS {
+        assert!(host.path("raft-state").join(id).is_dir(), "{id}");
+    }
 }
 
 #[test]
@@ -390,6 +416,7 @@ fn disaster_recovery_runbook_shows_the_output_of_its_commands() {
     let host = Host::new();
     fs::create_dir_all(host.path("raft-state/sequencer-1/snapshots")).unwrap();
     runbook.run(&host, "mv ", 0);
+    assert_eq!(fs::read_dir(host.path("raft-state")).unwrap().count(), 0);
     runbook.run(&host, "op-conductor-init generate", 0);
     runbook.finish();
 }

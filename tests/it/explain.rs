@@ -155,7 +155,7 @@ fn incidents_point_to_the_commands_and_codes_for_them() {
 #[test]
 fn topics_point_only_to_their_guide() {
     for (query, guide) in [
-        ("install", "README.md"),
+        ("install", "docs/guides/install.md"),
         ("replace a node", "docs/runbooks/replace-server.md"),
         ("how to add a node", "docs/guides/operations.md"),
         ("disaster recovery", "docs/runbooks/disaster-recovery.md"),
@@ -168,6 +168,29 @@ fn topics_point_only_to_their_guide() {
             explain_text(query).contains(&format!("({guide})")),
             "{query}"
         );
+    }
+}
+
+#[test]
+fn manual_start_is_printed_with_every_command_of_the_runbook() {
+    let runbook = include_str!("../../docs/runbooks/chain-halted.md");
+    let section = runbook
+        .split("\n## ")
+        .find(|section| section.starts_with("Start the sequencer manually"))
+        .unwrap();
+    let commands: Vec<&str> = section
+        .split("```")
+        .skip(1)
+        .step_by(2)
+        .flat_map(|block| block.trim_end().lines().skip(1))
+        .collect();
+    assert!(commands.len() > 5, "{commands:?}");
+
+    for query in ["no unsafe head", "unsafe head mismatch", "no_unsafe_head"] {
+        let text = explain_text(query);
+        for command in &commands {
+            assert!(text.contains(command.trim()), "{query}: {command}");
+        }
     }
 }
 

@@ -150,7 +150,7 @@ fn return_to_raft(world: &mut World) {
     start_manually(world);
 }
 
-/// Follows "Start the sequencer manually" in docs/guides/operations.md.
+/// Follows "Start the sequencer manually" in docs/runbooks/chain-halted.md.
 fn start_manually(world: &mut World) {
     call_all(world, "conductor_pause", &Value::Null);
     world.advance(2_000);

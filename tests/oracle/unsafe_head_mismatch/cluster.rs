@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::{GUIDE, MISMATCH_MESSAGE};
+use super::{MISMATCH_MESSAGE, RUNBOOK};
 use crate::common::program::launcher;
 use crate::devnet::{Devnet, SERVERS, TIMEOUT, rpc};
 
@@ -111,9 +111,9 @@ impl MismatchCluster {
     /// JSON-RPC error.
     ///
     /// The placeholders `CONDUCTOR`, `NODE` and `URL` are replaced with the URLs of `server`, and
-    /// the guide's `rpc` function is defined.
+    /// the runbook's `rpc` function is defined.
     pub(super) fn run_commands(&self, server: usize, commands: &str) -> String {
-        let rpc_function = GUIDE
+        let rpc_function = RUNBOOK
             .lines()
             .find(|line| line.starts_with("rpc() "))
             .unwrap();

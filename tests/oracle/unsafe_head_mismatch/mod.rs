@@ -1,7 +1,7 @@
 //! Tests the documented fixes for a chain that is halted because the execution clients and the Raft
 //! state have different unsafe heads.
 //!
-//! The commands come from the sections of docs/guides/operations.md that `explain` links to for
+//! The commands come from the sections of docs/runbooks/chain-halted.md that `explain` prints for
 //! op-conductor's log message, and from the output of `verify --execution-rpc`.
 
 mod cluster;
@@ -15,7 +15,7 @@ use self::cluster::{BlockId, MismatchCluster};
 use crate::devnet::namespace::run_in_namespace;
 use crate::devnet::{Devnet, SERVERS, rpc};
 
-const GUIDE: &str = include_str!("../../../docs/guides/operations.md");
+const RUNBOOK: &str = include_str!("../../../docs/runbooks/chain-halted.md");
 
 /// The error that op-conductor logs if it cannot start the sequencer on the unsafe head in Raft.
 const MISMATCH_MESSAGE: &str = "unsafe head mismatch";
@@ -67,7 +67,7 @@ fn start_cluster_on_outdated_head(cluster: &mut MismatchCluster) {
 
 /// Fixes a cluster whose Raft state is behind the execution clients. Returns the leader.
 fn fix_outdated_head_by_manual_start(cluster: &MismatchCluster) -> usize {
-    assert!(documented_fix().contains("(../guides/operations.md#start-the-sequencer-manually)"));
+    assert!(documented_fix().contains("(chain-halted.md#start-the-sequencer-manually)"));
     let last_block = cluster.block(2, "latest").unwrap();
 
     start_sequencer_manually(cluster);
@@ -100,15 +100,12 @@ fn fix_lost_blocks_by_replay(cluster: &mut MismatchCluster) {
         rollback.is_halted,
         "the chain must halt if no client has the blocks"
     );
-    assert!(documented_fix().contains("(../guides/operations.md#replay-blocks)"));
+    assert!(documented_fix().contains("(chain-halted.md#replay-blocks)"));
 
     let first_missing = rollback.last_block.number - 2;
     for server in SERVERS {
         let commands = first_code_block("Replay blocks")
-            .replace(
-                "/data/raft/sequencer-1",
-                &format!("raft-state/sequencer-{server}"),
-            )
+            .replace("sequencer-1", &format!("sequencer-{server}"))
             .replace("1058", &first_missing.to_string());
         cluster.run_commands(server, &commands);
     }
@@ -154,18 +151,31 @@ fn fix_lost_blocks_by_reorg(cluster: &mut MismatchCluster) {
     cluster.wait_for_block_production("the clients were rolled back as in a reorg");
 }
 
-/// Follows the guide's section "Start the sequencer manually".
+/// Follows the runbook's section "Start the sequencer manually".
 fn start_sequencer_manually(cluster: &MismatchCluster) {
-    let calls: Vec<&str> = guide_section("Start the sequencer manually")
+    let calls: Vec<&str> = runbook_section("Start the sequencer manually")
         .lines()
+        .map(str::trim_start)
         .filter(|line| line.starts_with("rpc "))
         .collect();
-    let [pause, sync_status, transfer, start, resume] = calls[..] else {
+    let [
+        pause,
+        is_active,
+        sync_status,
+        get_block,
+        transfer,
+        start,
+        resume,
+    ] = calls[..]
+    else {
         panic!("{calls:?}")
     };
 
     // Pause the cluster, and find the server with the highest block. The leader wins a tie.
     cluster.run_commands_on_all(pause);
+    for response in cluster.run_commands_on_all(is_active) {
+        assert!(response.contains("\"result\":false"), "{response}");
+    }
     let heads = cluster
         .run_commands_on_all(sync_status)
         .map(|response| parse_unsafe_head(&response));
@@ -174,6 +184,15 @@ fn start_sequencer_manually(cluster: &MismatchCluster) {
         .into_iter()
         .max_by_key(|&server| (heads[server].number, server == leader))
         .unwrap();
+
+    // Check that all heads are on its branch. An op-node that has just started reports block 0.
+    for head in heads.iter().filter(|head| head.number > 0) {
+        let request = get_block
+            .replace("CLIENT", "URL")
+            .replace("0x1267", &format!("{:#x}", head.number));
+        let response = cluster.run_commands(best_server, &request);
+        assert!(response.contains(&head.hash), "{response}");
+    }
 
     // Make that server the leader.
     if best_server != leader {
@@ -234,16 +253,16 @@ fn documented_fix() -> &'static str {
     &symptom.cure
 }
 
-fn guide_section(heading: &str) -> &'static str {
-    GUIDE
+fn runbook_section(heading: &str) -> &'static str {
+    RUNBOOK
         .split("\n## ")
         .find(|section| section.starts_with(heading))
-        .expect("the guide has this heading")
+        .expect("the runbook has this heading")
 }
 
-/// Returns the first shell code block in a section of the guide.
+/// Returns the first shell code block in a section of the runbook.
 fn first_code_block(heading: &str) -> &'static str {
-    guide_section(heading)
+    runbook_section(heading)
         .split("```sh\n")
         .nth(1)
         .and_then(|rest| rest.split("```").next())

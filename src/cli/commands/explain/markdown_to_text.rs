@@ -5,6 +5,9 @@ const NO_BREAK_SPACE: &str = "\u{a0}";
 /// Renders a Markdown paragraph of `document`, and the list that may end it.
 pub(super) fn render_paragraph(markdown: &str, document: &str) -> String {
     let plain = replace_links(markdown, document).replace("**", "");
+    if starts_with_step_number(&plain) {
+        return render_steps(&plain);
+    }
     let mut text = String::new();
     for (position, part) in plain.split("\n- ").enumerate() {
         text += &if position == 0 {
@@ -14,6 +17,23 @@ pub(super) fn render_paragraph(markdown: &str, document: &str) -> String {
         };
     }
     text
+}
+
+fn starts_with_step_number(text: &str) -> bool {
+    text.split_once(". ")
+        .is_some_and(|(number, _)| number.parse::<u8>().is_ok())
+}
+
+/// Renders a numbered list, with each step on lines of its own.
+fn render_steps(list: &str) -> String {
+    let mut steps: Vec<String> = Vec::new();
+    for line in list.lines() {
+        match steps.last_mut() {
+            Some(step) if !starts_with_step_number(line) => *step += &format!(" {line}"),
+            _ => steps.push(line.to_owned()),
+        }
+    }
+    steps.iter().map(|step| wrap(step, "", "   ")).collect()
 }
 
 /// Wraps text at 80 columns. A code span stays on one line, so that a command can be pasted.

@@ -4,12 +4,11 @@ use super::lookup::{Lookup, distinct};
 use super::markdown_to_text;
 use crate::cli::render::text::table;
 use crate::report::explain::Explanation;
-use crate::report::symptoms::{Symptom, rpc_function};
+use crate::report::symptoms::{Procedure, Symptom, rpc_function};
 
 // The documents that entries come from, to resolve their relative links.
 const ERROR_CODES: &str = "docs/reference/error-codes.md";
 const LOG_MESSAGES: &str = "docs/runbooks/log-messages.md";
-const OPERATIONS_GUIDE: &str = "docs/guides/operations.md";
 
 /// Renders the result of a lookup.
 pub(super) fn render(lookup: &Lookup) -> String {
@@ -82,8 +81,11 @@ fn symptoms_with_procedures(symptoms: &[&Symptom]) -> String {
         .any(|entry| entry.look.contains("`rpc ") || entry.cure.contains("`rpc "));
 
     let mut parts: Vec<String> = symptoms.iter().map(|entry| symptom_text(entry)).collect();
-    parts.extend(procedures.iter().map(|section| procedure_text(section)));
-    if uses_rpc || !procedures.is_empty() {
+    parts.extend(procedures.iter().map(procedure_text));
+    let is_rpc_defined = procedures
+        .iter()
+        .any(|procedure| procedure.markdown.contains(rpc_function()));
+    if (uses_rpc || !procedures.is_empty()) && !is_rpc_defined {
         parts.push(format!(
             "Replace CONDUCTOR and NODE with the RPC URLs of op-conductor and op-node.\nDefine \
              the shell function `rpc` first:\n  {}\n",
@@ -118,10 +120,11 @@ fn symptom_text(symptom: &Symptom) -> String {
         .join("\n")
 }
 
-/// Renders a section of the operations guide. Code blocks are indented and are not wrapped.
-fn procedure_text(section: &str) -> String {
+/// Renders a procedure. Code blocks are indented and are not wrapped.
+fn procedure_text(procedure: &Procedure) -> String {
+    let section = format!("Procedure: {}", procedure.markdown);
     let mut parts = Vec::new();
-    for (position, block) in format!("Procedure: {section}").split("```").enumerate() {
+    for (position, block) in section.split("```").enumerate() {
         let is_code = position % 2 == 1;
         if is_code {
             // The first line is the language of the code block.
@@ -133,7 +136,7 @@ fn procedure_text(section: &str) -> String {
                 .map(str::trim)
                 .filter(|text| !text.is_empty());
             parts.extend(
-                paragraphs.map(|text| markdown_to_text::render_paragraph(text, OPERATIONS_GUIDE)),
+                paragraphs.map(|text| markdown_to_text::render_paragraph(text, procedure.document)),
             );
         }
     }

@@ -10,7 +10,7 @@ use crate::status::observation::{NoResponse, Observations};
 use crate::status::problem::Cause;
 use crate::text::one_line;
 
-const MANUAL_START: &str = "\"Start the sequencer manually\" in docs/guides/operations.md";
+const MANUAL_START: &str = "\"Start the sequencer manually\" in docs/runbooks/chain-halted.md";
 
 pub(super) fn keep_paused() -> RenderedStep {
     let text = "Do not resume op-conductor, because a second sequencer would fork the chain. To move block production to this cluster, use `handover`";
@@ -228,7 +228,7 @@ pub(super) fn follow_runbook(runbook: Runbook) -> RenderedStep {
         Runbook::ReturnToRaft => format!(
             "Plan a short halt to return to Raft. Pause every op-conductor, restart the op-node that bypasses Raft with --conductor.enabled, clear any conductor_overrideLeader, and follow {MANUAL_START}"
         ),
-        Runbook::ReplayBlocks => "Follow \"Replay blocks\" in docs/guides/operations.md".to_owned(),
+        Runbook::ReplayBlocks => "Follow \"Replay blocks\" in docs/runbooks/chain-halted.md".to_owned(),
         Runbook::ChangeMembership => "Follow \"Add a server\" or \"Remove a server\" in docs/guides/operations.md, if the membership is wrong".to_owned(),
         Runbook::ChangeAddress => "Correct the address on the leader, which needs no halt. Call conductor_addServerAsVoter for a voter, and conductor_addServerAsNonvoter for a nonvoter. `status --verbose` shows the addresses, and `explain wrong_raft_address` has the details".to_owned(),
         Runbook::LeaveOtherCluster => "Check that every URL belongs to this cluster. If a server has left it, stop that op-conductor, remove its --raft.bootstrap, and follow docs/runbooks/replace-server.md".to_owned(),

@@ -137,7 +137,7 @@ pub(super) fn replay_blocks(
         ),
         None => manual_step(
             ActionId::ReplayBlocks,
-            &format!("{replay}. Follow \"Replay blocks\" in docs/guides/operations.md"),
+            &format!("{replay}. Follow \"Replay blocks\" in docs/runbooks/chain-halted.md"),
         ),
     }
 }

@@ -164,10 +164,12 @@ fn servers_with_only_an_open_raft_port_are_listed_with_the_tried_address() {
 }
 
 #[test]
-fn monitoring_guide_shows_a_real_report() {
+fn readme_and_monitoring_guide_show_a_real_report() {
     let mut observations = healthy(&["n1", "n2", "n3"]);
     conductor(&mut observations.servers[2]).leader_id = None;
     let text = text_of(observations);
     let guide = include_str!("../../../../../docs/guides/monitoring.md");
     assert!(guide.contains(&text), "{text}");
+    let readme = include_str!("../../../../../README.md");
+    assert!(readme.contains(&text), "{text}");
 }
