@@ -16,7 +16,7 @@ const ELEMENT_LEN: usize = 16;
 /// mark and transaction id.
 const META_FIELD_OFFSETS: [usize; 7] = [8, 12, 16, 24, 32, 40, 48];
 
-/// A mutation's name in docs/development/differential-testing.md, and the function that applies it.
+/// A mutation's name in the table that a run prints, and the function that applies it.
 pub(super) type Mutation = (&'static str, fn(&mut ServerDirectory, &mut SplitMix));
 
 /// All mutations. A case number selects one by its position, so the order matters.
