@@ -108,7 +108,7 @@ pub(crate) fn from_members_file(
 
     let file = members_file::read(MEMBERS_FLAG, path)?;
     let list = file
-        .list_of_network(network)
+        .find_list_of_network(network)
         .map_err(|error| members_file::to_failure(MEMBERS_FLAG, path, error))?;
     let mut targets = Target::from_members_file(&file, list, &headers)
         .map_err(|error| members_failure(path, error))?;

@@ -71,15 +71,20 @@ impl MembersFile {
     /// Fails if no network has any of these servers, or if the list is empty or has a duplicate id
     /// or an invalid address.
     pub fn list_of(&self, ids: &[&str]) -> Result<&MemberList, MembersError> {
+        self.find_list_of(ids)?.with_valid_addresses()
+    }
+
+    /// Like [`Self::list_of`], but accepts any Raft address, for a caller that needs only the URLs.
+    pub(crate) fn find_list_of(&self, ids: &[&str]) -> Result<&MemberList, MembersError> {
         if let [only] = self.lists.as_slice() {
-            return only.validated();
+            return only.with_valid_ids();
         }
         match self
             .lists
             .iter()
             .max_by_key(|list| list.count_members_among(ids))
         {
-            Some(best) if best.count_members_among(ids) > 0 => best.validated(),
+            Some(best) if best.count_members_among(ids) > 0 => best.with_valid_ids(),
             _ => Err(MembersError::OtherNetworks {
                 networks: self.network_names(),
                 ids: ids.iter().map(|id| (*id).to_owned()).collect(),
@@ -94,10 +99,19 @@ impl MembersFile {
     /// Fails if the file has no network of this name, or has several and `name` is `None`. Also
     /// fails if the list is empty or has a duplicate id or an invalid address.
     pub fn list_of_network(&self, name: Option<&str>) -> Result<&MemberList, MembersError> {
+        self.find_list_of_network(name)?.with_valid_addresses()
+    }
+
+    /// Like [`Self::list_of_network`], but accepts any Raft address, for a caller that needs only
+    /// the URLs.
+    pub(crate) fn find_list_of_network(
+        &self,
+        name: Option<&str>,
+    ) -> Result<&MemberList, MembersError> {
         if let [only] = self.lists.as_slice()
             && (name.is_none() || only.network.is_none())
         {
-            return only.validated();
+            return only.with_valid_ids();
         }
         let Some(name) = name else {
             return Err(MembersError::SeveralNetworks {
@@ -109,7 +123,7 @@ impl MembersFile {
             .iter()
             .find(|list| list.network.as_deref() == Some(name))
         {
-            Some(list) => list.validated(),
+            Some(list) => list.with_valid_ids(),
             None => Err(MembersError::UnknownNetwork {
                 name: name.to_owned(),
                 networks: self.network_names(),
@@ -147,23 +161,30 @@ impl MemberList {
             .count()
     }
 
-    /// Returns the list if it is not empty, its addresses are valid and its ids are unique.
-    fn validated(&self) -> Result<&MemberList, MembersError> {
+    /// Returns the list if it is not empty and its ids are unique.
+    fn with_valid_ids(&self) -> Result<&MemberList, MembersError> {
         if self.servers.is_empty() {
             return Err(MembersError::Empty);
         }
         let mut ids = HashSet::new();
+        for server in &self.servers {
+            if !ids.insert(&server.id) {
+                return Err(MembersError::Duplicate {
+                    id: server.id.clone(),
+                });
+            }
+        }
+        Ok(self)
+    }
+
+    /// Returns the list if all of its Raft addresses are valid.
+    pub(crate) fn with_valid_addresses(&self) -> Result<&MemberList, MembersError> {
         for server in &self.servers {
             if let Err(reason) = check_address(&server.address) {
                 return Err(MembersError::Address {
                     id: server.id.clone(),
                     address: server.address.clone(),
                     reason,
-                });
-            }
-            if !ids.insert(&server.id) {
-                return Err(MembersError::Duplicate {
-                    id: server.id.clone(),
                 });
             }
         }

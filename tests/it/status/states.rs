@@ -149,6 +149,27 @@ fn members_file_reveals_a_second_sequencer() {
 }
 
 #[test]
+fn invalid_raft_address_in_the_members_file_does_not_prevent_the_check() {
+    let servers = TestCluster::start();
+    let dir = temp_dir();
+    for address in ["", "n1;50050"] {
+        let config: Vec<_> = servers
+            .ops_config()
+            .lines()
+            .map(|line| match line.split_once('=') {
+                Some(("raft_addr ", _)) => format!("raft_addr = '{address}'"),
+                _ => line.to_owned(),
+            })
+            .collect();
+        assert!(config.contains(&format!("raft_addr = '{address}'")));
+        fs::write(dir.path().join("config.toml"), config.join("\n")).unwrap();
+
+        let cluster = run_json(dir.path(), "status --members config.toml")["live"][0].take();
+        assert_state(&cluster, "healthy", 0);
+    }
+}
+
+#[test]
 fn expect_is_compared_with_the_running_membership() {
     let servers = TestCluster::start();
     let dir = temp_dir();

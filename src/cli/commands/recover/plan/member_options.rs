@@ -73,6 +73,7 @@ impl MemberOptions {
             let file = members_file::read("--members", path)?;
             let list = self
                 .select_network(&file, inputs)
+                .and_then(MemberList::with_valid_addresses)
                 .map_err(|error| members_file::to_failure("--members", path, error))?;
             list.servers.clone()
         } else {
@@ -90,7 +91,7 @@ impl MemberOptions {
     }
 
     /// Returns the members of `--network`, or by default of the network that contains the input
-    /// servers.
+    /// servers. Their Raft addresses are not validated.
     pub(super) fn select_network<'a>(
         &self,
         file: &'a MembersFile,
@@ -98,8 +99,8 @@ impl MemberOptions {
     ) -> Result<&'a MemberList, MembersError> {
         let input_ids: Vec<&str> = inputs.iter().map(|input| input.facts.id.as_str()).collect();
         match &self.network {
-            Some(network) => file.list_of_network(Some(network)),
-            None => file.list_of(&input_ids),
+            Some(network) => file.find_list_of_network(Some(network)),
+            None => file.find_list_of(&input_ids),
         }
     }
 }
