@@ -37,7 +37,7 @@ use clap::{CommandFactory, FromArgMatches, Parser};
 use commands::gate;
 use commands::{
     backup, backups, compact, completions, explain, generate, handover, info, log, man, pages,
-    recover, restore, salvage, snapshot, status, verify,
+    recover, restore, salvage, snapshot, status, undo, verify,
 };
 use failure::{Failure, Verdict};
 use render::output::{self, notice};
@@ -96,6 +96,7 @@ enum Subcommand {
     Backup(backup::Options),
     Backups(backups::Options),
     Restore(Box<restore::Options>),
+    Undo(Box<undo::Options>),
     Recover(recover::Options),
     Handover(handover::Options),
     #[cfg(feature = "gate")]
@@ -136,6 +137,7 @@ impl Subcommand {
             Subcommand::Backup(options) => options.run(),
             Subcommand::Backups(options) => options.run(),
             Subcommand::Restore(options) => options.run(),
+            Subcommand::Undo(options) => options.run(),
             Subcommand::Recover(options) => options.run(),
             Subcommand::Handover(options) => options.run(),
             Subcommand::Completions(options) => options.run(env::add_env_vars_to_help(command())),
@@ -161,6 +163,7 @@ impl Subcommand {
             | Subcommand::Compact(_)
             | Subcommand::Salvage(_) => true,
             Subcommand::Log(options) => options.writes_state(),
+            Subcommand::Undo(options) => options.writes_state(),
             _ => false,
         }
     }

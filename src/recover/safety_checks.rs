@@ -251,7 +251,7 @@ pub(super) fn check_not_rolled_back(source: &SourceServer<'_>, inputs: &[Input])
                 "this server may have lost entries that it acknowledged, because {exclusion}"
             );
             let hint = "plan without this server. If it has not run since its state was replaced, \
-                        you can instead undo that with `restore .replaced-<time>`";
+                        you can instead undo that with `undo DIR POINT`";
             let finding = Finding::error(FindingId::RecoveryInputRolledBack, message).hint(hint);
             findings.push(finding.in_node(&input.facts.id));
         }

@@ -8,7 +8,7 @@ pub use super::RestorePlan as Plan;
 use super::{Error, PreparedRestore, Rename, Request, RestoreOptions, RestorePlan, prepare};
 use crate::durable::{Owner, Recovery};
 use crate::report::Progress;
-use crate::state::Stage;
+use crate::state::{Operation, Stage};
 
 /// The former name of [`PreparedRestore`].
 #[deprecated(since = "0.5.0", note = "renamed to `PreparedRestore`")]
@@ -37,6 +37,7 @@ pub struct PreparedPath {
     /// Always `None`, because the commit resolves interrupted replacements.
     pub recovery: Option<Recovery>,
     stage: Option<Stage>,
+    operation: Operation,
 }
 
 impl Request for Options<'_> {
@@ -63,11 +64,17 @@ impl Request for Options<'_> {
             rename,
             lock_timeout,
         };
-        let PreparedRestore { plan, stage, .. } = prepare(&options, progress)?;
+        let PreparedRestore {
+            plan,
+            stage,
+            operation,
+            ..
+        } = prepare(&options, progress)?;
         Ok(PreparedPath {
             plan,
             recovery: None,
             stage,
+            operation,
         })
     }
 }
@@ -76,11 +83,17 @@ impl PreparedPath {
     /// Commits as [`PreparedRestore::commit`] does, and returns the directory that keeps the old
     /// state.
     pub fn commit(self) -> (RestorePlan, Result<Option<PathBuf>, Error>) {
-        let PreparedPath { plan, stage, .. } = self;
+        let PreparedPath {
+            plan,
+            stage,
+            operation,
+            ..
+        } = self;
         let prepared = PreparedRestore {
             plan,
             suggested_rename: None,
             stage,
+            operation,
             is_lossless_undo: false,
         };
         let (plan, committed) = prepared.commit();

@@ -118,7 +118,7 @@ impl Error {
             Error::State(error) => error.hint(),
             Error::Inside { .. } => Some("move the backup out of the state directory first"),
             Error::IntoReplaced { .. } => Some(
-                "to undo a command, pass exactly one .replaced-<time> directory. To restore a \
+                "to undo a command, run `undo DIR`, which lists the undo points. To restore a \
                  backup, pass the directory that op-conductor uses",
             ),
             Error::MountedInside { .. } => Some(

@@ -14,7 +14,7 @@ use crate::cluster::find_member_id;
 use crate::durable::{self, IoError, Presence, presence};
 use crate::raft::Configuration;
 use crate::report::Progress;
-use crate::state::{Replacement, RootKind, StateDir, is_raft_storage};
+use crate::state::{Operation, Replacement, RootKind, StateDir, is_raft_storage};
 
 /// Stages and verifies the backup, and runs the safety checks. The current state is not changed.
 pub(super) fn prepare(
@@ -77,6 +77,7 @@ pub(super) fn prepare(
         plan,
         suggested_rename: restore.suggest_rename(),
         stage: Some(staged.stage),
+        operation: Operation::Restore,
         is_lossless_undo: false,
     })
 }

@@ -42,12 +42,12 @@ pub use rename::Rename;
 #[doc(hidden)]
 pub use safety_checks::GUARDS;
 use undo::Undo;
-pub(crate) use undo::has_record;
+pub(crate) use undo::{PointContent, UndoPoint, find_undo_points, has_record, point_name};
 
 use crate::backup::Backup;
 use crate::durable::{Committed, LOCK_TIMEOUT, Owner};
 use crate::report::Progress;
-use crate::state::Stage;
+use crate::state::{Operation, Stage};
 
 /// Options of a restore.
 #[derive(Debug, Clone, Copy)]
@@ -107,6 +107,8 @@ pub struct PreparedRestore {
     /// The staged state and its locks, or `None` if the restore was refused before anything was
     /// staged.
     stage: Option<Stage>,
+    /// Whether this restores a backup or undoes a replacement.
+    operation: Operation,
     /// Whether this is an undo, and its record proves that no server has changed since the
     /// replacement.
     pub(crate) is_lossless_undo: bool,
@@ -123,7 +125,7 @@ impl PreparedRestore {
     pub fn commit(self) -> (RestorePlan, Result<Option<Committed>, Error>) {
         let committed = match self.stage {
             Some(stage) if self.plan.refused_by.is_empty() => {
-                stage.commit().map(Some).map_err(Error::from)
+                stage.commit(self.operation).map(Some).map_err(Error::from)
             }
             _ => Ok(None),
         };
@@ -135,6 +137,7 @@ impl PreparedRestore {
             plan,
             suggested_rename: None,
             stage: None,
+            operation: Operation::Restore,
             is_lossless_undo: false,
         }
     }

@@ -54,7 +54,7 @@ pub use crate::raft::Vote;
 use crate::raft::{Index, Term};
 use crate::report::{Finding, Progress};
 pub use crate::state::Destination;
-use crate::state::{self, SALVAGE_FILE, SalvageMark, are_databases_swapped, dir};
+use crate::state::{self, Operation, SALVAGE_FILE, SalvageMark, are_databases_swapped, dir};
 
 /// The result of salvaging a server: the recovered state and the possible losses.
 #[derive(Debug, Default)]
@@ -214,7 +214,7 @@ pub fn salvage(
     let Committed {
         replaced,
         recovered,
-    } = output.stage.commit()?;
+    } = output.stage.commit(Operation::Salvage)?;
     Ok(Salvaged {
         directory: Some(directory),
         replaced,

@@ -13,7 +13,7 @@ use crate::raft::Index;
 use crate::report::{Finding, FindingId, Progress};
 use crate::state::compact::{copy_pairs, index_after, open_for_rewrite, verify_copy};
 use crate::state::dir::LOG_FILE;
-use crate::state::{Destination, StateDir};
+use crate::state::{Destination, Operation, StateDir};
 
 /// The ids of the safety checks that can refuse a truncation, and that the user can override.
 pub const CUT_GUARDS: [&str; 1] = [FindingId::CutMayLoseEntries.code()];
@@ -84,7 +84,7 @@ pub fn cut_log(
     let Committed {
         replaced,
         recovered,
-    } = output.stage.commit()?;
+    } = output.stage.commit(Operation::LogCut)?;
     Ok(Cut {
         removed,
         refused: None,

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::dir::{self, FILE_MODE, LOG_FILE, STABLE_FILE};
 use super::export_import::{self, Imported};
-use super::{Replacement, ReplacementTargets, RootKind, Stage};
+use super::{Operation, Replacement, ReplacementTargets, RootKind, Stage};
 use crate::bolt;
 use crate::durable::{self, LOCK_TIMEOUT, Recovery, find_interrupted_stage};
 use crate::report::Progress;
@@ -76,7 +76,7 @@ impl ServerImport<'_> {
         export_import::write_term_only_store(log.last_term, stable_file, self.page_size)
             .map_err(ServerImportError::StableStore)?;
 
-        let recovered = stage.commit()?.recovered;
+        let recovered = stage.commit(Operation::LogImport)?.recovered;
         Ok(ImportedServer { log, recovered })
     }
 

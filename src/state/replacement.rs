@@ -16,7 +16,7 @@ use super::lock::{StateLock, lock};
 use super::owner::{cluster_owner, restored_owner, server_owner};
 use super::path_kind::{SALVAGE_FILE, is_raft_storage};
 use super::replacement_record::{
-    OldEntry, ReplacedEntry, ReplacementRecord, RootKind, ServerRecord, is_replaced_by,
+    OldEntry, Operation, ReplacedEntry, ReplacementRecord, RootKind, ServerRecord, is_replaced_by,
 };
 use super::server_dirs::refuse_inside_server;
 use crate::cluster::CLUSTER_FILE;
@@ -407,20 +407,23 @@ impl Stage {
     }
 
     /// Installs all staged files atomically. The old state is kept together with a
-    /// [`ReplacementRecord`].
+    /// [`ReplacementRecord`] that names `operation`.
     ///
     /// # Errors
     /// Fails if a server has started since it was locked, if another process has changed the old
     /// state, or on I/O errors.
-    pub(crate) fn commit(mut self) -> Result<Committed, dir::Error> {
+    pub(crate) fn commit(mut self, operation: Operation) -> Result<Committed, dir::Error> {
         let Committed {
             replaced,
             recovered,
-        } = self
-            .files
-            .commit_with_record(&mut |moved| self.locks.lock_before_move(moved), |staging| {
-                Ok(Some(describe_replacement(staging, &self.targets)?.encode()))
-            })?;
+        } = self.files.commit_with_record(
+            &mut |moved| self.locks.lock_before_move(moved),
+            |staging| {
+                Ok(Some(
+                    describe_replacement(operation, staging, &self.targets)?.encode(),
+                ))
+            },
+        )?;
         self.recovered.extend(recovered);
         Ok(Committed {
             replaced,
@@ -432,6 +435,7 @@ impl Stage {
 /// Describes the replacement that `staging` is about to commit. The old entries must not have been
 /// moved yet.
 fn describe_replacement(
+    operation: Operation,
     staging: &Staging,
     targets: &ReplacementTargets,
 ) -> Result<ReplacementRecord, IoError> {
@@ -462,7 +466,12 @@ fn describe_replacement(
             after,
         });
     }
-    Ok(ReplacementRecord::new(targets.root_kind, entries, servers))
+    Ok(ReplacementRecord::new(
+        operation,
+        targets.root_kind,
+        entries,
+        servers,
+    ))
 }
 
 #[cfg(test)]
@@ -514,7 +523,7 @@ mod tests {
             }
             let log = stage.path("a", LOG_FILE);
             stage.files.write_file(log, b"new", 0o600).unwrap();
-            let replaced = stage.commit().unwrap().replaced.unwrap();
+            let replaced = stage.commit(Operation::Restore).unwrap().replaced.unwrap();
 
             assert_eq!(fs::read(server_dir.join(LOG_FILE)).unwrap(), b"new");
             assert_eq!(fs::read(replaced.join("a").join(LOG_FILE)).unwrap(), b"old");

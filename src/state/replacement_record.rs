@@ -26,11 +26,43 @@ pub(crate) enum RootKind {
     Server,
 }
 
+/// An operation that replaces state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Generate,
+    Restore,
+    Undo,
+    RecoverApply,
+    Compact,
+    Salvage,
+    LogCut,
+    LogImport,
+}
+
+impl Operation {
+    /// Returns the subcommand that performs the operation.
+    fn subcommand(self) -> &'static str {
+        match self {
+            Operation::Generate => "generate",
+            Operation::Restore => "restore",
+            Operation::Undo => "undo",
+            Operation::RecoverApply => "recover apply",
+            Operation::Compact => "compact",
+            Operation::Salvage => "salvage",
+            Operation::LogCut => "log cut",
+            Operation::LogImport => "log import",
+        }
+    }
+}
+
 /// The description of one replacement: its entries, and the state of its servers before and after.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplacementRecord {
     format_version: u32,
     tool_version: String,
+    /// The subcommand that replaced the state. Its arguments are not stored, because they may hold
+    /// credentials. Releases up to 0.5.0 neither write nor read this key.
+    pub command: Option<String>,
     /// The stored form of [`ReplacementRecord::root_kind`].
     is_inside_server: bool,
     /// The entries that were replaced, created or removed.
@@ -105,6 +137,7 @@ pub(crate) enum RecordError {
 
 impl ReplacementRecord {
     pub(super) fn new(
+        operation: Operation,
         root_kind: RootKind,
         entries: Vec<ReplacedEntry>,
         servers: Vec<ServerRecord>,
@@ -113,6 +146,7 @@ impl ReplacementRecord {
         ReplacementRecord {
             format_version: FORMAT_VERSION,
             tool_version,
+            command: Some(operation.subcommand().to_owned()),
             is_inside_server: root_kind == RootKind::Server,
             entries,
             servers,

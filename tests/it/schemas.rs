@@ -112,6 +112,7 @@ impl SchemaChecker {
         self.check_restore(&backup);
         self.check_compact_and_cut();
         self.check_salvage();
+        self.check_undo();
         self.check_errors();
     }
 
@@ -272,6 +273,13 @@ impl SchemaChecker {
         let salvaged = self.check("salvage", 1, "salvage --state-dir @state/a --in-place");
         assert!(!salvaged["doubts"].as_array().unwrap().is_empty());
         fs::write(&log, &intact_bytes).unwrap();
+    }
+
+    fn check_undo(&mut self) {
+        let list = self.check("undo", 0, "undo @state");
+        let latest = list["points"].as_array().unwrap().last().unwrap();
+        let point = latest["point"].as_str().unwrap();
+        self.check("restore", 0, &format!("undo @state {point} --dry-run"));
     }
 
     fn check_errors(&mut self) {

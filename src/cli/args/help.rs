@@ -22,6 +22,7 @@ Back up:
   backup       Back up the state of one or all servers, and verify the backup
   backups      List, verify or prune backups
   restore      Restore the state of one or all servers from a backup
+  undo         List the state that commands have replaced, or bring it back
 Inspect:
   info         Show a server's role, term, last vote, members and log
   log          Show, search and compare Raft log entries

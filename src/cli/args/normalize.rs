@@ -17,7 +17,7 @@ use crate::cli::failure::Failure;
 use crate::text::{find_placeholder, is_invisible, redact_url, split_list, trim_pasted};
 
 /// The subcommands that refer to existing members, whose ids may look like placeholders.
-const SUBCOMMANDS_WITH_EXISTING_IDS: [&str; 3] = ["plan", "apply", "restore"];
+const SUBCOMMANDS_WITH_EXISTING_IDS: [&str; 4] = ["plan", "apply", "restore", "undo"];
 
 /// Normalizes all values of a command line.
 ///

@@ -117,7 +117,10 @@ fn render_result(files: &[Compacted], kept: Option<&Path>) -> String {
     if let Some(kept) = kept {
         text.push('\n');
         text += &undo_instructions(kept);
-        text += &paragraph("To free the disk space, delete the directory with the old state.");
+        text += &paragraph(&format!(
+            "To free the disk space, delete {}",
+            kept.display()
+        ));
     }
     text
 }

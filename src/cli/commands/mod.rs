@@ -20,4 +20,5 @@ mod running_cluster;
 pub(crate) mod salvage;
 pub(crate) mod snapshot;
 pub(crate) mod status;
+pub(crate) mod undo;
 pub(crate) mod verify;

@@ -3,15 +3,26 @@
 use std::path::Path;
 
 use super::output::notice;
-use super::text::{name_list, shell_quote_path};
-use crate::durable::Recovery;
+use super::text::{name_list, shell_quote, shell_quote_path};
+use crate::durable::{Recovery, parent};
+use crate::restore::point_name;
 use crate::state::{foreign_files, unrelated_names};
 
 /// Returns the instructions for restoring the old state, which was moved to `replaced_dir`.
 pub(crate) fn undo_instructions(replaced_dir: &Path) -> String {
     format!(
-        "The old state is kept. To undo this:\n  op-conductor-init restore {}\n",
-        shell_quote_path(replaced_dir)
+        "The old state is kept. To undo this:\n  {}\n",
+        undo_command(replaced_dir)
+    )
+}
+
+/// Returns the command that restores the old state in `replaced_dir`.
+pub(crate) fn undo_command(replaced_dir: &Path) -> String {
+    let name = replaced_dir.file_name().unwrap_or_default();
+    format!(
+        "op-conductor-init undo {} {}",
+        shell_quote_path(parent(replaced_dir)),
+        shell_quote(point_name(&name.to_string_lossy()))
     )
 }
 

@@ -13,7 +13,7 @@ use super::Error;
 use super::plan_file::PlanFile;
 use crate::durable::{Committed, LOCK_TIMEOUT, Owner, Recovery};
 use crate::plan::Plan;
-use crate::state::{Replacement, Stage};
+use crate::state::{Operation, Replacement, Stage};
 
 /// The directory to which a plan is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -219,7 +219,7 @@ impl PreparedGroup {
     /// Moves the staged state into place. Without any, this only resolves interrupted replacements.
     fn commit(self) -> Result<Committed, Error> {
         Ok(match self {
-            PreparedGroup::Staged(stage) => stage.commit()?,
+            PreparedGroup::Staged(stage) => stage.commit(Operation::RecoverApply)?,
             PreparedGroup::UpToDate(replacement) => replacement.finish_unchanged()?,
         })
     }

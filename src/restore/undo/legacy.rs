@@ -64,6 +64,7 @@ pub(super) fn infer_kept_state(path: &Path, provenance: Provenance) -> Result<Ke
         ids,
         entries,
         provenance,
+        command: None,
     })
 }
 

@@ -9,13 +9,16 @@
 //!   replacement (`evidence`).
 //!
 //! Directories of releases up to 0.4.0 have no record. `legacy` infers what they hold.
+//! `points` lists the directories that a user can choose from.
 
 mod evidence;
 mod legacy;
+mod points;
 mod stage;
 
 use std::path::{Path, PathBuf};
 
+pub(crate) use points::{PointContent, UndoPoint, find_undo_points, point_name};
 use stage::StagePlan;
 
 use super::current_state::CurrentCluster;
@@ -31,7 +34,9 @@ use crate::report::{Progress, with_sources};
 use crate::state::copy_mark::mark_as_copy;
 use crate::state::dir::parent_and_name;
 use crate::state::replacement_record::{ReplacedEntry, ReplacementRecord, ServerRecord};
-use crate::state::{CLUSTER_FILE, COPY_MARK_FILE, Replacement, RootKind, ServerDirs, Stage};
+use crate::state::{
+    CLUSTER_FILE, COPY_MARK_FILE, Operation, Replacement, RootKind, ServerDirs, Stage,
+};
 use crate::verify::Report;
 
 /// Returns whether `path` is a `.replaced-*` directory with a record. It can then be undone even if
@@ -50,6 +55,8 @@ struct KeptState {
     ids: Vec<String>,
     entries: Vec<ReplacedEntry>,
     provenance: Provenance,
+    /// The subcommand that replaced the entries, if the record names it.
+    command: Option<String>,
 }
 
 /// How the entries of a [`KeptState`] are known.
@@ -81,6 +88,7 @@ impl KeptState {
         let ReplacementRecord {
             entries,
             mut servers,
+            command,
             ..
         } = record;
         let mut ids = Vec::new();
@@ -103,6 +111,7 @@ impl KeptState {
             ids,
             entries,
             provenance: Provenance::Recorded(servers),
+            command,
         })
     }
 
@@ -258,6 +267,7 @@ impl Undo {
             plan,
             suggested_rename: None,
             stage: Some(staged.stage),
+            operation: Operation::Undo,
             is_lossless_undo: evidence.proves_lossless(),
         })
     }

@@ -24,7 +24,8 @@ use crate::state::copy_mark::mark_as_copy;
 pub use crate::state::dir::Error;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::{
-    COPY_MARK_FILE, CheckLevel, Node, PathKind, ServerDirs, Stage, StateDir, Store, snapshots,
+    COPY_MARK_FILE, CheckLevel, Node, Operation, PathKind, ServerDirs, Stage, StateDir, Store,
+    snapshots,
 };
 
 /// The result of compacting the databases of one or several servers.
@@ -73,7 +74,7 @@ pub fn compact(
     let Committed {
         replaced,
         recovered,
-    } = stage.commit()?;
+    } = stage.commit(Operation::Compact)?;
     Ok(CompactedState {
         files,
         replaced,

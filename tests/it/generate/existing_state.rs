@@ -61,14 +61,14 @@ fn force_keeps_the_replaced_state_and_leaves_other_directories() {
 
     // The last line is the command that restores the replaced state.
     let stdout = stdout_text(&output);
-    let replaced_dir = stdout
+    let point = stdout
         .lines()
         .last()
         .unwrap()
-        .strip_prefix("  op-conductor-init restore ./raft-state/")
+        .strip_prefix("  op-conductor-init undo ./raft-state ")
         .unwrap();
     assert_eq!(
-        file_names(&state.join(replaced_dir)),
+        file_names(&state.join(format!(".replaced-{point}"))),
         [
             ".replacement.json",
             "cluster.json",

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 
 use super::finding_ids::PARTIAL_RESTORE;
-use super::{Fixture, read_state, restore, undo_command};
+use super::{Fixture, kept_directory, read_state, restore};
 use crate::backup::{back_up, permission_bits};
 use crate::common::state::{COPY_MARK, add_snapshot, read_file_tree, run};
 use crate::salvage::finding_ids::SALVAGE_MARK;
@@ -48,10 +48,8 @@ fn replaced_state_is_kept_unless_it_is_discarded() {
     let fixture = Fixture::new();
     let (code, stdout, _) = fixture.restore(&["--force"]);
     assert_eq!(code, 0);
-    let kept = undo_command(&stdout)
-        .strip_prefix("op-conductor-init restore ")
-        .unwrap();
-    assert!(Path::new(kept).join("a/raft-log.db").is_file(), "{stdout}");
+    let kept = kept_directory(&stdout);
+    assert!(kept.join("a/raft-log.db").is_file(), "{stdout}");
 
     // With `--discard-replaced`, no hidden directory remains.
     fs::remove_dir_all(kept).unwrap();

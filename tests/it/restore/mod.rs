@@ -12,6 +12,7 @@ mod running_cluster;
 mod safety_checks;
 mod target_directory;
 mod undo_command;
+mod undo_points;
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -225,8 +226,14 @@ fn assert_severity(output: &Value, guards: &[&str], severity: &str) {
 fn undo_command(stdout: &str) -> &str {
     let mut lines = stdout.lines().map(str::trim);
     lines
-        .find(|line| line.starts_with("op-conductor-init restore ") && line.contains(".replaced-"))
+        .find(|line| line.starts_with("op-conductor-init undo "))
         .unwrap()
+}
+
+/// Returns the directory that the printed undo command restores.
+fn kept_directory(stdout: &str) -> PathBuf {
+    let arguments: Vec<&str> = undo_command(stdout).split(' ').skip(2).collect();
+    Path::new(arguments[0]).join(format!(".replaced-{}", arguments[1]))
 }
 
 /// Returns the decimal numbers in `text`, in order.

@@ -10,8 +10,8 @@ use op_conductor_init::state::dir::LOG_FILE;
 
 use super::finding_ids::{BACKUP_INVALID, LOG_ROLLBACK, TERM_ROLLBACK};
 use super::{
-    ABC, Fixture, GENERATED_TERM, read_state, restore, run_line, run_suggested_command,
-    undo_command,
+    ABC, Fixture, GENERATED_TERM, kept_directory, read_state, restore, run_line,
+    run_suggested_command, undo_command,
 };
 use crate::backup::back_up;
 use crate::common::state::{FileTree, create_test_cluster, read_file_tree, run_in};
@@ -166,7 +166,7 @@ fn undo_is_refused_once_the_new_state_has_been_used() {
 fn undo_is_refused_if_the_kept_state_lacks_a_database() {
     let fixture = Fixture::new();
     let (_, restored, _) = fixture.restore(&["--force"]);
-    let kept = Path::new(restored.trim_end().rsplit_once(' ').unwrap().1);
+    let kept = &kept_directory(&restored);
     fs::remove_file(kept.join("b/raft-stable.db")).unwrap();
     let (code, stdout, stderr) = run_suggested_command(fixture.dir.path(), &restored, &["--force"]);
     assert_eq!(code, 1, "{stdout}{stderr}");

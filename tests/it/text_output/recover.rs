@@ -29,16 +29,20 @@ fn members_must_be_given_if_no_log_has_a_configuration() {
     assert_snapshot!(transcript(cluster.path(), &lines));
 }
 
-/// Replaces the timestamp in the name of each `.replaced-*` directory with `TIME`.
+/// Replaces the timestamp in the name of each undo point with `TIME`.
 fn mask_replaced_times(text: &str) -> String {
-    text.split(".replaced-")
+    mask_time_after(&mask_time_after(text, ".replaced-"), "undo . ")
+}
+
+fn mask_time_after(text: &str, prefix: &str) -> String {
+    text.split(prefix)
         .map(|part| {
             part.trim_start_matches(|character: char| {
                 character.is_ascii_digit() || character == '-'
             })
         })
         .collect::<Vec<_>>()
-        .join(".replaced-TIME")
+        .join(&format!("{prefix}TIME"))
 }
 
 #[test]

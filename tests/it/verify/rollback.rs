@@ -458,7 +458,7 @@ fn newer_replaced_state_is_a_warning_until_the_server_catches_up() {
             "{report:#}"
         );
         assert!(
-            steps_text(&report).contains("op-conductor-init restore ./.replaced-20260131-235959\n"),
+            steps_text(&report).contains("op-conductor-init undo . 20260131-235959\n"),
             "{}",
             steps_text(&report)
         );

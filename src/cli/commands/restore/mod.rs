@@ -43,9 +43,6 @@ Examples:
   Preview a restore of the latest backup:
     op-conductor-init restore /backups ./raft-state --dry-run
 
-  Undo a command that replaced state:
-    op-conductor-init restore ./raft-state/.replaced-20260131-235959
-
   Restore all servers with new addresses:
     op-conductor-init restore BACKUP ./raft-state \\
       --rename-address seq1.old:50050=seq1.new:50050 \\
@@ -55,6 +52,7 @@ Examples:
 Safety checks refuse a restore that could lose blocks or cause a split brain.
 Each check has an id, such as GUARD-004. Run `explain ID` to learn about a
 check, and pass --allow ID to override it. --force only skips the prompt.
+To bring back state that a command has replaced, use `undo`.
 
 Exit status:
   0  the backup was restored, or the dry run passed
@@ -81,9 +79,26 @@ pub(crate) struct Options {
     #[command(flatten)]
     state_dir: StateDirOption,
 
+    #[command(flatten)]
+    flags: RestoreFlags,
+
+    /// Change a server id in the restored state of every server. Can be repeated, or given as a
+    /// comma-separated list
+    #[arg(long, value_name = "OLD=NEW", value_delimiter = ',', value_parser = parse_rename)]
+    rename_server: Vec<(String, String)>,
+
+    /// Change a Raft address in the restored state of every server. Can be repeated, or given as a
+    /// comma-separated list
+    #[arg(long, value_name = "OLD=NEW", value_delimiter = ',', value_parser = parse_rename)]
+    rename_address: Vec<(String, String)>,
+}
+
+/// The flags that `restore` and `undo` share.
+#[derive(Debug, Args)]
+pub(super) struct RestoreFlags {
     /// Restore only the server with this id
     #[arg(long, value_name = "ID")]
-    node: Option<String>,
+    pub(super) node: Option<String>,
 
     /// Skip the confirmation prompt. Safety checks still apply
     #[arg(long)]
@@ -102,16 +117,6 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DIR")]
     peer_state: Vec<PathBuf>,
 
-    /// Change a server id in the restored state of every server. Can be repeated, or given as a
-    /// comma-separated list
-    #[arg(long, value_name = "OLD=NEW", value_delimiter = ',', value_parser = parse_rename)]
-    rename_server: Vec<(String, String)>,
-
-    /// Change a Raft address in the restored state of every server. Can be repeated, or given as a
-    /// comma-separated list
-    #[arg(long, value_name = "OLD=NEW", value_delimiter = ',', value_parser = parse_rename)]
-    rename_address: Vec<(String, String)>,
-
     #[command(flatten)]
     owner: OwnerOption,
 
@@ -126,7 +131,7 @@ pub(crate) struct Options {
     client: ClientOptions,
 
     #[command(flatten)]
-    format: FormatOption,
+    pub(super) format: FormatOption,
 }
 
 fn parse_rename(text: &str) -> Result<(String, String), String> {
@@ -137,43 +142,20 @@ impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         // An invalid backup is reported before a missing terminal.
         let (backup, skipped) = self.select_backup()?;
-        self.ensure_can_confirm()?;
-
-        let mut prepared = self.prepare(&backup)?;
-        self.run_live_checks(&mut prepared)?;
-        let plan = &prepared.plan;
-        if !plan.refused_by.is_empty() {
-            return self.refuse(&prepared, &skipped);
-        }
-        warn_if_corrupt(&backup, plan);
-
-        if self.dry_run {
-            self.format.print(
-                || text::render_dry_run(plan),
-                || RestoreOutput::new(RestoreStatus::Planned, plan, &skipped, None),
-            )?;
-            return Ok(Verdict::Passed);
-        }
-
-        if self.discard_replaced {
-            ensure_old_state_is_readable(plan)?;
-        }
-        if !self.force && !self.confirm(plan)? {
-            notice("The restore was cancelled, and nothing was changed.");
-            self.format.print(String::new, || {
-                RestoreOutput::new(RestoreStatus::Declined, plan, &skipped, None)
-            })?;
-            return Ok(Verdict::Failed);
-        }
-        self.commit(prepared, &skipped)?;
-        Ok(Verdict::Passed)
+        let rename = Rename {
+            servers: self.rename_server.clone(),
+            addresses: self.rename_address.clone(),
+        };
+        let mut options = self.flags.to_options(&backup, self.state_dir.path());
+        options.rename = &rename;
+        self.flags.restore(&options, &skipped)
     }
 
     /// Returns the backup to restore, and the corrupt backups that were skipped in favor of it.
     fn select_backup(&self) -> Result<(PathBuf, Vec<SkippedBackup>), Failure> {
         let BackupChoice { latest, skipped } = restore::choose_backup(
             &self.backup_dir,
-            self.node.as_deref(),
+            self.flags.node.as_deref(),
             self.state_dir.path(),
         )?;
         report_skipped(&skipped);
@@ -187,6 +169,67 @@ impl Options {
         );
         Err(Failure::refused(error).hint(hints::recover_from_backups(&backups)))
     }
+}
+
+impl RestoreFlags {
+    /// Returns the options for restoring `backup` to `state_dir` with these flags.
+    pub(super) fn to_options<'a>(
+        &'a self,
+        backup: &'a Path,
+        state_dir: &'a Path,
+    ) -> RestoreOptions<'a> {
+        let mut options = RestoreOptions::new(backup, state_dir);
+        options.node = self.node.as_deref();
+        options.peer_states = &self.peer_state;
+        options.owner = self.owner.get();
+        options.allow = &self.allow;
+        options.lock_timeout = self.lock_timeout.get();
+        options
+    }
+
+    /// Returns whether a flag shows that the user expects state to be replaced.
+    pub(super) fn requests_replacement(&self) -> bool {
+        self.force || self.discard_replaced || !self.allow.is_empty()
+    }
+
+    /// Checks, confirms and commits a restore, and prints its result. `skipped` are the backups
+    /// that were passed over in favor of this one.
+    pub(super) fn restore(
+        &self,
+        options: &RestoreOptions<'_>,
+        skipped: &[SkippedBackup],
+    ) -> Result<Verdict, Failure> {
+        self.ensure_can_confirm()?;
+
+        let mut prepared = prepare(options)?;
+        self.run_live_checks(&mut prepared)?;
+        let plan = &prepared.plan;
+        if !plan.refused_by.is_empty() {
+            return self.refuse(&prepared, options.state_dir, skipped);
+        }
+        warn_if_corrupt(options.backup, plan);
+
+        if self.dry_run {
+            self.format.print(
+                || text::render_dry_run(plan),
+                || RestoreOutput::new(RestoreStatus::Planned, plan, skipped, None),
+            )?;
+            return Ok(Verdict::Passed);
+        }
+
+        if self.discard_replaced {
+            ensure_old_state_is_readable(plan)?;
+        }
+        if !self.force && !self.confirm(plan)? {
+            notice("The restore was cancelled, and nothing was changed.");
+            self.format.print(String::new, || {
+                RestoreOutput::new(RestoreStatus::Declined, plan, skipped, None)
+            })?;
+            return Ok(Verdict::Failed);
+        }
+        self.commit(prepared, skipped)?;
+        Ok(Verdict::Passed)
+    }
 
     /// Fails if the restore needs a confirmation, but there is no terminal to prompt on.
     fn ensure_can_confirm(&self) -> Result<(), Failure> {
@@ -197,35 +240,6 @@ impl Options {
             anyhow!("cannot ask for confirmation, because standard input is not a terminal");
         Err(Failure::refused(error)
             .hint("pass --force to skip the prompt, or --dry-run to preview the restore"))
-    }
-
-    /// Stages the backup, and compares it with the current state.
-    fn prepare(&self, backup: &Path) -> Result<PreparedRestore, Failure> {
-        let rename = Rename {
-            servers: self.rename_server.clone(),
-            addresses: self.rename_address.clone(),
-        };
-        let mut options = RestoreOptions::new(backup, self.state_dir.path());
-        options.node = self.node.as_deref();
-        options.rename = &rename;
-        options.peer_states = &self.peer_state;
-        options.owner = self.owner.get();
-        options.allow = &self.allow;
-        options.lock_timeout = self.lock_timeout.get();
-
-        let prepared = restore::prepare(&options, &ProgressBar::bytes("restore")).map_err(
-            |error| match error {
-                Error::UnknownNode { .. } => Failure::from(error).context("--node"),
-                error => error.into(),
-            },
-        )?;
-        if !prepared.plan.left_out.is_empty() {
-            notice(format_args!(
-                "note: these files in the backup are not Raft state and will not be restored: {}",
-                name_list(&prepared.plan.left_out)
-            ));
-        }
-        Ok(prepared)
     }
 
     /// Runs the safety checks that query the running cluster and the execution client, and applies
@@ -265,6 +279,7 @@ impl Options {
     fn refuse(
         &self,
         prepared: &PreparedRestore,
+        state_dir: &Path,
         skipped: &[SkippedBackup],
     ) -> Result<Verdict, Failure> {
         let plan = &prepared.plan;
@@ -278,7 +293,6 @@ impl Options {
             "refused by {}: nothing was changed",
             plan.refused_by.join(", ")
         );
-        let state_dir = self.state_dir.path();
         let remedy = remediation::choose_restore_remedy(prepared);
         let hint = hints::refusal_hint(&remedy, plan, state_dir);
         Err(Failure::refused(error).hint(hint).after_printed_result())
@@ -327,6 +341,22 @@ impl Options {
             )
             .map_err(|failure| failure.after_success("the backup was restored"))
     }
+}
+
+/// Stages the backup, and compares it with the current state.
+fn prepare(options: &RestoreOptions<'_>) -> Result<PreparedRestore, Failure> {
+    let prepared =
+        restore::prepare(options, &ProgressBar::bytes("restore")).map_err(|error| match error {
+            Error::UnknownNode { .. } => Failure::from(error).context("--node"),
+            error => error.into(),
+        })?;
+    if !prepared.plan.left_out.is_empty() {
+        notice(format_args!(
+            "note: these files in the backup are not Raft state and will not be restored: {}",
+            name_list(&prepared.plan.left_out)
+        ));
+    }
+    Ok(prepared)
 }
 
 /// Refuses `--discard-replaced` if the current state of a server is unreadable.

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::Instruction;
 use super::arguments::{dir_or_placeholder, move_server_aside_command, systemctl_command};
+use crate::cli::render::replacement_notices::undo_command;
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::shell;
 use crate::cli::render::text::{format_bytes, shell_quote, shell_quote_path};
@@ -253,10 +254,7 @@ fn restore_replaced_state(servers: &[ServerDir], replaced_dir: &Path) -> Instruc
     for service in servers.iter().filter_map(|dir| dir.service.as_ref()) {
         commands.push(systemctl_command("stop", service));
     }
-    commands.push(format!(
-        "op-conductor-init restore {}",
-        shell_quote_path(replaced_dir)
-    ));
+    commands.push(undo_command(replaced_dir));
     Instruction::with_command(
         format!(
             "Stop op-conductor on {}, and undo the replacement.",

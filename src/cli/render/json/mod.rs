@@ -19,6 +19,7 @@ pub(crate) mod restore;
 pub(crate) mod salvage;
 pub(crate) mod server;
 pub(crate) mod snapshot;
+pub(crate) mod undo;
 pub(crate) mod verify;
 
 use std::path::Path;
