@@ -54,7 +54,9 @@ pub use crate::raft::Vote;
 use crate::raft::{Index, Term};
 use crate::report::{Finding, Progress};
 pub use crate::state::Destination;
-use crate::state::{self, Operation, SALVAGE_FILE, SalvageMark, are_databases_swapped, dir};
+use crate::state::{
+    self, Operation, RunMode, SALVAGE_FILE, SalvageMark, are_databases_swapped, dir,
+};
 
 /// The result of salvaging a server: the recovered state and the possible losses.
 #[derive(Debug, Default)]
@@ -183,7 +185,27 @@ pub fn salvage(
     lock_timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<Salvaged, Error> {
-    let mut output = SalvageOutput::open(state_dir, destination, lock_timeout)?;
+    salvage_in_mode(
+        state_dir,
+        which,
+        destination,
+        RunMode::Real,
+        lock_timeout,
+        progress,
+    )
+}
+
+/// Salvages as [`salvage()`] does. A dry run changes nothing, and its result has the directory that
+/// would receive the state.
+pub(crate) fn salvage_in_mode(
+    state_dir: &Path,
+    which: WhichLog,
+    destination: Destination<'_>,
+    mode: RunMode,
+    lock_timeout: Duration,
+    progress: &dyn Progress,
+) -> Result<Salvaged, Error> {
+    let mut output = SalvageOutput::open(state_dir, destination, mode, lock_timeout)?;
     let dir = output.source.clone();
     if are_databases_swapped(&dir) {
         return Err(Error::Exchanged {

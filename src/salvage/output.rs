@@ -9,7 +9,7 @@ use super::snapshot_repair::RebuiltFile;
 use crate::bolt::Reader;
 use crate::durable::{IoError, open_file};
 use crate::state::dir::{FILE_MODE, LOG_FILE, SNAPSHOTS_DIR};
-use crate::state::{Destination, ServerDirs, Stage, StateDir};
+use crate::state::{Destination, RunMode, ServerDirs, Stage, StateDir};
 
 /// The staged files of one server, together with the locked directory that they are derived from.
 #[derive(Debug)]
@@ -25,12 +25,14 @@ impl SalvageOutput {
     pub(super) fn open(
         state_dir: &Path,
         destination: Destination<'_>,
+        mode: RunMode,
         lock_timeout: Duration,
     ) -> Result<SalvageOutput, Error> {
         // Several servers are rejected before anything is locked or created.
         single_server(&ServerDirs::find(state_dir)?, state_dir)?;
         // There is no precheck, because corrupt databases are the expected input.
-        let (servers, replacement) = destination.open(state_dir, lock_timeout, |_, _| Ok(()))?;
+        let (servers, replacement) =
+            destination.open(state_dir, mode, lock_timeout, |_, _| Ok(()))?;
         let source = single_server(&servers, state_dir)?.clone();
 
         let mut stage = replacement.stage()?;

@@ -13,7 +13,7 @@ use crate::raft::Index;
 use crate::report::{Finding, FindingId, Progress};
 use crate::state::compact::{copy_pairs, index_after, open_for_rewrite, verify_copy};
 use crate::state::dir::LOG_FILE;
-use crate::state::{Destination, Operation, StateDir};
+use crate::state::{Destination, Operation, RunMode, StateDir};
 
 /// The ids of the safety checks that can refuse a truncation, and that the user can override.
 pub const CUT_GUARDS: [&str; 1] = [FindingId::CutMayLoseEntries.code()];
@@ -51,7 +51,8 @@ pub fn cut_log(
     lock_timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<Cut, Error> {
-    let mut output = SalvageOutput::open(state_dir, Destination::InPlace, lock_timeout)?;
+    let mut output =
+        SalvageOutput::open(state_dir, Destination::InPlace, RunMode::Real, lock_timeout)?;
     let path = output.source.log_path();
     let original = open_for_rewrite(&path, &output.source.snapshots_path(), after)?;
     let file = output.create_database(LOG_FILE)?;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::dir::{self, StateDir};
-use super::replacement::{Replacement, ReplacementTargets};
+use super::replacement::{Replacement, ReplacementTargets, RunMode};
 use super::replacement_record::RootKind;
 use super::server_dirs::ServerDirs;
 use crate::durable::{self, IoError, Presence, Root, presence};
@@ -27,13 +27,14 @@ impl Destination<'_> {
     pub(crate) fn open(
         self,
         state_dir: &Path,
+        mode: RunMode,
         lock_timeout: Duration,
         precheck: impl Fn(&ServerDirs, &Root) -> Result<(), dir::Error>,
     ) -> Result<(ServerDirs, Replacement), dir::Error> {
         let servers = ServerDirs::find(state_dir)?;
         match self {
             Destination::InPlace => {
-                let replacement = self.begin_and_lock(&servers, lock_timeout)?;
+                let replacement = self.begin_and_lock(&servers, mode, lock_timeout)?;
                 if replacement.root().is_interrupted() {
                     precheck(&servers, replacement.root())?;
                 }
@@ -43,7 +44,7 @@ impl Destination<'_> {
                 refuse_output_inside_server(directory, servers.dirs())?;
                 refuse_interrupted_source(&servers, directory)?;
 
-                let replacement = self.begin_and_lock(&servers, lock_timeout)?;
+                let replacement = self.begin_and_lock(&servers, mode, lock_timeout)?;
                 let (servers, replacement) =
                     recover_and_rescan(state_dir, servers, replacement, lock_timeout)?;
                 refuse_existing_servers(directory, servers.dirs())?;
@@ -56,9 +57,11 @@ impl Destination<'_> {
     fn begin_and_lock(
         self,
         servers: &ServerDirs,
+        mode: RunMode,
         lock_timeout: Duration,
     ) -> Result<Replacement, dir::Error> {
-        let mut replacement = Replacement::begin(self.targets(servers)?, None, lock_timeout)?;
+        let mut replacement =
+            Replacement::begin(self.targets(servers)?, None, lock_timeout)?.with_mode(mode);
         replacement.lock_dirs(servers.dirs().to_vec(), lock_timeout)?;
         Ok(replacement)
     }

@@ -29,6 +29,26 @@ use crate::host::Processes;
 /// The interval between checks for a process that has a database open.
 const WRITER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Whether a replacement takes effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RunMode {
+    Real,
+    /// The new state is staged and checked as usual, but the commit discards it. What earlier
+    /// commands have left behind is not touched either.
+    DryRun,
+}
+
+impl RunMode {
+    /// Returns the mode that the value of a `dry_run` option selects.
+    pub(crate) fn from_dry_run(dry_run: bool) -> RunMode {
+        if dry_run {
+            RunMode::DryRun
+        } else {
+            RunMode::Real
+        }
+    }
+}
+
 /// The server directories whose state a command replaces.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ReplacementTargets {
@@ -131,6 +151,7 @@ pub(crate) struct Replacement {
     locks: ServerLocks,
     /// The interrupted replacements of earlier commands that have been recovered.
     recovered: Vec<Recovery>,
+    mode: RunMode,
 }
 
 /// The locks on the servers' databases, which are held until the commit is complete.
@@ -179,7 +200,16 @@ impl Replacement {
             root,
             locks: ServerLocks::default(),
             recovered: Vec::new(),
+            mode: RunMode::Real,
         }
+    }
+
+    /// Chooses whether the replacement takes effect. By default, it does.
+    pub(crate) fn with_mode(mut self, mode: RunMode) -> Replacement {
+        if mode == RunMode::DryRun {
+            self.root.keep_abandoned_stages();
+        }
+        Replacement { mode, ..self }
     }
 
     /// Returns the directory whose entries are replaced.
@@ -234,7 +264,15 @@ impl Replacement {
     }
 
     /// Completes or rolls back all interrupted replacements, and returns whether there were any.
+    ///
+    /// # Errors
+    /// A dry run fails if there are any, because the caller would go on to check half-replaced state.
     pub(crate) fn recover_interrupted(&mut self) -> Result<bool, dir::Error> {
+        if self.mode == RunMode::DryRun && self.root.is_interrupted() {
+            return Err(dir::Error::DryRunAfterInterruption {
+                path: self.targets.root.clone(),
+            });
+        }
         let recovered = self
             .root
             .recover(&mut |moved| self.locks.lock_before_move(moved))?;
@@ -245,7 +283,9 @@ impl Replacement {
 
     /// Recovers interrupted replacements, and changes nothing else.
     pub(crate) fn finish_unchanged(mut self) -> Result<Committed, dir::Error> {
-        self.recover_interrupted()?;
+        if self.mode == RunMode::Real {
+            self.recover_interrupted()?;
+        }
         Ok(Committed {
             replaced: None,
             recovered: self.recovered,
@@ -259,6 +299,7 @@ impl Replacement {
             root,
             locks,
             recovered,
+            mode,
         } = self;
         let dirs: Vec<StateDir> = targets
             .names
@@ -279,6 +320,7 @@ impl Replacement {
             targets,
             locks,
             recovered,
+            mode,
         })
     }
 }
@@ -307,6 +349,7 @@ pub(crate) struct Stage {
     targets: ReplacementTargets,
     locks: ServerLocks,
     recovered: Vec<Recovery>,
+    mode: RunMode,
 }
 
 impl Stage {
@@ -407,12 +450,18 @@ impl Stage {
     }
 
     /// Installs all staged files atomically. The old state is kept together with a
-    /// [`ReplacementRecord`] that names `operation`.
+    /// [`ReplacementRecord`] that names `operation`. A dry run discards the files instead.
     ///
     /// # Errors
     /// Fails if a server has started since it was locked, if another process has changed the old
     /// state, or on I/O errors.
     pub(crate) fn commit(mut self, operation: Operation) -> Result<Committed, dir::Error> {
+        if self.mode == RunMode::DryRun {
+            return Ok(Committed {
+                replaced: None,
+                recovered: self.abort(),
+            });
+        }
         let Committed {
             replaced,
             recovered,

@@ -13,6 +13,7 @@ use crate::cli::render::replacement_notices::{report_interrupted_replacement, un
 use crate::cli::render::text::{
     ResultWord, format_bytes, paragraph, pluralize, result_line, table,
 };
+use crate::state::RunMode;
 use crate::state::compact::{self, Compacted, Destination};
 
 const HELP: &str = "\
@@ -30,7 +31,7 @@ The command refuses a database with a corrupt page, and a log with a gap that no
 snapshot covers. Use `salvage` in those cases.
 
 Exit status:
-  0  the databases were compacted
+  0  the databases were compacted, or the dry run passed
   1  refused: a server is running, a file is corrupt, or the output exists
   2  invalid usage, not enough disk space, or an I/O error; nothing was changed";
 
@@ -57,6 +58,11 @@ pub(crate) struct Options {
     #[arg(long)]
     discard_replaced: bool,
 
+    /// Run all checks on a temporary copy, and change nothing. The exit status is that of a real
+    /// run
+    #[arg(long)]
+    dry_run: bool,
+
     #[command(flatten)]
     lock_timeout: LockTimeoutOption,
 
@@ -70,9 +76,11 @@ impl Options {
             .output_dir
             .as_deref()
             .map_or(Destination::InPlace, Destination::Directory);
-        let outcome = compact::compact(
+        let mode = RunMode::from_dry_run(self.dry_run);
+        let outcome = compact::compact_in_mode(
             self.state_dir.path(),
             destination,
+            mode,
             self.lock_timeout.get(),
             &ProgressBar::bytes("compact"),
         )?;
@@ -89,25 +97,32 @@ impl Options {
 
         self.format
             .print(
-                || render_result(&outcome.files, kept.as_deref()),
-                || CompactOutput::new(&outcome.files, kept.as_deref()),
+                || render_result(&outcome.files, kept.as_deref(), mode),
+                || CompactOutput::new(&outcome.files, kept.as_deref(), mode),
             )
-            .map_err(|failure| failure.after_success("the state was compacted"))?;
+            .map_err(|failure| match mode {
+                RunMode::Real => failure.after_success("the state was compacted"),
+                RunMode::DryRun => failure,
+            })?;
         Ok(Verdict::Passed)
     }
 }
 
 /// Renders the old and new size of each file. `kept` is the directory that holds the old files.
-fn render_result(files: &[Compacted], kept: Option<&Path>) -> String {
+fn render_result(files: &[Compacted], kept: Option<&Path>, mode: RunMode) -> String {
     let before: u64 = files.iter().map(|file| file.before).sum();
     let after: u64 = files.iter().map(|file| file.after).sum();
-    let summary = format!(
-        "compacted {} from {} to {} ({} of the old size)",
+    let change = format!(
+        "{} from {} to {} ({} of the old size)",
         pluralize(files.len() as u64, "file", "files"),
         format_bytes(before),
         format_bytes(after),
         percent(after, before)
     );
+    let summary = match mode {
+        RunMode::Real => format!("compacted {change}"),
+        RunMode::DryRun => format!("would compact {change} (dry run)"),
+    };
     let mut text = result_line(ResultWord::Ok, &summary);
     text.push('\n');
     text += &table(

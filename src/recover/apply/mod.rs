@@ -13,7 +13,7 @@ use super::Error;
 use super::plan_file::PlanFile;
 use crate::durable::{Committed, LOCK_TIMEOUT, Owner, Recovery};
 use crate::plan::Plan;
-use crate::state::{Operation, Replacement, Stage};
+use crate::state::{Operation, Replacement, RunMode, Stage};
 
 /// The directory to which a plan is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,6 +35,9 @@ pub struct ApplyOptions<'a> {
     pub owner: Option<Owner>,
     /// The time to wait for each lock.
     pub lock_timeout: Duration,
+    /// Whether to stage and check the new state, but then discard it. The outcome describes what
+    /// a real run would do.
+    pub dry_run: bool,
 }
 
 impl Default for ApplyOptions<'_> {
@@ -43,6 +46,7 @@ impl Default for ApplyOptions<'_> {
             only: None,
             owner: None,
             lock_timeout: LOCK_TIMEOUT,
+            dry_run: false,
         }
     }
 }
@@ -147,12 +151,8 @@ pub(super) fn apply_with_mount_points(
         crash_recoveries.extend(committed.recovered);
     }
 
-    // The stage was verified, but op-conductor reads the final directory, with whatever stayed in it.
-    for server in servers.iter().filter(|server| server.needs_write()) {
-        let id = server.id.clone();
-        if let Some(difference) = find_difference(&selection.targets.dir(&id), &id, file)? {
-            return Err(Error::Unverified { id, difference });
-        }
+    if !options.dry_run {
+        verify_written_servers(&selection, &servers, file)?;
     }
 
     // Splitting by volume changed the order of the servers.
@@ -170,6 +170,22 @@ pub(super) fn apply_with_mount_points(
         outcome,
         replaced_dirs,
     })
+}
+
+/// Reads the written servers back. Their stage was verified, but op-conductor reads the final
+/// directory, with whatever stayed in it.
+fn verify_written_servers(
+    selection: &TargetGroup,
+    servers: &[TargetServer],
+    file: &PlanFile,
+) -> Result<(), Error> {
+    for server in servers.iter().filter(|server| server.needs_write()) {
+        let id = server.id.clone();
+        if let Some(difference) = find_difference(&selection.targets.dir(&id), &id, file)? {
+            return Err(Error::Unverified { id, difference });
+        }
+    }
+    Ok(())
 }
 
 /// A group of servers that is locked and inspected.
@@ -237,7 +253,8 @@ fn lock_and_inspect<'a>(
     let mut locked_groups = Vec::new();
     for group in groups {
         let mut replacement =
-            Replacement::begin(group.targets.clone(), options.owner, options.lock_timeout)?;
+            Replacement::begin(group.targets.clone(), options.owner, options.lock_timeout)?
+                .with_mode(RunMode::from_dry_run(options.dry_run));
         replacement.lock(options.lock_timeout)?;
 
         // Inside a server's directory, files are replaced one by one, so an interruption can leave

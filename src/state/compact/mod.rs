@@ -24,8 +24,8 @@ use crate::state::copy_mark::mark_as_copy;
 pub use crate::state::dir::Error;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::{
-    COPY_MARK_FILE, CheckLevel, Node, Operation, PathKind, ServerDirs, Stage, StateDir, Store,
-    snapshots,
+    COPY_MARK_FILE, CheckLevel, Node, Operation, PathKind, RunMode, ServerDirs, Stage, StateDir,
+    Store, snapshots,
 };
 
 /// The result of compacting the databases of one or several servers.
@@ -60,7 +60,24 @@ pub fn compact(
     lock_timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<CompactedState, Error> {
-    let (servers, replacement) = destination.open(state_dir, lock_timeout, refuse_corrupt)?;
+    compact_in_mode(
+        state_dir,
+        destination,
+        RunMode::Real,
+        lock_timeout,
+        progress,
+    )
+}
+
+/// Compacts as [`compact()`] does. A dry run returns the same sizes, and changes nothing.
+pub(crate) fn compact_in_mode(
+    state_dir: &Path,
+    destination: Destination<'_>,
+    mode: RunMode,
+    lock_timeout: Duration,
+    progress: &dyn Progress,
+) -> Result<CompactedState, Error> {
+    let (servers, replacement) = destination.open(state_dir, mode, lock_timeout, refuse_corrupt)?;
     let estimate = estimate_size(servers.dirs(), destination)?;
     replacement.check_free_space(estimate.output_len)?;
     // Each byte is read twice, to copy it and to compare it.

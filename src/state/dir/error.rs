@@ -90,6 +90,8 @@ pub enum Error {
         first: Index,
         last: Index,
     },
+    #[error("a dry run cannot predict the result, because an interrupted replacement in {} must be finished first", path.display())]
+    DryRunAfterInterruption { path: PathBuf },
 }
 
 /// Returns the end of the message of [`Error::InUse`].
@@ -137,6 +139,9 @@ impl Error {
             }
             Error::Damaged { .. } | Error::MissingEntries { .. } => {
                 "run `verify` to list all problems, and `salvage` to save the readable data"
+            }
+            Error::DryRunAfterInterruption { .. } => {
+                "run the interrupted command again to complete or roll back its changes"
             }
             Error::NoSpace { .. } => {
                 "free some disk space, or pass an --output-dir on another disk"

@@ -1,6 +1,7 @@
 //! Tests of what all commands that replace state have in common: they lose no files, follow no
 //! symbolic links, and leave nothing behind.
 
+mod dry_run;
 mod existing_state;
 mod foreign_files;
 mod interruptions;

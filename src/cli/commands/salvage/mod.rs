@@ -13,6 +13,7 @@ use crate::cli::render::json::salvage::SalvageOutput;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::replacement_notices::report_interrupted_replacement;
 use crate::salvage::{self, Error, WhichLog};
+use crate::state::RunMode;
 use crate::state::compact::Destination;
 
 const HELP: &str = "\
@@ -68,6 +69,11 @@ pub(crate) struct Options {
     #[arg(long, value_name = "META", value_enum, default_value_t = MetaPage::Newer)]
     meta: MetaPage,
 
+    /// Run all checks on a temporary copy, and change nothing. The exit status is that of a real
+    /// run
+    #[arg(long)]
+    dry_run: bool,
+
     #[command(flatten)]
     lock_timeout: LockTimeoutOption,
 
@@ -94,11 +100,13 @@ impl Options {
             MetaPage::Newer => WhichLog::Newest,
             MetaPage::Older => WhichLog::Older,
         };
+        let mode = RunMode::from_dry_run(self.dry_run);
         let bar = ProgressBar::bytes("salvage");
-        let salvaged = salvage::salvage(
+        let salvaged = salvage::salvage_in_mode(
             self.state_dir.path(),
             log_version,
             destination,
+            mode,
             self.lock_timeout.get(),
             &bar,
         )
@@ -110,10 +118,13 @@ impl Options {
         set_quiet_findings(salvaged.damage.iter().chain(&salvaged.doubts), "");
         self.format
             .print(
-                || text::render(&salvaged, self.state_dir.path()),
-                || SalvageOutput::new(&salvaged),
+                || text::render(&salvaged, self.state_dir.path(), mode),
+                || SalvageOutput::new(&salvaged, mode),
             )
-            .map_err(|failure| failure.after_success("the state was salvaged"))?;
+            .map_err(|failure| match mode {
+                RunMode::Real => failure.after_success("the state was salvaged"),
+                RunMode::DryRun => failure,
+            })?;
         Ok(if salvaged.nothing_lost {
             Verdict::Passed
         } else {

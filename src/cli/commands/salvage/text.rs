@@ -8,12 +8,13 @@ use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::text::{ResultWord, fields, result_line, shell_quote_path, table};
 use crate::report::Finding;
 use crate::salvage::{Origin, Salvaged, Span};
+use crate::state::RunMode;
 
 /// Renders the result, the salvaged data, the findings, and the next steps after a data loss.
-pub(super) fn render(salvaged: &Salvaged, original: &Path) -> String {
+pub(super) fn render(salvaged: &Salvaged, original: &Path, mode: RunMode) -> String {
     let mut sections = vec![
-        outcome_line(salvaged),
-        detail_fields(salvaged),
+        outcome_line(salvaged, mode),
+        detail_fields(salvaged, mode),
         entry_table(&salvaged.entries),
     ];
     if !salvaged.damage.is_empty() {
@@ -32,28 +33,32 @@ pub(super) fn render(salvaged: &Salvaged, original: &Path) -> String {
         sections.push(undo_instructions(replaced));
     }
     if !salvaged.nothing_lost {
-        sections.push(steps_after_data_loss(salvaged, original));
+        sections.push(steps_after_data_loss(salvaged, original, mode));
     }
     sections.join("\n")
 }
 
 /// Renders the first line, which states whether data was lost and whether anything was written.
-fn outcome_line(salvaged: &Salvaged) -> String {
+fn outcome_line(salvaged: &Salvaged, mode: RunMode) -> String {
     let id = &salvaged.id;
+    let verb = match mode {
+        RunMode::Real => "salvaged",
+        RunMode::DryRun => "a run without --dry-run would salvage",
+    };
     if salvaged.nothing_lost && salvaged.damage.is_empty() && salvaged.doubts.is_empty() {
         result_line(
             ResultWord::Ok,
-            &format!("salvaged all data of server {id}. No corruption was found."),
+            &format!("{verb} all data of server {id}. No corruption was found."),
         )
     } else if salvaged.nothing_lost {
         result_line(
             ResultWord::Ok,
-            &format!("salvaged all data of server {id}. The corruption caused no data loss."),
+            &format!("{verb} all data of server {id}. The corruption caused no data loss."),
         )
     } else if salvaged.directory.is_some() {
         result_line(
             ResultWord::Incomplete,
-            &format!("salvaged server {id}, but log entries or a vote may be lost"),
+            &format!("{verb} server {id}, but log entries or a vote may be lost"),
         )
     } else {
         result_line(
@@ -64,14 +69,18 @@ fn outcome_line(salvaged: &Salvaged) -> String {
 }
 
 /// Renders the output directory, and the salvaged term and vote.
-fn detail_fields(salvaged: &Salvaged) -> String {
+fn detail_fields(salvaged: &Salvaged, mode: RunMode) -> String {
     let vote = match &salvaged.vote {
         Some(vote) => format!("{}, in term {}", vote.candidate, vote.term),
         None => "none".to_owned(),
     };
     let mut details = Vec::new();
     if let Some(directory) = &salvaged.directory {
-        details.push(("Written to", directory.display().to_string()));
+        let label = match mode {
+            RunMode::Real => "Written to",
+            RunMode::DryRun => "Destination",
+        };
+        details.push((label, directory.display().to_string()));
     }
     details.push(("Term", salvaged.current_term.to_string()));
     details.push(("Last vote", vote));
@@ -109,14 +118,16 @@ fn findings_section(title: &str, findings: &[Finding]) -> String {
     format!("{title}:\n{}\n", text.trim_end())
 }
 
-fn steps_after_data_loss(salvaged: &Salvaged, original: &Path) -> String {
+fn steps_after_data_loss(salvaged: &Salvaged, original: &Path, mode: RunMode) -> String {
     let original = shell_quote_path(original);
     let mut recovery = NextStep::new(
         "If there is no quorum, plan a recovery from both the salvaged state and its corrupt \
          original, which may hold later blocks. Add the state of all other servers to the plan. \
          See docs/runbooks/disaster-recovery.md",
     );
-    let copy = if let Some(directory) = &salvaged.directory {
+    let copy = if let Some(directory) = &salvaged.directory
+        && mode == RunMode::Real
+    {
         shell_quote_path(directory)
     } else {
         recovery = recovery.with_command(format!(

@@ -12,6 +12,7 @@ use crate::recover::{
     ServerOutcome,
 };
 use crate::report::Finding;
+use crate::state::RunMode;
 
 /// The output of `recover plan`.
 #[derive(Serialize)]
@@ -79,6 +80,7 @@ impl<'a> ClientOutput<'a> {
 /// The output of `recover apply`.
 #[derive(Serialize)]
 pub(crate) struct ApplyOutput<'a> {
+    dry_run: bool,
     directory: String,
     /// The id of the initial leader.
     leader: &'a str,
@@ -94,8 +96,10 @@ impl<'a> ApplyOutput<'a> {
         applied: &'a ApplyOutcome,
         directory: &Path,
         findings: &'a [Finding],
+        mode: RunMode,
     ) -> Self {
         ApplyOutput {
+            dry_run: mode == RunMode::DryRun,
             findings,
             directory: path_string(directory),
             leader: &plan.leader,

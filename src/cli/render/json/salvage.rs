@@ -6,10 +6,12 @@ use super::path_string;
 use crate::raft::{Term, Vote};
 use crate::report::Finding;
 use crate::salvage::{Salvaged, Span};
+use crate::state::RunMode;
 
 /// The output of `salvage`.
 #[derive(Serialize)]
 pub(crate) struct SalvageOutput<'a> {
+    dry_run: bool,
     id: &'a str,
     nothing_lost: bool,
     /// The directory that the salvaged state was written to.
@@ -27,8 +29,9 @@ pub(crate) struct SalvageOutput<'a> {
 }
 
 impl<'a> SalvageOutput<'a> {
-    pub(crate) fn new(salvaged: &'a Salvaged) -> Self {
+    pub(crate) fn new(salvaged: &'a Salvaged, mode: RunMode) -> Self {
         SalvageOutput {
+            dry_run: mode == RunMode::DryRun,
             id: &salvaged.id,
             nothing_lost: salvaged.nothing_lost,
             directory: salvaged.directory.as_deref().map(path_string),

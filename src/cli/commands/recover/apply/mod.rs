@@ -24,6 +24,7 @@ use crate::durable::{Presence, presence, read_input};
 use crate::recover::{self, ApplyOptions, ApplyOutcome, Destination, FormatError, PlanFile};
 use crate::remediation::find_other_leader;
 use crate::report::{Finding, FindingId, apply_allow_list};
+use crate::state::RunMode;
 
 /// The maximum size of a plan file. The unsafe head takes a few MiB, and twice that in hexadecimal.
 const MAX_PLAN_LEN: u64 = 1 << 30;
@@ -57,7 +58,7 @@ disk after the recovered cluster has started, do not apply the plan to it again.
 Remove the server and re-add it with an empty directory.
 
 Exit status:
-  0  the state was written, or the plan was already applied
+  0  the state was written, the plan was already applied, or the dry run passed
   1  refused; nothing was changed
   2  failed: invalid usage, or an I/O error; nothing was changed";
 
@@ -98,6 +99,11 @@ pub(crate) struct Options {
     /// Override the safety check with this id. Repeatable
     #[arg(long, value_name = "ID", value_parser = GUARDS, ignore_case = true, value_delimiter = ',')]
     allow: Vec<String>,
+
+    /// Run all checks on a temporary copy, and change nothing. The exit status is that of a real
+    /// run
+    #[arg(long)]
+    dry_run: bool,
 
     #[command(flatten)]
     owner: OwnerOption,
@@ -141,6 +147,7 @@ impl Options {
             only: self.only.as_deref(),
             owner: self.owner.get(),
             lock_timeout: self.lock_timeout.get(),
+            dry_run: self.dry_run,
         };
         let applied = recover::apply_with_details(&plan, destination, &options)
             .map_err(|error| apply_failure(error, directory))?;
@@ -153,14 +160,24 @@ impl Options {
             findings: &findings,
         };
         set_quiet_findings(&findings, "");
-        self.print_notices(&outcome);
+        if !self.dry_run {
+            self.print_notices(&outcome);
+        }
         self.format.print(
             || text::render(self, &outcome),
-            || ApplyOutput::new(&plan, &applied.outcome, directory, &findings),
+            || {
+                ApplyOutput::new(
+                    &plan,
+                    &applied.outcome,
+                    directory,
+                    &findings,
+                    RunMode::from_dry_run(self.dry_run),
+                )
+            },
         )?;
         // This warning comes last so that it is not overlooked.
         if creates_state_dir {
-            warn_about_new_directory(directory);
+            self.warn_about_new_directory(directory);
         }
         Ok(Verdict::Passed)
     }
@@ -217,6 +234,23 @@ impl Options {
             findings_text(&findings).trim_end()
         ));
         Err(Failure::refused(error).hint(hint))
+    }
+
+    /// Warns that `--state-dir` did not exist, which may mean that it was misspelled.
+    fn warn_about_new_directory(&self, directory: &Path) {
+        let directory = directory.display();
+        let warning = if self.dry_run {
+            format!(
+                "warning: the directory {directory} does not exist, and would be created. Check \
+                 that it is op-conductor's --raft.storage.dir."
+            )
+        } else {
+            format!(
+                "warning: created the directory {directory}. If that is not op-conductor's \
+                 --raft.storage.dir, remove it and apply the plan to the correct directory."
+            )
+        };
+        notice_paragraph(&warning);
     }
 
     /// Prints the notes and warnings about interrupted commands, other servers and the old state.
@@ -296,14 +330,4 @@ fn warn_about_unrecovered_servers(outcome: &ApplyReport<'_>) {
             name_list(&unrecovered)
         ));
     }
-}
-
-/// Warns that `--state-dir` did not exist, which may mean that it was misspelled.
-fn warn_about_new_directory(directory: &Path) {
-    let warning = format!(
-        "warning: created the directory {}. If that is not op-conductor's --raft.storage.dir, \
-         remove it and apply the plan to the correct directory.",
-        directory.display()
-    );
-    notice_paragraph(&warning);
 }

@@ -21,15 +21,17 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
         "the plan is already applied, and nothing was changed".to_owned()
     } else {
         let written = pluralize(written_count as u64, "server", "servers");
-        format!(
-            "applied the plan to {written} in {}",
-            outcome.directory.display()
-        )
+        let directory = outcome.directory.display();
+        if options.dry_run {
+            format!("would apply the plan to {written} in {directory} (dry run)")
+        } else {
+            format!("applied the plan to {written} in {directory}")
+        }
     };
 
     let rows = servers
         .iter()
-        .map(|(id, change)| vec![id.clone(), describe_change(*change).to_owned()]);
+        .map(|(id, change)| vec![id.clone(), describe_change(*change, options).to_owned()]);
     let has_warnings = outcome
         .findings
         .iter()
@@ -63,6 +65,13 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
         ));
     }
 
+    // The steps below start the servers, which must wait until the state has been written.
+    if options.dry_run && written_count > 0 {
+        sections.push(paragraph(
+            "To write this state, run the command again without --dry-run.",
+        ));
+        return sections.join("\n");
+    }
     // If every server has already been started on the recovered state, no steps remain.
     if servers
         .iter()
@@ -83,8 +92,9 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
     sections.join("\n")
 }
 
-fn describe_change(change: ServerOutcome) -> &'static str {
+fn describe_change(change: ServerOutcome, options: &Options) -> &'static str {
     match change {
+        ServerOutcome::Written if options.dry_run => "would be written",
         ServerOutcome::Written => "written and verified",
         ServerOutcome::Unchanged => "unchanged (already has the planned state)",
         ServerOutcome::GoneOn => "unchanged (has been used, and is consistent with this plan)",
