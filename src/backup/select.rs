@@ -84,6 +84,28 @@ pub(crate) fn select(
     choice.into_selection(directory)
 }
 
+/// Returns the latest intact backup in `directory` that holds all of its voters by itself, and that
+/// belongs to the same cluster as the backup `sibling`.
+pub(crate) fn select_complete(directory: &Path, sibling: &Path) -> Result<Option<PathBuf>, Error> {
+    let catalog = Catalog::read(directory)?;
+    let Some(sibling) = catalog.entries.iter().find(|entry| entry.path == sibling) else {
+        return Ok(None);
+    };
+    for entry in catalog.entries.iter().rev() {
+        let is_complete = entry.voter_ids().next().is_some()
+            && entry.voter_ids().all(|id| entry.server(id).is_some());
+        // The condition comes last, because it reads the whole backup.
+        if is_complete
+            && entry.cluster == sibling.cluster
+            && !entry.is_empty(None)
+            && entry.condition()?.grade.is_intact()
+        {
+            return Ok(Some(entry.path.clone()));
+        }
+    }
+    Ok(None)
+}
+
 /// A selection in progress.
 struct Choice<'a> {
     /// The backups to choose from, newest first.

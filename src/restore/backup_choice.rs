@@ -19,7 +19,11 @@ pub(crate) enum LatestBackup {
     Restorable(PathBuf),
     /// Each host made a backup of its own server, at a different moment. These must not be restored
     /// together, because the older ones could elect a leader without the newest blocks.
-    SplitByServer(Vec<PathBuf>),
+    SplitByServer {
+        backups: Vec<PathBuf>,
+        /// An older backup of all servers, which the user may choose explicitly.
+        complete: Option<PathBuf>,
+    },
 }
 
 /// Returns `path` if it is a backup or replaced state. For a directory of backups, returns the
@@ -44,7 +48,11 @@ pub(crate) fn choose_backup(
     let latest = if backups.len() == 1 {
         LatestBackup::Restorable(backups.remove(0))
     } else {
-        LatestBackup::SplitByServer(backups)
+        // The complete backup is only a suggestion, so an error must not replace the refusal.
+        let complete = backups
+            .first()
+            .and_then(|latest| backup::select_complete(path, latest).ok()?);
+        LatestBackup::SplitByServer { backups, complete }
     };
     Ok(BackupChoice { latest, skipped })
 }

@@ -113,6 +113,25 @@ fn per_host_backups_are_never_restored_together() {
     assert!(text.contains("recover apply plan-2.json"), "{text}");
 }
 
+#[test]
+fn latest_complete_backup_is_offered_if_a_later_one_is_partial() {
+    let fixture = Fixture::new();
+    let dir = fixture.dir.path();
+    let corrupt = back_up(&fixture.state, &fixture.backups(), &[]);
+    fs::write(corrupt.join("c/raft-stable.db"), "").unwrap();
+    fixture.back_up_server_b();
+
+    let (code, _, stderr) = restore(&fixture.backups(), &dir.join("new"), &["--force"]);
+    assert_eq!(code, 1, "{stderr}");
+    assert!(stderr.contains("recover plan"), "{stderr}");
+    let (code, stdout, stderr) = run_suggested_command(dir, &stderr, &["--force"]);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    assert!(
+        stdout.contains(fixture.backup.to_str().unwrap()),
+        "{stdout}"
+    );
+}
+
 /// Returns the conditional recovery command that `verify` suggests for the backups in `dir`/each.
 fn suggested_recovery(dir: &Path) -> String {
     let (_, stdout, _) = run_in(dir, &["verify", "each", "--format", "json"]);

@@ -76,6 +76,18 @@ pub(super) fn recover_from_backups(backups: &[PathBuf]) -> Message {
     )
 }
 
+/// Suggests an older backup of all servers, as the alternative to a recovery.
+pub(super) fn restore_complete_backup(backup: &Path, state_dir: &Path) -> Message {
+    Message::with_command(
+        "or restore the latest backup of all servers, which may lack newer blocks:",
+        &format!(
+            "op-conductor-init restore {} {}",
+            shell_quote_path(backup),
+            shell_quote_path(state_dir)
+        ),
+    )
+}
+
 /// Renders `flag` with its `OLD=NEW` pairs and a leading space. Returns an empty string if there
 /// are no pairs.
 fn rename_flag(flag: &str, renames: &[(String, String)]) -> String {

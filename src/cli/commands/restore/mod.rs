@@ -159,15 +159,22 @@ impl Options {
             self.state_dir.path(),
         )?;
         report_skipped(&skipped);
-        let backups = match latest {
+        let (backups, complete) = match latest {
             LatestBackup::Restorable(backup) => return Ok((backup, skipped)),
-            LatestBackup::SplitByServer(backups) => backups,
+            LatestBackup::SplitByServer { backups, complete } => (backups, complete),
         };
         let error = anyhow!(
             "the latest backups cannot be restored together, because they cover different servers \
              and were created at different times (nothing was changed)"
         );
-        Err(Failure::refused(error).hint(hints::recover_from_backups(&backups)))
+        let mut hint = hints::recover_from_backups(&backups);
+        if let Some(complete) = complete {
+            hint = hint.followed_by(hints::restore_complete_backup(
+                &complete,
+                self.state_dir.path(),
+            ));
+        }
+        Err(Failure::refused(error).hint(hint))
     }
 }
 
