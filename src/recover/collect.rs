@@ -114,6 +114,7 @@ impl CollectedServer {
             blocks: BlockLocation::Collected { highest, last },
             last_appended_at: None,
             is_origin_unknown,
+            is_salvaged: false,
         };
         if input.tip().is_none() {
             input.recent_blocks.splice(..0, head);

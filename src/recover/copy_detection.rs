@@ -48,7 +48,7 @@ pub(super) fn real_locations(dir: &StateDir) -> Vec<PathBuf> {
 }
 
 /// Returns whether `salvage` wrote this directory. A mark that cannot be read counts as a mark.
-fn is_salvaged(location: &Path) -> bool {
+pub(super) fn is_salvaged(location: &Path) -> bool {
     !matches!(SalvageMark::read(location), Ok(None))
 }
 

@@ -55,6 +55,8 @@ pub struct Input {
     pub(super) last_appended_at: Option<Timestamp>,
     /// Whether the facts were collected by a release that did not record if they came from a copy.
     pub(super) is_origin_unknown: bool,
+    /// Whether the input is a directory that `salvage` wrote. Its origin is [`Origin::Backup`].
+    pub(crate) is_salvaged: bool,
 }
 
 /// Where the encoded blocks of an input can be read.
@@ -101,6 +103,7 @@ impl Input {
         };
 
         let mut input = Input::read_stores(dir, origin, dir.path())?;
+        input.is_salvaged = copy_detection::is_salvaged(dir.path());
         input.facts.running = lock.is_none();
         input.facts.damage.extend(traces.check_interrupted(dir)?);
         input.facts.set_back = traces.rollback_evidence(dir, &input.facts, input.last_appended_at);
@@ -132,6 +135,7 @@ impl Input {
             blocks: BlockLocation::Directory(dir.path().to_owned()),
             last_appended_at: node.log.times.map(|(_, last)| last),
             is_origin_unknown: false,
+            is_salvaged: false,
         })
     }
 

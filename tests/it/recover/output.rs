@@ -154,3 +154,20 @@ fn every_json_output_matches_its_schema() {
     let (_, unchanged) = run_json(&apply);
     assert_matches_schema("recover-apply", &unchanged);
 }
+
+#[test]
+fn salvaged_input_is_not_called_a_backup() {
+    let cluster = StoppedCluster::new();
+    let salvaged = cluster.path("rescued");
+    let (code, _, stderr) =
+        cluster.run(&["salvage", &cluster.server("a"), "--output-dir", &salvaged]);
+    assert_eq!(code, 0, "{stderr}");
+
+    let text = cluster.stdout(&["recover", "plan", &salvaged, &cluster.server("b")]);
+    for expected in [["a", "salvaged"], ["b", "directory"]] {
+        let has_row = text
+            .lines()
+            .any(|line| line.split_whitespace().take(2).eq(expected));
+        assert!(has_row, "{text}");
+    }
+}

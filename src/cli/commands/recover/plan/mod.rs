@@ -181,7 +181,7 @@ impl Options {
         }
         set_quiet_findings(&planned.findings, "");
         self.format.print(
-            || text::render(&planned, &clients, output),
+            || text::render(&planned, &inputs.list, &clients, output),
             || PlanOutput::new(&planned, &clients, &inputs.skipped_backups, output),
         )?;
         if is_accepted {

@@ -110,8 +110,8 @@ fn start_step(file: &PlanFile) -> NextStep {
         .filter(|server| server.suffrage == Suffrage::Voter);
     if voters.count() == 1 {
         instruction += " A single op-conductor stops permanently when its op-node loses its only \
-                        peer. Until there are three servers again, run op-node without \
-                        --conductor.enabled and --sequencer.stopped.";
+                        peer. Until there are three servers again, remove both \
+                        --conductor.enabled and --sequencer.stopped from op-node's flags.";
     }
     NextStep::new(instruction)
 }

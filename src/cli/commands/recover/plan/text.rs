@@ -11,7 +11,7 @@ use crate::cli::render::text::{
 };
 use crate::raft::{Server, Suffrage};
 use crate::recover::{
-    ClientFit, ObservedClient, Origin, PlanFile, PlanOutcome, PlannedHead, PlannedInput,
+    ClientFit, Input, ObservedClient, Origin, PlanFile, PlanOutcome, PlannedHead, PlannedInput,
 };
 use crate::report::Severity;
 
@@ -19,6 +19,7 @@ use crate::report::Severity;
 /// and the next steps.
 pub(super) fn render(
     planned: &PlanOutcome,
+    inputs: &[Input],
     clients: &[(ObservedClient, ClientFit)],
     output: Option<&Path>,
 ) -> String {
@@ -26,7 +27,7 @@ pub(super) fn render(
     let mut text = headline(planned, output);
     text += &paragraph(&file.coverage.sentence);
     text += &paragraph(&source_line(file));
-    text += &format!("\n{}\n", inputs_table(file));
+    text += &format!("\n{}\n", inputs_table(file, inputs));
     if !clients.is_empty() {
         let header = ["SERVER", "CLIENT", "LATEST BLOCK", "STATUS"];
         text += &format!(
@@ -109,7 +110,7 @@ fn head_text(head: &PlannedHead) -> String {
     format!("{}  {}\n", wrap("", 2, &description), head.hash)
 }
 
-fn inputs_table(file: &PlanFile) -> String {
+fn inputs_table(file: &PlanFile, inputs: &[Input]) -> String {
     let header = [
         "SERVER",
         "INPUT",
@@ -119,13 +120,19 @@ fn inputs_table(file: &PlanFile) -> String {
         "UNSAFE HEAD",
         "USABLE",
     ];
-    narrow_table(&header, file.inputs.iter().map(input_row))
+    let rows = file.inputs.iter().map(|input| input_row(input, inputs));
+    narrow_table(&header, rows)
 }
 
-fn input_row(input: &PlannedInput) -> Vec<String> {
+fn input_row(input: &PlannedInput, inputs: &[Input]) -> Vec<String> {
     let facts = &input.facts;
+    // The format of a plan has one origin for all kinds of copies.
+    let is_salvaged = inputs
+        .iter()
+        .any(|read| read.is_salvaged && read.path.to_string_lossy() == input.path);
     let origin = match input.origin {
         Origin::Directory => "directory",
+        Origin::Backup if is_salvaged => "salvaged",
         Origin::Backup => "backup",
         Origin::Collected => "collected",
     };
