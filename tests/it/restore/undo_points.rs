@@ -8,7 +8,7 @@ use op_conductor_init::raft::LogType;
 use op_conductor_init::state::dir::LOG_FILE;
 use serde_json::{Value, json};
 
-use super::finding_ids::TERM_ROLLBACK;
+use super::finding_ids::{LOG_ROLLBACK, TERM_ROLLBACK};
 use super::{ABC, Fixture, GENERATED_TERM, LATER_TERM, read_state, run_line};
 use crate::common::state::{V3_PAYLOAD, add_snapshot, append_log_entry, read_file_tree};
 use crate::common::temp_dir;
@@ -146,10 +146,13 @@ fn undo_has_the_safety_checks_of_restore() {
     );
     assert_eq!(undo, restore);
     let output: Value = serde_json::from_str(&undo.1).unwrap();
-    assert_eq!(output["plan"]["refused_by"], json!([TERM_ROLLBACK]));
+    assert_eq!(
+        output["plan"]["refused_by"],
+        json!([TERM_ROLLBACK, LOG_ROLLBACK])
+    );
     succeed(
         dir,
-        &format!("undo state {point} --force --allow {TERM_ROLLBACK}"),
+        &format!("undo state {point} --force --allow {TERM_ROLLBACK},{LOG_ROLLBACK}"),
     );
 }
 
