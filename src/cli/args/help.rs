@@ -141,7 +141,7 @@ fn root_short_help(root: &Command) -> String {
         ""
     };
     format!(
-        "{}{MAIN_COMMANDS}{gate}\nRun with --help to list all commands.\n",
+        "{}{MAIN_COMMANDS}{gate}Run with --help to list all commands.\n",
         about_and_usage(root)
     )
 }
