@@ -28,10 +28,17 @@ Inspect:
   log          Show, search and compare Raft log entries
 ";
 /// The entry of `gate`. The short help has it only in a build with that feature.
-const GATE_COMMAND: &str = "\
+const GATE_COMMAND: &str = if cfg!(feature = "gate") {
+    "\
 Test upgrades:
   gate         Test Raft state against op-conductor releases, in containers
-";
+"
+} else {
+    "\
+Test upgrades:
+  gate         Not in this build. Install with --features gate to use it
+"
+};
 /// The subcommands that only the long help lists.
 const OTHER_COMMANDS: &str = "\
 Other commands:

@@ -14,7 +14,12 @@ fn help_lists_the_subcommands_and_the_exit_status() {
 
     // The position of `gate` depends on whether its feature is enabled, so the snapshot omits it.
     let help = help.replace("Test upgrades:\n", "");
-    assert!(help.contains("\n  gate  "));
+    let gate_line = help.lines().find(|line| line.starts_with("  gate  "));
+    assert_eq!(
+        gate_line.unwrap().contains("--features gate"),
+        !cfg!(feature = "gate"),
+        "only a build without the feature marks the command"
+    );
     let lines: Vec<&str> = help
         .lines()
         .filter(|line| !line.starts_with("  gate  "))
