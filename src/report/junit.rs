@@ -4,8 +4,11 @@ use quick_junit::{Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
 use crate::text::one_line;
 
-/// Creates a test case. `detail` becomes the output of a case that passed, and the message of any
-/// other case. It may have several lines, so the caller must escape its untrusted parts.
+/// Creates a test case. `detail` may have several lines, so the caller must escape its untrusted
+/// parts.
+///
+/// `detail` becomes the output of a case that passed. For any other case, its first line is the
+/// message, and all of it is the content, because GitLab shows only the content.
 pub(crate) fn test_case(
     class: &str,
     name: &str,
@@ -13,7 +16,8 @@ pub(crate) fn test_case(
     detail: &str,
 ) -> TestCase {
     let has_passed = matches!(status, TestCaseStatus::Success { .. });
-    status.set_message(detail);
+    status.set_message(detail.lines().next().unwrap_or_default());
+    status.set_description(detail);
 
     let mut case = TestCase::new(one_line(name), status);
     case.set_classname(one_line(class));
@@ -28,5 +32,44 @@ pub(crate) fn to_xml(
     name: &str,
     suites: impl IntoIterator<Item = TestSuite>,
 ) -> Result<String, SerializeError> {
-    Report::new(name).add_test_suites(suites).to_string()
+    let mut report = Report::new(name);
+    report.add_test_suites(suites);
+
+    // The schema of Jenkins's xUnit plugin (junit-10.xsd) forbids `skipped` on the root element, and
+    // quick-junit always writes it. The root comes first, and quotes in its name are escaped.
+    let skipped_attribute = format!(" skipped=\"{}\"", report.skipped);
+    Ok(report.to_string()?.replacen(&skipped_attribute, "", 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use quick_junit::NonSuccessKind;
+
+    use super::*;
+
+    fn xml_with_case(status: TestCaseStatus, detail: &str) -> String {
+        let mut suite = TestSuite::new("suite");
+        suite.add_test_case(test_case("class", "case", status, detail));
+        to_xml("report", [suite]).unwrap()
+    }
+
+    #[test]
+    fn failure_and_error_have_their_whole_reason_as_content() {
+        for (kind, tag) in [
+            (NonSuccessKind::Failure, "failure"),
+            (NonSuccessKind::Error, "error"),
+        ] {
+            let xml = xml_with_case(TestCaseStatus::non_success(kind), "a < b\nhint: c");
+            let element = format!("<{tag} message=\"a &lt; b\">a &lt; b\nhint: c</{tag}>");
+            assert!(xml.contains(&element), "{xml}");
+        }
+    }
+
+    #[test]
+    fn skipped_cases_are_counted_only_in_their_suite() {
+        let xml = xml_with_case(TestCaseStatus::skipped(), "no spare voter");
+        let (root, suite) = xml.split_once("<testsuite ").unwrap();
+        assert!(!root.contains("skipped"), "{xml}");
+        assert!(suite.contains(" skipped=\"1\""), "{xml}");
+    }
 }

@@ -64,12 +64,11 @@ fn finding_case(finding: &Finding, name: &str, fail_on: Severity) -> TestCase {
     let mut status = TestCaseStatus::success();
     if finding.severity >= fail_on {
         status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-        status
-            .set_type(finding.id)
-            .set_description(description.as_str());
+        status.set_type(finding.id);
     }
     let class = finding.place.node.as_deref().unwrap_or("cluster");
     let mut test_case = test_case(class, name, status, &one_line(&finding.message));
+    test_case.status.set_description(description.as_str());
     test_case.set_system_out(description);
     test_case
 }
