@@ -35,10 +35,14 @@ if [ "$step" != gate ] && [ "${SAMPLE:-}" != true ]; then
         ${reports:+--junit "$reports/verify.xml" --html "$reports/verify.html"} || verified=$?
 fi
 
-if [ "${NEWEST:-}" = true ]; then
+if [ "${NEWEST:-}" = true ] && [ "$step" != verify ]; then
     images=us-docker.pkg.dev/oplabs-tools-artifacts/images
     newest=$(git ls-remote --refs --tags https://github.com/ethereum-optimism/optimism 'op-conductor/v*' |
         sed 's#.*/##' | grep -v rc | sort -V | tail -1)
+    if [ -z "$newest" ]; then
+        echo "NEWEST is true, but git ls-remote listed no release of op-conductor: check the access to github.com" >&2
+        exit $((verified ? verified : 2))
+    fi
     # Some releases are only in the second place.
     for image in "$images/op-conductor:$newest" "$images/nexus/op-conductor:$newest"; do
         ! docker manifest inspect "$image" >/dev/null 2>&1 || break

@@ -144,6 +144,23 @@ fn newest_release_is_booted_from_the_registry_that_has_it() {
 }
 
 #[test]
+fn job_is_inconclusive_if_the_newest_release_cannot_be_listed() {
+    let job = job_dir();
+    let stubs = [
+        ("git", "exit 128"),
+        ("docker", "exit 1"),
+        ("op-conductor-init", "echo started"),
+    ];
+    let output = shell_with_stubs(job.path(), &stubs)
+        .env("NEWEST", "true")
+        .args([&format!("{ROOT}/docs/ci/check.sh"), "gate"])
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    assert_eq!(utf8(&output.stdout), "", "gate must not run");
+}
+
+#[test]
 fn image_cache_keeps_only_the_last_build_of_each_release() {
     let dir = temp_dir();
     let list = "3 x/op-conductor:v0.9.4-aa\n3 x/op-conductor:v0.9.4-ab\n2 x/stub:v0.9.4-cc\n1 \
