@@ -15,6 +15,8 @@ spec:
       labels: { app.kubernetes.io/name: op-conductor-backup }
     spec:
       backoffLimit: 3
+      # Without a deadline, a pod that hangs or cannot be scheduled would prevent all later backups, and no job would fail.
+      activeDeadlineSeconds: 3600
       template:
         metadata:
           labels: { app.kubernetes.io/name: op-conductor-backup }
@@ -28,6 +30,8 @@ spec:
             fsGroup: 1000
             fsGroupChangePolicy: OnRootMismatch
             seccompProfile: { type: RuntimeDefault }
+            # This level must equal that in statefulset.yaml, because both pods mount the server's volume.
+            seLinuxOptions: { level: "s0:c547,c850" }
           # The server's volume can be mounted only on the Kubernetes node that runs the server.
           affinity:
             podAffinity:
@@ -39,7 +43,7 @@ spec:
               image: op-conductor-init
               securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
               resources: { requests: { cpu: 100m, memory: 128Mi } }
-              args: [backup, --archive, --state-dir=/data/op-conductor-0, --backup-dir=/backups]
+              args: [backup, /data/op-conductor-0, /backups, --archive]
               volumeMounts:
                 - { name: data, mountPath: /data, readOnly: true }
                 - { name: backups, mountPath: /backups }
@@ -54,8 +58,9 @@ spec:
                 - { name: backups, mountPath: /backups }
                 - { name: tmp, mountPath: /tmp }
           volumes:
+            # The kubelet changes neither the labels nor the owners of the files on a claim that is read-only.
             - name: data
-              persistentVolumeClaim: { claimName: data-op-conductor-0 }
+              persistentVolumeClaim: { claimName: data-op-conductor-0, readOnly: true }
             - name: backups
               persistentVolumeClaim: { claimName: op-conductor-backups }
             # Archives are unpacked here to be verified.

@@ -27,6 +27,9 @@ spec:
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
+        # On a node with SELinux, two pods can share a volume only if they have the same level. Otherwise, the backup job or
+        # tools/run.sh can lock the running server out of its volume. Keep the level equal to that in backup.yaml.
+        seLinuxOptions: { level: "s0:c547,c850" }
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:

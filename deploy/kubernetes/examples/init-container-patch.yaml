@@ -4,6 +4,10 @@ spec:
   updateStrategy: { type: OnDelete, rollingUpdate: null }
   template:
     spec:
+      # On a node with SELinux, tools/run.sh can share the volume of a running server only if the pods have a fixed level.
+      # If your pods already have a level, keep it.
+      securityContext:
+        seLinuxOptions: { level: "s0:c547,c850" }
       initContainers:
         - name: state
           image: op-conductor-init:local

@@ -11,6 +11,8 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 3
+      # Without a deadline, a pod that hangs or cannot be scheduled would prevent all later copies, and no job would fail.
+      activeDeadlineSeconds: 21600
       template:
         spec:
           restartPolicy: Never
@@ -20,6 +22,8 @@ spec:
             runAsUser: 1000
             runAsGroup: 1000
             seccompProfile: { type: RuntimeDefault }
+            # This level must equal that in backup.yaml, because both pods mount the volume of the backups.
+            seLinuxOptions: { level: "s0:c547,c850" }
           containers:
             - name: rclone
               image: rclone/rclone:1.73.3
@@ -39,6 +43,6 @@ spec:
                 - { name: config, mountPath: /config, readOnly: true }
           volumes:
             - name: backups
-              persistentVolumeClaim: { claimName: op-conductor-backups }
+              persistentVolumeClaim: { claimName: op-conductor-backups, readOnly: true }
             - name: config
               secret: { secretName: op-conductor-rclone }

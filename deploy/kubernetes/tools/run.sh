@@ -86,7 +86,7 @@ choose_volume() {
     data_volume='emptyDir: {}'
     if [ -n "$claim" ]; then
         kubectl get persistentvolumeclaim "$claim" >/dev/null
-        data_volume="persistentVolumeClaim: { claimName: $claim }"
+        data_volume="persistentVolumeClaim: { claimName: $claim, readOnly: $read_only }"
     fi
     if [[ $claim == *-"$statefulset"-[0-9]* ]]; then
         node_name=$(kubectl get pod "$statefulset-${claim##*-}" --ignore-not-found --output 'jsonpath={.spec.nodeName}')

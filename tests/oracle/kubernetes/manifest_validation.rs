@@ -65,6 +65,32 @@ fn pods_start_in_parallel_and_are_updated_only_on_delete() {
     assert_eq!(stateful_set["spec"]["updateStrategy"]["type"], "OnDelete");
 }
 
+/// On a node with SELinux, a pod with another level, or with a writable claim, has the files of the
+/// running server relabeled.
+#[test]
+fn backup_job_cannot_lock_the_server_out_of_its_volume() {
+    let objects = deployed_objects();
+    let stateful_set = objects_of_kind(&objects, "StatefulSet").next().unwrap();
+    let cron_job = objects_of_kind(&objects, "CronJob").next().unwrap();
+    let server = &stateful_set["spec"]["template"]["spec"];
+    let backup = &cron_job["spec"]["jobTemplate"]["spec"]["template"]["spec"];
+
+    let level = &server["securityContext"]["seLinuxOptions"]["level"];
+    assert!(level.is_string());
+    assert_eq!(&backup["securityContext"]["seLinuxOptions"]["level"], level);
+    let claim = &backup["volumes"][0]["persistentVolumeClaim"];
+    assert_eq!(claim["claimName"], "data-op-conductor-0");
+    assert_eq!(claim["readOnly"], true);
+}
+
+/// With the policy `Forbid`, a job that never ends prevents all later backups.
+#[test]
+fn backup_job_has_a_deadline() {
+    let objects = deployed_objects();
+    let cron_job = objects_of_kind(&objects, "CronJob").next().unwrap();
+    assert!(cron_job["spec"]["jobTemplate"]["spec"]["activeDeadlineSeconds"].is_u64());
+}
+
 /// This test proves that the validation is able to fail.
 #[test]
 fn invalid_manifests_are_rejected() {
