@@ -70,6 +70,7 @@ first_start_needs_the_marker() {
     for host in "${HOSTS[@]}"; do
         follow_guide "$host" "Install the units"
     done
+    expect_equal 30min "$(on_host 3 systemctl show --value --property=TimeoutStartUSec op-conductor)"
     expect_status 1 on_host 3 systemctl start op-conductor
     has_no_state 3
     on_host 3 systemctl stop op-conductor
@@ -106,6 +107,22 @@ backup_service_keeps_the_latest_14_backups() {
     done
     expect_equal 14 "$(list_backups 1 | wc -l)"
     on_host 1 test ! -e "$BACKUP_DIR/$oldest"
+}
+
+backup_that_hangs_fails_and_deletes_nothing() {
+    local backups drop_in=/etc/systemd/system/op-conductor-backup.service.d
+    expect_equal 1h "$(on_host 1 systemctl show --value --property=TimeoutStartUSec op-conductor-backup)"
+    backups=$(list_backups 1)
+    on_host 1 mkdir "$drop_in"
+    printf '[Service]\nExecStartPre=sleep infinity\nTimeoutStartSec=1s\n' | on_host 1 tee "$drop_in/test.conf" >/dev/null
+    on_host 1 systemctl daemon-reload
+    on_host 1 systemctl reset-failed
+    expect_status 1 on_host 1 systemctl start op-conductor-backup
+    expect_equal timeout "$(on_host 1 systemctl show --value --property=Result op-conductor-backup)"
+    on_host 1 systemctl --quiet is-failed op-conductor-backup
+    expect_equal "$backups" "$(list_backups 1)"
+    on_host 1 rm -r "$drop_in"
+    on_host 1 systemctl daemon-reload
 }
 
 timer_makes_up_for_a_missed_backup() {
@@ -210,6 +227,7 @@ for scenario in \
     initial_leader_wins_although_it_starts_last \
     backup_service_copies_a_running_server \
     backup_service_keeps_the_latest_14_backups \
+    backup_that_hangs_fails_and_deletes_nothing \
     timer_makes_up_for_a_missed_backup \
     server_with_an_empty_disk_rejoins \
     corrupt_server_is_neither_started_nor_backed_up \
