@@ -30,19 +30,25 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: { cluster: main, state: halted, severity: critical }
-            exp_annotations: { summary: The chain of main is halted. }
+            exp_annotations:
+              summary: The chain of main is halted.
+              runbook: docs/runbooks/chain-halted.md
       - { alertname: OpConductorChainHalted, eval_time: 2m, exp_alerts: [] }
       - alertname: OpConductorSplitBrain
         eval_time: 2m
         exp_alerts:
           - exp_labels: { cluster: main, state: split_brain, severity: critical }
-            exp_annotations: { summary: More than one sequencer of main is active. }
+            exp_annotations:
+              summary: More than one sequencer of main is active.
+              runbook: docs/runbooks/chain-halted.md
       - { alertname: OpConductorStateUnknown, eval_time: 4m, exp_alerts: [] }
       - alertname: OpConductorStateUnknown
         eval_time: 5m
         exp_alerts:
           - exp_labels: { cluster: main, state: unknown, severity: critical }
-            exp_annotations: { summary: The state of main is unknown. The chain may be halted. }
+            exp_annotations:
+              summary: The state of main is unknown. The chain may be halted.
+              runbook: docs/runbooks/chain-halted.md
 
   - name: a fault tolerance of 0 fires, except during a short restart and on a standby site
     interval: 1m
@@ -58,13 +64,17 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: { cluster: main, severity: warning }
-            exp_annotations: { summary: One more failure in main can halt the chain. }
+            exp_annotations:
+              summary: One more failure in main can halt the chain.
+              runbook: docs/runbooks/chain-halted.md
       - { alertname: OpConductorDegraded, eval_time: 14m, exp_alerts: [] }
       - alertname: OpConductorDegraded
         eval_time: 15m
         exp_alerts:
           - exp_labels: { cluster: main, state: degraded, severity: warning }
-            exp_annotations: { summary: "The cluster main is producing blocks, but has a problem." }
+            exp_annotations:
+              summary: "The cluster main is producing blocks, but has a problem."
+              runbook: docs/runbooks/chain-halted.md
 
   - name: a standby fires unless its target declares it
     interval: 1m
@@ -76,7 +86,9 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: { cluster: main, state: standby, severity: warning }
-            exp_annotations: { summary: "The cluster main is paused, and does not control the active sequencer." }
+            exp_annotations:
+              summary: "The cluster main is paused, and does not control the active sequencer."
+              runbook: docs/runbooks/chain-halted.md
 
   - name: a file that is no longer updated is stale
     interval: 1m
@@ -88,7 +100,9 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: { cluster: main, severity: warning }
-            exp_annotations: { summary: The status of main has not been updated for more than 5 minutes. }
+            exp_annotations:
+              summary: The status of main has not been updated for more than 5 minutes.
+              runbook: docs/guides/monitoring.md#alert-with-prometheus
 
   - name: a wrong clock of the host neither raises nor hides staleness
     interval: 1m
@@ -100,7 +114,9 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: { cluster: fast, severity: warning }
-            exp_annotations: { summary: The status of fast has not been updated for more than 5 minutes. }
+            exp_annotations:
+              summary: The status of fast has not been updated for more than 5 minutes.
+              runbook: docs/guides/monitoring.md#alert-with-prometheus
 
   - name: one host stops reporting while another continues
     interval: 1m
@@ -114,12 +130,16 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: { instance: b, severity: warning }
-            exp_annotations: { summary: The metrics of `op-conductor-init status` are missing. }
+            exp_annotations:
+              summary: The metrics of `op-conductor-init status` are missing.
+              runbook: docs/guides/monitoring.md#alert-with-prometheus
       - alertname: OpConductorBackupMetricsMissing
         eval_time: 62m
         exp_alerts:
           - exp_labels: { instance: b, severity: warning }
-            exp_annotations: { summary: The metrics of `op-conductor-init backups list` are missing. }
+            exp_annotations:
+              summary: The metrics of `op-conductor-init backups list` are missing.
+              runbook: docs/guides/monitoring.md#alert-with-prometheus
 
   - name: no host has ever reported
     interval: 1m
@@ -130,12 +150,16 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: The metrics of `op-conductor-init status` are missing. }
+            exp_annotations:
+              summary: The metrics of `op-conductor-init status` are missing.
+              runbook: docs/guides/monitoring.md#alert-with-prometheus
       - alertname: OpConductorBackupMetricsMissing
         eval_time: 1h
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: The metrics of `op-conductor-init backups list` are missing. }
+            exp_annotations:
+              summary: The metrics of `op-conductor-init backups list` are missing.
+              runbook: docs/guides/monitoring.md#alert-with-prometheus
 
   - name: the backups of one server stop, and another directory is empty
     interval: 1m
@@ -150,12 +174,16 @@ tests:
         eval_time: 26h1m
         exp_alerts:
           - exp_labels: { directory: /backups, server: s2, severity: warning }
-            exp_annotations: { summary: The latest backup of s2 in /backups is older than 26 hours. }
+            exp_annotations:
+              summary: The latest backup of s2 in /backups is older than 26 hours.
+              runbook: docs/guides/backup-restore.md#create-a-backup
       - alertname: OpConductorBackupMissing
         eval_time: 1h
         exp_alerts:
           - exp_labels: { directory: /empty, severity: warning }
-            exp_annotations: { summary: There is no usable backup in /empty. }
+            exp_annotations:
+              summary: There is no usable backup in /empty.
+              runbook: docs/guides/backup-restore.md#create-a-backup
 
   - name: a backup is invalid, another is unreadable, and the verification stops
     interval: 1m
@@ -170,14 +198,20 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: { directory: /backups, backup: old, severity: warning }
-            exp_annotations: { summary: The backup old in /backups fails verification. }
+            exp_annotations:
+              summary: The backup old in /backups fails verification.
+              runbook: docs/guides/backup-restore.md#verify-a-backup
       - alertname: OpConductorBackupNotVerified
         eval_time: 1m
         exp_alerts:
           - exp_labels: { directory: /nfs, severity: warning }
-            exp_annotations: { summary: Some backups in /nfs are not being verified. }
+            exp_annotations:
+              summary: Some backups in /nfs are not being verified.
+              runbook: docs/guides/backup-restore.md#verify-a-backup
       - alertname: OpConductorBackupNotVerified
         eval_time: 26h1m
         exp_alerts:
           - exp_labels: { directory: /backups, severity: warning }
-            exp_annotations: { summary: Some backups in /backups are not being verified. }
+            exp_annotations:
+              summary: Some backups in /backups are not being verified.
+              runbook: docs/guides/backup-restore.md#verify-a-backup

@@ -1,6 +1,9 @@
 # Alert rules for the metrics of `status` and `backups list`. See docs/guides/monitoring.md.
 #
 # The durations assume that `status` runs every minute, and that a backup is created every day.
+#
+# The annotation `runbook` is the path of a document in the repository of op-conductor-init. If you serve these documents, add
+# their address as `runbook_url`.
 groups:
   - name: op-conductor-cluster
     rules:
@@ -11,6 +14,7 @@ groups:
           severity: critical
         annotations:
           summary: The chain of {{ $labels.cluster }} is halted.
+          runbook: docs/runbooks/chain-halted.md
 
       - alert: OpConductorSplitBrain
         expr: op_conductor_init_cluster_state{state="split_brain"} == 1
@@ -18,6 +22,7 @@ groups:
           severity: critical
         annotations:
           summary: More than one sequencer of {{ $labels.cluster }} is active.
+          runbook: docs/runbooks/chain-halted.md
 
       # The state can be unknown during a halt, for example if most servers are unreachable.
       - alert: OpConductorStateUnknown
@@ -27,6 +32,7 @@ groups:
           severity: critical
         annotations:
           summary: The state of {{ $labels.cluster }} is unknown. The chain may be halted.
+          runbook: docs/runbooks/chain-halted.md
 
       # All servers of a standby site are paused on purpose.
       - alert: OpConductorNoFaultTolerance
@@ -38,6 +44,7 @@ groups:
           severity: warning
         annotations:
           summary: One more failure in {{ $labels.cluster }} can halt the chain.
+          runbook: docs/runbooks/chain-halted.md
 
       - alert: OpConductorDegraded
         expr: op_conductor_init_cluster_state{state="degraded"} == 1
@@ -46,6 +53,7 @@ groups:
           severity: warning
         annotations:
           summary: The cluster {{ $labels.cluster }} is producing blocks, but has a problem.
+          runbook: docs/runbooks/chain-halted.md
 
       # A broken cluster can look like a standby. Give the scrape targets of a real standby site the
       # label standby="true".
@@ -56,6 +64,7 @@ groups:
           severity: warning
         annotations:
           summary: The cluster {{ $labels.cluster }} is paused, and does not control the active sequencer.
+          runbook: docs/runbooks/chain-halted.md
 
       # node_exporter keeps serving the last file if the job that writes it has stopped. The
       # timestamp is compared with its own earlier value, because the host's clock may be wrong.
@@ -65,6 +74,7 @@ groups:
           severity: warning
         annotations:
           summary: The status of {{ $labels.cluster }} has not been updated for more than 5 minutes.
+          runbook: docs/guides/monitoring.md#alert-with-prometheus
 
       # The first term finds a host that stopped reporting. The second one fires if no host reports.
       - alert: OpConductorStatusMissing
@@ -77,6 +87,7 @@ groups:
           severity: warning
         annotations:
           summary: The metrics of `op-conductor-init status` are missing.
+          runbook: docs/guides/monitoring.md#alert-with-prometheus
 
   - name: op-conductor-backups
     rules:
@@ -87,6 +98,7 @@ groups:
           severity: warning
         annotations:
           summary: The latest backup of {{ $labels.server }} in {{ $labels.directory }} is older than 26 hours.
+          runbook: docs/guides/backup-restore.md#create-a-backup
 
       - alert: OpConductorBackupMissing
         expr: op_conductor_init_backups unless ignoring (server) op_conductor_init_latest_backup_timestamp_seconds
@@ -95,6 +107,7 @@ groups:
           severity: warning
         annotations:
           summary: There is no usable backup in {{ $labels.directory }}.
+          runbook: docs/guides/backup-restore.md#create-a-backup
 
       - alert: OpConductorBackupMetricsMissing
         expr: |
@@ -106,6 +119,7 @@ groups:
           severity: warning
         annotations:
           summary: The metrics of `op-conductor-init backups list` are missing.
+          runbook: docs/guides/monitoring.md#alert-with-prometheus
 
   - name: op-conductor-backup-verification
     rules:
@@ -115,6 +129,7 @@ groups:
           severity: warning
         annotations:
           summary: The backup {{ $labels.backup }} in {{ $labels.directory }} fails verification.
+          runbook: docs/guides/backup-restore.md#verify-a-backup
 
       - alert: OpConductorBackupNotVerified
         expr: |
@@ -124,3 +139,4 @@ groups:
           severity: warning
         annotations:
           summary: Some backups in {{ $labels.directory }} are not being verified.
+          runbook: docs/guides/backup-restore.md#verify-a-backup

@@ -102,7 +102,7 @@ fn broken_links(path: &Path) -> Vec<String> {
 
 /// Returns whether the file and the heading that `link` names exist, relative to the document
 /// `source`.
-fn link_resolves(source: &Path, link: &str) -> bool {
+pub(crate) fn link_resolves(source: &Path, link: &str) -> bool {
     let (file, fragment) = link.split_once('#').unwrap_or((link, ""));
     let target = if file.is_empty() {
         source.to_owned()

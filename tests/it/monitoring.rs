@@ -9,6 +9,7 @@ use crate::backup::back_up;
 use crate::common::promtool::{assert_metrics_serve_alert_group, assert_promtool_succeeds};
 use crate::common::state::{create_test_cluster, run};
 use crate::common::temp_dir;
+use crate::docs_links::link_resolves;
 
 fn backup_metrics(backups: &Path) -> String {
     let (code, stdout, stderr) = run(&[
@@ -20,6 +21,22 @@ fn backup_metrics(backups: &Path) -> String {
     ]);
     assert_eq!(code, 0, "{stderr}");
     stdout
+}
+
+#[test]
+fn every_alert_names_a_runbook_that_exists() {
+    let rules = fs::read_to_string("deploy/prometheus/alerts.yml").unwrap();
+    let alerts: Vec<&str> = rules.split("- alert: ").skip(1).collect();
+    assert!(!alerts.is_empty());
+    for alert in alerts {
+        let runbook = alert
+            .lines()
+            .find_map(|line| line.trim().strip_prefix("runbook: "));
+        assert!(
+            runbook.is_some_and(|path| link_resolves(Path::new("README.md"), path)),
+            "{alert}"
+        );
+    }
 }
 
 #[test]
