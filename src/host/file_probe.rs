@@ -6,7 +6,7 @@
 //! does not have that subcommand and uses a thread instead.
 
 use std::ffi::{OsStr, OsString};
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::Path;
 use std::process::ExitCode;
@@ -47,6 +47,16 @@ impl From<io::Error> for FileError {
 /// Returns the content of a text file, with invalid UTF-8 replaced.
 pub(super) fn read_file_with_timeout(path: &Path, timeout: Duration) -> Result<String, FileError> {
     Probe::ReadFile.run_with_timeout(path, timeout)
+}
+
+/// Returns the names of the entries of a directory, with invalid UTF-8 replaced. The error is
+/// `NotFound` also if `path` is not a directory.
+pub(super) fn list_directory_with_timeout(
+    path: &Path,
+    timeout: Duration,
+) -> Result<Vec<String>, FileError> {
+    let names = Probe::ListDirectory.run_with_timeout(path, timeout)?;
+    Ok(names.split_terminator('/').map(str::to_owned).collect())
 }
 
 /// Returns the number of bytes that an unprivileged user can still write to the volume of `path`.
@@ -93,16 +103,23 @@ pub(crate) fn run_hidden_subcommand(args: &[OsString]) -> Option<ExitCode> {
 #[derive(Debug, Clone, Copy)]
 enum Probe {
     ReadFile,
+    ListDirectory,
     FreeSpace,
     DirectoryId,
 }
 
 impl Probe {
-    const ALL: [Probe; 3] = [Probe::ReadFile, Probe::FreeSpace, Probe::DirectoryId];
+    const ALL: [Probe; 4] = [
+        Probe::ReadFile,
+        Probe::ListDirectory,
+        Probe::FreeSpace,
+        Probe::DirectoryId,
+    ];
 
     fn name(self) -> &'static str {
         match self {
             Probe::ReadFile => "read",
+            Probe::ListDirectory => "list",
             Probe::FreeSpace => "free-space",
             Probe::DirectoryId => "directory-id",
         }
@@ -112,6 +129,7 @@ impl Probe {
     fn run(self, path: &Path) -> Result<String, FileError> {
         match self {
             Probe::ReadFile => read_text(path),
+            Probe::ListDirectory => list_names(path),
             Probe::FreeSpace => {
                 let volume = rustix::fs::statvfs(path).map_err(io::Error::from)?;
                 Ok(volume.f_bavail.saturating_mul(volume.f_frsize).to_string())
@@ -162,6 +180,20 @@ fn read_text(path: &Path) -> Result<String, FileError> {
         return Err(FileError::Other);
     }
     Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Lists a directory. Each name is followed by a slash, which no name can contain.
+fn list_names(path: &Path) -> Result<String, FileError> {
+    let entries = match fs::read_dir(path) {
+        Err(error) if error.kind() == ErrorKind::NotADirectory => return Err(FileError::NotFound),
+        result => result?,
+    };
+    let mut names = String::new();
+    for entry in entries {
+        names += &entry?.file_name().to_string_lossy();
+        names.push('/');
+    }
+    Ok(names)
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ mod supervisor;
 mod systemd;
 pub(crate) mod threads;
 mod unit_environment;
+mod wildcard;
 
 pub(crate) use accounts::{UserAccount, find_group_id};
 pub(crate) use conductor_process::{ConductorProcess, StartupStage};

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::conductor_flags::{ConductorFlags, is_similarly_named_program};
 use super::file_probe::{FileError, read_file_with_timeout};
 use super::subprocess::{SubprocessError, run_with_timeout};
 use super::unit_environment::UnitEnvironment;
+use super::wildcard::expand_wildcards;
 
 /// Timeout for `systemctl`, and for reading an environment file.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -176,17 +177,20 @@ fn parse_service(unit: &str) -> Option<Result<ConductorService, ServiceError>> {
 }
 
 /// Returns the environment variables that systemd passes to a service. The environment files are
-/// applied in order, and override `Environment=`. A missing file is skipped. (systemd.exec(5))
+/// applied in order, and override `Environment=`. A missing file is skipped, and a path can have
+/// wildcards. (systemd.exec(5))
 fn read_environment(unit: &str) -> Result<UnitEnvironment, FileError> {
     let mut environment =
         UnitEnvironment::from_property(property(unit, "Environment").unwrap_or_default());
     // Each file has its own line of the form `EnvironmentFiles=PATH (ignore_errors=no)`.
     for value in property_values(unit, "EnvironmentFiles") {
-        let path = value.rsplit_once(" (").map_or(value, |(path, _)| path);
-        match read_file_with_timeout(Path::new(path), TIMEOUT) {
-            Ok(content) => environment.apply_file(&content),
-            Err(FileError::NotFound) => {}
-            Err(error) => return Err(error),
+        let pattern = value.rsplit_once(" (").map_or(value, |(path, _)| path);
+        for path in expand_wildcards(pattern, TIMEOUT)? {
+            match read_file_with_timeout(&path, TIMEOUT) {
+                Ok(content) => environment.apply_file(&content),
+                Err(FileError::NotFound) => {}
+                Err(error) => return Err(error),
+            }
         }
     }
     Ok(environment)

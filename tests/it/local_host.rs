@@ -85,6 +85,62 @@ WorkingDirectory=$PWD'"
 
 #[test]
 #[ignore = "extended: needs root and unshare"]
+fn wildcards_in_an_environment_file_are_expanded() {
+    // Only the files that glob(3) finds, in its order, select the server `b`.
+    for pattern in [
+        "env.d/*.env",
+        "env.d/**.env",
+        "env.d/[0-9]?.env",
+        "env.d/[!x]0.env",
+        "env.d/[^x]0.env",
+        "env.d/[]2-]0.env",
+        "env.d/*0*v",
+        "env*/*.env",
+        r"env.d/\20.env",
+    ] {
+        let output = run_on_new_host(&format!(
+            r#"
+            mkdir env.d && touch env.file
+            echo OP_CONDUCTOR_RAFT_SERVER_ID=b >env.d/20.env
+            echo OP_CONDUCTOR_RAFT_SERVER_ID=a >env.d/10.env
+            echo OP_CONDUCTOR_RAFT_SERVER_ID=c >env.d/30.env.old
+            echo OP_CONDUCTOR_RAFT_STORAGE_DIR=/hidden >env.d/.0.env
+            program systemctl "printf %s 'Id=op-conductor.service
+LoadState=loaded
+ExecStart={{ argv[]=op-conductor ; }}
+Environment=OP_CONDUCTOR_RAFT_STORAGE_DIR=$PWD/state
+EnvironmentFiles=$PWD/{pattern} (ignore_errors=no)
+EnvironmentFiles=$PWD/missing/*.env (ignore_errors=yes)'"
+            run info
+            "#
+        ));
+        assert!(output.contains("/state/b"), "{pattern}: {output}");
+        assert_contains(&output, &["status 0"]);
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
+fn wildcard_that_cannot_be_expanded_does_not_mean_that_there_is_no_service() {
+    for pattern in ["private/env.d/*.env", "[[:digit:]].env"] {
+        let output = run_on_new_host(&format!(
+            r#"
+            mkdir -m 700 private private/env.d
+            program systemctl "echo 'Id=op-conductor.service
+LoadState=loaded
+ExecStart={{ argv[]=op-conductor ; }}
+EnvironmentFiles=$PWD/{pattern} (ignore_errors=no)'"
+            cp "$BINARY" tool
+            setpriv --reuid 4712 --regid 4712 --clear-groups env -i PATH="$PWD/bin" ./tool info ||
+                echo "status $?"
+            "#
+        ));
+        assert_contains(&output, &["cannot read an environment file", "status 2"]);
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root and unshare"]
 fn hanging_systemctl_does_not_mean_that_there_is_no_service() {
     let output = run_on_new_host(
         r#"
