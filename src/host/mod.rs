@@ -1,5 +1,5 @@
 //! Inspects the local host: its processes, its op-conductors, their systemd services, their name
-//! resolution and its user accounts. Nothing on the host is changed.
+//! resolution, its addresses and its user accounts. Nothing on the host is changed.
 
 mod accounts;
 mod conductor_flags;
@@ -10,6 +10,7 @@ mod discovery;
 mod fake_proc;
 mod file_probe;
 mod open_stores;
+mod own_address;
 mod processes;
 mod resolver;
 mod subprocess;
@@ -24,6 +25,7 @@ pub(crate) use conductor_process::{ConductorProcess, StartupStage};
 pub(crate) use discovery::{Discovery, VisibilityGap};
 pub(crate) use file_probe::{FileError, free_space_with_timeout, run_hidden_subcommand};
 pub(crate) use open_stores::StoreUser;
+pub(crate) use own_address::is_own_address;
 pub(crate) use processes::{Freeze, Processes};
 pub(crate) use resolver::{LookupError, NameResolver};
 pub(crate) use subprocess::{SubprocessError, run_self_with_timeout};

@@ -140,6 +140,36 @@ EnvironmentFiles=$PWD/{pattern} (ignore_errors=no)'"
 }
 
 #[test]
+#[ignore = "extended: needs root, unshare and ip"]
+fn copied_state_is_recognized_although_any_address_can_be_bound() {
+    for (host, is_own) in [
+        ("192.0.2.1", true),
+        ("192.0.2.2", true),
+        ("192.0.2.3", false),
+        ("[2001:db8::1]", true),
+        ("[2001:db8::3]", false),
+    ] {
+        let output = run_on_new_host(&format!(
+            r#"
+            ip link add near type veth peer name far
+            for link in lo near far; do ip link set $link up; done
+            ip address add 192.0.2.1/24 dev near
+            ip address add 192.0.2.2/24 dev near
+            ip address add 2001:db8::1/64 dev near nodad
+            echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind
+            echo 1 >/proc/sys/net/ipv6/ip_nonlocal_bind
+            "$BINARY" generate --quiet --server-ids a --nodes '{host}:50050' --initial-leader a \
+                --output-dir copy
+            OP_CONDUCTOR_RAFT_SERVER_ID=a OP_CONDUCTOR_RAFT_STORAGE_DIR=$PWD/copy PATH=$PWD/bin \
+                "$BINARY" status || true
+            "#
+        ));
+        let is_copy = output.contains("does not have the server's Raft address");
+        assert_eq!(is_copy, !is_own, "{host}: {output}");
+    }
+}
+
+#[test]
 #[ignore = "extended: needs root and unshare"]
 fn hanging_systemctl_does_not_mean_that_there_is_no_service() {
     let output = run_on_new_host(

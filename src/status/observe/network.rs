@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, TcpStream, UdpSocket};
+use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::responses::{CONDUCTOR_QUERIES, decode_conductor};
-use crate::host::NameResolver;
+use crate::host::{NameResolver, is_own_address};
 use crate::raft::Server;
 use crate::rpc::{BatchResponse, Query, RpcAddress, StatusClient, resolve_with_system};
 use crate::status::observation::{ConductorObservation, NoResponse, PortState};
@@ -90,10 +90,7 @@ impl Network {
 
     /// Returns whether `host` resolves to an address of the local host.
     pub(super) fn is_local_host(&self, host: &str) -> bool {
-        // Only an address of this host can be bound. Port 0 means any free port.
-        self.resolve(host)
-            .into_iter()
-            .any(|ip| UdpSocket::bind((ip, 0)).is_ok())
+        self.resolve(host).into_iter().any(is_own_address)
     }
 
     pub(super) fn query(
