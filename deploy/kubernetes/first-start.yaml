@@ -7,7 +7,7 @@ kind: Job
 metadata:
   name: op-conductor-first-start
 spec:
-  # The retries take about 15 minutes. If all of them fail, see "Retry a failed first start" in docs/guides/kubernetes.md.
+  # The retries take about 15 minutes. If all of them fail, see "Retry a failed first start" in docs/runbooks/kubernetes.md.
   backoffLimit: 8
   template:
     spec:

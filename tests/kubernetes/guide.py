@@ -1,4 +1,4 @@
-"""Extracts the command blocks from docs/guides/kubernetes.md, and runs them unchanged."""
+"""Extracts the command blocks from the Kubernetes guide and runbook, and runs them unchanged."""
 
 import os
 import re
@@ -31,7 +31,8 @@ def parse_blocks(document: str) -> list[Block]:
     return blocks
 
 
-BLOCKS = parse_blocks((paths.REPOSITORY / "docs/guides/kubernetes.md").read_text())
+DOCUMENTS = ["docs/guides/kubernetes.md", "docs/runbooks/kubernetes.md"]
+BLOCKS = [block for document in DOCUMENTS for block in parse_blocks((paths.REPOSITORY / document).read_text())]
 executed: set[Block] = set()
 
 
@@ -40,10 +41,20 @@ def run(section: str, containing: str = "", *, exit_status: int = 0, **variables
 
     The block stops at the first command that fails. `variables` are those that the guide asks the reader to set.
     """
+    return run_commands(take_commands(section, containing), exit_status, variables)
+
+
+def assigned_value(section: str, variable: str) -> str:
+    """Runs the block that sets a variable, and returns the value that the reader's shell would keep for later blocks."""
+    return run_commands(take_commands(section, f"{variable}=") + f'printf %s "${variable}"\n', 0, {})
+
+
+def take_commands(section: str, containing: str) -> str:
+    """Returns the commands of the only block of a section that contains a text, and records the block as executed."""
     matches = [block for block in BLOCKS if block.section == section and containing in block.commands]
     expect(len(matches) == 1, f"one block in '{section}' contains '{containing}', but {len(matches)} do")
     executed.add(matches[0])
-    return run_commands(matches[0].commands, exit_status, variables)
+    return matches[0].commands
 
 
 def run_commands(commands: str, exit_status: int, variables: dict[str, str]) -> str:

@@ -123,7 +123,7 @@ def clear_marker() -> None:
     deployment.require_cluster()
     kubectl("patch", "configmap", "op-conductor-first-start", "--patch", json.dumps({"data": {"first-start": "true"}}))
     expect(deployment.is_marker_set(), "the marker is set")
-    guide.run("The first-start marker")
+    guide.run("Clear the first-start marker")
     expect(not deployment.is_marker_set(), "the marker is cleared")
 
 
@@ -279,7 +279,7 @@ def lost_quorum() -> None:
     lose_volumes(PODS[1:])
     # Without a leader, no op-conductor forwards requests to its op-node, so `status` cannot see the chain.
     # DNS caches the absence of the restarted pod's name.
-    wait_until("status reaches the survivor", lambda: not guide.run("Check the cluster", exit_status=2).startswith("error:"))
+    wait_until("status reaches the survivor", lambda: "none of the 3" not in guide.run("Check the cluster", exit_status=2))
     status = " ".join(guide.run("Check the cluster", exit_status=2).split())
     expect(status.startswith("UNKNOWN") and "there is no leader" in status, "status reports that there is no leader")
     recover("recover collect")
@@ -312,8 +312,9 @@ def recover(plan_command: str) -> None:
     output = guide.run(RECOVERY, "--replicas=0")
     expect(output.count('"result":false') == 3, "no sequencer is active")
     blocks = chain.latest_blocks()
-    guide.run(RECOVERY, plan_command)
-    guide.run(RECOVERY, "recover apply")
+    clients = guide.assigned_value(RECOVERY, "CLIENTS")
+    guide.run(RECOVERY, plan_command, CLIENTS=clients)
+    guide.run(RECOVERY, "recover apply", CLIENTS=clients)
     guide.run(RECOVERY, "--replicas=3")
     deployment.wait_until_healthy()
     chain.expect_blocks_kept(blocks)
