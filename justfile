@@ -18,6 +18,10 @@ test-extended:
 test-systemd:
     tests/systemd/run.sh
 
+# Run the Docker Compose guide with real Compose, op-conductor and op-node (see tests/compose/README.md).
+test-compose:
+    tests/compose/run.sh
+
 # Test the packages that `just dist` has built (as root; see tests/package/README.md).
 test-package DIST="dist":
     tests/package/run.sh {{quote(DIST)}}

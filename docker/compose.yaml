@@ -1,80 +1,66 @@
-# Runs three unmodified op-conductors on generated state. A stub simulates the op-node and the execution client of each one.
+# Runs three op-conductors on generated Raft state. Read docs/guides/docker-compose.md first.
 #
-# To build your own devnet, copy the three sequencer services. Set --node.rpc to your op-node, --execution.rpc to your execution
-# client, and --rollup.config to your chain's rollup configuration. Generate the state with your chain's unsafe head.
-# See docker/README.md.
-version: "3.8"
-
-x-stub: &stub
-  image: op-conductor-init/stub:latest
-  command: ["--addr", "0.0.0.0:8545", "--head-file", "/head.ssz"]
-  volumes: ["./work/head.ssz:/head.ssz:ro"]
+# Define your op-nodes and execution clients in compose.override.yaml. compose.stubs.yaml has stand-ins for experiments.
 
 x-sequencer: &sequencer
-  image: op-conductor-init/op-conductor:${RELEASE:-v0.9.4}
+  image: ${OP_CONDUCTOR_IMAGE:-us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conductor:v0.9.4}
+  # Both programs must run as the same user, because only the owner of the databases can read them.
+  user: &owner ${OWNER:?set OWNER to UID:GID in the file .env}
+  restart: unless-stopped
+  # The RPC API has no authentication, so only this host may reach it. Docker chooses the port, and rpc.sh finds it.
+  ports: ["127.0.0.1::8547"]
+  # The option z lets the containers share the files on a host with SELinux.
   volumes:
-    # The output of `generate`. --raft.storage.dir must be the parent of the <server id>/ directories.
-    - ./work/raft-state:/data
-    - ../oracle/op-conductor/rollup.json:/rollup.json:ro
+    # --raft.storage.dir must be the parent of the <server id>/ directories.
+    - ./work/raft-state:/data:z
+    - ./work/rollup.json:/rollup.json:ro,z
+
+x-settings: &settings
+  OP_CONDUCTOR_RAFT_STORAGE_DIR: /data
+  OP_CONDUCTOR_RAFT_BOOTSTRAP: "false"
+  OP_CONDUCTOR_CONSENSUS_ADDR: 0.0.0.0
+  OP_CONDUCTOR_CONSENSUS_PORT: "50050"
+  OP_CONDUCTOR_RPC_ADDR: 0.0.0.0
+  OP_CONDUCTOR_RPC_PORT: "8547"
+  OP_CONDUCTOR_ROLLUP_CONFIG: /rollup.json
+  OP_CONDUCTOR_HEALTHCHECK_INTERVAL: "1"
+  OP_CONDUCTOR_HEALTHCHECK_UNSAFE_INTERVAL: "10"
+  OP_CONDUCTOR_HEALTHCHECK_MIN_PEER_COUNT: "1"
 
 services:
-  stub-1: *stub
-  stub-2: *stub
-  stub-3: *stub
-
   sequencer-1:
     <<: *sequencer
-    depends_on: [stub-1]
-    command:
-      - --raft.server.id=sequencer-1
-      - --raft.storage.dir=/data
-      - --raft.bootstrap=false
-      - --consensus.addr=0.0.0.0
-      - --consensus.port=50050
-      - --consensus.advertised=sequencer-1:50050
-      - --node.rpc=http://stub-1:8545
-      - --execution.rpc=http://stub-1:8545
-      - --rollup.config=/rollup.json
-      - --healthcheck.interval=1
-      - --healthcheck.unsafe-interval=10
-      - --healthcheck.min-peer-count=1
-      - --rpc.addr=0.0.0.0
-      - --rpc.port=8547
+    environment:
+      <<: *settings
+      OP_CONDUCTOR_RAFT_SERVER_ID: sequencer-1
+      OP_CONDUCTOR_CONSENSUS_ADVERTISED: sequencer-1:50050
+      OP_CONDUCTOR_NODE_RPC: http://op-node-1:8545
+      OP_CONDUCTOR_EXECUTION_RPC: http://op-reth-1:8545
 
   sequencer-2:
     <<: *sequencer
-    depends_on: [stub-2]
-    command:
-      - --raft.server.id=sequencer-2
-      - --raft.storage.dir=/data
-      - --raft.bootstrap=false
-      - --consensus.addr=0.0.0.0
-      - --consensus.port=50050
-      - --consensus.advertised=sequencer-2:50050
-      - --node.rpc=http://stub-2:8545
-      - --execution.rpc=http://stub-2:8545
-      - --rollup.config=/rollup.json
-      - --healthcheck.interval=1
-      - --healthcheck.unsafe-interval=10
-      - --healthcheck.min-peer-count=1
-      - --rpc.addr=0.0.0.0
-      - --rpc.port=8547
+    environment:
+      <<: *settings
+      OP_CONDUCTOR_RAFT_SERVER_ID: sequencer-2
+      OP_CONDUCTOR_CONSENSUS_ADVERTISED: sequencer-2:50050
+      OP_CONDUCTOR_NODE_RPC: http://op-node-2:8545
+      OP_CONDUCTOR_EXECUTION_RPC: http://op-reth-2:8545
 
   sequencer-3:
     <<: *sequencer
-    depends_on: [stub-3]
-    command:
-      - --raft.server.id=sequencer-3
-      - --raft.storage.dir=/data
-      - --raft.bootstrap=false
-      - --consensus.addr=0.0.0.0
-      - --consensus.port=50050
-      - --consensus.advertised=sequencer-3:50050
-      - --node.rpc=http://stub-3:8545
-      - --execution.rpc=http://stub-3:8545
-      - --rollup.config=/rollup.json
-      - --healthcheck.interval=1
-      - --healthcheck.unsafe-interval=10
-      - --healthcheck.min-peer-count=1
-      - --rpc.addr=0.0.0.0
-      - --rpc.port=8547
+    environment:
+      <<: *settings
+      OP_CONDUCTOR_RAFT_SERVER_ID: sequencer-3
+      OP_CONDUCTOR_CONSENSUS_ADVERTISED: sequencer-3:50050
+      OP_CONDUCTOR_NODE_RPC: http://op-node-3:8545
+      OP_CONDUCTOR_EXECUTION_RPC: http://op-reth-3:8545
+
+  # The profile keeps `docker compose up` from starting this service. Use it with `docker compose run --rm`.
+  op-conductor-init:
+    image: ${OP_CONDUCTOR_INIT_IMAGE:-op-conductor-init:local}
+    profiles: [tools]
+    user: *owner
+    working_dir: /work
+    volumes:
+      - ./work:/work:z
+      - ./config.toml:/config.toml:ro,z

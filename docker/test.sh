@@ -14,9 +14,9 @@ tool() {
 
 compose() {
     if docker compose version >/dev/null 2>&1; then
-        docker compose --project-name op-conductor-init-test --file compose.yaml "$@"
+        docker compose --project-name op-conductor-init-test --file compose.yaml --file compose.stubs.yaml "$@"
     else
-        docker-compose --project-name op-conductor-init-test --file compose.yaml "$@"
+        docker-compose --project-name op-conductor-init-test --file compose.yaml --file compose.stubs.yaml "$@"
     fi
 }
 
@@ -52,7 +52,7 @@ check_prerequisites() {
 generate() {
     mkdir -p work
     cp "$head" work/head.ssz
-    # op-conductor writes to it as root.
+    # Root can also replace state that another user owns.
     docker run --rm --user 0 --volume "$PWD/work:/work" op-conductor-init:local generate --force \
         --nodes sequencer-1:50050,sequencer-2:50050,sequencer-3:50050 \
         --server-ids sequencer-1,sequencer-2,sequencer-3 --initial-leader "$leader" \
@@ -66,6 +66,9 @@ started() {
 }
 
 boot() {
+    export OP_CONDUCTOR_IMAGE=op-conductor-init/op-conductor:${RELEASE:-v0.9.4} OWNER
+    OWNER=$(id -u):$(id -g)
+    cp ../oracle/op-conductor/rollup.json work
     trap 'compose down --volumes >/dev/null 2>&1' EXIT
     compose up --detach
     for _ in $(seq 60); do

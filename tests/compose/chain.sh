@@ -1,0 +1,87 @@
+# shellcheck shell=bash
+# Creates and queries the chain of stack.yaml. The functions run in the directory of the project.
+
+CLIENTS_OF_CHAIN=(op-reth-1 op-reth-2 op-reth-3)
+
+# rpc SERVICE:PORT METHOD [PARAMS]: prints the result of a call. Fails if the response is an error.
+rpc() {
+    local response
+    response=$(./rpc.sh "$@") && jq -c .result <<<"$response"
+}
+
+# block SERVICE TAG: prints the number and the hash of a block.
+block() {
+    rpc "$1:8545" eth_getBlockByNumber "[\"$2\",false]" | jq -er 'values | "\(.number) \(.hash)"'
+}
+
+# Writes the genesis blocks and rollup.json, and starts the L1 and the execution clients.
+create_chain() {
+    local genesis_time client l1_genesis l2_genesis
+    # The guide adds this variable to .env later.
+    local -x OWNER
+    OWNER=$(id -u):$(id -g)
+    genesis_time=$(date +%s)
+    sed -i "s/TIME/$(printf '0x%x' "$genesis_time")/" chain/l1.json chain/l2.json
+    printf '01%.0s' {1..32} >chain/jwt
+
+    init_database l1 l1.json
+    for client in "${CLIENTS_OF_CHAIN[@]}"; do
+        init_database "$client" l2.json
+    done
+    docker compose --progress quiet up --detach l1 "${CLIENTS_OF_CHAIN[@]}"
+    for client in l1 "${CLIENTS_OF_CHAIN[@]}"; do
+        wait_until block "$client" 0x0
+    done
+
+    l1_genesis=$(block l1 0x0)
+    l2_genesis=$(block op-reth-1 0x0)
+    jq --arg l1 "${l1_genesis#* }" --arg l2 "${l2_genesis#* }" --argjson time "$genesis_time" \
+        '.genesis.l1.hash = $l1 | .genesis.l2.hash = $l2 | .genesis.l2_time = $time | .block_time = 2' \
+        chain/rollup.json >rollup.json
+    cp rollup.json chain
+}
+
+# init_database SERVICE GENESIS_FILE
+init_database() {
+    docker compose --progress quiet run --rm --entrypoint /op-geth l1 --verbosity=2 init --datadir="/chain/$1" "/chain/$2"
+}
+
+# container_address SERVICE
+container_address() {
+    docker inspect --format '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' "$(docker compose ps --quiet "$1")"
+}
+
+# connect_servers NUMBER PEER_NUMBER: makes two op-nodes peers, and also their execution clients, from which a follower
+# fetches the blocks that it has missed.
+connect_servers() {
+    local peer_id enode
+    peer_id=$(rpc "op-node-$2:8545" opp2p_self | jq -er .peerID) &&
+        rpc "op-node-$1:8545" opp2p_connectPeer "[\"/ip4/$(container_address "op-node-$2")/tcp/9222/p2p/$peer_id\"]" &&
+        enode=$(rpc "op-reth-$2:8545" admin_nodeInfo | jq -er .enode) &&
+        rpc "op-reth-$1:8545" admin_addPeer "[\"${enode%@*}@$(container_address "op-reth-$2"):30303\"]"
+}
+
+connect_all_servers() {
+    wait_until connect_servers 1 2
+    wait_until connect_servers 1 3
+    wait_until connect_servers 2 3
+}
+
+# Prints the latest block of each execution client, one on each line.
+latest_blocks() {
+    local client
+    for client in "${CLIENTS_OF_CHAIN[@]}"; do
+        block "$client" latest || return
+    done
+}
+
+# expect_chain_continues BLOCKS: checks that every execution client gets a successor of each of these blocks.
+expect_chain_continues() {
+    local client number hash
+    for client in "${CLIENTS_OF_CHAIN[@]}"; do
+        while read -r number hash; do
+            wait_until block "$client" "$(printf '0x%x' $((number + 1)))" </dev/null
+            expect_equal "$number $hash" "$(block "$client" "$number" </dev/null)"
+        done <<<"$1"
+    done
+}

@@ -1,0 +1,37 @@
+# shellcheck shell=bash
+# Extracts the command blocks from the Docker Compose guide, and runs them unchanged. Source steps.sh first.
+
+BLOCKS_DIR=$SCRATCH/blocks
+BLOCK_TIMEOUT_SECONDS=600
+
+# Writes each `sh` block to the file BLOCKS_DIR/HEADING.NUMBER.sh. The numbers start at 1 in each section.
+extract_guide_blocks() {
+    mkdir "$BLOCKS_DIR"
+    awk -v dir="$BLOCKS_DIR" '
+        /^ *```/ { file = ($1 == "```sh") ? dir "/" heading "." (++number) ".sh" : ""; next }
+        file { print > file; next }
+        /^## / { heading = substr($0, 4); number = 0 }
+    ' docs/guides/docker-compose.md
+}
+
+# guide_block HEADING NUMBER: prints a block, and records that it was used.
+guide_block() {
+    cat "$BLOCKS_DIR/$1.$2.sh" && touch "$BLOCKS_DIR/$1.$2.sh.used"
+}
+
+# follow_guide HEADING NUMBER: runs a block, and stops at the first command that fails.
+follow_guide() {
+    local commands
+    commands=$(guide_block "$1" "$2") || return 2
+    timeout "$BLOCK_TIMEOUT_SECONDS" bash -e -o pipefail -c "$commands"
+}
+
+every_block_of_the_guide_was_run() {
+    local block
+    for block in "$BLOCKS_DIR"/*.sh; do
+        if [ ! -e "$block.used" ]; then
+            echo "error: no scenario runs the block ${block##*/}" >&2
+            return 1
+        fi
+    done
+}

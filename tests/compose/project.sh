@@ -1,0 +1,65 @@
+# shellcheck shell=bash
+# Creates the images and the directory in which the guide's commands run. Source steps.sh first.
+
+# With this name, remove_leftovers in tests/runner/docker.sh finds the objects of a test that was killed.
+PROJECT=oci$$-compose
+PROJECT_DIR=$SCRATCH/project
+IMAGE_PREFIX=op-conductor-init/$PROJECT
+
+# add_program ROOT NAME PROGRAM: copies a program and its shared libraries into the root directory of an image.
+add_program() {
+    local library
+    install -D "$3" "$1/$2"
+    # ldd fails for a static program.
+    for library in $(ldd "$3" 2>/dev/null | grep -o '/[^ ]*' || true); do
+        install -D "$library" "$1/$library"
+    done
+}
+
+# build_image NAME INSTRUCTION: builds an image from the files in $SCRATCH/images/NAME.
+build_image() {
+    local root=$SCRATCH/images/$1
+    install -d -m 1777 "$root/tmp"
+    tar -c -C "$root" . |
+        docker import --change "LABEL op-conductor-init.cluster=$PROJECT" --change "$2" - "$IMAGE_PREFIX-$1" >/dev/null
+}
+
+create_project() {
+    add_program "$SCRATCH/images/tool" op-conductor-init "$PROGRAM"
+    build_image tool 'ENTRYPOINT ["/op-conductor-init"]'
+    # Like the published image, this one has a default command and no entry point.
+    add_program "$SCRATCH/images/conductor" op-conductor "$ORACLE_BIN/op-conductor-v0.9.4"
+    build_image conductor 'CMD ["/op-conductor"]'
+    add_program "$SCRATCH/images/stack" op-node "$ORACLE_BIN/op-node"
+    add_program "$SCRATCH/images/stack" op-geth "$ORACLE_BIN/op-geth"
+    build_image stack 'CMD ["/op-geth"]'
+
+    mkdir -p "$PROJECT_DIR/chain"
+    cp docker/{compose.yaml,config.toml,rpc.sh,backup.sh} "$PROJECT_DIR"
+    cp tests/compose/stack.yaml "$PROJECT_DIR/compose.override.yaml"
+    cp oracle/stack/{l1,l2,rollup}.json "$PROJECT_DIR/chain"
+    cat >"$PROJECT_DIR/.env" <<END
+COMPOSE_PROJECT_NAME=$PROJECT
+OP_CONDUCTOR_INIT_IMAGE=$IMAGE_PREFIX-tool
+OP_CONDUCTOR_IMAGE=$IMAGE_PREFIX-conductor
+STACK_IMAGE=$IMAGE_PREFIX-stack
+END
+    # The caller's environment must not select another project or other files.
+    unset COMPOSE_PROJECT_NAME COMPOSE_FILE COMPOSE_PROFILES OWNER OP_CONDUCTOR_IMAGE OP_CONDUCTOR_INIT_IMAGE
+
+    # The test must not change the crontab of its user, so this program keeps the table in a file.
+    mkdir "$SCRATCH/bin"
+    cat >"$SCRATCH/bin/crontab" <<END
+#!/bin/sh
+[ "\$1" != -l ] || exec cat "$SCRATCH/crontab"
+cat >"$SCRATCH/crontab.new" && mv "$SCRATCH/crontab.new" "$SCRATCH/crontab"
+END
+    chmod +x "$SCRATCH/bin/crontab"
+    PATH=$SCRATCH/bin:$PATH
+}
+
+remove_project() {
+    # Without its files, Compose finds the objects by the name of the project.
+    (cd "$SCRATCH" && docker compose --progress quiet --project-name "$PROJECT" down --timeout 0 --remove-orphans) || true
+    docker image rm "$IMAGE_PREFIX"-{tool,conductor,stack} >/dev/null || true
+}

@@ -1,0 +1,166 @@
+# shellcheck shell=bash
+# The scenarios of the Compose test. They share one cluster, and run in this order in the directory of the project.
+
+# shellcheck disable=SC2034 # run.sh runs the scenarios.
+SCENARIOS=(
+    initial_leader_starts_the_chain
+    status_reports_a_paused_server
+    rpc_script_reports_failures_by_its_exit_status
+    rolling_restart_recreates_every_server
+    cluster_continues_after_all_servers_were_removed
+    cron_job_backs_up_all_servers_and_keeps_14_backups
+    corrupt_server_is_replaced
+    lost_quorum_is_recovered_from_the_surviving_server
+    lost_state_is_recovered_from_an_old_backup
+    every_block_of_the_guide_was_run
+)
+
+SERVERS=(sequencer-1 sequencer-2 sequencer-3)
+RECOVERY="Recover from a lost quorum or a backup"
+
+op_conductor_init() {
+    docker compose --progress quiet run --rm op-conductor-init "$@"
+}
+
+wait_until_healthy() {
+    op_conductor_init status --members /config.toml --wait 5m
+}
+
+leader() {
+    rpc sequencer-1:8547 conductor_leaderWithID | jq -er '.id | select(. != "")'
+}
+
+# Prints a server that is not the leader.
+follower() {
+    local leader
+    leader=$(leader) && printf '%s\n' "${SERVERS[@]}" | grep -vx "$leader" | tail -n 1
+}
+
+# member_ids LEADER
+member_ids() {
+    rpc "$1:8547" conductor_clusterMembership | jq -r '[.servers[].id] | sort | join(" ")'
+}
+
+initial_leader_starts_the_chain() {
+    local blocks first_election
+    follow_guide "Start the cluster" 1
+    connect_all_servers
+    blocks=$(latest_blocks)
+    follow_guide "Start the cluster" 2
+    follow_guide "Start the cluster" 3
+    expect_chain_continues "$blocks"
+
+    # The lines have the form `CONTAINER | TIME MESSAGE`.
+    first_election=$(docker compose logs --no-color --timestamps "${SERVERS[@]}" | grep 'election won' | sort -b -k 3 | sed -n 1p)
+    expect_contains sequencer-1 "${first_election%%|*}"
+}
+
+status_reports_a_paused_server() {
+    local server report
+    wait_until follow_guide "Check the cluster" 1
+    server=$(follower)
+    rpc "$server:8547" conductor_pause
+    report=$(expect_status 1 follow_guide "Check the cluster" 1)
+    rpc "$server:8547" conductor_resume
+    expect_contains DEGRADED "$report"
+    wait_until_healthy
+}
+
+rpc_script_reports_failures_by_its_exit_status() {
+    expect_status 1 ./rpc.sh sequencer-1:8547 conductor_misspelled
+    expect_status 2 ./rpc.sh misspelled:8547 conductor_leader
+    expect_status 2 ./rpc.sh sequencer-1:50050 conductor_leader
+}
+
+rolling_restart_recreates_every_server() {
+    local blocks old_containers output
+    blocks=$(latest_blocks)
+    old_containers=$(docker compose ps --quiet "${SERVERS[@]}")
+    output=$(follow_guide "Restart or upgrade the servers" 1)
+    expect_equal 3 "$(grep -c '^HEALTHY' <<<"$output")"
+    expect_equal 3 "$(docker compose ps --quiet "${SERVERS[@]}" | grep -cvxF "$old_containers")"
+    expect_chain_continues "$blocks"
+}
+
+cluster_continues_after_all_servers_were_removed() {
+    local blocks
+    docker compose rm --stop --force "${SERVERS[@]}"
+    blocks=$(latest_blocks)
+    follow_guide "Start the cluster" 3
+    expect_chain_continues "$blocks"
+}
+
+cron_job_backs_up_all_servers_and_keeps_14_backups() {
+    local first_backup job backups
+    echo "0 0 * * * another-job" | crontab -
+    follow_guide "Schedule backups" 1
+    expect_contains another-job "$(crontab -l)"
+    first_backup=$(ls work/backups/raft-backup-*)
+    job=$(crontab -l | tail -n 1 | cut -d ' ' -f 6-)
+
+    for _ in $(seq 14); do
+        # cron starts a job in another directory, and mails any output.
+        (cd / && sh -c "$job") >"$SCRATCH/cron.log" 2>&1 || { cat "$SCRATCH/cron.log" && false; }
+        expect_equal "" "$(cat "$SCRATCH/cron.log")"
+    done
+    backups=(work/backups/raft-backup-*)
+    expect_equal 14 "${#backups[@]}"
+    test ! -e "$first_backup"
+    op_conductor_init backups verify backups
+    expect_equal 3 "$(op_conductor_init verify "${backups[-1]#work/}" --format json | jq '.nodes | length')"
+}
+
+corrupt_server_is_replaced() {
+    local -x SERVER LEADER
+    local blocks backups
+    wait_until_healthy
+    SERVER=$(follower)
+    docker compose stop "$SERVER"
+    truncate --size=9000 "work/raft-state/$SERVER/raft-log.db"
+    docker compose start "$SERVER"
+    expect_status 1 follow_guide "Check the cluster" 1
+
+    backups=$(ls work/backups)
+    expect_status 1 ./backup.sh
+    expect_equal "$backups" "$(ls work/backups)"
+
+    blocks=$(latest_blocks)
+    LEADER=$(leader)
+    follow_guide "Replace a server" 1
+    expect_equal 2 "$(member_ids "$LEADER" | wc -w)"
+    follow_guide "Replace a server" 2
+    follow_guide "Replace a server" 3
+    expect_equal "${SERVERS[*]}" "$(member_ids "$(leader)")"
+    expect_chain_continues "$blocks"
+}
+
+lost_quorum_is_recovered_from_the_surviving_server() {
+    docker compose stop sequencer-1 sequencer-2
+    rm -r work/raft-state/sequencer-1
+    truncate --size=9000 work/raft-state/sequencer-2/raft-log.db
+    recover_from raft-state
+}
+
+lost_state_is_recovered_from_an_old_backup() {
+    docker compose stop "${SERVERS[@]}"
+    find work/raft-state -mindepth 1 -delete
+    rm work/plan.json
+    recover_from backups
+}
+
+# recover_from SOURCE: follows the recovery of the guide, and checks that no block is lost.
+recover_from() {
+    local -x SOURCE=$1 CLIENTS
+    local blocks refusal
+    follow_guide "$RECOVERY" 1
+    blocks=$(latest_blocks)
+
+    refusal=$(expect_status 1 follow_guide "$RECOVERY" 2 2>&1)
+    echo "$refusal"
+    expect_contains "--allow RECOVER-001,RECOVER-002" "$refusal"
+    # The reader's shell keeps this variable for the next block.
+    CLIENTS=$(guide_block "$RECOVERY" 2 | sed -n 's/^ *CLIENTS=//p')
+    follow_guide "$RECOVERY" 3
+    follow_guide "$RECOVERY" 4
+    expect_chain_continues "$blocks"
+}
