@@ -1,4 +1,5 @@
-# The deployment tests start real Kubernetes and real systemd, which takes too long for every pull request.
+# The deployment tests start real Compose, Kubernetes and systemd, and tests/attack injects faults at every system call. Both take
+# too long for every pull request.
 name: nightly
 on:
   schedule:
@@ -7,11 +8,11 @@ on:
 permissions:
   contents: read
 jobs:
-  deployment:
+  slow-tests:
     strategy:
       fail-fast: false
       matrix:
-        recipe: [test-kubernetes, test-systemd]
+        recipe: [test-compose, test-kubernetes, test-systemd, attack]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
@@ -21,12 +22,16 @@ jobs:
           go-version: stable
           cache-dependency-path: oracle/**/go.sum
       - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ matrix.recipe }}
       - uses: taiki-e/install-action@v2
         with:
           tool: just
       - if: matrix.recipe == 'test-kubernetes'
         uses: mamba-org/setup-micromamba@v2
       - run: sudo apt-get update
+      - if: matrix.recipe == 'attack'
+        run: sudo apt-get install -y strace xfsprogs btrfs-progs
       # The tests need root for namespaces and mounts.
       - run: sudo env "PATH=$PATH" "HOME=$HOME" just ${{ matrix.recipe }}
       - name: Give the build directories back to the runner, which caches them
