@@ -1,6 +1,7 @@
 // Command stub simulates the op-node and the execution client of one sequencer on a single port,
 // and records the calls that op-conductor makes. POST / accepts single and batched JSON-RPC
-// requests, and GET /events returns the recorded calls.
+// requests, and GET /events returns the recorded calls. POST /control accepts the same requests,
+// also while stub_setFault simulates a crash.
 package main
 
 import (
@@ -89,13 +90,23 @@ func readEnvelope(file string) (*eth.ExecutionPayloadEnvelope, error) {
 // handler returns the routes for JSON-RPC and for the event log.
 func (s *sequencer) handler() (http.Handler, error) {
 	server := rpc.NewServer()
-	for namespace, api := range map[string]any{"admin": adminAPI{s}, "optimism": optimismAPI{s}, "opp2p": p2pAPI{}, "eth": ethAPI{s}} {
+	apis := map[string]any{
+		"admin": adminAPI{s}, "optimism": optimismAPI{s}, "opp2p": p2pAPI{s}, "eth": ethAPI{s}, "stub": stubAPI{s},
+	}
+	for namespace, api := range apis {
 		if err := server.RegisterName(namespace, api); err != nil {
 			return nil, err
 		}
 	}
 	mux := http.NewServeMux()
-	mux.Handle("POST /", server)
+	mux.HandleFunc("POST /", func(w http.ResponseWriter, r *http.Request) {
+		if s.hasFault(crashed) {
+			// The server closes the connection without a response.
+			panic(http.ErrAbortHandler)
+		}
+		server.ServeHTTP(w, r)
+	})
+	mux.Handle("POST /control", server)
 	mux.HandleFunc("GET /events", s.events.serve)
 	return mux, nil
 }

@@ -21,12 +21,29 @@ var (
 	errHashMismatch   = errors.New("block hash does not match")
 )
 
+// fault is a way in which the simulated op-node fails.
+type fault string
+
+const (
+	noFault fault = "none"
+	// crashed stops the sequencer, and closes every connection without a response.
+	crashed fault = "crashed"
+	// stalled reports an unsafe head that is stalledHeadAge old.
+	stalled fault = "stalled"
+	// isolated reports no peers.
+	isolated fault = "isolated"
+)
+
+// stalledHeadAge exceeds the --healthcheck.unsafe-interval that the gate passes.
+const stalledHeadAge = 30 * time.Second
+
 // sequencer is the shared state of the simulated op-node and execution client.
 type sequencer struct {
 	mu        sync.Mutex
 	head      block
 	active    bool
 	isHalted  bool
+	fault     fault
 	blockTime time.Duration
 	start     time.Time
 	events    *eventLog
@@ -39,7 +56,7 @@ func newSequencer(seeded *eth.ExecutionPayloadEnvelope, mode string, blockTime t
 	if err != nil {
 		return nil, err
 	}
-	s := &sequencer{head: head, blockTime: blockTime, start: time.Now(), events: newEventLog(os.Stdout)}
+	s := &sequencer{head: head, fault: noFault, blockTime: blockTime, start: time.Now(), events: newEventLog(os.Stdout)}
 	switch mode {
 	case "seeded":
 	case "still":
@@ -58,6 +75,35 @@ func (s *sequencer) isActive() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.active
+}
+
+// setFault implements stub_setFault, which replaces the current fault.
+func (s *sequencer) setFault(f fault) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch f {
+	case noFault, stalled, isolated:
+	case crashed:
+		s.active = false
+	default:
+		return fmt.Errorf("expected the fault none, crashed, stalled or isolated, found %q", f)
+	}
+	s.fault = f
+	s.events.record("fault:"+string(f), nil)
+	return nil
+}
+
+func (s *sequencer) hasFault(f fault) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.fault == f
+}
+
+func (s *sequencer) peerCount() int {
+	if s.hasFault(isolated) {
+		return 0
+	}
+	return 5
 }
 
 // startSequencer implements admin_startSequencer, which succeeds only for the hash of the head.
@@ -120,6 +166,9 @@ func (s *sequencer) syncStatus() eth.SyncStatus {
 	if !s.isHalted {
 		l2.Number += uint64(time.Since(s.start) / s.blockTime)
 		l2.Time = uint64(time.Now().Unix())
+	}
+	if s.fault == stalled {
+		l2.Time = uint64(time.Now().Add(-stalledHeadAge).Unix())
 	}
 	l1 := eth.L1BlockRef{Hash: common.Hash{1}, Number: 1, Time: l2.Time}
 	l2.L1Origin = l1.ID()
