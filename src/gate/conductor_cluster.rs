@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -16,10 +16,11 @@ use super::network::Network;
 use super::node_spec::{NodeCommand, NodeSpec};
 use super::raft_containers::{Campaign, Cluster};
 use super::reported_member::Member;
-use super::sequencer_containers::{ChainHead, OpNodeCall, Sequencer, SequencerUrls};
+use super::sequencer_containers::{ChainHead, OpNodeCall, Sequencer, SequencerUrls, StubFault};
 use super::timeline::{TimelineEvent, TimelineEventKind};
 use super::{Error, wait_for};
 use crate::payload::Envelope;
+use crate::raft::Server;
 use crate::rpc::responses::Membership;
 
 /// A successful start of a sequencer.
@@ -277,19 +278,41 @@ impl ConductorCluster {
         self.cluster.won_elections().await
     }
 
-    /// Returns the id of the node that won the last election.
-    pub(super) async fn leader(&self) -> Result<Option<String>, Error> {
-        Ok(self
-            .won_elections()
-            .await?
-            .pop()
-            .map(|election| election.node))
+    /// Returns the ids of the started nodes that claim to be the leader. A node that does not
+    /// respond makes no claim.
+    pub(super) async fn leaders(&self) -> Result<Vec<&str>, Error> {
+        let ids = self.started_ids();
+        let claims = join_all(ids.iter().map(|id| self.claims_leadership(id))).await;
+        let mut leaders = Vec::new();
+        for (id, claim) in ids.into_iter().zip(claims) {
+            let is_leader = match claim {
+                Ok(is_leader) => is_leader,
+                Err(Error::Call { .. } | Error::Ended { .. }) => continue,
+                Err(error) => return Err(error),
+            };
+            if !self.logs_raft_states(id).await? {
+                self.record_leadership(id, is_leader);
+            }
+            if is_leader {
+                leaders.push(id);
+            }
+        }
+        Ok(leaders)
+    }
+
+    async fn claims_leadership(&self, id: &str) -> Result<bool, Error> {
+        if self.is_raft_only() {
+            let stats = self.cluster.call(id, "GET", "/stats", "").await?;
+            return Ok(stats["state"] == "Leader");
+        }
+        Ok(self.call(id, "conductor_leader", &json!([])).await? == true)
     }
 
     /// Returns the id of the leader, if its sequencer is the only active one.
     pub async fn sequencing_leader(&self) -> Result<Option<String>, Error> {
         let active_ids = self.active_sequencers().await?;
-        let leader = self.leader().await?;
+        let last_election = self.won_elections().await?.pop();
+        let leader = last_election.map(|election| election.node);
         Ok(leader.filter(|leader| active_ids == [leader.as_str()]))
     }
 
@@ -322,10 +345,23 @@ impl ConductorCluster {
         Ok(response.as_bool() == Some(true))
     }
 
-    /// Makes the leader transfer leadership to any other node.
-    pub(super) async fn transfer_leadership(&self, leader: &str) -> Result<(), Error> {
+    /// Makes the leader transfer leadership to `target`, or to a voter that Raft chooses.
+    pub(super) async fn transfer_leadership(
+        &self,
+        leader: &str,
+        target: Option<&Server>,
+    ) -> Result<(), Error> {
         if self.is_raft_only() {
-            self.cluster.call(leader, "POST", "/transfer", "").await?;
+            let body = target
+                .map(|target| json!({"id": target.id, "address": target.address}).to_string())
+                .unwrap_or_default();
+            self.cluster
+                .call(leader, "POST", "/transfer", &body)
+                .await?;
+        } else if let Some(target) = target {
+            let params = json!([target.id, target.address]);
+            self.call(leader, "conductor_transferLeaderToServer", &params)
+                .await?;
         } else {
             self.call(leader, "conductor_transferLeader", &json!([]))
                 .await?;
@@ -357,32 +393,64 @@ impl ConductorCluster {
         }
     }
 
-    /// Commits a block through the leader, and posts it to all stubs.
-    pub(super) async fn commit(&self, leader: &str, block: &Envelope) -> Result<(), Error> {
+    /// Asks node `id` to commit a block, and returns the time until its acknowledgement.
+    pub(super) async fn commit(
+        &self,
+        id: &str,
+        block: &Envelope,
+        timeout: Duration,
+    ) -> Result<Duration, Error> {
+        let container = self.container(id)?;
         if self.is_raft_only() {
             let body = json!({"data": const_hex::encode(block.encode())}).to_string();
-            self.cluster.call(leader, "POST", "/apply", &body).await?;
-            return Ok(());
+            let start = Instant::now();
+            container
+                .http_with_timeout(id, "POST", "/apply", &body, timeout)
+                .await?;
+            return Ok(start.elapsed());
         }
 
-        let method = "conductor_commitUnsafePayload";
-        let block_json = block
-            .to_json()
-            .map_err(|error| Error::unexpected_response(leader, method, "a block", &error))?;
-        self.call(leader, method, &json!([block_json])).await?;
-        self.post_to_stubs(&block_json).await
+        let params = json!([block_to_json(block)?]);
+        let start = Instant::now();
+        container
+            .rpc_at(id, "/", "conductor_commitUnsafePayload", &params, timeout)
+            .await?;
+        Ok(start.elapsed())
+    }
+
+    /// Posts a committed block to every stub.
+    pub(super) async fn gossip(&self, block: &Envelope) -> Result<(), Error> {
+        self.post_to_stubs(&block_to_json(block)?).await
     }
 
     /// Posts a block to every stub, which simulates P2P gossip.
     pub async fn post_to_stubs(&self, block: &Value) -> Result<(), Error> {
-        for sequencer in self.sequencers.values() {
-            if sequencer.is_stub() {
-                sequencer
-                    .op_node
-                    .call("admin_postUnsafePayload", &json!([block]))
-                    .await?;
-            }
+        let params = json!([block]);
+        let posts = self
+            .stubs()
+            .map(|stub| stub.op_node.control("admin_postUnsafePayload", &params));
+        try_join_all(posts).await?;
+        Ok(())
+    }
+
+    /// Simulates a restart of every stub's op-node, which stops its sequencer and keeps its chain.
+    pub(super) async fn restart_stubs(&self) -> Result<(), Error> {
+        for stub in self.stubs() {
+            stub.set_fault(StubFault::Crashed).await?;
+            stub.set_fault(StubFault::None).await?;
         }
         Ok(())
     }
+
+    fn stubs(&self) -> impl Iterator<Item = &Sequencer> {
+        self.sequencers
+            .values()
+            .filter(|sequencer| sequencer.is_stub())
+    }
+}
+
+fn block_to_json(block: &Envelope) -> Result<Value, Error> {
+    block
+        .to_json()
+        .map_err(|error| Error::unexpected_response("gate", "encoding", "a block", &error))
 }

@@ -149,7 +149,7 @@ impl ConductorImage {
     }
 
     /// Returns whether the image has the flag that `argument` sets.
-    fn supports(&self, argument: &str) -> bool {
+    pub(super) fn supports(&self, argument: &str) -> bool {
         parse_flag_names(argument).any(|name| self.flags.contains(name))
     }
 }

@@ -43,7 +43,7 @@ use std::time::Duration;
 
 pub use address_map::MovedServer;
 pub use boot_or_upgrade::{Job, ParseUpgradeError, Upgrade};
-pub(crate) use checks::CheckKind;
+pub(crate) use checks::{CheckKind, CheckSelection};
 pub(crate) use cleanup::{remove_abandoned_runs, remove_all};
 #[allow(deprecated)]
 pub use compat::{CallError, Happened, Moment, NoImage, StateCopyError, docker_answers};

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::checks::CheckSelection;
+
 /// The op-node and execution client that each op-conductor connects to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum Stack {
@@ -25,6 +27,8 @@ pub struct GateOptions {
     pub stack: Stack,
     /// How long the `soak` check keeps the tested release running. `None` omits the check.
     pub soak: Option<Duration>,
+    /// The optional checks to run.
+    pub(crate) checks: CheckSelection,
 }
 
 impl Default for GateOptions {
@@ -34,6 +38,7 @@ impl Default for GateOptions {
             keep: false,
             stack: Stack::Stub,
             soak: None,
+            checks: CheckSelection::ALL,
         }
     }
 }

@@ -176,6 +176,13 @@ impl Cluster {
         self.containers.keys().map(String::as_str)
     }
 
+    /// Returns the ids of the nodes that were started and not stopped since.
+    pub(super) fn started_ids(&self) -> Vec<&str> {
+        self.current_ids()
+            .filter(|id| self.start_count_since_stop(id) > 0)
+            .collect()
+    }
+
     /// Stops a node gracefully. Its state stays in its container.
     pub async fn stop(&self, id: &str) -> Result<(), Error> {
         self.container(id)?.stop(STOP_GRACE_PERIOD_SECS).await?;
@@ -205,15 +212,32 @@ impl Cluster {
 
     /// Stops all nodes gracefully. Their state stays in their containers.
     pub async fn stop_all(&self) -> Result<(), Error> {
+        self.record_restart_order().await?;
+        try_join_all(self.containers.keys().map(|id| self.stop(id))).await?;
+        Ok(())
+    }
+
+    /// Kills all nodes immediately. Their state stays in their containers.
+    pub(super) async fn kill_all(&self) -> Result<(), Error> {
+        self.record_restart_order().await?;
+        try_join_all(self.containers.keys().map(|id| self.kill(id))).await?;
+        Ok(())
+    }
+
+    async fn record_restart_order(&self) -> Result<(), Error> {
         let mut ids_by_address = Vec::new();
         for (id, container) in &self.containers {
             ids_by_address.push((container.ip_address().await?, id.clone()));
         }
         ids_by_address.sort();
         *lock(&self.restart_order) = ids_by_address.into_iter().map(|(_, id)| id).collect();
-
-        try_join_all(self.containers.keys().map(|id| self.stop(id))).await?;
         Ok(())
+    }
+
+    /// Returns the ids of the nodes that were last stopped together, in the order in which
+    /// [`Cluster::start_all`] starts them.
+    pub(super) fn restart_order(&self) -> Vec<String> {
+        lock(&self.restart_order).clone()
     }
 
     /// Starts all nodes on the state that they left.
@@ -222,7 +246,7 @@ impl Cluster {
     /// addresses, and each gets its own back. Otherwise, an op-node that keeps reconnecting
     /// could reach another node's op-conductor and stay connected to it.
     pub async fn start_all(&self) -> Result<(), Error> {
-        let restart_order = lock(&self.restart_order).clone();
+        let restart_order = self.restart_order();
         let other_ids = self
             .containers
             .keys()

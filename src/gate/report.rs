@@ -9,7 +9,7 @@ use quick_junit::{NonSuccessKind, TestCaseStatus, TestSuite};
 use serde::Serialize;
 
 use super::boot_or_upgrade::{Job, Upgrade};
-use super::checks::{CheckKind, Direction};
+use super::checks::{CheckKind, Direction, SNAPSHOT_FLAGS, UntestedCheck};
 use super::settings::IgnoredSetting;
 use super::state_copy::{StateCopy, describe_finding};
 use super::target::Target;
@@ -151,6 +151,13 @@ pub struct TargetReport {
     /// The cause of the failure, if a check failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fault: Option<Fault>,
+    /// The checks that the options left out, and those that the state or the release cannot
+    /// support.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) not_tested: Vec<UntestedCheck>,
+    /// The observations that deserve attention, but do not fail a check.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) warnings: Vec<String>,
     /// The user's flags that were passed to a release.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) applied_settings: Vec<String>,
@@ -206,6 +213,8 @@ impl TargetReport {
             logs: None,
             kept: None,
             fault: None,
+            not_tested: Vec::new(),
+            warnings: Vec::new(),
             applied_settings: Vec::new(),
             ignored_settings: Vec::new(),
             ignored_lines: Vec::new(),
@@ -254,7 +263,8 @@ impl TargetReport {
 
     /// Returns notes that help to interpret the checks.
     pub fn notes(&self) -> Vec<String> {
-        let mut notes = Vec::new();
+        let mut notes = self.warnings.clone();
+        notes.extend(self.describe_not_tested());
         if let Some(Head { number, hash, .. }) = &self.chain {
             notes.push(format!(
                 "from the chain check on, the state was moved to block {number} {hash} of a test \
@@ -264,6 +274,15 @@ impl TargetReport {
         notes.extend(self.built_with.clone());
         notes.extend(self.known_limit.map(str::to_owned));
         notes.extend(self.settings_notes());
+        let has_used_snapshot_flags = self.checks.iter().any(|check| {
+            check.kind.overrides_snapshot_settings() && check.outcome != Status::Skipped
+        });
+        if has_used_snapshot_flags {
+            notes.push(format!(
+                "only the checks of snapshots override Raft settings: {}",
+                SNAPSHOT_FLAGS.join(" ")
+            ));
+        }
         if self.outcome == Status::Passed
             && let Some(seconds) = self.observed_seconds
         {
@@ -272,6 +291,25 @@ impl TargetReport {
             ));
         }
         notes
+    }
+
+    /// Names the checks that did not run in one line, grouped by their reason.
+    fn describe_not_tested(&self) -> Option<String> {
+        let mut names_by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for check in &self.not_tested {
+            names_by_reason
+                .entry(&check.reason)
+                .or_default()
+                .push(&check.name);
+        }
+        if names_by_reason.is_empty() {
+            return None;
+        }
+        let groups: Vec<String> = names_by_reason
+            .iter()
+            .map(|(reason, names)| format!("{} ({reason})", names.join(", ")))
+            .collect();
+        Some(format!("not tested: {}", groups.join("; ")))
     }
 
     /// Returns notes on which of the user's settings were applied and which were ignored.

@@ -9,7 +9,7 @@ use super::container::Container;
 use super::{Cause, Error, RPC_PORT, START_TIMEOUT, wait_for};
 use crate::rpc::{encode_request, send_to_container};
 
-/// Timeout for each HTTP request.
+/// Timeout for a request that needs no agreement between servers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Container {
@@ -27,10 +27,24 @@ impl Container {
         path: &str,
         body: &str,
     ) -> Result<Value, Error> {
+        self.http_with_timeout(node, method, path, body, REQUEST_TIMEOUT)
+            .await
+    }
+
+    /// Sends an HTTP request like [`Container::http`], and waits for at most `timeout`.
+    pub(super) async fn http_with_timeout(
+        &self,
+        node: &str,
+        method: &str,
+        path: &str,
+        body: &str,
+        timeout: Duration,
+    ) -> Result<Value, Error> {
         let request = HttpRequest {
             method: method.to_owned(),
             url: format!("http://{}{path}", self.published_address().await?),
             body: body.to_owned(),
+            timeout,
         };
         let response = tokio::task::spawn_blocking(move || request.send())
             .await
@@ -49,8 +63,37 @@ impl Container {
         method: &str,
         params: &Value,
     ) -> Result<Value, Error> {
+        self.rpc_at(node, "/", method, params, REQUEST_TIMEOUT)
+            .await
+    }
+
+    /// Calls a method of a stub on the path that responds even during a simulated crash.
+    pub(super) async fn control(&self, method: &str, params: &Value) -> Result<Value, Error> {
+        self.rpc_at(&self.host, "/control", method, params, START_TIMEOUT)
+            .await
+    }
+
+    /// Calls a JSON-RPC method at `path`, and waits for at most `timeout`.
+    pub(super) async fn rpc_at(
+        &self,
+        node: &str,
+        path: &str,
+        method: &str,
+        params: &Value,
+        timeout: Duration,
+    ) -> Result<Value, Error> {
         let request = encode_request(method, params);
-        let mut response = self.http(node, "POST", "/", &request).await?;
+        let mut response = self
+            .http_with_timeout(node, "POST", path, &request, timeout)
+            .await
+            .map_err(|error| match error {
+                Error::Call { node, source, .. } => Error::Call {
+                    node,
+                    call: method.to_owned(),
+                    source,
+                },
+                other => other,
+            })?;
         if let Some(error) = response.get("error") {
             return Err(Error::Call {
                 node: node.to_owned(),
@@ -102,12 +145,13 @@ struct HttpRequest {
     method: String,
     url: String,
     body: String,
+    timeout: Duration,
 }
 
 impl HttpRequest {
     /// Sends the request, and parses the body of a successful response as JSON.
     fn send(&self) -> Result<Value, Cause> {
-        let response = send_to_container(&self.method, &self.url, &self.body, REQUEST_TIMEOUT)?;
+        let response = send_to_container(&self.method, &self.url, &self.body, self.timeout)?;
         if !response.is_success {
             return Err(Cause::Refused {
                 message: response.body.trim().to_owned(),

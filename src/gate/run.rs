@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::boot_or_upgrade::Job;
 use super::checks::{
-    CheckContext, CheckError, CheckKind, CheckResult, SNAPSHOT_FLAGS, check_state, plan,
+    CheckContext, CheckError, CheckKind, CheckResult, Plan, UntestedCheck, check_state,
 };
 use super::conductor_cluster::ConductorCluster;
 use super::conductor_image::ConductorImage;
@@ -67,6 +67,7 @@ pub(crate) async fn run_with_settings(
     on_check: OnCheck<'_>,
 ) -> TargetReport {
     let start = Instant::now();
+    let plan = Plan::new(job, options, state.nodes.len());
     let mut runner = Runner {
         state,
         job,
@@ -75,10 +76,11 @@ pub(crate) async fn run_with_settings(
         progress,
         on_check,
         report: TargetReport::new(job, state),
-        pending: plan(job, options, state.nodes.len()).into(),
+        pending: plan.checks.into(),
         check_start: start,
     };
-    runner.record_settings(&settings.select(&[], gate_flags(job)));
+    runner.report.not_tested = plan.omitted;
+    runner.record_settings(&settings.select(&[]));
     if let Err(error) = runner.run().await {
         runner.report.reason = Some(with_sources(&error));
     }
@@ -210,7 +212,7 @@ impl Runner<'_> {
     /// report.
     fn apply_settings(&mut self, programs: &mut [ConductorImage]) {
         let supported_flags: Vec<_> = programs.iter().map(|program| &program.flags).collect();
-        let selection = self.settings.select(&supported_flags, gate_flags(self.job));
+        let selection = self.settings.select(&supported_flags);
         self.record_settings(&selection);
         for (program, arguments) in programs.iter_mut().zip(selection.arguments) {
             program.user_arguments = arguments;
@@ -269,7 +271,7 @@ impl Runner<'_> {
         cluster
             .sequencers
             .extend(state.nodes.iter().cloned().zip(sequencers));
-        start_servers(&mut cluster, state, old_program, gate_flags(self.job)).await?;
+        start_servers(&mut cluster, state, old_program).await?;
 
         self.check_start = Instant::now();
         let mut context = CheckContext::new(
@@ -285,8 +287,10 @@ impl Runner<'_> {
         let CheckContext {
             cluster,
             isolated_logs,
+            warnings,
             ..
         } = context;
+        self.report.warnings.extend(warnings);
         self.record_timeline(&cluster, new_program).await;
         if result.is_err() || self.has_failed() {
             self.report.logs = Some(cluster.logs().await + &isolated_logs);
@@ -346,6 +350,12 @@ impl Runner<'_> {
         if let Some(kind) = self.pending.pop_front() {
             let check = Check::new(kind, outcome, detail, seconds_since(self.check_start));
             (self.on_check)(&check);
+            if outcome == Status::Skipped {
+                self.report.not_tested.push(UntestedCheck {
+                    name: kind.to_string(),
+                    reason: check.detail.clone(),
+                });
+            }
             self.report.checks.push(check);
         }
         self.check_start = Instant::now();
@@ -392,7 +402,6 @@ async fn start_servers(
     cluster: &mut ConductorCluster,
     state: &StateCopy,
     program: &ConductorImage,
-    flags: &[&str],
 ) -> Result<(), Error> {
     let directories: Vec<_> = state.nodes.iter().map(|id| state.directory(id)).collect();
     let mut nodes = Vec::new();
@@ -404,16 +413,8 @@ async fn start_servers(
         });
     }
     cluster
-        .start_nodes(program, &nodes, &[flags, state.required_flags()].concat())
+        .start_nodes(program, &nodes, state.required_flags())
         .await
-}
-
-/// Returns the flags that the gate adds for this kind of job.
-fn gate_flags(job: &Job) -> &'static [&'static str] {
-    match job {
-        Job::Boot(_) => &[],
-        Job::Upgrade(_) => &SNAPSHOT_FLAGS,
-    }
 }
 
 fn booted_image(image: &Image, version: Option<String>) -> BootedImage {

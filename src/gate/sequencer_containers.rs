@@ -1,7 +1,7 @@
 //! The sequencer that an op-conductor controls: an op-node and an execution client, or a stub that
 //! acts as both.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::container::{Container, LogLine};
@@ -35,6 +35,19 @@ impl ChainHead {
             ChainHead::Child => "child",
         }
     }
+}
+
+/// A failure of op-node that the stub can simulate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum StubFault {
+    None,
+    /// The sequencer stops, and no request gets a response.
+    Crashed,
+    /// The unsafe head is too old.
+    Stalled,
+    /// op-node has no peers.
+    Isolated,
 }
 
 /// An RPC call that op-conductor made to its op-node.
@@ -171,14 +184,40 @@ impl Sequencer {
 
     /// Returns whether the sequencer is active. A sequencer whose op-node was killed is not.
     pub(super) async fn is_active(&self) -> Result<bool, Error> {
-        if !self.op_node.is_running().await? {
-            return Ok(false);
+        let method = "admin_sequencerActive";
+        let response = if self.is_stub() {
+            self.op_node.control(method, &json!([])).await
+        } else {
+            self.op_node.call(method, &json!([])).await
+        };
+        match response {
+            Ok(response) => Ok(response.as_bool() == Some(true)),
+            Err(_) if !self.op_node.is_running().await? => Ok(false),
+            Err(error) => Err(error),
         }
-        let response = self
-            .op_node
-            .call("admin_sequencerActive", &json!([]))
+    }
+
+    /// Makes a stub simulate `fault` instead of its current one.
+    pub(super) async fn set_fault(&self, fault: StubFault) -> Result<(), Error> {
+        self.op_node
+            .control("stub_setFault", &json!([fault]))
             .await?;
-        Ok(response.as_bool() == Some(true))
+        Ok(())
+    }
+
+    /// Returns the number of a stub's head.
+    pub(super) async fn stub_head_number(&self) -> Result<u64, Error> {
+        let method = "eth_getBlockByNumber";
+        let block = self
+            .op_node
+            .control(method, &json!(["latest", false]))
+            .await?;
+        block["number"]
+            .as_str()
+            .and_then(|number| u64::from_str_radix(number.strip_prefix("0x")?, 16).ok())
+            .ok_or_else(|| {
+                Error::unexpected_response(&self.op_node.host, method, "a block", &block)
+            })
     }
 }
 

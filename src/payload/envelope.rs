@@ -113,12 +113,20 @@ impl Envelope {
     /// Returns an empty child of this block with a valid hash, for tests and `gate`. No execution
     /// client has executed it.
     pub fn child(&self) -> Result<Envelope, EnvelopeError> {
+        self.child_with_transactions(&[])
+    }
+
+    /// Returns a child like [`Envelope::child`] that contains these encoded transactions.
+    pub(crate) fn child_with_transactions(
+        &self,
+        transactions: &[&[u8]],
+    ) -> Result<Envelope, EnvelopeError> {
         let mut block = self.block();
         let header = &mut block.header;
         header.parent_hash = header.hash;
         header.number = u64::from(header.number).saturating_add(1).into();
         header.timestamp = u64::from(header.timestamp).saturating_add(2).into();
-        block.transactions.clear();
+        block.transactions = transactions.to_vec();
         // The block still has its parent's hash, so the check fails and reports the correct one.
         if let Err(EnvelopeError::Hash { computed, .. }) = check_hash(block.clone()) {
             block.header.hash = computed;

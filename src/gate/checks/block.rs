@@ -1,21 +1,38 @@
-//! The `next-block` check, and the blocks that later checks commit.
+//! The `next-block` and `large-block` checks, and the blocks that other checks commit.
+
+use std::time::Duration;
 
 use super::{CheckContext, CheckResult, fail};
 use crate::gate::timeline::TimelineEventKind;
 use crate::payload::{Envelope, Head};
 
-/// A block that the cluster has committed.
-struct CommittedBlock {
-    head: Head,
-    /// The encoded payload envelope.
-    envelope: Vec<u8>,
+/// The number of transactions in a large block.
+const LARGE_BLOCK_TRANSACTION_COUNT: usize = 256;
+/// The length of each transaction in a large block, which has 1 MiB of them.
+const LARGE_BLOCK_TRANSACTION_LEN: usize = 4096;
+/// The block time of most OP Stack chains. A slower commit delays every block.
+const BLOCK_TIME: Duration = Duration::from_secs(2);
+
+/// The content of a block that the gate builds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum BlockSize {
+    Empty,
+    Large,
+}
+
+/// A commit that a leader has acknowledged.
+pub(super) struct Commit {
+    pub leader: String,
+    /// The number of the block.
+    pub number: u64,
+    /// The time until the acknowledgement. It is zero for a block of a real op-node.
+    pub duration: Duration,
 }
 
 impl CheckContext<'_> {
     /// Commits a block on top of the unsafe head.
     pub(super) async fn check_next_block(&mut self) -> CheckResult {
-        let leader = self.first_leader_id().to_owned();
-        let number = self.commit_next_block(&leader).await?;
+        let Commit { leader, number, .. } = self.commit_block(BlockSize::Empty).await?;
         if self.cluster.has_real_stack() {
             Ok(format!(
                 "{leader} produced block {number}, and all execution clients have it"
@@ -25,41 +42,128 @@ impl CheckContext<'_> {
         }
     }
 
-    /// Commits the next block through `leader`, and returns the block's number.
-    pub(super) async fn commit_next_block(&mut self, leader: &str) -> CheckResult<u64> {
-        let CommittedBlock { head, envelope } = if self.cluster.has_real_stack() {
-            self.wait_for_produced_block(leader).await?
-        } else {
-            self.commit_empty_block(leader).await?
-        };
-        self.cluster
-            .record_event(leader, TimelineEventKind::Committed { block: head.number });
-        self.last_committed_envelope = Some(envelope);
-        Ok(head.number)
+    /// Commits a block of a busy chain. A slow commit is only a warning, because the host may be
+    /// the cause.
+    pub(super) async fn check_large_block(&mut self) -> CheckResult {
+        let event = "a block of 1 MiB was submitted";
+        let commit = self.commit_block(BlockSize::Large).await;
+        let Commit { duration, .. } = commit.map_err(|error| error.after(event))?;
+        let replication = self.wait_for_replication().await;
+        replication.map_err(|error| error.after(event))?;
+
+        let seconds = duration.as_secs_f64();
+        if duration > BLOCK_TIME {
+            self.warnings.push(format!(
+                "the commit of a block of 1 MiB took {seconds:.2} s, which is longer than a block \
+                 time of {} s",
+                BLOCK_TIME.as_secs()
+            ));
+        }
+        Ok(format!("1 MiB committed in {seconds:.2} s"))
     }
 
-    /// Builds a child of the last block and commits it, as op-node would.
-    async fn commit_empty_block(&self, leader: &str) -> CheckResult<CommittedBlock> {
+    /// Commits the next block through the leader, and gives it to every op-node. A real op-node
+    /// builds the block itself.
+    pub(super) async fn commit_block(&mut self, size: BlockSize) -> CheckResult<Commit> {
+        if self.cluster.has_real_stack() {
+            let leader = self.wait_for_leader().await?;
+            let (head, envelope) = self.wait_for_produced_block(&leader).await?;
+            self.record_commit(&leader, head, envelope);
+            return Ok(Commit {
+                leader,
+                number: head.number,
+                duration: Duration::ZERO,
+            });
+        }
+        let commit = self.commit_without_gossip(size).await?;
+        if let Some(block) = self.withheld_block.take() {
+            self.cluster.gossip(&block).await?;
+        }
+        Ok(commit)
+    }
+
+    /// Commits a block that no stub receives, as if its sequencer failed before it could publish
+    /// the block.
+    ///
+    /// The caller must then make the cluster start a sequencer. The next commit checks that
+    /// op-conductor gave that sequencer the block. (op-conductor/conductor/service.go
+    /// startSequencer)
+    pub(super) async fn commit_unpublished_block(&mut self) -> CheckResult<()> {
+        if !self.cluster.has_real_stack() {
+            self.commit_without_gossip(BlockSize::Empty).await?;
+        }
+        Ok(())
+    }
+
+    /// Builds the next block and commits it, as op-node would.
+    async fn commit_without_gossip(&mut self, size: BlockSize) -> CheckResult<Commit> {
+        self.publish_withheld_block().await?;
+        let block = self.build_next_block(size)?;
+        let (leader, duration) = self
+            .call_leader(|leader| {
+                let block = &block;
+                let cluster = &self.cluster;
+                let timeout = self.options.timeout;
+                async move { cluster.commit(&leader, block, timeout).await }
+            })
+            .await?;
+        let head = block.head();
+        self.record_commit(&leader, head, block.encode());
+        self.withheld_block = Some(block);
+        Ok(Commit {
+            leader,
+            number: head.number,
+            duration,
+        })
+    }
+
+    /// Fails if the active sequencer lacks the withheld block, and otherwise gives that block to
+    /// all stubs.
+    async fn publish_withheld_block(&mut self) -> CheckResult<()> {
+        let Some(block) = self.withheld_block.take() else {
+            return Ok(());
+        };
+        if self.expects_sequencer() {
+            let leader = self.wait_for_leader().await?;
+            let head_number = self.cluster.sequencer(&leader)?.stub_head_number().await?;
+            let committed_number = block.head().number;
+            if head_number < committed_number {
+                return fail(format!(
+                    "{leader} sequences on block {head_number}, which drops the committed block \
+                     {committed_number}"
+                ));
+            }
+        }
+        Ok(self.cluster.gossip(&block).await?)
+    }
+
+    /// Returns a child of the last block. The same parent and size always give the same block.
+    pub(super) fn build_next_block(&self, size: BlockSize) -> CheckResult<Envelope> {
         let parent = self
             .last_committed_envelope
             .as_deref()
             .unwrap_or(self.state.head_payload());
-        let block = match Envelope::decode(parent).and_then(|parent| parent.child()) {
-            Ok(block) => block,
-            Err(error) => return fail(format!("cannot build a block on the unsafe head: {error}")),
+        let transaction_count = match size {
+            BlockSize::Empty => 0,
+            BlockSize::Large => LARGE_BLOCK_TRANSACTION_COUNT,
         };
-        if let Err(error) = self.cluster.commit(leader, &block).await {
-            return Err(self.call_error(error).await);
-        }
-        Ok(CommittedBlock {
-            head: block.head(),
-            envelope: block.encode(),
-        })
+        // op-conductor does not decode transactions. The first byte is the type of EIP-1559.
+        let transaction = [2; LARGE_BLOCK_TRANSACTION_LEN];
+        let transactions = vec![transaction.as_slice(); transaction_count];
+        Envelope::decode(parent)
+            .and_then(|parent| parent.child_with_transactions(&transactions))
+            .or_else(|error| fail(format!("cannot build a block on the unsafe head: {error}")))
+    }
+
+    fn record_commit(&mut self, leader: &str, head: Head, envelope: Vec<u8>) {
+        self.cluster
+            .record_event(leader, TimelineEventKind::Committed { block: head.number });
+        self.last_committed_envelope = Some(envelope);
     }
 
     /// Waits until the leader's op-node produces a block, and every running execution client has it
-    /// without a reorg.
-    async fn wait_for_produced_block(&self, leader: &str) -> CheckResult<CommittedBlock> {
+    /// without a reorg. Returns the block with its encoded envelope.
+    async fn wait_for_produced_block(&self, leader: &str) -> CheckResult<(Head, Vec<u8>)> {
         let previous = self
             .last_block()
             .or(self.state.head.as_ref().map(|(head, _)| *head));
@@ -94,9 +198,6 @@ impl CheckContext<'_> {
                 ));
             }
         }
-        Ok(CommittedBlock {
-            head: block.head,
-            envelope: block.bytes,
-        })
+        Ok((block.head, block.bytes))
     }
 }

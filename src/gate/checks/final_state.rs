@@ -32,7 +32,7 @@ impl CheckContext<'_> {
     }
 
     /// Copies the directories of all servers into a temporary directory.
-    pub(super) async fn copy_cluster_state(&self) -> Result<TempDir, Error> {
+    async fn copy_cluster_state(&self) -> Result<TempDir, Error> {
         let directory = create_temp_dir()?;
         let root = directory.path();
         try_join_all(
@@ -57,13 +57,8 @@ impl CheckContext<'_> {
         let Some(expected) = self.last_block() else {
             return fail("no block was committed");
         };
-        // Real op-nodes keep producing blocks while the state is copied.
-        let allows_newer = self.cluster.has_real_stack();
         for node in &report.nodes {
-            let has_block = node.head.is_some_and(|stored| {
-                stored.head == expected || (allows_newer && stored.head.number > expected.number)
-            });
-            if !has_block {
+            if !self.has_last_block(node) {
                 return fail(format!(
                     "block {} is not the unsafe head of {}",
                     expected.number, node.id

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, ensure_running, fail};
+use super::block::BlockSize;
+use super::{CheckContext, CheckResult, SETTLE_TIME, ensure_running, fail, skip};
 
 /// Time between two blocks of the soak test.
 const SOAK_INTERVAL: Duration = Duration::from_secs(1);
@@ -14,9 +15,7 @@ impl CheckContext<'_> {
     /// already be up.
     pub(super) async fn check_health(&self) -> CheckResult {
         if !self.can_be_healthy() {
-            return Err(CheckError::Skipped(
-                "a single op-node has no peers, so it cannot be healthy".to_owned(),
-            ));
+            return skip("a single op-node has no peers, so it cannot be healthy");
         }
         // Every release reports `true` until its first health check has run, one interval after the
         // RPC server starts. (op-conductor/conductor/service.go NewOpConductor,
@@ -48,8 +47,7 @@ impl CheckContext<'_> {
     async fn soak(&mut self, duration: Duration) -> CheckResult<u64> {
         let start = Instant::now();
         let last_block = loop {
-            let leader = self.wait_for_leader().await?;
-            let block = self.commit_next_block(&leader).await?;
+            let block = self.commit_block(BlockSize::Empty).await?.number;
             if start.elapsed() >= duration {
                 break block;
             }
@@ -68,7 +66,7 @@ impl CheckContext<'_> {
     }
 
     /// Waits until every server reports a healthy sequencer. Each server gets the full timeout.
-    async fn wait_until_healthy(&self) -> CheckResult<()> {
+    pub(super) async fn wait_until_healthy(&self) -> CheckResult<()> {
         for id in &self.state.nodes {
             let became_healthy = self
                 .poll(|| async {

@@ -1,5 +1,5 @@
-//! The `own-log` and `rollback-log` checks: a release must load the state that the previous release
-//! left.
+//! The `own-log`, `rollback-log` and `vote` checks: a release must load the state that the previous
+//! release, or the release itself, left.
 //!
 //! A running cluster hides a release that discards its state, because the leader refills the
 //! emptied server. So the release is also started on a copy of that state, in a network in which it
@@ -7,8 +7,9 @@
 
 use std::path::Path;
 
+use super::convergence::read_state;
 use super::start::describe_difference;
-use super::{CheckContext, CheckResult, Direction, ReplacedServer, ensure_running, fail};
+use super::{CheckContext, CheckResult, Direction, SavedState, ensure_running, fail};
 use crate::gate::conductor_cluster::ConductorCluster;
 use crate::gate::conductor_image::{ConductorImage, ROLLUP_CONFIG_PATH};
 use crate::gate::container::Storage;
@@ -17,19 +18,21 @@ use crate::gate::node_spec::{NodeCommand, NodeSpec, RaftAddress};
 use crate::gate::sequencer_containers::{ChainHead, SequencerUrls};
 use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Error, Image, poll_until};
-use crate::report::with_sources;
-use crate::state::{CheckLevel, Node, StateDir};
 
 /// The name under which the logs list the stub that the isolated servers share. Other stubs are
 /// listed under the id of their server.
 const SHARED_STUB_OWNER: &str = "all servers";
 
 /// The values of a server's state that never decrease while it runs alone.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 struct Watermarks {
     /// The last index in the log or in the newest snapshot.
     last_index: u64,
     term: u64,
+    /// The term of the last vote, or 0 if there is none.
+    vote_term: u64,
+    /// The candidate that got the last vote.
+    candidate: Option<Vec<u8>>,
     /// The number of the unsafe head.
     head_number: Option<u64>,
 }
@@ -37,12 +40,7 @@ struct Watermarks {
 impl Watermarks {
     /// Reads the watermarks from a server's directory. An unreadable state fails the check.
     fn read(directory: &Path) -> CheckResult<Watermarks> {
-        let node = match Node::read(StateDir::new(directory), CheckLevel::Content, &mut |_| {}) {
-            Ok(node) => node,
-            Err(error) => {
-                return fail(format!("the state is unreadable: {}", with_sources(&error)));
-            }
-        };
+        let node = read_state(directory)?;
         let log_index = node.log.last.map_or(0, |(index, _)| index.0);
         let snapshot_index = node
             .snapshots
@@ -52,12 +50,14 @@ impl Watermarks {
         Ok(Watermarks {
             last_index: log_index.max(snapshot_index),
             term: node.stable.current_term.map_or(0, |term| term.0),
+            vote_term: node.stable.last_vote_term.map_or(0, |term| term.0),
+            candidate: node.stable.last_vote_cand,
             head_number: node.head.map(|stored| stored.head.number),
         })
     }
 
     /// Describes what was lost since `before`, if anything was.
-    fn describe_loss(self, before: Watermarks) -> Option<String> {
+    fn describe_loss(&self, before: &Watermarks) -> Option<String> {
         if self.last_index < before.last_index {
             Some(format!(
                 "its last index went from {} to {}",
@@ -68,6 +68,10 @@ impl Watermarks {
                 "its term went from {} to {}",
                 before.term, self.term
             ))
+        } else if self.vote_term < before.vote_term
+            || (self.vote_term == before.vote_term && self.candidate != before.candidate)
+        {
+            Some(format!("its vote of term {} was lost", before.vote_term))
         } else if self.head_number < before.head_number {
             Some("its unsafe head was lost".to_owned())
         } else {
@@ -80,9 +84,62 @@ impl CheckContext<'_> {
     /// Checks every server that the last round replaced.
     pub(super) async fn check_own_log(&mut self, direction: Direction) -> CheckResult {
         let servers = std::mem::take(&mut self.replaced);
+        self.check_isolated_load(direction, &servers).await?;
+        Ok("every server loaded its own log without peers".to_owned())
+    }
+
+    /// Checks that the servers store their votes, and keep all of their state across a restart.
+    pub(super) async fn check_vote(&mut self) -> CheckResult {
+        let leader = self.wait_for_leader().await?;
+        self.stop_cluster().await?;
+        let mut servers = Vec::new();
+        for id in &self.state.nodes {
+            let server = SavedState {
+                id: id.clone(),
+                state_root: create_temp_dir()?,
+            };
+            self.cluster.copy_out(id, &server.state_dir()).await?;
+            servers.push(server);
+        }
+        self.cluster.start_all().await?;
+
+        // The leader that wrote the last entry was elected by a quorum, in that entry's term.
+        let mut vote_terms = Vec::new();
+        let mut election_term = 0;
+        for server in &servers {
+            let node = read_state(&server.state_dir())?;
+            vote_terms.push(node.stable.last_vote_term.map_or(0, |term| term.0));
+            if server.id == leader {
+                election_term = node.log.last.map_or(0, |(_, term)| term.0);
+            }
+        }
+        let vote_count = vote_terms
+            .iter()
+            .filter(|term| **term >= election_term)
+            .count();
+        if vote_count < self.state.members.quorum() {
+            return fail(format!(
+                "a leader was elected in term {election_term}, but only {vote_count} of {} \
+                 servers stored their vote",
+                servers.len()
+            ));
+        }
+
+        self.check_isolated_load(Direction::Upgrade, &servers)
+            .await?;
+        self.expect_recovery("all servers restarted").await?;
+        Ok("every server kept its vote, term and log without peers".to_owned())
+    }
+
+    /// Starts the release of `direction` on the saved states, in a network of its own.
+    async fn check_isolated_load(
+        &mut self,
+        direction: Direction,
+        servers: &[SavedState],
+    ) -> CheckResult<()> {
         let mut isolated = ConductorCluster::new(Network::create().await?);
         let result = self
-            .load_in_isolation(&mut isolated, self.program(direction), &servers)
+            .load_in_isolation(&mut isolated, self.program(direction), servers)
             .await;
         if result.is_err() {
             self.isolated_logs = format!(
@@ -97,8 +154,7 @@ impl CheckContext<'_> {
                 self.target_name(direction)
             ))
         })?;
-        removal?;
-        Ok("every server loaded its own log without peers".to_owned())
+        Ok(removal?)
     }
 
     /// Starts the servers without peers, and fails if one reports other members or discards part of
@@ -107,7 +163,7 @@ impl CheckContext<'_> {
         &self,
         isolated: &mut ConductorCluster,
         program: &ConductorImage,
-        servers: &[ReplacedServer],
+        servers: &[SavedState],
     ) -> CheckResult<()> {
         self.start_isolated(isolated, program, servers).await?;
         let isolated = &*isolated;
@@ -134,7 +190,7 @@ impl CheckContext<'_> {
             isolated.kill(id).await?;
             isolated.copy_out(id, &copy).await?;
             let before = Watermarks::read(&server.state_dir())?;
-            if let Some(loss) = Watermarks::read(&copy)?.describe_loss(before) {
+            if let Some(loss) = Watermarks::read(&copy)?.describe_loss(&before) {
                 return fail(format!("{id} discarded state: {loss}"));
             }
         }
@@ -164,7 +220,7 @@ impl CheckContext<'_> {
         &self,
         isolated: &mut ConductorCluster,
         program: &ConductorImage,
-        servers: &[ReplacedServer],
+        servers: &[SavedState],
     ) -> Result<(), Error> {
         let urls = if program.is_raft_only() {
             SequencerUrls::default()
@@ -175,7 +231,7 @@ impl CheckContext<'_> {
         let hosts: Vec<String> = (1..=servers.len())
             .map(|number| format!("isolated-{number}.gate.test"))
             .collect();
-        let directories: Vec<_> = servers.iter().map(ReplacedServer::state_dir).collect();
+        let directories: Vec<_> = servers.iter().map(SavedState::state_dir).collect();
         let mut commands = Vec::new();
         for (index, server) in servers.iter().enumerate() {
             let port = self.state.address(&server.id)?.port;
@@ -211,30 +267,45 @@ mod tests {
         let before = Watermarks {
             last_index: 20,
             term: 5,
+            vote_term: 5,
+            candidate: Some(b"a".to_vec()),
             head_number: Some(110),
         };
-        assert_eq!(before.describe_loss(before), None);
+        assert_eq!(before.describe_loss(&before), None);
         assert_eq!(
             Watermarks {
                 last_index: 21,
                 term: 6,
-                ..before
+                vote_term: 6,
+                candidate: Some(b"b".to_vec()),
+                ..before.clone()
             }
-            .describe_loss(before),
+            .describe_loss(&before),
             None
         );
         for after in [
             Watermarks {
                 last_index: 19,
-                ..before
+                ..before.clone()
             },
-            Watermarks { term: 0, ..before },
+            Watermarks {
+                vote_term: 0,
+                ..before.clone()
+            },
+            Watermarks {
+                candidate: None,
+                ..before.clone()
+            },
+            Watermarks {
+                term: 0,
+                ..before.clone()
+            },
             Watermarks {
                 head_number: None,
-                ..before
+                ..before.clone()
             },
         ] {
-            assert!(after.describe_loss(before).is_some(), "{after:?}");
+            assert!(after.describe_loss(&before).is_some(), "{after:?}");
         }
     }
 }

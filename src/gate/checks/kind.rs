@@ -1,6 +1,9 @@
 //! The list of checks, and the order in which a job runs them.
 
 use std::fmt;
+use std::str::FromStr;
+
+use serde::Serialize;
 
 use crate::gate::boot_or_upgrade::Job;
 use crate::gate::options::{GateOptions, Stack};
@@ -25,13 +28,28 @@ pub(crate) enum CheckKind {
     NextBlock,
     Chain,
     Soak,
+    Follower,
+    Proxy,
+    LargeBlock,
     Transfer,
+    Pause,
+    Unhealthy,
     Failover,
+    Quorum,
     Restart,
+    Crash,
     Restored,
     Snapshot,
+    CatchUp,
+    OwnSnapshot,
+    Membership,
+    Vote,
     /// Replaces one server. The steps are numbered from 1.
     Replace(Direction, usize),
+    /// Runs while this many servers are upgraded, like the next two checks.
+    MixedLead(usize),
+    MixedVote(usize),
+    MixedSync(usize),
     OwnLog(Direction),
     NewHealth,
     NewSnapshot,
@@ -42,66 +60,275 @@ pub(crate) enum CheckKind {
 
 impl fmt::Display for CheckKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            CheckKind::State => "state",
-            CheckKind::Boot => "boot",
-            CheckKind::FirstLeader => "first-leader",
-            CheckKind::Members => "members",
-            CheckKind::Health => "health",
-            CheckKind::Sequencing => "sequencing",
-            CheckKind::NextBlock => "next-block",
-            CheckKind::Chain => "chain",
-            CheckKind::Soak => "soak",
-            CheckKind::Transfer => "transfer",
-            CheckKind::Failover => "failover",
-            CheckKind::Restart => "restart",
-            CheckKind::Restored => "restored",
-            CheckKind::Snapshot => "snapshot",
-            CheckKind::Replace(Direction::Upgrade, step) => return write!(f, "upgrade-{step}"),
-            CheckKind::Replace(Direction::Rollback, step) => return write!(f, "rollback-{step}"),
-            CheckKind::OwnLog(Direction::Upgrade) => "own-log",
-            CheckKind::OwnLog(Direction::Rollback) => "rollback-log",
-            CheckKind::NewHealth => "new-health",
-            CheckKind::NewSnapshot => "new-snapshot",
-            CheckKind::StateLeft => "state-left",
-            CheckKind::CleanUp => "clean-up",
-        })
-    }
-}
-
-impl CheckKind {
-    fn applies_to(self, job: &Job, options: GateOptions) -> bool {
+        let name = self.entry_name();
         match self {
-            // Raft alone has no sequencer, and the oracle's snapshots are not op-conductor's.
-            CheckKind::Health
-            | CheckKind::NewHealth
-            | CheckKind::Sequencing
-            | CheckKind::Snapshot
-            | CheckKind::NewSnapshot => job.initial_target().has_conductor(),
-            CheckKind::Chain | CheckKind::Transfer | CheckKind::Failover | CheckKind::Restored => {
-                options.stack == Stack::Real
-            }
-            CheckKind::Soak => options.soak.is_some(),
-            CheckKind::State
-            | CheckKind::Boot
-            | CheckKind::FirstLeader
-            | CheckKind::Members
-            | CheckKind::NextBlock
-            | CheckKind::Restart
-            | CheckKind::Replace(..)
-            | CheckKind::OwnLog(_)
-            | CheckKind::StateLeft
-            | CheckKind::CleanUp => true,
+            CheckKind::Replace(Direction::Rollback, step) => write!(f, "rollback-{step}"),
+            CheckKind::Replace(Direction::Upgrade, step)
+            | CheckKind::MixedLead(step)
+            | CheckKind::MixedVote(step)
+            | CheckKind::MixedSync(step) => write!(f, "{name}-{step}"),
+            CheckKind::OwnLog(Direction::Rollback) => f.write_str("rollback-log"),
+            CheckKind::NewHealth | CheckKind::NewSnapshot => write!(f, "new-{name}"),
+            _ => f.write_str(name),
         }
     }
 }
 
-/// Returns the checks of a job in order. Each check relies on the ones before it.
-pub(in crate::gate) fn plan(
-    job: &Job,
-    options: GateOptions,
-    server_count: usize,
-) -> Vec<CheckKind> {
+impl CheckKind {
+    /// Returns the name of the check's entry in the reference. The repetitions of a check share one
+    /// entry.
+    fn entry_name(self) -> &'static str {
+        match self {
+            CheckKind::State => "state",
+            CheckKind::Boot => "boot",
+            CheckKind::FirstLeader => "first-leader",
+            CheckKind::Members => "members",
+            CheckKind::Health | CheckKind::NewHealth => "health",
+            CheckKind::Sequencing => "sequencing",
+            CheckKind::NextBlock => "next-block",
+            CheckKind::Chain => "chain",
+            CheckKind::Soak => "soak",
+            CheckKind::Follower => "follower",
+            CheckKind::Proxy => "proxy",
+            CheckKind::LargeBlock => "large-block",
+            CheckKind::Transfer => "transfer",
+            CheckKind::Pause => "pause",
+            CheckKind::Unhealthy => "unhealthy",
+            CheckKind::Failover => "failover",
+            CheckKind::Quorum => "quorum",
+            CheckKind::Restart => "restart",
+            CheckKind::Crash => "crash",
+            CheckKind::Restored => "restored",
+            CheckKind::Snapshot | CheckKind::NewSnapshot => "snapshot",
+            CheckKind::CatchUp => "catch-up",
+            CheckKind::OwnSnapshot => "own-snapshot",
+            CheckKind::Membership => "membership",
+            CheckKind::Vote => "vote",
+            CheckKind::Replace(..) => "upgrade",
+            CheckKind::MixedLead(_) => "mixed-lead",
+            CheckKind::MixedVote(_) => "mixed-vote",
+            CheckKind::MixedSync(_) => "mixed-sync",
+            CheckKind::OwnLog(_) => "own-log",
+            CheckKind::StateLeft => "state-left",
+            CheckKind::CleanUp => "clean-up",
+        }
+    }
+
+    /// Returns whether the check runs op-conductor with the gate's snapshot settings.
+    pub(crate) fn overrides_snapshot_settings(self) -> bool {
+        matches!(
+            self,
+            CheckKind::Snapshot
+                | CheckKind::NewSnapshot
+                | CheckKind::CatchUp
+                | CheckKind::OwnSnapshot
+                | CheckKind::MixedSync(_)
+        )
+    }
+
+    /// Returns whether the check applies only to op-conductor. Raft alone has no sequencer and no
+    /// JSON-RPC API, and the oracle's snapshots are not op-conductor's.
+    fn needs_conductor(self) -> bool {
+        self.overrides_snapshot_settings()
+            || matches!(
+                self,
+                CheckKind::Health
+                    | CheckKind::NewHealth
+                    | CheckKind::Sequencing
+                    | CheckKind::Chain
+                    | CheckKind::Follower
+                    | CheckKind::Proxy
+                    | CheckKind::Pause
+                    | CheckKind::Unhealthy
+                    | CheckKind::Restored
+                    | CheckKind::Membership
+            )
+    }
+
+    /// Returns whether the check moves to the real stack if that is requested. The others choose
+    /// their blocks or inject faults, which only the stub allows.
+    fn can_use_real_stack(self) -> bool {
+        matches!(
+            self,
+            CheckKind::Chain
+                | CheckKind::Soak
+                | CheckKind::Transfer
+                | CheckKind::Failover
+                | CheckKind::Restart
+                | CheckKind::Restored
+                | CheckKind::Snapshot
+                | CheckKind::NewSnapshot
+                | CheckKind::NewHealth
+                | CheckKind::Replace(..)
+                | CheckKind::OwnLog(_)
+                | CheckKind::StateLeft
+        )
+    }
+
+    /// Returns whether the check always uses the stub, and belongs to those that an upgrade runs
+    /// once every server has the new release.
+    pub(super) fn tests_new_release_on_stub(self) -> bool {
+        !self.can_use_real_stack() && RELEASE_CHECKS.contains(&self)
+    }
+
+    /// Returns the reason why the options leave the check out, if they do.
+    fn omission(self, job: &Job, options: GateOptions) -> Option<&'static str> {
+        let skips_rollback = matches!(job, Job::Upgrade(upgrade) if !upgrade.rollback);
+        match self {
+            CheckKind::Chain | CheckKind::Restored if options.stack != Stack::Real => {
+                Some("use --stack real")
+            }
+            CheckKind::Soak if options.soak.is_none() => Some("use --soak"),
+            CheckKind::Replace(Direction::Rollback, _) | CheckKind::OwnLog(Direction::Rollback)
+                if skips_rollback =>
+            {
+                Some("omitted by --no-rollback")
+            }
+            _ if !options.checks.includes(self) => Some("omitted by --checks"),
+            _ => None,
+        }
+    }
+}
+
+/// The checks that run while every server has the release under test, in order.
+///
+/// `membership` follows the snapshot checks, so that the new server receives a snapshot instead of
+/// a log of any length.
+const RELEASE_CHECKS: [CheckKind; 17] = [
+    CheckKind::Soak,
+    CheckKind::Follower,
+    CheckKind::Proxy,
+    CheckKind::LargeBlock,
+    CheckKind::Transfer,
+    CheckKind::Pause,
+    CheckKind::Unhealthy,
+    CheckKind::Failover,
+    CheckKind::Quorum,
+    CheckKind::Restart,
+    CheckKind::Crash,
+    CheckKind::Vote,
+    CheckKind::Restored,
+    CheckKind::Snapshot,
+    CheckKind::CatchUp,
+    CheckKind::OwnSnapshot,
+    CheckKind::Membership,
+];
+
+/// The names of the checks that `--checks` can leave out.
+const OPTIONAL_CHECKS: [&str; 20] = [
+    "follower",
+    "proxy",
+    "large-block",
+    "transfer",
+    "pause",
+    "unhealthy",
+    "failover",
+    "quorum",
+    "restart",
+    "crash",
+    "restored",
+    "snapshot",
+    "catch-up",
+    "own-snapshot",
+    "membership",
+    "vote",
+    "mixed-lead",
+    "mixed-vote",
+    "mixed-sync",
+    "own-log",
+];
+
+/// The optional checks that a run includes. The other checks always run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct CheckSelection {
+    /// Whether the entry of [`OPTIONAL_CHECKS`] at the same index is included.
+    is_included: [bool; OPTIONAL_CHECKS.len()],
+}
+
+/// A name in `--checks` is not an optional check.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("expected all, none, or a list of {}; found {found:?}", OPTIONAL_CHECKS.join(", "))]
+pub(crate) struct ParseCheckError {
+    found: String,
+}
+
+impl CheckSelection {
+    pub(crate) const ALL: CheckSelection = CheckSelection {
+        is_included: [true; OPTIONAL_CHECKS.len()],
+    };
+
+    fn includes(self, check: CheckKind) -> bool {
+        optional_check_index(check.entry_name()).is_none_or(|index| self.is_included[index])
+    }
+}
+
+impl FromStr for CheckSelection {
+    type Err = ParseCheckError;
+
+    /// Parses `all`, `none`, or names that are separated by commas.
+    fn from_str(text: &str) -> Result<CheckSelection, ParseCheckError> {
+        if text == "all" {
+            return Ok(CheckSelection::ALL);
+        }
+        let mut is_included = [false; OPTIONAL_CHECKS.len()];
+        if text != "none" {
+            for name in text.split(',') {
+                let index = optional_check_index(name).ok_or_else(|| ParseCheckError {
+                    found: name.to_owned(),
+                })?;
+                is_included[index] = true;
+            }
+        }
+        Ok(CheckSelection { is_included })
+    }
+}
+
+fn optional_check_index(name: &str) -> Option<usize> {
+    OPTIONAL_CHECKS.iter().position(|known| *known == name)
+}
+
+/// A check that did not run, although it applies to the job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct UntestedCheck {
+    pub name: String,
+    pub reason: String,
+}
+
+/// The checks of one job.
+#[derive(Debug, Default)]
+pub(in crate::gate) struct Plan {
+    /// The checks to run, in order. Each one continues on the cluster that the previous one left.
+    pub checks: Vec<CheckKind>,
+    /// The checks that the options leave out.
+    pub omitted: Vec<UntestedCheck>,
+}
+
+impl Plan {
+    pub(in crate::gate) fn new(job: &Job, options: GateOptions, server_count: usize) -> Plan {
+        let mut plan = Plan::default();
+        for check in complete_sequence(job, server_count) {
+            if check.needs_conductor() && !job.initial_target().has_conductor() {
+                continue;
+            }
+            match check.omission(job, options) {
+                None => plan.checks.push(check),
+                Some(reason) => plan.omitted.push(UntestedCheck {
+                    name: check.to_string(),
+                    reason: reason.to_owned(),
+                }),
+            }
+        }
+        if options.stack == Stack::Real {
+            // The sort is stable, so the checks keep their order on each of the two clusters.
+            plan.checks.sort_by_key(|check| check.can_use_real_stack());
+        }
+        plan
+    }
+}
+
+/// Returns every check that a job of this kind can have, in order.
+fn complete_sequence(job: &Job, server_count: usize) -> Vec<CheckKind> {
+    let is_upgrade = matches!(job, Job::Upgrade(_));
     let mut checks = vec![
         CheckKind::State,
         CheckKind::Boot,
@@ -112,61 +339,54 @@ pub(in crate::gate) fn plan(
         CheckKind::NextBlock,
         CheckKind::Chain,
     ];
-    match job {
-        Job::Boot(_) => checks.extend([
-            CheckKind::Soak,
-            CheckKind::Transfer,
-            CheckKind::Failover,
-            CheckKind::Restart,
-            CheckKind::Restored,
-        ]),
-        Job::Upgrade(upgrade) => {
-            checks.push(CheckKind::Snapshot);
-            checks.extend(replacement_round(Direction::Upgrade, server_count));
-            checks.extend([CheckKind::Restart, CheckKind::NewHealth, CheckKind::Soak]);
-            if upgrade.rollback {
-                checks.push(CheckKind::NewSnapshot);
-                checks.extend(replacement_round(Direction::Rollback, server_count));
+
+    if is_upgrade {
+        checks.push(CheckKind::Snapshot);
+        for count in 1..=server_count {
+            checks.push(CheckKind::Replace(Direction::Upgrade, count));
+            // As in etcd's tests, each release is once the minority.
+            // (etcd tests/e2e/etcd_mix_versions_test.go)
+            if count == 1 || count + 1 == server_count {
+                checks.extend([
+                    CheckKind::MixedLead(count),
+                    CheckKind::MixedVote(count),
+                    CheckKind::MixedSync(count),
+                ]);
             }
         }
+        checks.extend([CheckKind::OwnLog(Direction::Upgrade), CheckKind::NewHealth]);
+    }
+
+    checks.extend(RELEASE_CHECKS.map(|check| match check {
+        CheckKind::Snapshot if is_upgrade => CheckKind::NewSnapshot,
+        other => other,
+    }));
+
+    if is_upgrade {
+        checks.extend((1..=server_count).map(|step| CheckKind::Replace(Direction::Rollback, step)));
+        checks.push(CheckKind::OwnLog(Direction::Rollback));
     }
     checks.push(CheckKind::StateLeft);
-    checks.retain(|check| check.applies_to(job, options));
     checks
-}
-
-fn replacement_round(direction: Direction, server_count: usize) -> impl Iterator<Item = CheckKind> {
-    (1..=server_count)
-        .map(move |step| CheckKind::Replace(direction, step))
-        .chain([CheckKind::OwnLog(direction)])
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::report::explain::find_check;
 
     #[test]
-    fn every_check_is_explained() {
+    fn every_check_is_explained_and_every_optional_name_is_a_check() {
         // With this many servers, step numbers have one or two digits, as in `upgrade-12`.
-        let server_count = 12;
-        let options = GateOptions {
-            stack: Stack::Real,
-            soak: Some(Duration::ZERO),
-            ..GateOptions::default()
-        };
-        let jobs = [
-            Job::Boot("v0.9.4".parse().unwrap()),
-            Job::Upgrade("v0.9.3..v0.9.4".parse().unwrap()),
-        ];
-        for check in jobs
-            .iter()
-            .flat_map(|job| plan(job, options, server_count))
-            .chain([CheckKind::CleanUp])
-        {
-            assert!(find_check(&check.to_string()).is_some(), "{check}");
+        let upgrade = Job::Upgrade("v0.9.3..v0.9.4".parse().unwrap());
+        let mut checks = complete_sequence(&upgrade, 12);
+        checks.push(CheckKind::CleanUp);
+        for check in &checks {
+            let entry = find_check(&check.to_string()).map(|entry| entry.id);
+            assert_eq!(entry, Some(check.entry_name()));
+        }
+        for name in OPTIONAL_CHECKS {
+            assert!(checks.iter().any(|check| check.entry_name() == name));
         }
     }
 }

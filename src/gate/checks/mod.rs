@@ -1,25 +1,34 @@
 //! The checks that the gate runs for one job, and the helpers that they share.
 
+mod api;
 mod block;
+mod convergence;
+mod failover;
 mod final_state;
 mod health;
 mod isolated_load;
 mod kind;
+mod launch;
+mod membership;
+mod mixed;
 mod restart;
+mod snapshot;
 mod start;
 mod state;
 mod upgrade;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub(super) use kind::plan;
-pub(crate) use kind::{CheckKind, Direction};
+pub(super) use kind::Plan;
+pub(crate) use kind::{CheckKind, CheckSelection, Direction, UntestedCheck};
+pub(super) use launch::SNAPSHOT_FLAGS;
 pub(super) use state::check_state;
 use tempfile::TempDir;
 use tokio::time::Instant;
-pub(super) use upgrade::SNAPSHOT_FLAGS;
 
+use self::launch::RaftSettings;
 use super::boot_or_upgrade::Job;
 use super::conductor_cluster::ConductorCluster;
 use super::conductor_image::ConductorImage;
@@ -27,7 +36,7 @@ use super::options::GateOptions;
 use super::raft_containers::{Campaign, UnexpectedExit};
 use super::state_copy::StateCopy;
 use super::{Error, poll_until};
-use crate::payload::Head;
+use crate::payload::{Envelope, Head};
 use crate::report::with_sources;
 
 /// Time in which every server runs a health check (one per second) and receives the committed
@@ -73,14 +82,19 @@ fn fail<T>(reason: impl Into<String>) -> CheckResult<T> {
     Err(CheckError::Failed(reason.into()))
 }
 
-/// A server that was replaced with another release.
-struct ReplacedServer {
+/// Returns a [`CheckError::Skipped`].
+fn skip<T>(reason: impl Into<String>) -> CheckResult<T> {
+    Err(CheckError::Skipped(reason.into()))
+}
+
+/// A copy of the state that a stopped server left.
+struct SavedState {
     id: String,
-    /// The directory whose subdirectory `id` holds the state that the previous release left.
+    /// The directory whose subdirectory `id` holds the state.
     state_root: TempDir,
 }
 
-impl ReplacedServer {
+impl SavedState {
     fn state_dir(&self) -> PathBuf {
         self.state_root.path().join(&self.id)
     }
@@ -89,7 +103,7 @@ impl ReplacedServer {
 /// A running cluster, and what the checks have observed so far.
 ///
 /// Each check continues on the cluster that the previous one left, so the checks must run in the
-/// order of the [`plan`].
+/// order of the [`Plan`].
 pub(super) struct CheckContext<'a> {
     state: &'a StateCopy,
     job: &'a Job,
@@ -105,11 +119,17 @@ pub(super) struct CheckContext<'a> {
     elected_at: Instant,
     /// The envelope of the last committed block. `next-block` sets it.
     last_committed_envelope: Option<Vec<u8>>,
-    /// The servers that the current round has yet to replace, in order.
-    servers_to_replace: Vec<String>,
-    /// The servers that the current round has replaced.
-    replaced: Vec<ReplacedServer>,
-    /// The logs of the isolated servers of a failed `own-log` check.
+    /// The last committed block, while the stubs have not received it.
+    withheld_block: Option<Envelope>,
+    /// The ids of the servers that run `new_program`.
+    upgraded: BTreeSet<String>,
+    /// The Raft settings with which the servers run.
+    raft_settings: RaftSettings,
+    /// The states that the servers left when the current round replaced them.
+    replaced: Vec<SavedState>,
+    /// The observations that deserve attention, but do not fail a check.
+    pub warnings: Vec<String>,
+    /// The logs of the isolated servers of a failed `own-log` or `vote` check.
     pub isolated_logs: String,
 }
 
@@ -133,14 +153,18 @@ impl<'a> CheckContext<'a> {
             first_leader: None,
             elected_at: Instant::now(),
             last_committed_envelope: None,
-            servers_to_replace: Vec::new(),
+            withheld_block: None,
+            upgraded: BTreeSet::new(),
+            raft_settings: RaftSettings::User,
             replaced: Vec::new(),
+            warnings: Vec::new(),
             isolated_logs: String::new(),
         }
     }
 
-    /// Runs one check of the [`plan`]. No earlier check may have failed.
+    /// Runs one check of the [`Plan`]. No earlier check may have failed.
     pub(super) async fn run(&mut self, check: CheckKind) -> CheckResult {
+        self.prepare_cluster(check).await?;
         match check {
             CheckKind::State => check_state(self.state, self.job),
             CheckKind::Boot => self.check_boot().await,
@@ -151,18 +175,54 @@ impl<'a> CheckContext<'a> {
             CheckKind::NextBlock => self.check_next_block().await,
             CheckKind::Chain => self.check_chain().await,
             CheckKind::Soak => self.check_soak().await,
+            CheckKind::Follower => self.check_follower().await,
+            CheckKind::Proxy => self.check_proxy().await,
+            CheckKind::LargeBlock => self.check_large_block().await,
             CheckKind::Transfer => self.check_transfer().await,
+            CheckKind::Pause => self.check_pause().await,
+            CheckKind::Unhealthy => self.check_unhealthy().await,
             CheckKind::Failover => self.check_failover().await,
+            CheckKind::Quorum => self.check_quorum().await,
             CheckKind::Restart => self.check_restart().await,
+            CheckKind::Crash => self.check_crash().await,
+            CheckKind::Vote => self.check_vote().await,
             CheckKind::Restored => self.check_restored().await,
             CheckKind::Snapshot | CheckKind::NewSnapshot => self.check_snapshot().await,
+            CheckKind::CatchUp => self.check_catch_up().await,
+            CheckKind::OwnSnapshot => self.check_own_snapshot().await,
+            CheckKind::Membership => self.check_membership().await,
             CheckKind::Replace(direction, _) => self.replace_next_server(direction).await,
+            CheckKind::MixedLead(_) => self.check_mixed_lead().await,
+            CheckKind::MixedVote(_) => self.check_mixed_vote().await,
+            CheckKind::MixedSync(_) => self.check_mixed_sync().await,
             CheckKind::OwnLog(direction) => self.check_own_log(direction).await,
             CheckKind::StateLeft => self.check_final_state().await,
-            CheckKind::CleanUp => Err(CheckError::Skipped(
-                "the cluster is still in use".to_owned(),
-            )),
+            CheckKind::CleanUp => skip("the cluster is still in use"),
         }
+    }
+
+    /// Gives the servers the releases and the Raft settings that `check` is meant to test.
+    async fn prepare_cluster(&mut self, check: CheckKind) -> CheckResult<()> {
+        let is_only_reading = matches!(check, CheckKind::OwnLog(_) | CheckKind::StateLeft);
+        if !check.overrides_snapshot_settings() && !is_only_reading {
+            self.use_raft_settings(RaftSettings::User).await?;
+        }
+
+        // With `--stack real`, the `upgrade-N` checks run on the second cluster, so the first one
+        // is upgraded here.
+        let upgraded_count = match check {
+            CheckKind::MixedLead(count)
+            | CheckKind::MixedVote(count)
+            | CheckKind::MixedSync(count) => count,
+            _ if check.tests_new_release_on_stub() && matches!(self.job, Job::Upgrade(_)) => {
+                self.state.nodes.len()
+            }
+            _ => 0,
+        };
+        while self.upgraded.len() < upgraded_count {
+            self.replace_next_server(Direction::Upgrade).await?;
+        }
+        Ok(())
     }
 
     /// Repeats the checks of the first start with real op-nodes and execution clients.
@@ -175,14 +235,6 @@ impl<'a> CheckContext<'a> {
             "on a test chain, {}",
             self.check_next_block().await?
         ))
-    }
-
-    /// Returns the release that servers run after they were replaced in this direction.
-    fn program(&self, direction: Direction) -> &'a ConductorImage {
-        match direction {
-            Direction::Upgrade => self.new_program,
-            Direction::Rollback => self.old_program,
-        }
     }
 
     /// Returns the last block that a check committed.
@@ -200,50 +252,45 @@ impl<'a> CheckContext<'a> {
         self.job.initial_target().has_conductor() && self.state.head.is_some()
     }
 
-    /// Returns the name of the leader's role, for messages.
-    fn leader_role(&self) -> &'static str {
-        if self.expects_sequencer() {
-            "active sequencer"
+    fn is_voter(&self, id: &str) -> bool {
+        self.state.members.voters().any(|voter| voter.id == id)
+    }
+
+    /// Returns the ids of the voters that have a state.
+    fn voters(&self) -> Vec<String> {
+        let voters = self.state.nodes.iter().filter(|id| self.is_voter(id));
+        voters.cloned().collect()
+    }
+
+    /// Returns the last voter other than `id`, or skips the check if there is none.
+    fn other_voter(&self, id: &str) -> CheckResult {
+        match self.voters().into_iter().rfind(|voter| voter != id) {
+            Some(voter) => Ok(voter),
+            None => skip("there is no other voter"),
+        }
+    }
+
+    /// Returns whether a quorum remains if one voter stops.
+    fn can_lose_voter(&self) -> bool {
+        self.state.present_voter_count() > self.state.members.quorum()
+    }
+
+    /// Skips the check unless a quorum remains if one voter stops.
+    fn require_spare_voter(&self) -> CheckResult<()> {
+        if self.can_lose_voter() {
+            Ok(())
         } else {
-            "leader"
+            skip("the quorum requires every started voter")
         }
     }
 
-    /// Returns the leader. If a sequencer is expected, the leader's must be the only active one.
-    async fn working_leader(&self) -> CheckResult<Option<String>> {
+    /// Skips the check unless the leader runs a sequencer.
+    fn require_sequencer(&self) -> CheckResult<()> {
         if self.expects_sequencer() {
-            Ok(self.cluster.sequencing_leader().await?)
+            Ok(())
         } else {
-            Ok(self.cluster.leader().await?)
+            skip("the state has no unsafe head")
         }
-    }
-
-    /// Waits until there is a [working leader](Self::working_leader).
-    async fn wait_for_leader(&self) -> CheckResult {
-        if let Some(leader) = self.poll(|| self.working_leader()).await? {
-            return Ok(leader);
-        }
-        let limit = self
-            .job
-            .known_limit()
-            .map(|limit| format!("; {limit}"))
-            .unwrap_or_default();
-        fail(format!(
-            "there was no {} within {} s{limit}",
-            self.leader_role(),
-            self.timeout_secs()
-        ))
-    }
-
-    /// Waits until a server other than `previous` is the working leader. `event` is what happened
-    /// to `previous`.
-    async fn wait_for_next_leader(&self, previous: &str, event: &str) -> CheckResult {
-        let failure = format!("{previous} {event}, and no other server took over");
-        self.require(&failure, || async {
-            let leader = self.working_leader().await?;
-            Ok(leader.filter(|leader| leader != previous))
-        })
-        .await
     }
 
     /// Polls until `probe` returns a value. On timeout, the check fails with `failure` as the

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::state::membership_warning;
-use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, fail};
+use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, fail, skip};
 use crate::gate::reported_member::Member;
 use crate::raft::Configuration;
 
@@ -81,15 +81,20 @@ impl CheckContext<'_> {
         CheckError::Failed(timeout)
     }
 
-    /// Waits until every server reports the members that the state contains.
+    /// Waits until every running server reports the members that the state contains.
     pub(super) async fn check_members(&self) -> CheckResult {
-        let expected = self.expected_members();
-        for id in &self.state.nodes {
+        self.wait_for_members(&self.expected_members()).await?;
+        Ok("same on all servers".to_owned())
+    }
+
+    /// Waits until every running server reports the `expected` members.
+    pub(super) async fn wait_for_members(&self, expected: &BTreeSet<Member>) -> CheckResult<()> {
+        for id in self.cluster.started_ids() {
             // The RPC server starts shortly after Raft, so an error is retried.
             let agreement = self
                 .poll(|| async {
                     let reported = self.cluster.members(id).await.ok();
-                    Ok(reported.filter(|members| *members == expected))
+                    Ok(reported.filter(|members| members == expected))
                 })
                 .await?;
             if agreement.is_some() {
@@ -99,12 +104,12 @@ impl CheckContext<'_> {
                 Ok(members) => members,
                 Err(error) => return Err(self.call_error(error).await),
             };
-            let Some(difference) = describe_difference(&reported, &expected) else {
+            let Some(difference) = describe_difference(&reported, expected) else {
                 continue;
             };
             return Err(self.membership_error(format!("{id} {difference}"), &reported));
         }
-        Ok("same on all servers".to_owned())
+        Ok(())
     }
 
     /// Returns the error for a server that reports unexpected members.
@@ -177,13 +182,11 @@ impl CheckContext<'_> {
                 start.node
             ));
         }
-        Err(CheckError::Skipped(
-            "the state has no unsafe head".to_owned(),
-        ))
+        skip("the state has no unsafe head")
     }
 
     /// Returns the id of the first leader, or an empty string if none has been elected.
-    pub(super) fn first_leader_id(&self) -> &str {
+    fn first_leader_id(&self) -> &str {
         self.first_leader
             .as_ref()
             .map_or("", |election| &election.node)

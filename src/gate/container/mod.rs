@@ -141,6 +141,16 @@ impl Container {
         self.stop(0).await
     }
 
+    /// Freezes the container's processes. Its connections stay open.
+    pub(super) async fn pause(&self) -> Result<(), Error> {
+        Ok(self.docker.pause_container(&self.name).await?)
+    }
+
+    /// Lets the processes of a paused container continue.
+    pub(super) async fn unpause(&self) -> Result<(), Error> {
+        Ok(self.docker.unpause_container(&self.name).await?)
+    }
+
     /// Removes the container, even if it is running.
     pub(super) async fn remove(&self) -> Result<(), Error> {
         remove_container(&self.docker, &self.name).await

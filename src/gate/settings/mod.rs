@@ -162,27 +162,21 @@ impl Settings {
     /// Decides which settings each release receives.
     ///
     /// `releases` holds the flags that each release supports, in the order of the upgrade; the set
-    /// is empty for Raft alone. `gate_flags` are further arguments that the gate passes for
-    /// this job.
-    pub(super) fn select(&self, releases: &[&BTreeSet<String>], gate_flags: &[&str]) -> Selection {
+    /// is empty for Raft alone.
+    pub(super) fn select(&self, releases: &[&BTreeSet<String>]) -> Selection {
         let mut selection = Selection {
             arguments: vec![Vec::new(); releases.len()],
             ..Selection::default()
         };
-        self.select_from_file(&mut selection, releases, gate_flags);
+        self.select_from_file(&mut selection, releases);
         self.select_verbatim(&mut selection, releases);
         selection
     }
 
     /// Adds each setting of the file to `selection`, as applied or ignored.
-    fn select_from_file(
-        &self,
-        selection: &mut Selection,
-        releases: &[&BTreeSet<String>],
-        gate_flags: &[&str],
-    ) {
+    fn select_from_file(&self, selection: &mut Selection, releases: &[&BTreeSet<String>]) {
         for (index, setting) in self.from_file.iter().enumerate() {
-            let value = match self.value_to_apply(index, gate_flags) {
+            let value = match self.value_to_apply(index) {
                 Ok(value) => value,
                 Err(reason) => {
                     selection.ignore(&setting.name, reason);
@@ -234,12 +228,11 @@ impl Settings {
 
     /// Returns the value of the file's setting at `index`, or the reason why no release receives
     /// the setting.
-    fn value_to_apply(&self, index: usize, gate_flags: &[&str]) -> Result<&str, IgnoreReason> {
+    fn value_to_apply(&self, index: usize) -> Result<&str, IgnoreReason> {
         let setting = &self.from_file[index];
         let name = canonical_name(&setting.name);
         if RESERVED_FLAGS
             .iter()
-            .chain(gate_flags)
             .any(|flag| canonical_name(flag) == name)
         {
             return Err(IgnoreReason::SetByGate);
@@ -414,7 +407,7 @@ mod tests {
             "rpc.port",
             "node.rpc",
         ]);
-        let selection = settings.select(&[&release], &[]);
+        let selection = settings.select(&[&release]);
         assert_eq!(
             selection.arguments,
             [["--raft.snapshot-interval=30s", "--raft.trailing-logs=7"]]
@@ -455,7 +448,7 @@ mod tests {
             assert_eq!(
                 Settings::new(None, &flag, Vec::new())
                     .unwrap()
-                    .select(&[&release], &[])
+                    .select(&[&release])
                     .applied,
                 [flag]
             );
@@ -472,12 +465,9 @@ mod tests {
     #[test]
     fn a_setting_that_has_no_effect_is_listed_as_ignored() {
         let text = "--raft.trailing-logs=1\nOP_CONDUCTOR_RAFT_TRAILING_LOGS=2\nOP_CONDUCTOR_RAFT_LEASE_TIMEOUT=1s\n\
-                    OP_CONDUCTOR_RAFT_HEARTBEAT_TIMEOUT=$TIMEOUT\nOP_CONDUCTOR_RAFT_SNAPSHOT_INTERVAL=9s";
+                    OP_CONDUCTOR_RAFT_HEARTBEAT_TIMEOUT=$TIMEOUT\nOP_CONDUCTOR_RAFT_BOOTSTRAP=true";
         let settings = Settings::new(None, text, Vec::new()).unwrap();
-        let selection = settings.select(
-            &[&flags(&["raft.trailing-logs"])],
-            &["--raft.snapshot-interval=1s"],
-        );
+        let selection = settings.select(&[&flags(&["raft.trailing-logs"])]);
         assert_eq!(selection.applied, ["--raft.trailing-logs=1"]);
         assert_eq!(
             ignored(&selection),
@@ -485,10 +475,7 @@ mod tests {
                 ("OP_CONDUCTOR_RAFT_TRAILING_LOGS", IgnoreReason::Overridden),
                 ("OP_CONDUCTOR_RAFT_LEASE_TIMEOUT", IgnoreReason::Unsupported),
                 ("OP_CONDUCTOR_RAFT_HEARTBEAT_TIMEOUT", IgnoreReason::NoValue),
-                (
-                    "OP_CONDUCTOR_RAFT_SNAPSHOT_INTERVAL",
-                    IgnoreReason::SetByGate
-                ),
+                ("OP_CONDUCTOR_RAFT_BOOTSTRAP", IgnoreReason::SetByGate),
             ]
         );
     }
@@ -501,7 +488,7 @@ mod tests {
         ];
         let settings = Settings::new(None, "--cluster.name=prod", verbatim).unwrap();
         let old = flags(&["raft.server.id"]);
-        let selection = settings.select(&[&old, &flags(&["cluster.name"])], &[]);
+        let selection = settings.select(&[&old, &flags(&["cluster.name"])]);
         assert_eq!(
             selection.arguments,
             [vec![], vec!["--cluster.name=prod", "--hidden"]]

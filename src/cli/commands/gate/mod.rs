@@ -34,8 +34,8 @@ use crate::cli::render::output_file::{check_distinct_reports, try_write_report, 
 use crate::cli::render::text::{pluralize, shell_quote_path};
 use crate::durable::read_input;
 use crate::gate::{
-    self, GateOptions, Job, MAX_SERVERS, Settings, Stack, StateCopy, Status, Target, TargetReport,
-    Upgrade, VerbatimFlag,
+    self, CheckSelection, GateOptions, Job, MAX_SERVERS, Settings, Stack, StateCopy, Status,
+    Target, TargetReport, Upgrade, VerbatimFlag,
 };
 use crate::payload::{RELEASES, Release};
 use crate::report::junit;
@@ -90,8 +90,8 @@ fn help() -> String {
 
 /// Test op-conductor releases on a copy of a cluster's state, in containers
 ///
-/// Checks that a release loads the Raft state, elects the initial leader, produces blocks, and
-/// survives a restart. The original state is never modified. Without --state-dir or --nodes, gate
+/// Checks that a release loads the Raft state, elects the initial leader, produces blocks, fails
+/// over, and survives restarts and crashes. The original state is never modified. Without --state-dir or --nodes, gate
 /// uses ./raft-state if it exists, and otherwise a sample cluster. Requires Docker.
 #[derive(Debug, Args)]
 #[command(after_help = help())]
@@ -142,6 +142,11 @@ pub(crate) struct Options {
     /// Keep the tested release running and committing blocks for this long, to catch late crashes
     #[arg(long, value_name = "TIME", value_parser = values::parse_duration)]
     soak: Option<Duration>,
+
+    /// Optional checks to run: all, none, or a list such as failover,crash. The checks up to
+    /// next-block, the steps of an upgrade and state-left always run
+    #[arg(long, value_name = "CHECKS", default_value = "all")]
+    checks: CheckSelection,
 
     /// Also write a JUnit report to this file
     #[arg(long, value_name = "FILE", value_parser = values::report_path())]
@@ -360,6 +365,7 @@ impl Options {
             keep: self.keep,
             stack: self.stack,
             soak: self.soak,
+            checks: self.checks,
         };
         stream::iter(self.jobs())
             .map(|job| async move {

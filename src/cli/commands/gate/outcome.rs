@@ -36,7 +36,11 @@ impl GateOutcome<'_> {
             .reports
             .iter()
             .any(|report| report.untested_checks().next().is_some());
-        let has_warnings = !self.copy.warnings.is_empty();
+        let has_warnings = !self.copy.warnings.is_empty()
+            || self
+                .reports
+                .iter()
+                .any(|report| !report.warnings.is_empty());
         let result_word = match self.status() {
             Status::Passed if has_warnings || has_untested_checks => ResultWord::Warning,
             Status::Passed => ResultWord::Ok,

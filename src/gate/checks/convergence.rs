@@ -1,0 +1,329 @@
+//! The condition to which the cluster must return after every event, and the requests that depend
+//! on who leads.
+//!
+//! The cluster has converged when it has one leader, only that leader's sequencer is active, it
+//! commits a block, and every running server has that block, the same members and the same leader.
+//!
+//! A busy host can cause an election at any time, so nothing here assumes that a leader stays.
+
+use std::path::Path;
+
+use futures_util::future::try_join_all;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::block::{BlockSize, Commit};
+use super::{CheckContext, CheckError, CheckResult, fail};
+use crate::gate::temp_dirs::create_temp_dir;
+use crate::gate::{Cause, Error, POLL_INTERVAL};
+use crate::report::with_sources;
+use crate::state::{CheckLevel, Node, StateDir};
+
+/// The texts of Raft's errors for a request that met a change of leader.
+/// (hashicorp/raft api.go `ErrNotLeader`, `ErrLeadershipLost`, `ErrLeadershipTransferInProgress`)
+const LEADER_CHANGE_ERRORS: [&str; 3] = [
+    "node is not the leader",
+    "leadership lost",
+    "leadership transfer in progress",
+];
+
+impl CheckContext<'_> {
+    /// Waits until the cluster has converged after `event`, and describes both.
+    pub(super) async fn expect_recovery(&mut self, event: &str) -> CheckResult {
+        let Commit { leader, number, .. } =
+            self.converge().await.map_err(|error| error.after(event))?;
+        let action = if self.cluster.has_real_stack() {
+            "produced"
+        } else {
+            "committed"
+        };
+        Ok(format!("{event}, and {leader} {action} block {number}"))
+    }
+
+    /// Commits a block, and waits until the cluster has converged.
+    pub(super) async fn converge(&mut self) -> CheckResult<Commit> {
+        let commit = self.commit_block(BlockSize::Empty).await?;
+        self.wait_for_replication().await?;
+        // This also keeps a later SIGTERM from reaching a server that is still starting, which
+        // would exit with an error.
+        self.check_members().await?;
+        if self.job.initial_target().has_conductor() {
+            self.wait_until_leader_is_known().await?;
+        }
+        Ok(commit)
+    }
+
+    /// Returns the leader, if there is exactly one.
+    pub(super) async fn raft_leader(&self) -> CheckResult<Option<String>> {
+        match self.cluster.leaders().await?.as_slice() {
+            [leader] => Ok(Some((*leader).to_owned())),
+            _ => Ok(None),
+        }
+    }
+
+    /// Returns the leader. If a sequencer is expected, the leader's must be the only active one.
+    pub(super) async fn working_leader(&self) -> CheckResult<Option<String>> {
+        let Some(leader) = self.raft_leader().await? else {
+            return Ok(None);
+        };
+        if self.expects_sequencer() && self.controlled_sequencers().await? != [leader.as_str()] {
+            return Ok(None);
+        }
+        Ok(Some(leader))
+    }
+
+    /// Returns the running servers whose sequencer is active. The sequencer of a stopped server
+    /// cannot commit, and nothing can stop it.
+    async fn controlled_sequencers(&self) -> CheckResult<Vec<&str>> {
+        let started_ids = self.cluster.started_ids();
+        let mut active_ids = self.cluster.active_sequencers().await?;
+        active_ids.retain(|id| started_ids.contains(id));
+        Ok(active_ids)
+    }
+
+    /// Waits until there is a [working leader](Self::working_leader).
+    pub(super) async fn wait_for_leader(&self) -> CheckResult {
+        match self.poll(|| self.working_leader()).await? {
+            Some(leader) => Ok(leader),
+            None => self.fail_with_leadership().await,
+        }
+    }
+
+    /// Fails with a description of who leads and who sequences, after a wait for a leader timed
+    /// out.
+    pub(super) async fn fail_with_leadership<T>(&self) -> CheckResult<T> {
+        let seconds = self.timeout_secs();
+        let leader = match self.cluster.leaders().await?.as_slice() {
+            [] => return Err(self.no_leader_error().await),
+            [leader] => *leader,
+            leaders => {
+                let leaders = leaders.join(", ");
+                return fail(format!(
+                    "after {seconds} s, {leaders} all claim to be the leader"
+                ));
+            }
+        };
+        let active_ids = self.controlled_sequencers().await?;
+        let (culprit, problem) = match active_ids.iter().find(|id| **id != leader) {
+            Some(follower) => (
+                *follower,
+                "is a follower, and has not stopped its sequencer",
+            ),
+            None if active_ids.is_empty() && self.expects_sequencer() => {
+                (leader, "leads, and has not started its sequencer")
+            }
+            None => (leader, "is the leader"),
+        };
+        let log_line = self.cluster.most_relevant_log_line(culprit).await?;
+        fail(format!(
+            "after {seconds} s, {culprit} {problem}; it logged: {log_line}"
+        ))
+    }
+
+    /// Sends a request to the working leader, and repeats it if the leader changes meanwhile.
+    /// Returns the leader that served the request, and its response.
+    pub(super) async fn call_leader<T, F>(
+        &self,
+        request: impl Fn(String) -> F,
+    ) -> CheckResult<(String, T)>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        let mut first_refusal = None;
+        loop {
+            let leader = self.wait_for_leader().await?;
+            let error = match request(leader.clone()).await {
+                Ok(response) => return Ok((leader, response)),
+                Err(error) => error,
+            };
+            let retry_time = first_refusal.get_or_insert_with(Instant::now).elapsed();
+            if !is_leader_change(&error) || retry_time > self.options.timeout {
+                return Err(self.call_error(error).await);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Transfers leadership to the voter `id`, and waits until it leads.
+    pub(super) async fn move_leadership_to(&self, id: &str) -> CheckResult<()> {
+        self.transfer_until(Some(id), |leader| leader == id)
+            .await
+            .map_err(|error| error.after(&format!("a transfer to {id} was requested")))?;
+        Ok(())
+    }
+
+    /// Makes `id` transfer leadership to any other voter if it leads, and returns the new leader.
+    pub(super) async fn move_leadership_from(&self, id: &str) -> CheckResult {
+        self.transfer_until(None, |leader| leader != id)
+            .await
+            .map_err(|error| error.after(&format!("{id} was asked to transfer leadership")))
+    }
+
+    /// Requests transfers to `target` until there is a leader that `is_wanted`, and returns it.
+    ///
+    /// Raft abandons a transfer after one election timeout, which a busy host can exceed.
+    async fn transfer_until(
+        &self,
+        target: Option<&str>,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> CheckResult {
+        let target = target.and_then(|id| self.state.members.server(id));
+        let deadline = Instant::now() + self.options.timeout;
+        let mut last_error = None;
+        loop {
+            let Some(leader) = self.poll(|| self.raft_leader()).await? else {
+                return self.fail_with_leadership().await;
+            };
+            if is_wanted(&leader) {
+                return Ok(leader);
+            }
+            if Instant::now() > deadline {
+                let cause = last_error
+                    .map(|error| format!(": {error}"))
+                    .unwrap_or_default();
+                return fail(format!(
+                    "{leader} leads after {} s{cause}",
+                    self.timeout_secs()
+                ));
+            }
+            match self.cluster.transfer_leadership(&leader, target).await {
+                Ok(()) => {}
+                Err(error @ (Error::Call { .. } | Error::Ended { .. })) => {
+                    last_error = Some(with_sources(&error));
+                }
+                Err(error) => return Err(error.into()),
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Makes the voter `id` the leader, and waits until the cluster has converged on a block that
+    /// it committed.
+    pub(super) async fn commit_through(&mut self, id: &str) -> CheckResult<Commit> {
+        let deadline = Instant::now() + self.options.timeout;
+        loop {
+            let is_last_attempt = Instant::now() > deadline;
+            self.move_leadership_to(id).await?;
+            let event = format!("leadership moved to {id}");
+            let commit = self.converge().await.map_err(|error| error.after(&event))?;
+            if commit.leader == id {
+                return Ok(commit);
+            }
+            if is_last_attempt {
+                let log_line = self.cluster.most_relevant_log_line(id).await?;
+                return fail(format!(
+                    "{id} lost leadership before every commit for {} s; it logged: {log_line}",
+                    self.timeout_secs()
+                ));
+            }
+        }
+    }
+
+    /// Waits until every running server has stored the last block.
+    pub(super) async fn wait_for_replication(&self) -> CheckResult<()> {
+        let ids = self.cluster.started_ids();
+        try_join_all(ids.iter().map(|id| self.wait_for_last_block(id))).await?;
+        Ok(())
+    }
+
+    /// Waits until server `id` has stored the last block, and returns the content of its files.
+    pub(super) async fn wait_for_last_block(&self, id: &str) -> CheckResult<Node> {
+        let number = self.last_block().map_or(0, |block| block.number);
+        let failure = format!("did not store block {number}");
+        self.wait_for_state(id, &failure, |node| self.has_last_block(node))
+            .await
+    }
+
+    /// Returns whether the last committed block is a server's unsafe head.
+    pub(super) fn has_last_block(&self, node: &Node) -> bool {
+        let (Some(stored), Some(expected)) = (node.head, self.last_block()) else {
+            return false;
+        };
+        // Real op-nodes keep producing blocks while the state is copied.
+        let allows_newer = self.cluster.has_real_stack();
+        stored.head == expected || (allows_newer && stored.head.number > expected.number)
+    }
+
+    /// Waits until the files of server `id` satisfy `condition`, and returns their content.
+    /// `failure` continues after the server's id.
+    pub(super) async fn wait_for_state(
+        &self,
+        id: &str,
+        failure: &str,
+        condition: impl Fn(&Node) -> bool,
+    ) -> CheckResult<Node> {
+        // A copy of a running server's files may be torn, so errors are retried.
+        let node = self
+            .poll(|| async { Ok(self.read_server(id).await.ok().filter(&condition)) })
+            .await?;
+        if let Some(node) = node {
+            return Ok(node);
+        }
+
+        let node = self.read_server(id).await?;
+        if condition(&node) {
+            return Ok(node);
+        }
+        let mut reason = format!(
+            "{id} {failure} within {} s; it logged: {}",
+            self.timeout_secs(),
+            self.cluster.most_relevant_log_line(id).await?
+        );
+        if let Some(leader) = self.raft_leader().await?.filter(|leader| leader != id) {
+            let log_line = self.cluster.most_relevant_log_line(&leader).await?;
+            reason += &format!("; the leader {leader} logged: {log_line}");
+        }
+        fail(reason)
+    }
+
+    /// Reads a copy of the files of server `id`.
+    pub(super) async fn read_server(&self, id: &str) -> CheckResult<Node> {
+        let root = create_temp_dir()?;
+        let directory = root.path().join(id);
+        self.cluster.copy_out(id, &directory).await?;
+        read_state(&directory)
+    }
+
+    /// Waits until every running server names the leader, as tools ask any server for it.
+    async fn wait_until_leader_is_known(&self) -> CheckResult<()> {
+        for id in self.cluster.started_ids() {
+            let failure = format!("{id} did not name the leader in conductor_leaderWithID");
+            self.require(&failure, || async {
+                let response = self
+                    .cluster
+                    .call(id, "conductor_leaderWithID", &json!([]))
+                    .await;
+                let leader = self.raft_leader().await?;
+                Ok(leader.filter(|leader| response.is_ok_and(|named| named["id"] == **leader)))
+            })
+            .await?;
+        }
+        Ok(())
+    }
+}
+
+/// Reads a server's directory. An unreadable state fails the check.
+pub(super) fn read_state(directory: &Path) -> CheckResult<Node> {
+    Node::read(StateDir::new(directory), CheckLevel::Content, &mut |_| {}).map_err(|error| {
+        CheckError::Failed(format!("the state is unreadable: {}", with_sources(&error)))
+    })
+}
+
+/// Returns the message with which a server refused a request, or `None` for any other error.
+pub(super) fn refusal_message(error: &Error) -> Option<&str> {
+    match error {
+        Error::Call {
+            source: Cause::Refused { message },
+            ..
+        } => Some(message),
+        _ => None,
+    }
+}
+
+fn is_leader_change(error: &Error) -> bool {
+    refusal_message(error).is_some_and(|message| {
+        LEADER_CHANGE_ERRORS
+            .iter()
+            .any(|text| message.contains(text))
+    })
+}

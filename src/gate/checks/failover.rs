@@ -1,0 +1,201 @@
+//! The checks in which the leader changes or is lost: `transfer`, `unhealthy`, `failover` and
+//! `quorum`.
+
+use futures_util::future::{join_all, try_join_all};
+use tokio::time::Instant;
+
+use super::block::BlockSize;
+use super::{CheckContext, CheckResult, fail, skip};
+use crate::gate::sequencer_containers::StubFault;
+use crate::gate::timeline::TimelineEventKind;
+use crate::report::with_sources;
+
+/// The failures of op-node that op-conductor's health check must detect, each with its description.
+/// (op-conductor/health/monitor.go healthCheck)
+const OP_NODE_FAULTS: [(StubFault, &str); 3] = [
+    (StubFault::Crashed, "crashed"),
+    (StubFault::Stalled, "stalled"),
+    (StubFault::Isolated, "lost its peers"),
+];
+
+impl CheckContext<'_> {
+    /// Transfers leadership to a voter that Raft chooses, and then to each voter by name.
+    pub(super) async fn check_transfer(&mut self) -> CheckResult {
+        let leader = self.wait_for_leader().await?;
+        self.other_voter(&leader)?;
+        let transfer = self.transfer_leadership(&leader).await?;
+        self.expect_recovery(&transfer).await?;
+        for id in self.voters().iter().rev() {
+            self.commit_through(id).await?;
+        }
+        Ok(format!("{transfer}, and then every voter led"))
+    }
+
+    /// Transfers leadership to another voter, and describes the transfer.
+    pub(super) async fn transfer_leadership(&self, leader: &str) -> CheckResult {
+        let next = self.move_leadership_from(leader).await?;
+        let transfer = format!("leadership moved from {leader} to {next}");
+        self.wait_for_leader()
+            .await
+            .map_err(|error| error.after(&transfer))?;
+        Ok(transfer + &self.describe_sequencer_gap().await?)
+    }
+
+    /// Describes how long no sequencer was active during the last leadership transfer.
+    async fn describe_sequencer_gap(&self) -> CheckResult {
+        let timeline = self.cluster.timeline().await?;
+        let stopped = timeline
+            .iter()
+            .rfind(|event| event.what == TimelineEventKind::SequencingStopped);
+        let started = timeline
+            .iter()
+            .rfind(|event| event.what == TimelineEventKind::Sequencing);
+        let (Some(stopped), Some(started)) = (stopped, started) else {
+            return Ok(String::new());
+        };
+        let seconds = started.time.duration_since(stopped.time).as_secs_f64();
+        if seconds < 0.0 {
+            Ok(format!(" (both sequenced for {:.2} s)", -seconds))
+        } else {
+            Ok(format!(" ({seconds:.2} s without a sequencer)"))
+        }
+    }
+
+    /// Makes the leader's op-node fail in each way, while its op-conductor keeps running.
+    pub(super) async fn check_unhealthy(&mut self) -> CheckResult {
+        self.require_sequencer()?;
+        let leader = self.wait_for_leader().await?;
+        self.other_voter(&leader)?;
+        for (fault, description) in OP_NODE_FAULTS {
+            self.wait_until_healthy().await?;
+            let leader = self.wait_for_leader().await?;
+            let event = format!("the op-node of {leader} {description}");
+            self.fail_over_from_fault(&leader, fault)
+                .await
+                .map_err(|error| error.after(&event))?;
+            self.expect_recovery(&format!("{event} and recovered"))
+                .await?;
+        }
+        Ok("another server took over when op-node crashed, stalled or lost its peers".to_owned())
+    }
+
+    /// Injects `fault` into the stub of `leader` until another server sequences, and waits until
+    /// `leader` is healthy again.
+    async fn fail_over_from_fault(&self, leader: &str, fault: StubFault) -> CheckResult<()> {
+        let stub = self.cluster.sequencer(leader)?;
+        let election_count = self.cluster.won_elections().await?.len();
+        stub.set_fault(fault).await?;
+        self.require(&format!("{leader} did not report unhealthy"), || async {
+            let is_healthy = self.cluster.is_healthy(leader).await.unwrap_or(true);
+            Ok((!is_healthy).then_some(()))
+        })
+        .await?;
+
+        let successor = self
+            .poll(|| async { Ok(self.working_leader().await?.filter(|id| id != leader)) })
+            .await?;
+        if successor.is_none() {
+            // A server that is elected while it is unhealthy keeps sequencing, because it assumes
+            // that the whole chain is halted. (op-conductor/conductor/service.go action)
+            let elections = self.cluster.won_elections().await?;
+            let was_elected_again = elections
+                .iter()
+                .skip(election_count)
+                .any(|election| election.node == leader);
+            let is_working = self.working_leader().await?.is_some();
+            if !was_elected_again || !is_working {
+                return self.fail_with_leadership().await;
+            }
+            stub.set_fault(StubFault::None).await?;
+            self.wait_until_healthy().await?;
+            return skip(format!("{leader} was elected again while it was unhealthy"));
+        }
+        stub.set_fault(StubFault::None).await?;
+        self.wait_until_healthy().await
+    }
+
+    /// Kills the leader right after a commit, and starts it again after the failover.
+    ///
+    /// A real op-node and its execution client are killed too. A stub stays active, so that the
+    /// restarted op-conductor must stop it.
+    pub(super) async fn check_failover(&mut self) -> CheckResult {
+        self.require_spare_voter()?;
+        self.commit_unpublished_block().await?;
+        let leader = self.wait_for_leader().await?;
+        self.cluster.kill(&leader).await?;
+        let killed_at = Instant::now();
+        if self.cluster.has_real_stack() {
+            self.cluster.sequencer(&leader)?.kill().await?;
+        }
+        let event = format!("{leader} was killed");
+        let next = self
+            .wait_for_leader()
+            .await
+            .map_err(|error| error.after(&event))?;
+        let seconds = killed_at.elapsed().as_secs_f64();
+        let detail = self
+            .expect_recovery(&format!("{event}, {next} took over in {seconds:.1} s"))
+            .await?;
+
+        if self.cluster.has_real_stack() {
+            self.cluster.sequencer(&leader)?.restart().await?;
+        }
+        self.cluster.restart(&leader).await?;
+        self.expect_recovery(&format!("{leader} was restarted after the failover"))
+            .await?;
+        Ok(format!("{detail}; {leader} rejoined"))
+    }
+
+    /// Freezes every voter but the leader, which must then refuse a block and stop its sequencer.
+    ///
+    /// Killing the voters would take longer than the leader's lease, so the leader would already be
+    /// a follower when it receives the block.
+    pub(super) async fn check_quorum(&mut self) -> CheckResult {
+        let leader = self.wait_for_leader().await?;
+        self.other_voter(&leader)?;
+        let mut followers = Vec::new();
+        for id in self.voters().iter().filter(|id| **id != leader) {
+            followers.push(self.cluster.container(id)?);
+        }
+
+        let pauses = join_all(followers.iter().map(|follower| follower.pause())).await;
+        let result = match pauses.iter().find_map(|pause| pause.as_ref().err()) {
+            // Rootless Docker cannot freeze a container without cgroup v2.
+            Some(error) => skip(format!("cannot pause a container: {}", with_sources(error))),
+            None => self.expect_step_down(&leader).await,
+        };
+        let paused = followers
+            .iter()
+            .zip(&pauses)
+            .filter(|(_, pause)| pause.is_ok());
+        try_join_all(paused.map(|(follower, _)| follower.unpause())).await?;
+        result.map_err(|error| error.after(&format!("{leader} lost its quorum")))?;
+
+        self.expect_recovery("the quorum returned").await?;
+        Ok(format!(
+            "without a quorum, {leader} refused a block and stepped down"
+        ))
+    }
+
+    /// Checks that a leader without a quorum refuses a block, and stops its sequencer.
+    async fn expect_step_down(&self, leader: &str) -> CheckResult<()> {
+        // The block may stay in the leader's log. That is harmless, because it is the next one.
+        let block = self.build_next_block(BlockSize::Empty)?;
+        if self
+            .cluster
+            .commit(leader, &block, self.options.timeout)
+            .await
+            .is_ok()
+        {
+            return fail(format!("it acknowledged block {}", block.head().number));
+        }
+        if self.expects_sequencer() {
+            let sequencer = self.cluster.sequencer(leader)?;
+            self.require("it did not stop its sequencer", || async {
+                Ok((!sequencer.is_active().await?).then_some(()))
+            })
+            .await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,69 @@
+//! The `membership` check, which replaces a server as an operator does after the loss of its disk.
+
+use serde_json::{Value, json};
+
+use super::{CheckContext, CheckResult, skip};
+use crate::gate::Error;
+use crate::gate::reported_member::Member;
+use crate::gate::temp_dirs::create_temp_dir;
+
+/// The configuration version that makes a change unconditional. (hashicorp/raft api.go `AddVoter`)
+const ANY_VERSION: u64 = 0;
+
+impl CheckContext<'_> {
+    /// Removes a follower, starts it on an empty directory, adds it as a nonvoter, and gives it its
+    /// vote back.
+    pub(super) async fn check_membership(&mut self) -> CheckResult {
+        let leader = self.wait_for_leader().await?;
+        let Some(id) = self.dispensable_followers(&leader).pop() else {
+            return skip("the quorum requires every started voter");
+        };
+        let mut members = self.expected_members();
+        let Some(member) = members.iter().find(|member| member.id == id).cloned() else {
+            return Err(Error::not_started(&id).into());
+        };
+
+        self.stop_server(&id).await?;
+        self.change_members("conductor_removeServer", &json!([id, ANY_VERSION]))
+            .await?;
+        members.remove(&member);
+        self.wait_for_members(&members)
+            .await
+            .map_err(|error| error.after(&format!("{id} was removed")))?;
+
+        let discarded = create_temp_dir()?;
+        self.cluster.remove_stopped(&id, discarded.path()).await?;
+        let empty = create_temp_dir()?;
+        self.start_server(&id, empty.path()).await?;
+        // The leader refuses to add a server whose Raft port is still closed.
+        self.require(
+            &format!("{id} did not start on an empty directory"),
+            || async { Ok(self.cluster.members(&id).await.ok()) },
+        )
+        .await?;
+
+        let params = json!([id, member.address, ANY_VERSION]);
+        self.change_members("conductor_addServerAsNonvoter", &params)
+            .await?;
+        members.insert(Member {
+            suffrage: 1,
+            ..member
+        });
+        self.wait_for_members(&members)
+            .await
+            .map_err(|error| error.after(&format!("{id} was added as a nonvoter")))?;
+
+        if self.is_voter(&id) {
+            self.change_members("conductor_addServerAsVoter", &params)
+                .await?;
+        }
+        let event = format!("{id} was removed and added again with an empty directory");
+        self.expect_recovery(&event).await
+    }
+
+    async fn change_members(&self, method: &str, params: &Value) -> CheckResult<()> {
+        self.call_leader(|leader| async move { self.cluster.call(&leader, method, params).await })
+            .await?;
+        Ok(())
+    }
+}

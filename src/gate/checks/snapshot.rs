@@ -1,0 +1,141 @@
+//! The checks of snapshots: `snapshot`, `catch-up` and `own-snapshot`. They run the servers with
+//! [`RaftSettings::FrequentSnapshots`].
+
+use futures_util::future::try_join_all;
+
+use super::block::BlockSize;
+use super::launch::{RaftSettings, SNAPSHOT_FLAGS};
+use super::{CheckContext, CheckResult, Job, skip};
+use crate::state::Node;
+
+/// The number of blocks that a stopped follower misses: more than `--raft.trailing-logs` in
+/// [`SNAPSHOT_FLAGS`] keeps.
+const MISSED_BLOCK_COUNT: usize = 6;
+
+impl CheckContext<'_> {
+    /// Commits a block, and waits until every server has a snapshot of it.
+    pub(super) async fn check_snapshot(&mut self) -> CheckResult {
+        self.take_snapshots().await?;
+        // If the old release cannot start on its snapshot, that is not a fault of the first upgrade
+        // step.
+        if matches!(self.job, Job::Upgrade(_)) && self.upgraded.is_empty() {
+            self.use_raft_settings(RaftSettings::User).await?;
+        }
+        Ok("all servers took a new snapshot".to_owned())
+    }
+
+    /// Restarts all servers on snapshots that contain the last block, so that the leader's unsafe
+    /// head can only come from its snapshot.
+    pub(super) async fn check_own_snapshot(&mut self) -> CheckResult {
+        self.take_snapshots().await?;
+        self.use_raft_settings(RaftSettings::User).await?;
+        Ok("all servers restarted on their own snapshots".to_owned())
+    }
+
+    /// Makes a follower catch up through a snapshot of a large block.
+    pub(super) async fn check_catch_up(&mut self) -> CheckResult {
+        let leader = self.wait_for_leader().await?;
+        let Some(follower) = self.dispensable_followers(&leader).pop() else {
+            return skip("the quorum requires every started voter");
+        };
+        self.use_frequent_snapshots().await?;
+        self.send_snapshot(&leader, &follower, BlockSize::Large)
+            .await?;
+        Ok(format!("{follower} caught up through a snapshot"))
+    }
+
+    /// Returns the servers other than `leader` that can stop without the loss of the quorum, with
+    /// the voters last.
+    pub(super) fn dispensable_followers(&self, leader: &str) -> Vec<String> {
+        let mut followers = self.state.nodes.clone();
+        followers.retain(|id| id != leader && (self.can_lose_voter() || !self.is_voter(id)));
+        followers.sort_by_key(|id| self.is_voter(id));
+        followers
+    }
+
+    /// Restarts the servers with [`SNAPSHOT_FLAGS`], or skips the check if a release lacks one.
+    pub(super) async fn use_frequent_snapshots(&mut self) -> CheckResult<()> {
+        for id in &self.state.nodes {
+            let release = self.release_of(id);
+            let program = self.program(release);
+            if !SNAPSHOT_FLAGS.iter().all(|flag| program.supports(flag)) {
+                let target = self.target_name(release);
+                return skip(format!("{target} has no flags to request a snapshot"));
+            }
+        }
+        self.use_raft_settings(RaftSettings::FrequentSnapshots)
+            .await
+    }
+
+    /// Commits a block with frequent snapshots, and waits until every server has a snapshot of it.
+    async fn take_snapshots(&mut self) -> CheckResult<()> {
+        self.use_frequent_snapshots().await?;
+        self.commit_block(BlockSize::Empty).await?;
+        self.wait_for_snapshots().await
+    }
+
+    /// Waits until the newest snapshot of every running server contains the last block.
+    async fn wait_for_snapshots(&self) -> CheckResult<()> {
+        let ids = self.cluster.started_ids();
+        try_join_all(ids.iter().map(|id| self.wait_for_snapshot(id))).await?;
+        Ok(())
+    }
+
+    async fn wait_for_snapshot(&self, id: &str) -> CheckResult<Node> {
+        let node = self.wait_for_last_block(id).await?;
+        let head_index = node.head.map_or(0, |stored| stored.index);
+        self.wait_for_state(id, "took no snapshot", |node| {
+            let newest = node.snapshots.listed.first();
+            newest.is_some_and(|snapshot| snapshot.index.0 >= head_index)
+        })
+        .await
+    }
+
+    /// Stops `receiver` until the other servers have deleted the entries that it misses, and starts
+    /// it while the voter `sender` leads. The snapshot contains a block of this `size`.
+    pub(super) async fn send_snapshot(
+        &mut self,
+        sender: &str,
+        receiver: &str,
+        size: BlockSize,
+    ) -> CheckResult<()> {
+        self.move_leadership_to(sender).await?;
+        self.stop_server(receiver).await?;
+        let stopped = self.read_server(receiver).await?;
+        let log_index = stopped.log.last.map_or(0, |(index, _)| index.0);
+        let snapshot_index = stopped
+            .snapshots
+            .listed
+            .first()
+            .map_or(0, |newest| newest.index.0);
+        let next_index = log_index.max(snapshot_index).saturating_add(1);
+
+        for _ in 1..MISSED_BLOCK_COUNT {
+            self.commit_block(BlockSize::Empty).await?;
+        }
+        self.commit_block(size).await?;
+        self.wait_for_snapshots().await?;
+        for id in self.cluster.started_ids() {
+            self.wait_for_state(id, "did not compact its log", |node| {
+                node.log.first.is_none_or(|(index, _)| index.0 > next_index)
+            })
+            .await?;
+        }
+
+        self.move_leadership_to(sender).await?;
+        self.cluster.restart(receiver).await?;
+        let event = format!("{receiver} needed a snapshot from {sender}");
+        self.wait_for_last_block(receiver)
+            .await
+            .map_err(|error| error.after(&event))?;
+        // No block follows the snapshot, so the receiver's sequencer starts only if op-conductor
+        // took its unsafe head from the snapshot.
+        let commit = if self.is_voter(receiver) {
+            self.commit_through(receiver).await
+        } else {
+            self.converge().await
+        };
+        commit.map_err(|error| error.after(&format!("{receiver} received a snapshot")))?;
+        Ok(())
+    }
+}
