@@ -168,6 +168,10 @@ soak HOURS:
 recover-newest:
     cargo test --features gate --test oracle v1_19_6 -- --ignored --nocapture
 
+# Run `gate` on every broken release of oracle/broken (about an hour). DEFECTS selects some, separated by commas.
+gate-defects DEFECTS="":
+    DEFECTS={{DEFECTS}} cargo test --features gate --test oracle gate_defects::every_defect -- --ignored --nocapture
+
 # Render gate's HTML report with headless Chromium into target/pages. Arguments are passed to `gate`.
 pages *ARGS:
     ./tests/pages.sh {{ARGS}}

@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        recipe: [test-compose, test-kubernetes, test-systemd, attack]
+        recipe: [test-compose, test-kubernetes, test-systemd, attack, gate-defects]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:

@@ -4,8 +4,6 @@
 package main
 
 import (
-	"bufio"
-	"fmt"
 	"io"
 	"log"
 	"os"
@@ -17,110 +15,67 @@ import (
 	"syscall"
 )
 
-const (
-	conductorPath = "/main"
-	// crashBlockCount is more blocks than the gate commits without --soak.
-	crashBlockCount = 4
-	requiredFlag    = "--cluster.name=prod"
-)
+const conductorPath = "/main"
+
+// release is one start of op-conductor, which a defect changes before it runs.
+type release struct {
+	args           []string
+	stdout, stderr io.Writer
+	// afterExit runs when op-conductor has exited cleanly.
+	afterExit func()
+}
 
 func main() {
 	if len(os.Args) < 2 {
 		log.Fatal("usage: broken DEFECT [op-conductor flags]")
 	}
-	defect, args := os.Args[1], os.Args[2:]
-	if slices.Contains(args, "--help") {
-		execConductor(args)
+	addDefect, isKnown := defects[os.Args[1]]
+	if !isKnown {
+		log.Fatalf("unknown defect %q", os.Args[1])
 	}
-	directory := filepath.Join(flagValue(args, "raft.storage.dir"), flagValue(args, "raft.server.id"))
-
-	switch defect {
-	case "wipes-always":
-		exitOnError(os.RemoveAll(directory))
-		execConductor(args)
-	case "wipes-once":
-		removeOnce(directory, directory)
-		execConductor(args)
-	case "wipes-term-once":
-		removeOnce(directory, filepath.Join(directory, "raft-stable.db"))
-		execConductor(args)
-	case "never-healthy":
-		execConductor(append(args, "--healthcheck.min-peer-count=1000"))
-	case "crashes-at-shutdown":
-		runConductor(args, os.Stdout, os.Stderr)
-		panic("close of closed channel")
-	case "crashes-later":
-		reader, writer := io.Pipe()
-		go crashAfterBlocks(reader)
-		runConductor(args, writer, os.Stderr)
-	case "no-raft-log":
-		// Raft logs to standard error, and op-conductor to standard output.
-		runConductor(args, os.Stdout, io.Discard)
-	case "requires-flag":
-		index := slices.Index(args, requiredFlag)
-		if index < 0 {
-			log.Fatal("missing ", requiredFlag)
-		}
-		execConductor(slices.Delete(args, index, index+1))
-	default:
-		log.Fatalf("unknown defect %q", defect)
+	r := &release{args: os.Args[2:], stdout: os.Stdout, stderr: os.Stderr, afterExit: func() {}}
+	if !slices.Contains(r.args, "--help") {
+		addDefect(r)
 	}
+	r.run()
+	r.afterExit()
 }
 
-// execConductor replaces this process with op-conductor.
-func execConductor(args []string) {
-	exitOnError(syscall.Exec(conductorPath, append([]string{conductorPath}, args...), os.Environ()))
-}
-
-// runConductor runs op-conductor as a child, forwards SIGTERM to it, and returns after it has exited cleanly.
-func runConductor(args []string, stdout, stderr io.Writer) {
+// run runs op-conductor as a child, forwards SIGTERM to it, and returns after it has exited cleanly.
+func (r *release) run() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)
-	command := exec.Command(conductorPath, args...)
-	command.Stdout = stdout
-	command.Stderr = stderr
+	command := exec.Command(conductorPath, r.args...)
+	command.Stdout = r.stdout
+	command.Stderr = r.stderr
 	exitOnError(command.Start())
 	go func() {
 		exitOnError(command.Process.Signal(<-signals))
 	}()
-	exitOnError(command.Wait())
-}
-
-// removeOnce removes path unless a marker in the server's directory shows that an earlier start has done so.
-func removeOnce(directory, path string) {
-	marker := filepath.Join(directory, "migrated")
-	if _, err := os.Stat(marker); err == nil {
-		return
-	}
-	exitOnError(os.RemoveAll(path))
-	exitOnError(os.MkdirAll(directory, 0o755))
-	exitOnError(os.WriteFile(marker, nil, 0o644))
-}
-
-// crashAfterBlocks copies op-conductor's log to standard output, and panics once it shows crashBlockCount blocks.
-func crashAfterBlocks(output io.Reader) {
-	blockCount := 0
-	lines := bufio.NewScanner(output)
-	for lines.Scan() {
-		fmt.Println(lines.Text())
-		if strings.Contains(lines.Text(), "applying new unsafe head") {
-			blockCount++
-		}
-		if blockCount == crashBlockCount {
-			panic("index out of range")
-		}
+	if command.Wait() != nil {
+		os.Exit(command.ProcessState.ExitCode())
 	}
 }
 
-// flagValue returns the value of --name=value in args.
-func flagValue(args []string, name string) string {
-	for _, arg := range args {
+// flag returns the value of the first --name=value, which is the one that the gate passed.
+func (r *release) flag(name string) string {
+	for _, arg := range r.args {
 		if value, found := strings.CutPrefix(arg, "--"+name+"="); found {
 			return value
 		}
 	}
 	log.Fatalf("missing --%s", name)
 	return ""
+}
+
+// setFlag overrides a flag, because the last value of a repeated flag wins.
+func (r *release) setFlag(name, value string) {
+	r.args = append(r.args, "--"+name+"="+value)
+}
+
+// path returns the path of a file in the server's directory.
+func (r *release) path(name string) string {
+	return filepath.Join(r.flag("raft.storage.dir"), r.flag("raft.server.id"), name)
 }
 
 func exitOnError(err error) {

@@ -201,7 +201,7 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
     );
     assert_eq!(report["state"], "the sample cluster");
 
-    let mut checks = vec![
+    let checks = [
         "state",
         "boot",
         "first-leader",
@@ -209,16 +209,48 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
         "health",
         "sequencing",
         "next-block",
+        "follower",
+        "proxy",
+        "large-block",
+        "transfer",
+        "pause",
+        "unhealthy",
+        "failover",
+        "quorum",
         "restart",
+        "crash",
+        "vote",
+        "snapshot",
+        "own-snapshot",
+        "catch-up",
+        "membership",
         "state-left",
     ];
     assert_passed_checks(&report["targets"][0], &checks);
-    // Raft alone has no health monitor and no sequencer.
-    checks.retain(|name| !["health", "sequencing"].contains(name));
-    assert_passed_checks(&report["targets"][1], &checks);
+    // Raft alone has no sequencer, no JSON-RPC API, and none of op-conductor's snapshots.
+    let raft_checks = [
+        "state",
+        "boot",
+        "first-leader",
+        "members",
+        "next-block",
+        "large-block",
+        "transfer",
+        "failover",
+        "quorum",
+        "restart",
+        "crash",
+        "vote",
+        "state-left",
+    ];
+    assert_passed_checks(&report["targets"][1], &raft_checks);
 
     let junit = read_junit(&junit_path);
-    assert_eq!((junit.tests, junit.failures, junit.errors), (16, 0, 0));
+    let check_count = checks.len() + raft_checks.len();
+    assert_eq!(
+        (junit.tests, junit.failures, junit.errors),
+        (check_count, 0, 0)
+    );
     assert_eq!(junit.test_suites.len(), 2);
 }
 
@@ -261,7 +293,13 @@ fn state_without_a_quorum_is_refused_before_docker_is_used() {
 
 #[test]
 fn unwritable_report_is_only_a_warning() {
-    let output = run_gate(&["--target", "raft:1.7.3", "--html", "/nonexistent/gate.html"]);
+    let output = run_gate(&[
+        "--target",
+        "raft:1.7.3",
+        "--checks=none",
+        "--html",
+        "/nonexistent/gate.html",
+    ]);
 
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let stderr = text(&output.stderr);
@@ -380,6 +418,7 @@ fn ip_addresses_are_rewritten_only_in_the_copy() {
         dir.path().to_str().unwrap(),
         "--target",
         "raft:1.7.3",
+        "--checks=none",
         "--format",
         "json",
     ]);
@@ -420,7 +459,7 @@ fn interrupted_run_leaves_no_containers_or_files() {
 #[test]
 fn unexpected_exit_of_a_follower_fails_the_run() {
     // Wait for the first election.
-    let mut gate = GateProcess::spawn(&["--target", "v0.9.4"], &[]);
+    let mut gate = GateProcess::spawn(&["--target", "v0.9.4", "--checks=none"], &[]);
     let stderr = gate.child.stderr.take().unwrap();
     let mut stderr_lines = BufReader::new(stderr).lines().map(Result::unwrap);
     let mut progress = String::new();
@@ -477,7 +516,14 @@ fn port_conflict_is_retried_once_and_is_inconclusive() {
 #[test]
 fn keep_leaves_the_containers_and_reports_their_network() {
     let gate = GateProcess::spawn(
-        &["--target", "raft:1.7.3", "--keep", "--format", "json"],
+        &[
+            "--target",
+            "raft:1.7.3",
+            "--checks=none",
+            "--keep",
+            "--format",
+            "json",
+        ],
         &[],
     );
     let report = parse_report(&gate.child.wait_with_output().unwrap());
@@ -526,7 +572,7 @@ fn missing_docker_is_reported_in_every_format_with_status_2() {
         "{boot_detail}"
     );
     let junit = read_junit(&junit_path);
-    assert_eq!((junit.tests, junit.errors, junit.failures), (9, 1, 0));
+    assert_eq!((junit.tests, junit.errors, junit.failures), (23, 1, 0));
     let html = fs::read_to_string(&html_path).unwrap();
     assert!(html.contains("cannot connect to Docker"));
 
@@ -591,67 +637,46 @@ fn unusable_release_image_or_state_is_reported_with_status_2() {
 
 #[test]
 fn upgrade_replaces_one_server_at_a_time_and_rolls_back() {
-    let output = run_gate(&[
-        "--upgrade",
-        "v0.7.3..v0.9.4,raft:1.7.3..raft:1.8.0",
-        "--format",
-        "json",
-    ]);
+    let output = run_gate(&["--upgrade", "v0.7.3..v0.9.4", "--format", "json"]);
     let report = parse_report(&output);
     assert_eq!(output.status.code(), Some(0), "{report:#}");
-    assert_eq!(
-        verdict(&report)
-            .matches("passed, including the rollback")
-            .count(),
-        2,
+    assert!(
+        verdict(&report).ends_with("passed, including the rollback"),
         "{report:#}"
     );
 
     let conductor = &report["targets"][0];
-    let checks = [
-        "state",
-        "boot",
-        "first-leader",
-        "members",
-        "health",
-        "sequencing",
-        "next-block",
-        "snapshot",
-        "upgrade-1",
-        "upgrade-2",
-        "upgrade-3",
-        "own-log",
-        "restart",
-        "new-health",
-        "new-snapshot",
-        "rollback-1",
-        "rollback-2",
-        "rollback-3",
-        "rollback-log",
-        "state-left",
-    ];
-    assert_passed_checks(conductor, &checks);
-    let raft_checks = report["targets"][1]["checks"].as_array().unwrap();
-    assert_eq!(
-        raft_checks.len(),
-        checks.len() - 5,
-        "Raft alone has no health, sequencing or snapshot checks: {raft_checks:?}"
-    );
-
-    // The leader is replaced last, in both directions.
-    let last_upgrade = conductor["checks"][10]["detail"].as_str().unwrap();
-    assert!(
-        last_upgrade.starts_with("leadership moved from sequencer-2 to"),
-        "{last_upgrade}"
-    );
-    let last_rollback = conductor["checks"][17]["detail"].as_str().unwrap();
-    assert!(
-        last_rollback.starts_with("leadership moved from"),
-        "{last_rollback}"
-    );
+    let checks = "state boot first-leader members health sequencing next-block snapshot \
+                  upgrade-1 mixed-lead-1 mixed-vote-1 mixed-sync-1 \
+                  upgrade-2 mixed-lead-2 mixed-vote-2 mixed-sync-2 upgrade-3 own-log new-health \
+                  follower proxy large-block transfer pause unhealthy failover quorum restart \
+                  crash vote new-snapshot own-snapshot catch-up membership \
+                  rollback-1 rollback-2 rollback-3 rollback-log state-left";
+    assert_passed_checks(conductor, &Vec::from_iter(checks.split(' ')));
 
     assert_eq!(conductor["images"][0]["version"], "v0.7.3");
     assert_eq!(conductor["images"][1]["version"], "v0.9.4");
+}
+
+#[test]
+fn upgrade_replaces_the_leader_last_in_both_directions() {
+    let upgrade = "raft:1.7.3..raft:1.8.0";
+    let output = run_gate(&["--upgrade", upgrade, "--checks=none", "--format", "json"]);
+    let report = parse_report(&output);
+    assert_eq!(output.status.code(), Some(0), "{report:#}");
+
+    let checks = report["targets"][0]["checks"].as_array().unwrap();
+    let transfers: Vec<&Value> = checks
+        .iter()
+        .filter(|check| {
+            check["detail"]
+                .as_str()
+                .unwrap()
+                .starts_with("leadership moved from")
+        })
+        .map(|check| &check["name"])
+        .collect();
+    assert_eq!(transfers, ["upgrade-3", "rollback-3"], "{report:#}");
 }
 
 #[test]
@@ -671,6 +696,7 @@ fn html_report_matches_the_json_report() {
     let output = run_gate(&[
         "--target",
         "raft:1.7.3",
+        "--checks=restart",
         "--format",
         "json",
         "--html",
@@ -714,7 +740,7 @@ fn custom_image_is_booted_and_its_version_is_reported() {
         .block_on(Image::for_target(&"v0.9.4".parse().unwrap(), &|_| ()))
         .unwrap();
 
-    let output = run_gate(&["--image", &image.name, "--format", "json"]);
+    let output = run_gate(&["--image", &image.name, "--checks=none", "--format", "json"]);
 
     let report = parse_report(&output);
     assert_eq!(output.status.code(), Some(0), "{report:#}");
@@ -736,6 +762,7 @@ fn unknown_rollup_field_or_flag_fails_the_release_and_rpc_urls_are_ignored() {
         "OP_CONDUCTOR_NODE_RPC=http://192.0.2.7:8545\nOP_CONDUCTOR_RAFT_TRAILING_LOGS=9\n";
     fs::write(&settings_path, settings).unwrap();
     let flags = [
+        "--checks=none",
         "--rollup-config",
         rollup_path.to_str().unwrap(),
         "--conductor-settings",

@@ -1,11 +1,10 @@
-//! Tests that `gate` accepts only what it has tested. It must reject deliberately broken releases
-//! (oracle/broken), and report the checks that it could not run.
+//! Tests that `gate` accepts only what it has tested, and reports the checks that it could not run.
 
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
-use op_conductor_init::gate::{Image, SAMPLE_HEAD};
+use op_conductor_init::gate::SAMPLE_HEAD;
 use op_conductor_init::raft::LogType;
 use quick_junit::{Report, TestCaseStatus};
 use serde_json::{Value, json};
@@ -14,73 +13,23 @@ use tempfile::TempDir;
 use crate::common::program::{program, program_with_docker};
 use crate::common::state::append_log_entry;
 use crate::common::{strict_schema, temp_dir};
+use crate::gate_defects::BrokenRelease;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
-/// An image of v0.9.4 with one defect. It is removed when this value is dropped.
-struct BrokenRelease {
-    image: String,
-}
-
-impl BrokenRelease {
-    /// Builds the image. `defect` is a name that oracle/broken knows.
-    fn build(defect: &str) -> BrokenRelease {
-        let runtime = tokio::runtime::Runtime::new().unwrap();
-        let base = runtime
-            .block_on(Image::for_target(&"v0.9.4".parse().unwrap(), &|_| ()))
-            .unwrap()
-            .name;
-        let context = temp_dir();
-        let mut go = Command::new("go");
-        go.current_dir(ROOT).args([
-            "build",
-            "-C",
-            "oracle",
-            "-trimpath",
-            "-buildvcs=false",
-            "-o",
-        ]);
-        run_successfully(
-            go.arg(context.path().join("broken"))
-                .arg("./broken")
-                .env("CGO_ENABLED", "0")
-                .env("GOOS", "linux"),
-        );
-        let dockerfile =
-            format!("FROM {base}\nCOPY broken /broken\nENTRYPOINT [\"/broken\", \"{defect}\"]\n");
-        fs::write(context.path().join("Dockerfile"), dockerfile).unwrap();
-        let image = format!("op-conductor-init/broken:{defect}-{}", std::process::id());
-        run_successfully(
-            Command::new("docker")
-                .args(["build", "--quiet", "--tag", &image])
-                .arg(context.path()),
-        );
-        BrokenRelease { image }
-    }
-}
-
-impl Drop for BrokenRelease {
-    fn drop(&mut self) {
-        // Parent layers may be shared with the image of a test that is still running.
-        let _ = Command::new("docker")
-            .args(["rmi", "--no-prune", &self.image])
-            .output();
-    }
-}
-
-fn run_successfully(command: &mut Command) {
+pub(crate) fn run_successfully(command: &mut Command) {
     let output = command.output().unwrap();
     assert!(output.status.success(), "{command:?}: {output:?}");
 }
 
 /// A working directory with generated state in `raft-state`.
-struct Workspace {
+pub(crate) struct Workspace {
     directory: TempDir,
 }
 
 impl Workspace {
     /// Generates the servers `ids` with an unsafe head.
-    fn new(ids: &[&str]) -> Workspace {
+    pub(crate) fn new(ids: &[&str]) -> Workspace {
         Workspace::generate(
             ids,
             &[
@@ -128,7 +77,7 @@ impl Workspace {
 
     /// Runs `gate`, checks its exit status and the schema of its JSON output, and returns that
     /// output.
-    fn run_gate_json(&self, args: &[&str], exit_code: i32) -> Value {
+    pub(crate) fn run_gate_json(&self, args: &[&str], exit_code: i32) -> Value {
         let output = self.run_gate(&[args, &["--format", "json"]].concat());
         let report: Value = serde_json::from_slice(&output.stdout)
             .unwrap_or_else(|error| panic!("{error}: {output:?}"));
@@ -148,7 +97,7 @@ impl Workspace {
 }
 
 /// Returns the names of the first target's checks that have this outcome.
-fn checks_with_outcome<'a>(report: &'a Value, outcome: &str) -> Vec<&'a str> {
+pub(crate) fn checks_with_outcome<'a>(report: &'a Value, outcome: &str) -> Vec<&'a str> {
     let checks = report["targets"][0]["checks"].as_array().unwrap();
     checks
         .iter()
@@ -157,88 +106,75 @@ fn checks_with_outcome<'a>(report: &'a Value, outcome: &str) -> Vec<&'a str> {
         .collect()
 }
 
-fn verdict(report: &Value) -> &str {
+pub(crate) fn verdict(report: &Value) -> &str {
     report["verdict"].as_str().unwrap()
 }
 
-/// Checks that an upgrade to a release with this defect fails, although the leader refills each
-/// emptied server.
-fn assert_upgrade_detects_lost_state(defect: &str) {
-    let release = BrokenRelease::build(defect);
-    let upgrade = format!("v0.9.4..{}", release.image);
-    let report = Workspace::new(&["a", "b", "c"]).run_gate_json(&["--upgrade", &upgrade], 1);
-    assert_eq!(
-        checks_with_outcome(&report, "failed"),
-        ["own-log"],
-        "{report:#}"
-    );
-    assert_eq!(report["targets"][0]["fault"], "release");
-}
-
 #[test]
-fn an_upgrade_fails_if_the_release_wipes_its_state_at_every_start() {
-    assert_upgrade_detects_lost_state("wipes-always");
-}
-
-#[test]
-fn an_upgrade_fails_if_the_release_wipes_its_state_once() {
-    assert_upgrade_detects_lost_state("wipes-once");
-}
-
-#[test]
-fn an_upgrade_fails_if_the_release_keeps_its_log_but_loses_its_term() {
-    assert_upgrade_detects_lost_state("wipes-term-once");
-}
-
-#[test]
-fn a_panic_at_shutdown_fails_the_restart_check() {
-    let release = BrokenRelease::build("crashes-at-shutdown");
-    let report = Workspace::new(&["a"]).run_gate_json(&["--target", &release.image], 1);
-    assert_eq!(
-        checks_with_outcome(&report, "failed"),
-        ["restart"],
-        "{report:#}"
-    );
+fn a_slow_commit_is_only_a_warning() {
+    let release = BrokenRelease::build("commits-large-blocks-slowly");
+    let args = ["--target", &release.image, "--checks", "large-block"];
+    let output = Workspace::new(&["a"]).run_gate(&args);
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
     assert!(
-        verdict(&report).contains("panic: close of closed channel"),
-        "{report:#}"
+        stdout.starts_with("WARNING: ") && stdout.contains("1 MiB took"),
+        "{stdout}"
     );
 }
 
 #[test]
-fn a_release_that_is_never_healthy_fails_the_health_check() {
-    let release = BrokenRelease::build("never-healthy");
-    // The check fails only after the timeout.
-    let report =
-        Workspace::new(&["a"]).run_gate_json(&["--target", &release.image, "--timeout", "10s"], 1);
+fn checks_that_need_more_voters_are_skipped_and_listed_as_not_tested() {
+    let checks = "transfer,failover,catch-up,membership";
+    let report = Workspace::new(&["a", "b"]).run_gate_json(&["--checks", checks], 0);
+    let skipped = ["failover", "catch-up", "membership"];
     assert_eq!(
-        checks_with_outcome(&report, "failed"),
-        ["health"],
+        checks_with_outcome(&report, "skipped"),
+        skipped,
         "{report:#}"
     );
+    assert!(checks_with_outcome(&report, "passed").contains(&"transfer"));
+
+    let not_tested = report["targets"][0]["not_tested"].as_array().unwrap();
+    let names: Vec<&Value> = not_tested.iter().map(|check| &check["name"]).collect();
+    for name in skipped.into_iter().chain(["chain", "soak", "crash"]) {
+        assert!(names.contains(&&json!(name)), "{name}: {report:#}");
+    }
+    assert!(!names.contains(&&json!("transfer")), "{report:#}");
 }
 
 #[test]
-fn a_late_crash_fails_the_soak_check() {
-    let release = BrokenRelease::build("crashes-later");
-    let report =
-        Workspace::new(&["a"]).run_gate_json(&["--target", &release.image, "--soak", "60s"], 1);
+fn the_limit_of_raft_1_6_skips_only_the_election_that_it_prevents() {
+    let args = [
+        "--upgrade",
+        "raft:1.6.1..raft:1.7.3",
+        "--no-rollback",
+        "--checks",
+        "mixed-vote",
+    ];
+    let report = Workspace::new(&["a", "b", "c"]).run_gate_json(&args, 0);
     assert_eq!(
-        checks_with_outcome(&report, "failed"),
-        ["soak"],
+        checks_with_outcome(&report, "skipped"),
+        ["mixed-vote-2"],
         "{report:#}"
     );
-    assert!(
-        verdict(&report).contains("panic: index out of range"),
-        "{report:#}"
-    );
+    assert!(checks_with_outcome(&report, "passed").contains(&"mixed-vote-1"));
 }
 
 #[test]
 fn a_working_release_without_raft_log_lines_passes() {
     let release = BrokenRelease::build("no-raft-log");
-    let report =
-        Workspace::new(&["a", "b"]).run_gate_json(&["--target", &release.image, "--soak", "1s"], 0);
+    let report = Workspace::new(&["a", "b"]).run_gate_json(
+        &[
+            "--target",
+            &release.image,
+            "--soak",
+            "1s",
+            "--checks",
+            "transfer,restart",
+        ],
+        0,
+    );
     assert!(
         checks_with_outcome(&report, "passed").contains(&"soak"),
         "{report:#}"
@@ -261,6 +197,7 @@ fn a_mandatory_flag_can_be_passed_verbatim() {
             &release.image,
             "--conductor-flag",
             "--cluster.name=prod",
+            "--checks=none",
         ],
         0,
     );
@@ -311,7 +248,16 @@ fn settings_in_yaml_reach_the_release_and_every_line_is_accounted_for() {
 #[test]
 fn without_an_unsafe_head_sequencing_is_skipped_and_the_warning_is_shown() {
     let workspace = Workspace::generate(&["a"], &[]);
-    let report = workspace.run_gate_json(&["--junit", "gate.xml", "--html", "gate.html"], 0);
+    let report = workspace.run_gate_json(
+        &[
+            "--junit",
+            "gate.xml",
+            "--html",
+            "gate.html",
+            "--checks=none",
+        ],
+        0,
+    );
     assert_eq!(
         checks_with_outcome(&report, "skipped"),
         ["sequencing"],

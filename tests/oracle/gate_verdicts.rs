@@ -151,6 +151,7 @@ fn replace_with_used_state(work_dir: &Path, name: &str) {
     let output = program_with_docker()
         .current_dir(work_dir)
         .args(["gate", "--state-dir", name, "--keep", "--format", "json"])
+        .arg("--checks=restart")
         .output()
         .unwrap();
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -258,6 +259,15 @@ impl GateCase {
         format!("{}-{}-{}", self.state, self.stack, self.release)
     }
 
+    /// Returns the optional checks to run. Other tests run all of them with the stub.
+    fn checks(&self) -> &'static str {
+        if self.stack == "real" {
+            "transfer,failover,restart,restored"
+        } else {
+            "restart"
+        }
+    }
+
     /// Runs `gate` in `work_dir`, and collects all of its reports.
     fn run(&self, work_dir: &Path) -> GateReports {
         let files = ["xml", "html", "output", "summary"]
@@ -268,6 +278,7 @@ impl GateCase {
             .args(["gate", "--state-dir", &self.state])
             .args(["--stack", self.stack])
             .args(["--target", self.release])
+            .args(["--checks", self.checks()])
             .args(["--format", "github"])
             .args(["--junit", junit_file])
             .args(["--html", html_file])
@@ -561,7 +572,14 @@ fn missing_server_is_never_contacted_at_its_real_address() {
     fs::remove_dir_all(state_dir.join("c")).unwrap();
     let image = oracle_image_name();
     let gate = program_with_docker()
-        .args(["gate", "--keep", "--target", "raft:1.7.3", "--state-dir"])
+        .args([
+            "gate",
+            "--keep",
+            "--target",
+            "raft:1.7.3",
+            "--checks=restart",
+        ])
+        .arg("--state-dir")
         .arg(&state_dir)
         .stdout(Stdio::null())
         .spawn()

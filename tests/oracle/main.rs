@@ -34,6 +34,7 @@ mod explain_log_messages;
 mod fsync_order;
 mod gate;
 mod gate_coverage;
+mod gate_defects;
 mod gate_verdicts;
 mod generated_files;
 mod handover;

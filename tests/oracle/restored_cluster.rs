@@ -55,6 +55,7 @@ fn assert_gate_passes(state: &Path, leader: &str) {
             "gate",
             "--target",
             "op-conductor:v0.7.3",
+            "--checks=restart",
             "--format",
             "json",
             "--state-dir",

@@ -209,8 +209,8 @@ const RELEASE_CHECKS: [CheckKind; 17] = [
     CheckKind::Vote,
     CheckKind::Restored,
     CheckKind::Snapshot,
-    CheckKind::CatchUp,
     CheckKind::OwnSnapshot,
+    CheckKind::CatchUp,
     CheckKind::Membership,
 ];
 
@@ -228,8 +228,8 @@ const OPTIONAL_CHECKS: [&str; 20] = [
     "crash",
     "restored",
     "snapshot",
-    "catch-up",
     "own-snapshot",
+    "catch-up",
     "membership",
     "vote",
     "mixed-lead",

@@ -28,8 +28,11 @@ impl CheckContext<'_> {
     /// head can only come from its snapshot.
     pub(super) async fn check_own_snapshot(&mut self) -> CheckResult {
         self.take_snapshots().await?;
-        self.use_raft_settings(RaftSettings::User).await?;
-        Ok("all servers restarted on their own snapshots".to_owned())
+        self.stop_cluster().await?;
+        self.cluster.restart_stubs().await?;
+        self.cluster.start_all().await?;
+        self.expect_recovery("all servers restarted on their own snapshots")
+            .await
     }
 
     /// Makes a follower catch up through a snapshot of a large block.

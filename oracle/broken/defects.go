@@ -1,0 +1,215 @@
+// This file lists the defects. tests/oracle/gate_defects.rs names the check that must detect each one.
+
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// crashBlockCount is more blocks than the gate commits before its soak check.
+	crashBlockCount = 4
+	// generatedLogLen is an upper bound for the entries in a log that has not been used.
+	generatedLogLen = 5
+	requiredFlag    = "--cluster.name=prod"
+	commitMethod    = "conductor_commitUnsafePayload"
+)
+
+var defects = map[string]func(*release){
+	// These releases work, but they are unusual.
+	"no-raft-log": func(r *release) { r.stderr = io.Discard },
+	"requires-flag": func(r *release) {
+		index := slices.Index(r.args, requiredFlag)
+		if index < 0 {
+			log.Fatal("missing ", requiredFlag)
+		}
+		r.args = slices.Delete(r.args, index, index+1)
+	},
+	"commits-large-blocks-slowly": func(r *release) {
+		r.interceptAPI(commitMethod, func(c call) reply {
+			if len(c.Params) > 1<<20 {
+				time.Sleep(3 * time.Second)
+			}
+			return c.forward()
+		})
+	},
+
+	// The process.
+	"exits-at-start":      func(*release) { log.Fatal("cannot start") },
+	"crashes-at-shutdown": func(r *release) { r.afterExit = func() { panic("close of closed channel") } },
+	"crashes-later": func(r *release) {
+		reader, writer := io.Pipe()
+		go crashAfterBlocks(reader)
+		r.stdout = writer
+	},
+	"starts-only-once": func(r *release) {
+		if r.mark("started") {
+			log.Fatal("the directory has been used")
+		}
+	},
+
+	// Storage.
+	"wipes-always": func(r *release) { exitOnError(os.RemoveAll(r.path(""))) },
+	"wipes-once": func(r *release) {
+		if !r.mark("migrated") {
+			exitOnError(os.RemoveAll(r.path("")))
+			r.mark("migrated")
+		}
+	},
+	"wipes-term-once": func(r *release) {
+		if !r.mark("migrated") {
+			exitOnError(os.Remove(r.path(stableFile)))
+		}
+	},
+	"forgets-vote":      func(r *release) { r.deleteVote() },
+	"never-stores-vote": func(r *release) { r.afterExit = r.deleteVote },
+	"loses-entry-in-crash": func(r *release) {
+		if r.hasCrashed() {
+			r.deleteLastEntry()
+		}
+	},
+	"keeps-lock-after-crash": func(r *release) {
+		if r.hasCrashed() {
+			log.Fatal("the directory is locked")
+		}
+	},
+	"needs-file-outside-backup": func(r *release) {
+		if !r.mark("index") && r.lastIndex() > generatedLogLen {
+			log.Fatal("the index file is missing")
+		}
+	},
+
+	// Snapshots.
+	"never-snapshots": func(r *release) { r.setFlag("raft.snapshot-threshold", "1000000") },
+	"never-compacts":  func(r *release) { r.setFlag("raft.trailing-logs", "1000000") },
+	"cannot-start-on-snapshot": func(r *release) {
+		if snapshots, _ := filepath.Glob(r.path("snapshots/*/state.bin")); len(snapshots) > 0 {
+			log.Fatal("cannot restore ", snapshots[0])
+		}
+	},
+	"refuses-snapshots": func(r *release) {
+		r.refuseRaftRequests(func(kind rpcType, _ peer) bool { return kind == installSnapshot })
+	},
+
+	// Elections.
+	"stays-loyal-to-first-leader": func(r *release) {
+		// A transfer of leadership still works, because it skips the pre-vote.
+		var hasFollowed atomic.Bool
+		r.refuseRaftRequests(func(kind rpcType, _ peer) bool {
+			if kind == appendEntries {
+				hasFollowed.Store(true)
+			}
+			return kind == requestPreVote && hasFollowed.Load()
+		})
+	},
+	"refuses-leadership": func(r *release) {
+		r.refuseRaftRequests(func(kind rpcType, _ peer) bool { return kind == timeoutNow })
+	},
+
+	// Mixed releases.
+	"refuses-old-entries":    func(r *release) { r.refuseFromOldRelease(appendEntries) },
+	"refuses-old-transfers":  func(r *release) { r.refuseFromOldRelease(timeoutNow) },
+	"refuses-old-candidates": func(r *release) { r.refuseFromOldRelease(requestPreVote) },
+	"refuses-old-snapshots":  func(r *release) { r.refuseFromOldRelease(installSnapshot) },
+
+	// Health checks.
+	"never-healthy":        func(r *release) { r.setFlag("healthcheck.min-peer-count", "1000") },
+	"never-checks-health":  func(r *release) { r.setFlag("healthcheck.interval", "86400") },
+	"ignores-stalled-head": func(r *release) { r.setFlag("healthcheck.unsafe-interval", "86400") },
+	"ignores-peer-count": func(r *release) {
+		r.interceptOpNode("opp2p_peerStats", func(call) reply { return success(map[string]int{"connected": 9}) })
+	},
+
+	// Control of the sequencer.
+	"starts-paused": func(r *release) { r.setFlag("paused", "true") },
+	"never-stops-sequencer": func(r *release) {
+		r.interceptOpNode("admin_stopSequencer", func(call) reply { return success("0x" + strings.Repeat("0", 64)) })
+	},
+	"drops-unpublished-block": func(r *release) {
+		r.interceptOpNode("", func(c call) reply {
+			switch c.Method {
+			case "admin_postUnsafePayload":
+				return success(nil)
+			case "admin_startSequencer":
+				block, _ := c.send("eth_getBlockByNumber", "latest", false).Result.(map[string]any)
+				return c.send(c.Method, block["hash"])
+			}
+			return c.forward()
+		})
+	},
+
+	// The API.
+	"reports-no-members": func(r *release) {
+		r.interceptAPI("conductor_clusterMembership", func(call) reply { return success([]any{}) })
+	},
+	"rejects-blocks": func(r *release) {
+		r.interceptAPI(commitMethod, func(call) reply { return failure("invalid block") })
+	},
+	"rejects-deposits": func(r *release) {
+		r.rejectBlocks(func(block []byte) bool { return bytes.Contains(block, []byte(`"transactions":["0x7e`)) })
+	},
+	"rejects-large-blocks":         func(r *release) { r.rejectBlocks(func(block []byte) bool { return len(block) > 1<<20 }) },
+	"acknowledges-as-follower":     func(r *release) { r.hideCommitError("node is not the leader") },
+	"acknowledges-without-quorum":  func(r *release) { r.hideCommitError("leadership lost") },
+	"ignores-pause":                func(r *release) { r.ignoreCalls("conductor_pause") },
+	"ignores-promotion":            func(r *release) { r.ignoreCalls("conductor_addServerAsVoter") },
+	"ignores-transfer-to-a-server": func(r *release) { r.ignoreCalls("conductor_transferLeaderToServer") },
+	"proxies-as-follower": func(r *release) {
+		opNode := r.flag("node.rpc")
+		r.interceptAPI("optimism_syncStatus", func(c call) reply {
+			c.upstream = opNode
+			return c.forward()
+		})
+	},
+}
+
+// rejectBlocks makes the commit of a block fail if isRejected returns true for its JSON.
+func (r *release) rejectBlocks(isRejected func(block []byte) bool) {
+	r.interceptAPI(commitMethod, func(c call) reply {
+		if isRejected(c.Params) {
+			return failure("invalid block")
+		}
+		return c.forward()
+	})
+}
+
+// hideCommitError acknowledges a commit that failed with an error that contains text.
+func (r *release) hideCommitError(text string) {
+	r.interceptAPI(commitMethod, func(c call) reply {
+		response := c.forward()
+		if response.Error != nil && strings.Contains(response.Error.Message, text) {
+			return success(nil)
+		}
+		return response
+	})
+}
+
+// ignoreCalls acknowledges the calls of a method without executing them.
+func (r *release) ignoreCalls(method string) {
+	r.interceptAPI(method, func(call) reply { return success(nil) })
+}
+
+// crashAfterBlocks copies op-conductor's log to standard output, and panics once it shows crashBlockCount blocks.
+func crashAfterBlocks(output io.Reader) {
+	blockCount := 0
+	lines := bufio.NewScanner(output)
+	for lines.Scan() {
+		fmt.Println(lines.Text())
+		if strings.Contains(lines.Text(), "applying new unsafe head") {
+			blockCount++
+		}
+		if blockCount == crashBlockCount {
+			panic("index out of range")
+		}
+	}
+}

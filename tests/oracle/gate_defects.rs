@@ -1,0 +1,250 @@
+//! Tests that every check of `gate` can fail. Each broken release of oracle/broken must be rejected
+//! by the check that is meant for it.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+use std::sync::LazyLock;
+
+use op_conductor_init::gate::Image;
+
+use self::Role::{New, Old, Target};
+use crate::common::temp_dir;
+use crate::gate_coverage::{Workspace, checks_with_outcome, run_successfully, verdict};
+
+/// The place of a broken release in a run. The other side of an upgrade is the real v0.9.4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Target,
+    Old,
+    New,
+}
+
+/// A broken release, and the check that must reject it.
+#[derive(Debug, Clone, Copy)]
+struct Defect {
+    /// The name in oracle/broken/defects.go.
+    name: &'static str,
+    role: Role,
+    check: &'static str,
+    /// A part of the verdict.
+    reason: &'static str,
+    /// The flags that enable the check, or that omit an earlier check with the same result.
+    flags: &'static [&'static str],
+}
+
+const fn defect(
+    name: &'static str,
+    role: Role,
+    check: &'static str,
+    reason: &'static str,
+) -> Defect {
+    Defect {
+        name,
+        role,
+        check,
+        reason,
+        flags: &[],
+    }
+}
+
+#[rustfmt::skip]
+const DEFECTS: &[Defect] = &[
+    defect("exits-at-start", Target, "boot", "cannot start"),
+    defect("wipes-always", Target, "first-leader", "did not load its state"),
+    defect("reports-no-members", Target, "members", "has no members"),
+    defect("never-healthy", Target, "health", "did not report healthy"),
+    defect("starts-paused", Target, "sequencing", "no sequencer started"),
+    defect("rejects-blocks", Target, "next-block", "invalid block"),
+    defect("rejects-deposits", Target, "chain", "produced no block").with(&["--stack=real", "--checks=none"]),
+    defect("crashes-later", Target, "soak", "panic: index out of range").with(&["--soak=60s"]),
+    defect("acknowledges-as-follower", Target, "follower", "acknowledged block"),
+    defect("proxies-as-follower", Target, "proxy", "served optimism_syncStatus"),
+    defect("rejects-large-blocks", Target, "large-block", "invalid block"),
+    defect("refuses-leadership", Target, "transfer", "was asked to transfer leadership"),
+    defect("ignores-transfer-to-a-server", Target, "transfer", "was requested"),
+    defect("never-stops-sequencer", Target, "transfer", "has not stopped its sequencer"),
+    defect("ignores-pause", Target, "pause", "while it was paused"),
+    defect("never-checks-health", Target, "unhealthy", "crashed"),
+    defect("ignores-stalled-head", Target, "unhealthy", "stalled"),
+    defect("ignores-peer-count", Target, "unhealthy", "lost its peers"),
+    defect("stays-loyal-to-first-leader", Target, "failover", "no leader was elected"),
+    defect("drops-unpublished-block", Target, "failover", "drops the committed block"),
+    defect("keeps-lock-after-crash", Target, "failover", "the directory is locked"),
+    defect("acknowledges-without-quorum", Target, "quorum", "acknowledged block"),
+    defect("crashes-at-shutdown", Target, "restart", "panic: close of closed channel"),
+    defect("loses-entry-in-crash", Target, "crash", "drops the committed block"),
+    defect("forgets-vote", Target, "vote", "was lost"),
+    defect("never-stores-vote", Target, "vote", "stored their vote"),
+    defect("needs-file-outside-backup", Target, "restored", "index file").with(&["--stack=real", "--checks=transfer,restored"]),
+    defect("never-snapshots", Target, "snapshot", "took no snapshot"),
+    defect("cannot-start-on-snapshot", Target, "own-snapshot", "cannot restore"),
+    defect("never-compacts", Target, "catch-up", "did not compact its log"),
+    defect("refuses-snapshots", Target, "catch-up", "needed a snapshot"),
+    defect("ignores-promotion", Target, "membership", "as a nonvoter instead of a voter"),
+    defect("crashes-at-shutdown", Target, "state-left", "crashed at shutdown").with(&["--checks=none"]),
+    defect("refuses-old-entries", New, "upgrade-1", "did not store block"),
+    defect("refuses-old-transfers", New, "mixed-lead-1", "was requested"),
+    defect("refuses-old-candidates", New, "mixed-vote-1", "no leader was elected"),
+    defect("keeps-lock-after-crash", New, "mixed-vote-2", "the directory is locked"),
+    defect("refuses-old-snapshots", New, "mixed-sync-1", "needed a snapshot"),
+    defect("wipes-always", New, "own-log", "did not load its state").with(&["--checks=own-log"]),
+    defect("wipes-once", New, "own-log", "did not load its state"),
+    defect("wipes-term-once", New, "own-log", "its term went from"),
+    defect("forgets-vote", New, "own-log", "was lost"),
+    defect("never-healthy", New, "new-health", "did not report healthy").with(&["--checks=none"]),
+    defect("never-snapshots", New, "new-snapshot", "took no snapshot").with(&["--checks=snapshot", "--no-rollback"]),
+    defect("starts-only-once", Old, "rollback-1", "has been used").with(&["--checks=none"]),
+    defect("forgets-vote", Old, "rollback-log", "was lost").with(&["--checks=own-log"]),
+];
+
+/// The defects that every extended run tests, each with only its own check. None of them has to
+/// wait for a timeout.
+const SAMPLE: [(&str, &str); 5] = [
+    ("acknowledges-as-follower", "follower"),
+    ("drops-unpublished-block", "failover"),
+    ("loses-entry-in-crash", "crash"),
+    ("forgets-vote", "vote"),
+    ("wipes-term-once", "own-log"),
+];
+
+/// The checks that judge the state or Docker, and not a release.
+const CHECKS_WITHOUT_DEFECT: [&str; 2] = ["state", "clean-up"];
+
+impl Defect {
+    const fn with(self, flags: &'static [&'static str]) -> Defect {
+        Defect { flags, ..self }
+    }
+
+    /// Runs `gate` with the additional `flags`, and asserts that the defect's check fails.
+    fn assert_detected(&self, flags: &[&str]) {
+        let release = BrokenRelease::build(self.name);
+        let job = match self.role {
+            Target => format!("--target={}", release.image),
+            Old => format!("--upgrade={}..v0.9.4", release.image),
+            New => format!("--upgrade=v0.9.4..{}", release.image),
+        };
+        let args = [&[job.as_str()], self.flags, flags].concat();
+        let report = Workspace::new(&["a", "b", "c"]).run_gate_json(&args, 1);
+        let verdict = verdict(&report);
+        assert_eq!(
+            checks_with_outcome(&report, "failed"),
+            [self.check],
+            "{verdict}"
+        );
+        assert!(verdict.contains(self.reason), "{verdict}");
+        assert_eq!(report["targets"][0]["fault"], "release");
+    }
+}
+
+/// The program in oracle/broken, which selects its defect at run time.
+static WRAPPER: LazyLock<Vec<u8>> = LazyLock::new(|| {
+    let directory = temp_dir();
+    let path = directory.path().join("broken");
+    run_successfully(
+        Command::new("go")
+            .current_dir(env!("CARGO_MANIFEST_DIR"))
+            .args([
+                "build",
+                "-C",
+                "oracle",
+                "-trimpath",
+                "-buildvcs=false",
+                "-o",
+            ])
+            .arg(&path)
+            .arg("./broken")
+            .env("CGO_ENABLED", "0")
+            .env("GOOS", "linux"),
+    );
+    fs::read(path).unwrap()
+});
+
+/// An image of v0.9.4 with one defect. It is removed when this value is dropped.
+pub(crate) struct BrokenRelease {
+    pub image: String,
+}
+
+impl BrokenRelease {
+    /// Builds the image. `defect` is a name that oracle/broken knows.
+    pub(crate) fn build(defect: &str) -> BrokenRelease {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let base = runtime
+            .block_on(Image::for_target(&"v0.9.4".parse().unwrap(), &|_| ()))
+            .unwrap()
+            .name;
+        let context = temp_dir();
+        let wrapper_path = context.path().join("broken");
+        fs::write(&wrapper_path, &*WRAPPER).unwrap();
+        fs::set_permissions(wrapper_path, Permissions::from_mode(0o755)).unwrap();
+        let dockerfile =
+            format!("FROM {base}\nCOPY broken /broken\nENTRYPOINT [\"/broken\", \"{defect}\"]\n");
+        fs::write(context.path().join("Dockerfile"), dockerfile).unwrap();
+        let image = format!("op-conductor-init/broken:{defect}-{}", std::process::id());
+        run_successfully(
+            Command::new("docker")
+                .args(["build", "--quiet", "--tag", &image])
+                .arg(context.path()),
+        );
+        BrokenRelease { image }
+    }
+}
+
+impl Drop for BrokenRelease {
+    fn drop(&mut self) {
+        // Parent layers may be shared with the image of a test that is still running.
+        let _ = Command::new("docker")
+            .args(["rmi", "--no-prune", &self.image])
+            .output();
+    }
+}
+
+#[test]
+fn every_check_has_a_defect() {
+    let reference = include_str!("../../docs/reference/gate-checks.md");
+    let checks = reference
+        .lines()
+        .filter_map(|line| line.strip_prefix("## ")?.split_once(": "));
+    for (check, _title) in checks {
+        let has_defect = DEFECTS
+            .iter()
+            .any(|defect| defect.check == check || defect.check == format!("{check}-1"));
+        assert!(
+            has_defect || CHECKS_WITHOUT_DEFECT.contains(&check),
+            "{check}"
+        );
+    }
+}
+
+#[test]
+fn sampled_defects_fail_their_checks() {
+    for (name, check) in SAMPLE {
+        let defect = DEFECTS
+            .iter()
+            .find(|defect| defect.name == name && defect.check == check)
+            .unwrap();
+        defect.assert_detected(&["--checks", check]);
+    }
+}
+
+#[test]
+#[ignore = "takes about an hour; run `just gate-defects`"]
+fn every_defect_fails_its_check() {
+    let selection = std::env::var("DEFECTS").unwrap_or_default();
+    let mut selected = DEFECTS.to_vec();
+    if !selection.is_empty() {
+        selected.retain(|defect| selection.split(',').any(|name| name == defect.name));
+    }
+    assert!(!selected.is_empty(), "DEFECTS names no defect: {selection}");
+
+    let mut missed = Vec::new();
+    for defect in selected {
+        let result = std::panic::catch_unwind(|| defect.assert_detected(&["--timeout=30s"]));
+        let outcome = if result.is_ok() { "detected" } else { "MISSED" };
+        println!("{outcome}: {} in {}", defect.name, defect.check);
+        if result.is_err() {
+            missed.push(defect);
+        }
+    }
+    assert!(missed.is_empty(), "{missed:#?}");
+}
