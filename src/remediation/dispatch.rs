@@ -103,7 +103,7 @@ pub(crate) fn plan_repair(
     }
     steps.extend(state_repair.steps);
     for step in fallback_steps {
-        steps.push(step.only_if(Condition::SalvageReportsLoss).optional());
+        steps.push(step.only_if(Condition::SalvageReportsLoss));
     }
     if !recommendation.unresolved.is_empty() {
         steps.push(RepairStep::new(Inspection::VerifyUnresolved {

@@ -319,8 +319,7 @@ fn state_below_mounted_volumes_is_suggested_as_the_path() {
     }
 
     let (code, _, stderr) = run_in(cluster.path(), &["verify", "volumes"]);
-    let command =
-        "verify --state-dir volumes/a/raft --state-dir volumes/b/raft --state-dir volumes/c/raft";
+    let command = "verify volumes/a/raft volumes/b/raft volumes/c/raft";
     assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains(command), "{stderr}");
 }

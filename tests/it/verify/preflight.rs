@@ -402,7 +402,7 @@ fn volume_filled_by_free_pages_is_no_error_and_compaction_is_advised() {
     let [_, in_use] = verify_on_full_volume(&cluster, "--preflight");
     assert_eq!(finding_labels(&in_use, "error"), [""; 0]);
     assert!(
-        steps_text(&in_use).contains("compact --state-dir full/a --output-dir OTHER-DISK && cp "),
+        steps_text(&in_use).contains("compact full/a --output-dir OTHER-DISK && cp "),
         "{in_use:#}"
     );
 }

@@ -524,10 +524,7 @@ fn plan_is_dropped_if_servers_advanced_after_it_was_made() {
             format!("{CLUSTER_ADVANCED_AFTER_PLAN} c")
         ]
     );
-    assert_eq!(
-        commands(&report),
-        ["op-conductor-init verify --state-dir ."]
-    );
+    assert_eq!(commands(&report), ["op-conductor-init verify ."]);
 }
 
 #[test]
@@ -570,8 +567,7 @@ fn plan_is_applied_again_to_a_broken_initial_leader() {
     fs::remove_file(cluster.path().join("a").join(STABLE_FILE)).unwrap();
     for flags in [&[][..], &["--expect", "plan.json"]] {
         let (code, report) = verify_json(cluster.path(), ".", flags);
-        let reapply =
-            "mv ./a ./.a-old && op-conductor-init recover apply plan.json --state-dir . --only a";
+        let reapply = "mv ./a ./.a-old && op-conductor-init recover apply plan.json . --only a";
         assert_eq!(code, 1, "{}", steps_text(&report));
         assert!(
             steps_text(&report).contains(reapply),

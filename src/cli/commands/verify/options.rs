@@ -58,7 +58,7 @@ pub(crate) struct CheckOptions {
     fail_on: FailOn,
 
     /// Also show each server's address, vote and log range, the startup forecast, all findings,
-    /// and optional steps
+    /// optional steps, and every branch of the repair
     #[arg(long)]
     verbose: bool,
 

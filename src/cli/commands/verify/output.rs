@@ -123,6 +123,7 @@ pub(super) fn write_outcome(
         let next_steps = outcome.plan.to_text(Verbosity::Normal);
         let full_report = join_sections([
             outcome.files_text(&headline, Verbosity::Verbose),
+            outcome.plan.to_text(Verbosity::Verbose),
             outcome.clusters_text(Verbosity::Verbose),
         ]);
         write_report(

@@ -26,7 +26,7 @@ impl VerifyCommand<'_> {
     pub(crate) fn without_flags(&self) -> String {
         let mut command = "op-conductor-init verify".to_owned();
         for dir in self.state_dirs {
-            command += &format!(" --state-dir {}", shell_quote_path(dir));
+            command += &format!(" {}", shell_quote_path(dir));
         }
         command
     }

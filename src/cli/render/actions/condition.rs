@@ -72,3 +72,35 @@ pub(super) fn describe(condition: &Condition) -> String {
         Condition::ClusterHasNoLeader => "the cluster cannot keep a leader".to_owned(),
     }
 }
+
+/// Returns what the steps under this condition do, if they are a fallback. A fallback is a branch
+/// that discards more than an earlier branch of the same repair.
+pub(super) fn summarize_fallback(condition: &Condition) -> Option<&'static str> {
+    match condition {
+        Condition::ServersLost { .. } => Some("rebuild the cluster"),
+        Condition::OldAddressesUnavailable
+        | Condition::ClusterHasNoLeader
+        | Condition::RollbackWanted
+        | Condition::ClientsOnOtherFork => Some("recover the cluster"),
+        Condition::AddressWrongOrVotersLost { .. } => Some("undo the membership change"),
+        Condition::SalvageReportsLoss => Some("replace the corrupt state"),
+        Condition::SingleChain => Some("merge the clusters"),
+        Condition::PlanRefused => Some("create a new plan"),
+        // These begin the branch that discards least.
+        Condition::ServersAvailable { .. }
+        | Condition::AnyVoterAvailable { .. }
+        | Condition::ClusterHasLeader
+        // The repair has no other branch with steps, or none that discards less.
+        | Condition::DiskLost { .. }
+        | Condition::DiskLostAndOthersRunning { .. }
+        | Condition::ServerRemoteOrLost { .. }
+        | Condition::AddingServer { .. }
+        | Condition::ServerAtAddress { .. }
+        | Condition::AddressesChanged
+        | Condition::DirectoryIsCopy { .. }
+        | Condition::DirectoryBelongsToMember { .. }
+        | Condition::ReplacedByMistake
+        | Condition::RunsOnThisVolume
+        | Condition::NoOtherSequencer => None,
+    }
+}

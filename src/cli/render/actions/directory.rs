@@ -185,7 +185,7 @@ fn rename_and_restart(
 
 fn compact_in_place_command(state_dir: Option<&Path>) -> String {
     format!(
-        "op-conductor-init compact --in-place --state-dir {}",
+        "op-conductor-init compact {} --in-place",
         dir_or_placeholder(state_dir)
     )
 }
@@ -202,7 +202,7 @@ fn compact_via_other_volume(dir: &ServerDir, used_len: u64, file_len: u64) -> In
         format_bytes(file_len)
     );
     let path = shell_quote_path(&dir.path);
-    let compact = format!("op-conductor-init compact --state-dir {path} --output-dir OTHER-DISK");
+    let compact = format!("op-conductor-init compact {path} --output-dir OTHER-DISK");
     let copy_back = format!("cp OTHER-DISK/{}/raft-log.db {path}", shell_quote(&dir.id));
     stop_and_run(dir, text, &format!("{compact} && {copy_back} && sync"))
 }
@@ -271,7 +271,7 @@ fn cut_log(dir: &ServerDir, index: Index) -> Instruction {
         one_line(&dir.id)
     );
     let command = format!(
-        "op-conductor-init log cut --state-dir {} --after {} --allow {}",
+        "op-conductor-init log cut {} --after {} --allow {}",
         shell_quote_path(&dir.path),
         index.0.saturating_sub(1),
         FindingId::CutMayLoseEntries.code()

@@ -41,10 +41,7 @@ pub(super) fn render(inspection: &Inspection, verify_command: &VerifyCommand<'_>
         ),
         Inspection::VerifySalvagedState => Instruction::with_command(
             "Verify the salvaged state, and follow the steps in the output.",
-            format!(
-                "op-conductor-init verify --state-dir {}",
-                salvage_output_dir()
-            ),
+            format!("op-conductor-init verify {}", salvage_output_dir()),
         ),
         Inspection::VerifyBackup { backup } => Instruction::with_command(
             "Find out which files of the backup have changed.",
@@ -154,7 +151,8 @@ fn rule_out_cause(cause: &Cause) -> String {
             "If the state of {servers} was copied while the servers were running, or at different \
              times, the servers may be healthy. In that case, copy it again with \
              `op-conductor-init backup`, which is safe on running servers, and verify the backup. \
-             Continue only if you checked the original directories."
+             A copy can have errors that its server does not have, so continue only if `verify` \
+             ran on the servers' own directories."
         ),
         Cause::WrittenByOthers { .. } => format!(
             "Check whether another cluster has a member at the address of {servers}. If so, first \
@@ -168,8 +166,8 @@ fn rule_out_cause(cause: &Cause) -> String {
         ),
         Cause::OfOtherChain { .. } => format!(
             "If the state of {servers} was copied from another chain or site, replace it with the \
-             correct copy and run `verify` again. Continue only if you checked the original \
-             directories."
+             correct copy and run `verify` again. Continue only if `verify` ran on the servers' \
+             own directories, and not on copies."
         ),
         Cause::RunElsewhere { .. } => format!(
             "If op-conductor for {servers} runs on other hosts, the local directories are unused \

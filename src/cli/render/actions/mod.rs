@@ -25,7 +25,7 @@ use step::{RpcCall, condition_prefix};
 
 use super::text::{paragraph, wrap};
 use crate::cli::render::verbosity::Verbosity;
-use crate::remediation::{Action, RepairPlan, RepairStep};
+use crate::remediation::{Action, Condition, Inspection, RepairPlan, RepairStep};
 
 /// Indentation of the continuation lines of a numbered step.
 const STEP_INDENT: usize = 5;
@@ -65,7 +65,8 @@ impl RenderedPlan {
     /// Returns the situation and the numbered steps. A condition is stated once, above the steps
     /// that it applies to.
     ///
-    /// At normal detail, optional steps are left out. The text is empty if no step remains.
+    /// At normal detail, optional steps are left out, and each fallback takes one line. The text is
+    /// empty if no step remains.
     pub(crate) fn to_text(&self, verbosity: Verbosity) -> String {
         let steps: Vec<&RenderedStep> = self
             .steps
@@ -85,21 +86,34 @@ impl RenderedPlan {
         };
 
         let mut number = 0;
-        for group in steps.chunk_by(|left, right| left.condition() == right.condition()) {
-            match group[0].condition() {
-                Some(condition) => text += &paragraph(condition_prefix(condition).trim_end()),
-                None if number > 0 => text += "In all cases:\n",
-                None => {}
+        let mut last_condition = None;
+        let mut last_fallback = None;
+        for step in steps {
+            if verbosity == Verbosity::Normal
+                && let Some(fallback) = &step.fallback_line
+            {
+                if last_fallback != Some(fallback) {
+                    text += &wrap("", 2, fallback);
+                }
+                last_fallback = Some(fallback);
+                continue;
             }
-            for step in group {
-                number += 1;
-                text += &wrap(
-                    &format!("{number:>3}. "),
-                    STEP_INDENT,
-                    step.text_without_condition(),
-                );
-                text += &step.command_lines(COMMAND_INDENT);
+
+            // After the line of a fallback, a step would seem to belong to that fallback.
+            if last_fallback.take().is_some() || step.condition() != last_condition {
+                text += &match step.condition() {
+                    Some(condition) => paragraph(condition_prefix(condition).trim_end()),
+                    None => "In all cases:\n".to_owned(),
+                };
             }
+            last_condition = step.condition();
+            number += 1;
+            text += &wrap(
+                &format!("{number:>3}. "),
+                STEP_INDENT,
+                step.text_without_condition(),
+            );
+            text += &step.command_lines(COMMAND_INDENT);
         }
         text
     }
@@ -111,6 +125,10 @@ fn render_step(step: &RepairStep, verify_command: &VerifyCommand<'_>) -> Rendere
         .with_started_servers(step.action.started_servers());
     let mut rendered = RenderedStep::new(ids::action_id(&step.action), instruction);
     rendered.is_optional = step.is_optional;
+    // A harmless cause makes the whole repair unnecessary, so its check is always printed.
+    if !matches!(step.action, Action::Inspect(Inspection::RuleOutCause(_))) {
+        rendered.fallback_line = fallback_line(&step.conditions);
+    }
 
     for condition in step.conditions.iter().rev() {
         rendered = rendered.with_condition(
@@ -123,6 +141,20 @@ fn render_step(step: &RepairStep, verify_command: &VerifyCommand<'_>) -> Rendere
         rendered.text = condition_prefix(condition) + rendered.text_without_condition();
     }
     rendered
+}
+
+/// Returns the line that replaces the steps with these `conditions`, if they belong to a fallback.
+/// Branches within the fallback share its line.
+fn fallback_line(conditions: &[Condition]) -> Option<String> {
+    let mut clauses = Vec::new();
+    for condition in conditions {
+        clauses.push(condition::describe(condition));
+        if let Some(summary) = condition::summarize_fallback(condition) {
+            let prefix = condition_prefix(&clauses.join(", and "));
+            return Some(format!("{prefix}{summary} (--verbose shows how)."));
+        }
+    }
+    None
 }
 
 fn render_action(action: &Action, verify_command: &VerifyCommand<'_>) -> Instruction {
@@ -142,7 +174,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::remediation::{Condition, Inspection, LeaderRpc, MembershipAction, Situation};
+    use crate::remediation::{LeaderRpc, MembershipAction, Situation};
+    use crate::verify::Cause;
 
     /// Renders a plan in which each action is conditional on the loss of each of `lost_servers`.
     fn render_if_lost(lost_servers: &[&str], actions: Vec<Action>) -> RenderedPlan {
@@ -182,6 +215,23 @@ mod tests {
         assert_eq!(steps[0]["only_if"], expected);
     }
 
+    #[test]
+    fn check_for_a_harmless_cause_is_printed_although_its_branch_is_not() {
+        let cause = Cause::CopiedInPart {
+            servers: vec!["a".to_owned()],
+        };
+        let actions = vec![
+            Inspection::RuleOutCause(cause).into(),
+            Inspection::VerifyAgain.into(),
+            Inspection::VerifyAgain.into(),
+        ];
+        let text = render_if_lost(&["c"], actions).to_text(Verbosity::Normal);
+
+        assert!(text.contains("1. Check whether"), "{text}");
+        assert!(!text.contains("op-conductor-init verify"), "{text}");
+        assert_eq!(text.matches("--verbose").count(), 1, "{text}");
+    }
+
     /// A script that ignores conditions must find nothing to run, or it could harm a healthy
     /// cluster.
     #[test]
@@ -209,7 +259,7 @@ mod tests {
             "Only if c is lost: Remove server c from the cluster."
         );
 
-        let text = plan.to_text(Verbosity::Normal);
+        let text = plan.to_text(Verbosity::Verbose);
         assert_eq!(text.matches("c is lost").count(), 1, "{text}");
         assert!(
             text.find("c is lost") < text.find("op-conductor-init verify"),

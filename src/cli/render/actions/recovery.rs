@@ -140,7 +140,7 @@ pub(super) fn render(action: &RecoveryAction, verify_command: &VerifyCommand<'_>
 
 fn salvage_command(dir: &ServerDir) -> String {
     format!(
-        "op-conductor-init salvage --state-dir {} --output-dir {}",
+        "op-conductor-init salvage {} --output-dir {}",
         shell_quote_path(&dir.path),
         salvage_output_dir()
     )
@@ -311,7 +311,7 @@ fn apply_same_plan(state_dir: Option<&Path>, servers: &[String]) -> Instruction 
 /// Returns a `recover apply` command. `plan_file` is already quoted.
 fn apply_command(plan_file: &str, state_dir: Option<&Path>, only_server: Option<&str>) -> String {
     format!(
-        "op-conductor-init recover apply {plan_file} --state-dir {}{}",
+        "op-conductor-init recover apply {plan_file} {}{}",
         dir_or_placeholder(state_dir),
         only_flag_suffix(only_server)
     )

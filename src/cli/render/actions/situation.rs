@@ -79,8 +79,7 @@ pub(super) fn describe(situation: &Situation) -> String {
         ),
         Situation::CorruptWithoutLoss { servers } => format!(
             "The data of {} appears to be intact, so `salvage` can repair the corruption. If \
-             `salvage` reports possible data loss, it changes nothing, and `verify --verbose` \
-             shows the steps for that case.",
+             `salvage` reports possible data loss, it changes nothing.",
             ids_with_noun(servers)
         ),
         Situation::TooLargeToMap { servers } => format!(

@@ -90,6 +90,9 @@ pub(crate) struct RenderedStep {
     /// Whether only `--verbose` and the JSON output show the step.
     #[serde(skip)]
     pub(super) is_optional: bool,
+    /// The line that the text has in place of this step's branch, unless `--verbose` is given.
+    #[serde(skip)]
+    pub(super) fallback_line: Option<String>,
 }
 
 /// An operation that is safe only if its condition is true.
@@ -131,6 +134,7 @@ impl RenderedStep {
             operation: instruction.operation,
             only_if: None,
             is_optional: false,
+            fallback_line: None,
         }
     }
 

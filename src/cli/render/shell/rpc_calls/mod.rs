@@ -144,8 +144,10 @@ pub(crate) fn direct_replay_blocks_command(
 /// loop.
 fn replay_blocks(curl: &str, quoted_dir: &str, first_block: u64, node: &str) -> String {
     let node = quote_address(node);
+    // Without a slash, `log` could treat the directory as an index or as one of its subcommands.
+    let prefix = if quoted_dir.contains('/') { "" } else { "./" };
     format!(
-        r#"(op-conductor-init log --state-dir {quoted_dir} --block {first_block}.. --payload --format json || echo '{{}}') |
+        r#"(op-conductor-init log {prefix}{quoted_dir} --block {first_block}.. --payload --format json || echo '{{}}') |
 (while read -r b; do b=$(printf %s "$b" | jq -c '{{jsonrpc:"2.0",id:1,
   method:"admin_postUnsafePayload",params:[.payload // error]}}') &&
 printf %s "$b" | {curl} -d @- {node} |
