@@ -186,9 +186,17 @@ impl LogChecker {
             return;
         };
         if last.0.checked_add(1) != Some(index.0) {
-            let message = format!(
-                "the log has a gap after index {last}, so Raft panics with \"log not found\""
-            );
+            // In a corrupt page, the keys need not increase.
+            let gap = match index.0.saturating_sub(last.0) {
+                0 | 1 => format!("the log has a gap after index {last}"),
+                2 => format!("the log has a gap (entry {} is missing)", last.0 + 1),
+                _ => format!(
+                    "the log has a gap (entries {} to {} are missing)",
+                    last.0 + 1,
+                    index.0 - 1
+                ),
+            };
+            let message = format!("{gap}, so Raft panics with \"log not found\"");
             self.add_finding(index, FindingId::LogGap, Severity::Error, message);
         }
         if term < previous_term {

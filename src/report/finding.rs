@@ -161,6 +161,11 @@ impl Finding {
         self.severity == Severity::Error && self.kind().is_some_and(property)
     }
 
+    /// Returns whether the finding is an error in the pages or the entries of a database.
+    pub(crate) fn is_corrupt_database(&self) -> bool {
+        self.is_error_that(|id| id.is_about_pages() || id.category() == Category::RaftStore)
+    }
+
     /// Sets the id of the affected server.
     #[doc(hidden)]
     #[must_use]

@@ -8,8 +8,8 @@ use super::snapshot_repair::RebuiltFile;
 use crate::bolt::{Check, Problem};
 use crate::raft::Index;
 use crate::report::{Category, Finding, FindingId, Severity};
+use crate::state::corruption_finding;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
-use crate::state::{corruption_finding, describe_corruption};
 
 /// Number of problems that are shown for each database. Beyond it, only the first of each id is
 /// shown.
@@ -68,15 +68,15 @@ pub(super) fn losses_from_corruption(check: &Check) -> Vec<Finding> {
         }
     }
 
-    if let Some((first, others)) = tree_problems.split_first() {
-        let mut message = format!(
-            "the current database version is corrupt: {}",
-            describe_corruption(first)
+    if let Some(first) = tree_problems.first() {
+        // The problems have findings of their own, so this one only states their effect.
+        let location = first
+            .page
+            .map_or_else(String::new, |page| format!(", first on page {page}"));
+        let message = format!(
+            "the current database version is corrupt{location}, so data of the last transaction \
+             may be missing"
         );
-        let further_count = others.len() as u64 + check.omitted;
-        if further_count > 0 {
-            message.push_str(&format!(". Further problems: {further_count}"));
-        }
         losses.push(Finding::error(FindingId::SalvageLastStateCorrupt, message));
     } else if check.omitted > 0 {
         let message = "the current database version may be corrupt, because the file has too many \

@@ -62,7 +62,7 @@ pub enum ProblemKind {
     MetaHeader { slot: usize, id: PageId, flags: u16 },
     #[error("the file is truncated ({file_len} of {needed} bytes)")]
     Truncated { needed: u64, file_len: u64 },
-    #[error("the freelist is corrupt: {0}")]
+    #[error("the freelist is corrupt ({0})")]
     Freelist(PageError),
     #[error(
         "the freelist contains the invalid page id {id} (expected at least 2 and less than \

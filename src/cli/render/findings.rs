@@ -1,8 +1,207 @@
 //! Renders findings as text, in the style of compiler diagnostics.
+//!
+//! One corrupt page can cause hundreds of findings, so the text has one finding for each page and
+//! counts the others. JSON and `verify --verbose` list them all.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::output::set_quiet_summary;
-use super::text::{name_list, wrap};
-use crate::report::{Finding, FindingId, Severity};
+use super::text::{name_list, pluralize, wrap};
+use crate::report::{Category, Finding, FindingId, Severity};
+
+/// Maximum number of corrupt pages of one file that are described. The others are only named.
+const MAX_PAGES_PER_FILE: usize = 3;
+/// Maximum number of findings with one id that are shown for the entries of one file.
+const MAX_ENTRY_FINDINGS_PER_ID: usize = 3;
+/// Findings that explain all other corruption of the same file, because the file is empty,
+/// unreadable or truncated.
+const ROOT_CAUSES: [FindingId; 4] = [
+    FindingId::EmptyFile,
+    FindingId::NoValidMeta,
+    FindingId::FileTruncated,
+    FindingId::DatabaseCopiedAsText,
+];
+
+/// A list of findings, divided into those that the text shows and those that it only counts.
+pub(crate) struct AbridgedFindings {
+    /// The findings to print, in their original order.
+    pub shown: Vec<Finding>,
+    pub omitted: Vec<Finding>,
+}
+
+impl AbridgedFindings {
+    /// Groups the findings about corruption by page. All other findings are shown.
+    pub(crate) fn new<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> AbridgedFindings {
+        let findings: Vec<&Finding> = findings.into_iter().collect();
+        let mut files: BTreeMap<_, FileCorruption> = BTreeMap::new();
+        for finding in &findings {
+            files
+                .entry(server_and_file(finding))
+                .or_default()
+                .add(finding);
+        }
+
+        let mut shown = Vec::new();
+        let mut omitted = Vec::new();
+        for finding in findings {
+            let file = files.entry(server_and_file(finding)).or_default();
+            match file.select(finding) {
+                Some(finding) => shown.push(finding),
+                None => omitted.push(finding.clone()),
+            }
+        }
+        AbridgedFindings { shown, omitted }
+    }
+
+    /// Renders a line that counts the omitted findings, if there are any. `instruction` says how to
+    /// see them, as in "Add --verbose".
+    pub(crate) fn omitted_note(&self, instruction: &str) -> String {
+        if self.omitted.is_empty() {
+            return String::new();
+        }
+        let count = pluralize(
+            self.omitted.len() as u64,
+            "related finding",
+            "related findings",
+        );
+        let ids: BTreeSet<&str> = self.omitted.iter().map(|finding| finding.id).collect();
+        let ids = name_list(&Vec::from_iter(ids));
+        wrap("", 2, &format!("{instruction} to see {count} ({ids})."))
+    }
+}
+
+/// Returns the server and the file that a finding is about.
+fn server_and_file(finding: &Finding) -> (Option<&str>, Option<&str>) {
+    (finding.place.node.as_deref(), finding.place.file.as_deref())
+}
+
+/// How a finding relates to the corruption of its file. A later variant can be a consequence of an
+/// earlier one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum CorruptionLevel {
+    /// The whole file is unusable.
+    File,
+    Page,
+    /// Pages that no tree leads to, such as the children of a corrupt page.
+    LeakedPages,
+    /// The keys and values that were read from the pages.
+    Entry,
+}
+
+impl CorruptionLevel {
+    /// Returns the level of a finding, or `None` if the finding is not about a file's content.
+    fn from_finding(finding: &Finding) -> Option<CorruptionLevel> {
+        let id = finding.kind()?;
+        finding.place.file.as_ref()?;
+        if ROOT_CAUSES.contains(&id) {
+            Some(CorruptionLevel::File)
+        } else if id == FindingId::PagesLeaked {
+            Some(CorruptionLevel::LeakedPages)
+        } else if id.is_about_pages() {
+            Some(CorruptionLevel::Page)
+        } else if matches!(
+            id.category(),
+            Category::RaftStore | Category::BlockHash | Category::Summary
+        ) {
+            Some(CorruptionLevel::Entry)
+        } else {
+            None
+        }
+    }
+}
+
+/// The corruption of one file, and the part of it that has been selected for the text.
+#[derive(Default)]
+struct FileCorruption {
+    /// The highest severity at each level.
+    severities: BTreeMap<CorruptionLevel, Severity>,
+    /// The highest severity on each corrupt page.
+    pages: BTreeMap<u64, Severity>,
+    /// Whether a page that holds keys and values is corrupt, and not only the bookkeeping.
+    has_corrupt_content: bool,
+    /// Whether an entry that was read is invalid. Its key may then be garbage too.
+    has_invalid_entry: bool,
+    /// The fix for the corrupt pages, which only one of their findings has.
+    hint: Option<String>,
+    selected_pages: BTreeSet<u64>,
+    selected_entry_counts: BTreeMap<&'static str, usize>,
+}
+
+impl FileCorruption {
+    fn add(&mut self, finding: &Finding) {
+        let Some(level) = CorruptionLevel::from_finding(finding) else {
+            return;
+        };
+        let worst = self.severities.entry(level).or_insert(finding.severity);
+        *worst = finding.severity.max(*worst);
+        self.has_corrupt_content |= finding.is_in(Category::BoltContent);
+        self.has_invalid_entry |= level == CorruptionLevel::Entry && !finding.is(FindingId::LogGap);
+        if level == CorruptionLevel::Page
+            && let Some(page) = finding.place.page
+        {
+            let worst = self.pages.entry(page).or_insert(finding.severity);
+            *worst = finding.severity.max(*worst);
+            self.hint = self.hint.take().or_else(|| finding.hint.clone());
+        }
+    }
+
+    /// Returns the finding as the text shows it, or `None` if another finding covers it.
+    fn select(&mut self, finding: &Finding) -> Option<Finding> {
+        let Some(level) = CorruptionLevel::from_finding(finding) else {
+            return Some(finding.clone());
+        };
+        // A gap between valid entries tells the operator which entries the corrupt pages held.
+        let names_lost_entries = finding.is(FindingId::LogGap) && !self.has_invalid_entry;
+        if self.is_consequence(level, finding.severity) && !names_lost_entries {
+            return None;
+        }
+        match (level, finding.place.page) {
+            (CorruptionLevel::Page, Some(page)) => self.select_page(finding, page),
+            (CorruptionLevel::Entry, _) => {
+                let count = self.selected_entry_counts.entry(finding.id).or_default();
+                *count += 1;
+                (*count <= MAX_ENTRY_FINDINGS_PER_ID).then(|| finding.clone())
+            }
+            _ => Some(finding.clone()),
+        }
+    }
+
+    /// Returns whether a finding at an earlier level explains one at `level`. A milder finding
+    /// explains nothing, so that a warning never hides an error.
+    fn is_consequence(&self, level: CorruptionLevel, severity: Severity) -> bool {
+        self.severities.range(..level).any(|(cause, worst)| {
+            // A corrupt freelist or older meta page leaves the entries as they are.
+            let can_cause = *cause == CorruptionLevel::File
+                || level == CorruptionLevel::LeakedPages
+                || self.has_corrupt_content;
+            can_cause && *worst >= severity
+        })
+    }
+
+    /// Selects the first of the most severe findings of a page, for the worst few pages. The last
+    /// selected finding names the remaining pages, and has the fix.
+    fn select_page(&mut self, finding: &Finding, page: u64) -> Option<Finding> {
+        let mut ranked: Vec<u64> = self.pages.keys().copied().collect();
+        ranked.sort_by_key(|page| Reverse(self.pages[page]));
+        let (described, others) = ranked.split_at(ranked.len().min(MAX_PAGES_PER_FILE));
+        if !described.contains(&page)
+            || finding.severity < self.pages[&page]
+            || !self.selected_pages.insert(page)
+        {
+            return None;
+        }
+
+        let mut finding = finding.clone();
+        let is_last = self.selected_pages.len() == described.len();
+        finding.hint = if is_last { self.hint.take() } else { None };
+        if is_last && !others.is_empty() {
+            let others: Vec<String> = others.iter().map(u64::to_string).collect();
+            finding.message += &format!(". Other corrupt pages: {}", name_list(&others));
+        }
+        Some(finding)
+    }
+}
 
 /// Findings that differ only in their server.
 struct FindingGroup {
@@ -35,8 +234,19 @@ impl FindingGroup {
     }
 }
 
-/// Renders findings. Those that differ only in their server are merged into one.
+/// Renders findings, with corruption grouped by page. The text ends with an empty line.
 pub(crate) fn findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
+    let abridged = AbridgedFindings::new(findings);
+    let mut text = all_findings_text(&abridged.shown);
+    if !abridged.omitted.is_empty() {
+        text += &abridged.omitted_note("Run `verify --verbose`");
+        text += "\n";
+    }
+    text
+}
+
+/// Renders every finding. Those that differ only in their server are merged into one.
+pub(crate) fn all_findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
     let mut groups: Vec<FindingGroup> = Vec::new();
     for mut finding in findings.into_iter().cloned() {
         let server = finding.place.node.take();
@@ -59,7 +269,14 @@ pub(crate) fn finding_text(finding: &Finding) -> String {
     let mut headline = format!("{}[{}]: ", finding.severity, finding.id);
     let location = finding.place.to_string();
     if !location.is_empty() {
-        headline += &format!("{location}: ");
+        // The message about a page begins with that page, which continues the location.
+        let separator = if finding.place.page.is_some() {
+            ", "
+        } else {
+            ": "
+        };
+        headline += &location;
+        headline += separator;
     }
     headline += &finding.message;
     if finding.count > 1 {
@@ -110,5 +327,66 @@ pub(crate) fn set_quiet_findings<'a>(
     let worst = most_severe(findings);
     if !worst.is_empty() {
         set_quiet_summary(findings_text(&worst) + verdict_line);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn in_log(id: FindingId, severity: Severity, page: Option<u64>) -> Finding {
+        let mut finding = Finding::with_severity(id, severity, "wrong")
+            .in_node("a")
+            .in_file("raft-log.db");
+        finding.place.page = page;
+        finding
+    }
+
+    fn shown_ids(findings: &[Finding]) -> Vec<FindingId> {
+        let abridged = AbridgedFindings::new(findings);
+        assert_eq!(
+            abridged.shown.len() + abridged.omitted.len(),
+            findings.len()
+        );
+        abridged.shown.iter().filter_map(Finding::kind).collect()
+    }
+
+    #[test]
+    fn page_is_shown_once_with_its_most_severe_finding() {
+        let findings = [
+            in_log(FindingId::PageInUseAndFree, Severity::Note, Some(7)),
+            in_log(FindingId::KeysUnsorted, Severity::Error, Some(7)),
+            in_log(FindingId::KeyEmpty, Severity::Error, Some(7)),
+            in_log(FindingId::PagesLeaked, Severity::Error, Some(8)),
+            in_log(FindingId::EntryUndecodable, Severity::Error, None),
+            in_log(FindingId::LogGap, Severity::Error, None),
+            in_log(FindingId::LogGap, Severity::Error, None).in_node("b"),
+        ];
+        assert_eq!(
+            shown_ids(&findings),
+            [FindingId::KeysUnsorted, FindingId::LogGap]
+        );
+    }
+
+    #[test]
+    fn finding_is_not_hidden_by_one_that_cannot_have_caused_it() {
+        for cause in [
+            in_log(FindingId::FreelistUnreadable, Severity::Error, Some(7)),
+            in_log(FindingId::EmptyLeaf, Severity::Warning, Some(7)),
+        ] {
+            let findings = [
+                cause,
+                in_log(FindingId::TermDecreases, Severity::Error, None),
+            ];
+            assert!(shown_ids(&findings).contains(&FindingId::TermDecreases));
+        }
+    }
+
+    #[test]
+    fn safety_checks_are_never_omitted() {
+        let mut findings = vec![in_log(FindingId::FileTruncated, Severity::Error, None)];
+        let loss = in_log(FindingId::SalvageEntriesMissing, Severity::Error, None);
+        findings.extend(vec![loss; 10]);
+        assert_eq!(shown_ids(&findings).len(), findings.len());
     }
 }

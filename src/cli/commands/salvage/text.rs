@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::cli::render::findings::finding_text;
+use crate::cli::render::findings::findings_text;
 use crate::cli::render::next_steps::{NextStep, next_steps};
 use crate::cli::render::replacement_notices::undo_instructions;
 use crate::cli::render::text::{ResultWord, fields, result_line, shell_quote_path, table};
@@ -114,7 +114,7 @@ fn span_row(span: &Span) -> Vec<String> {
 }
 
 fn findings_section(title: &str, findings: &[Finding]) -> String {
-    let text: String = findings.iter().map(finding_text).collect();
+    let text = findings_text(findings);
     format!("{title}:\n{}\n", text.trim_end())
 }
 

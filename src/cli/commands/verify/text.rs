@@ -5,10 +5,10 @@ use std::path::Path;
 
 use super::forecast::forecast_text;
 use super::summary::{Headline, ServerRow, quorum_text, server_rows};
-use crate::cli::render::findings::{findings_text, most_severe};
+use crate::cli::render::findings::{AbridgedFindings, all_findings_text, most_severe};
 use crate::cli::render::output::set_quiet_summary;
 use crate::cli::render::text::{
-    format_bytes, name_list, narrow_table, or_dash, paragraph, pluralize, result_line, wrap,
+    format_bytes, narrow_table, or_dash, paragraph, pluralize, result_line, wrap,
 };
 use crate::cli::render::verbosity::Verbosity;
 use crate::durable::parent;
@@ -22,14 +22,6 @@ use crate::verify::{Advice, Report, VolumeForecast};
 
 /// Maximum number of findings with one id that are shown without `--verbose`.
 const MAX_FINDINGS_PER_ID: usize = 3;
-/// Findings that explain every other finding in the same file, because the file is empty,
-/// unreadable or truncated.
-const ROOT_CAUSES: [FindingId; 4] = [
-    FindingId::EmptyFile,
-    FindingId::NoValidMeta,
-    FindingId::FileTruncated,
-    FindingId::DatabaseCopiedAsText,
-];
 /// Maximum number of servers that are listed. A corrupt configuration can have thousands.
 pub(super) const MAX_ROWS: usize = 100;
 
@@ -107,9 +99,10 @@ impl TextReport<'_> {
         let findings = &self.report.findings;
         let mut text = match verbosity {
             Verbosity::Normal => abridged_findings(findings, &advised_servers(self.report)),
-            Verbosity::Verbose => findings_text(findings),
+            Verbosity::Verbose => all_findings_text(findings),
         };
         if let Some(worst) = main_findings(findings)
+            .shown
             .into_iter()
             .find(|finding| finding.severity > Severity::Note)
         {
@@ -340,51 +333,32 @@ fn advised_servers(report: &Report) -> BTreeSet<&str> {
     report.nodes.iter().map(|node| node.id.as_str()).collect()
 }
 
-/// Renders the first few findings of each id, and names the ones that are left out.
+/// Renders the first few findings of each id, and counts the ones that are left out.
 ///
 /// A generic hint is dropped for the `advised_servers`, because the next steps are more specific.
 fn abridged_findings(findings: &[Finding], advised_servers: &BTreeSet<&str>) -> String {
-    let main = main_findings(findings);
-    let mut shown: Vec<&Finding> = Vec::new();
-    for group in main.chunk_by(|left, right| left.id == right.id && left.severity == right.severity)
+    let mut abridged = main_findings(findings);
+    let mut printed = Vec::new();
+    for group in abridged
+        .shown
+        .chunk_by(|left, right| left.id == right.id && left.severity == right.severity)
     {
-        shown.extend(group.iter().take(MAX_FINDINGS_PER_ID));
+        let (first, others) = group.split_at(group.len().min(MAX_FINDINGS_PER_ID));
+        printed.extend_from_slice(first);
+        abridged.omitted.extend_from_slice(others);
     }
 
-    let mut printed = Vec::new();
-    for &finding in &shown {
-        let mut finding = finding.clone();
+    for finding in &mut printed {
         let is_advised = finding
             .place
             .node
             .as_deref()
             .is_some_and(|id| advised_servers.contains(id));
-        if is_advised && has_generic_fix(&finding) {
+        if is_advised && has_generic_fix(finding) {
             finding.hint = None;
         }
-        printed.push(finding);
     }
-    findings_text(&printed) + &omitted_findings_note(findings, &shown)
-}
-
-/// Renders a line that counts the `findings` that are neither `shown` nor covered by the table.
-fn omitted_findings_note(findings: &[Finding], shown: &[&Finding]) -> String {
-    let mut omitted_count = 0;
-    let mut omitted_ids = BTreeSet::new();
-    for finding in findings {
-        let is_shown = shown.iter().any(|other| std::ptr::eq(*other, finding));
-        if !is_shown && !is_shown_by_table(finding) {
-            omitted_count += 1;
-            omitted_ids.insert(finding.id);
-        }
-    }
-    if omitted_count == 0 {
-        return String::new();
-    }
-
-    let omitted = pluralize(omitted_count, "related finding", "related findings");
-    let ids = name_list(&Vec::from_iter(omitted_ids));
-    wrap("", 2, &format!("Add --verbose to see {omitted} ({ids})."))
+    all_findings_text(&printed) + &abridged.omitted_note("Add --verbose")
 }
 
 /// Returns whether the finding's fix is the general one for an unusable directory, which the next
@@ -400,33 +374,11 @@ fn is_shown_by_table(finding: &Finding) -> bool {
         && finding.is_any(&[FindingId::QuorumNotPresent, FindingId::MembersNotChecked])
 }
 
-/// Returns the findings that are neither shown by the table nor a consequence of corruption in the
-/// same file.
-fn main_findings(findings: &[Finding]) -> Vec<&Finding> {
-    let corrupt_files: BTreeSet<_> = findings
-        .iter()
-        .filter(|finding| is_corruption(finding))
-        .map(server_and_file)
-        .collect();
-    let explained_files: BTreeSet<_> = findings
-        .iter()
-        .filter(|finding| finding.is_any(&ROOT_CAUSES))
-        .map(server_and_file)
-        .collect();
-    let mut main = Vec::new();
-    for finding in findings {
-        let follows_from_pages =
-            finding.is_in(Category::RaftStore) && corrupt_files.contains(&server_and_file(finding));
-        let follows_from_root_cause =
-            !finding.is_any(&ROOT_CAUSES) && explained_files.contains(&server_and_file(finding));
-        if !follows_from_pages && !follows_from_root_cause && !is_shown_by_table(finding) {
-            main.push(finding);
-        }
-    }
-    main
-}
-
-/// Returns the server and the file that a finding is about.
-fn server_and_file(finding: &Finding) -> (Option<&str>, Option<&str>) {
-    (finding.place.node.as_deref(), finding.place.file.as_deref())
+/// Returns the findings that the table does not already show, with corruption grouped by page.
+fn main_findings(findings: &[Finding]) -> AbridgedFindings {
+    AbridgedFindings::new(
+        findings
+            .iter()
+            .filter(|finding| !is_shown_by_table(finding)),
+    )
 }
