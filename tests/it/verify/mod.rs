@@ -3,6 +3,7 @@
 mod actions;
 mod addresses;
 mod copied_state;
+mod corruption_text;
 mod directory_layout;
 mod disk_loss;
 mod fault_tolerance;

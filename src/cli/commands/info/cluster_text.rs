@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::InspectedServer;
-use super::server_text::{findings_line, role_name, vote_text};
+use super::server_text::{corruption_warning, findings_line, role_name, vote_text};
 use crate::cli::render::text::{index_range, narrow_table, or_dash, or_unreadable, paragraph};
 use crate::cli::render::verbosity::Verbosity;
 use crate::generate::stored_role;
@@ -21,11 +21,13 @@ pub(super) fn render(
     servers: &[InspectedServer],
     verbosity: Verbosity,
 ) -> String {
-    let mut text = paragraph(&format!(
+    let mut text = corruption_warning(servers);
+    text += &paragraph(&format!(
         "{} servers in {}",
         servers.len(),
         directory.display()
-    )) + "\n";
+    ));
+    text += "\n";
 
     let mut rows: Vec<Vec<String>> = servers
         .iter()
@@ -42,12 +44,7 @@ pub(super) fn render(
         text += "\n";
         text += &narrow_table(&["SERVER", "STARTS ELECTIONS", "LAST VOTE"], rows);
     }
-    text += &findings_line(
-        servers
-            .iter()
-            .map(|server| server.node.findings.len())
-            .sum(),
-    );
+    text += &findings_line(servers);
     text + "\nTo see the members and log entries of a server, run `info` on its directory.\n"
 }
 

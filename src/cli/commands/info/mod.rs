@@ -4,6 +4,7 @@ mod cluster_text;
 pub(super) mod server_text;
 
 use std::collections::VecDeque;
+use std::path::Path;
 
 use super::log::entry_text::describe_data;
 use crate::cli::args::shared::{FormatOption, StateDirOption};
@@ -13,10 +14,10 @@ use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::stray_files;
 use crate::cli::render::verbosity::Verbosity;
 use crate::raft::{Index, Log};
-use crate::report::Progress;
+use crate::report::{Finding, Progress};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::entries::Entries;
-use crate::state::{CheckLevel, Node, ServerDirs, StateDir};
+use crate::state::{CheckLevel, Node, ServerDirs, StateDir, read_committed};
 
 const HELP: &str = "\
 Examples:
@@ -28,6 +29,8 @@ Examples:
 
 info takes no lock and changes no file, so it is safe on a running server. The
 files cannot show which server is the leader now. For that, run `status`.
+info reports the corruption that it comes across, but only `verify` checks
+every page and checksum.
 
 Exit status:
   0  the state was shown
@@ -56,6 +59,8 @@ pub(crate) struct Options {
 struct InspectedServer {
     node: Node,
     last_entries: VecDeque<EntrySummary>,
+    /// Whether the read came across corruption. Only `verify` can show that there is none.
+    is_corrupt: bool,
 }
 
 impl Options {
@@ -128,7 +133,24 @@ fn read_server(
         last_entries.push_back(summarize_entry(log));
     })
     .map_err(Failure::new)?;
-    Ok(InspectedServer { node, last_entries })
+    let is_corrupt = node.findings.iter().any(Finding::is_corrupt_database)
+        || has_corrupt_freelist(&dir.log_path())
+        || has_corrupt_freelist(&dir.stable_path());
+    Ok(InspectedServer {
+        node,
+        last_entries,
+        is_corrupt,
+    })
+}
+
+/// Returns whether a database stores a freelist that cannot be read. Reading the entries does not
+/// reveal this, but op-conductor cannot start.
+fn has_corrupt_freelist(path: &Path) -> bool {
+    let result = read_committed(path, |database| {
+        Ok(database.meta().freelist.is_some() && database.free_page_count().is_none())
+    });
+    // A database that cannot be opened already has a finding.
+    result.unwrap_or(false)
 }
 
 /// Returns the last index of a server's log, or `None` if the log is empty or unreadable.

@@ -5,7 +5,10 @@ use std::collections::VecDeque;
 use super::InspectedServer;
 use crate::cli::render::json::info::EntrySummary;
 use crate::cli::render::json::server::truncate_members;
-use crate::cli::render::text::{format_bytes, narrow_table, or_unreadable, pluralize, wrap_lines};
+use crate::cli::render::server_lists::ids_with_noun;
+use crate::cli::render::text::{
+    ResultWord, format_bytes, narrow_table, or_unreadable, pluralize, result_line, wrap_lines,
+};
 use crate::cli::render::verbosity::Verbosity;
 use crate::generate::{StoredRole, stored_role, voted_for};
 use crate::host::Processes;
@@ -18,8 +21,11 @@ const LABEL_WIDTH: usize = 14;
 
 /// Renders the fields of a server, its members and its last log entries.
 pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
-    let InspectedServer { node, last_entries } = server;
-    let mut text = summary_fields(node);
+    let InspectedServer {
+        node, last_entries, ..
+    } = server;
+    let servers = std::slice::from_ref(server);
+    let mut text = corruption_warning(servers) + &summary_fields(node);
     if verbosity == Verbosity::Verbose {
         text += &verbose_fields(node);
     }
@@ -41,7 +47,7 @@ pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
         }
         text += &entry_table(last_entries, verbosity);
     }
-    text + &findings_line(node.findings.len())
+    text + &findings_line(servers)
 }
 
 /// Renders the fields that are always shown.
@@ -289,9 +295,29 @@ fn member_table(configuration: &Configuration) -> String {
     text
 }
 
-/// Returns a line that points to `verify`, or an empty string if there are no findings.
-pub(super) fn findings_line(finding_count: usize) -> String {
-    if finding_count == 0 {
+/// Renders the first lines of the output if any of `servers` is corrupt, and otherwise nothing.
+pub(super) fn corruption_warning(servers: &[InspectedServer]) -> String {
+    let ids: Vec<String> = servers
+        .iter()
+        .filter(|server| server.is_corrupt)
+        .map(|server| server.node.id.clone())
+        .collect();
+    if ids.is_empty() {
+        return String::new();
+    }
+    let summary = format!("corrupt state on {}", ids_with_noun(&ids));
+    result_line(ResultWord::Warning, &summary)
+        + "The values below may be wrong. Run `verify` for the cause and the repair.\n\n"
+}
+
+/// Returns a last line that points to `verify`, if `servers` have findings and the first lines do
+/// not already point there.
+pub(super) fn findings_line(servers: &[InspectedServer]) -> String {
+    let finding_count: usize = servers
+        .iter()
+        .map(|server| server.node.findings.len())
+        .sum();
+    if finding_count == 0 || servers.iter().any(|server| server.is_corrupt) {
         return String::new();
     }
     format!(
