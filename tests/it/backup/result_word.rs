@@ -55,7 +55,7 @@ fn backups_verify_and_verify_print_the_same_result_word() {
     for (has_head, source, expected) in [
         (true, "state", "OK"),
         (false, "state", "WARNING"),
-        (true, "state/a state/b", "INCOMPLETE"),
+        (true, "state/a state/b", "OK"),
     ] {
         let dir = temp_dir();
         if has_head {

@@ -155,7 +155,7 @@ fn advice_names_both_servers_that_have_all_entries() {
     // Either of the two may be lost.
     assert_eq!(report["outlook"]["one_lost"]["only_on"], Value::Null);
     let (_, text, _) = run_in(cluster.path(), &["verify", "--state-dir", "."]);
-    assert!(text.starts_with("INCOMPLETE: "), "{text}");
+    assert!(text.starts_with("WARNING: 4 of 5 "), "{text}");
     assert!(
         text.contains(&format!("warning[{LOG_END_UNDER_REPLICATED}]")),
         "{text}"

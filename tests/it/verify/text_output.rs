@@ -64,12 +64,12 @@ fn one_generated_server_is_ok_and_lists_all_members() {
 }
 
 #[test]
-fn absent_member_makes_the_result_incomplete() {
+fn absent_member_is_counted_in_the_first_line() {
     let cluster = used_cluster();
     fs::remove_dir_all(cluster.path().join("c")).unwrap();
     let (code, text) = verify_text(cluster.path(), &["."]);
     assert_eq!(code, 0, "{text}");
-    assert_eq!(result_word(&text), "INCOMPLETE");
+    assert!(text.starts_with("OK: 2 of 3 "), "{text}");
     insta::assert_snapshot!(text);
 }
 

@@ -179,16 +179,10 @@ fn verification_result(outcome: ResultWord, server_count: usize) -> String {
     let servers = pluralize(server_count as u64, "server", "servers");
     let summary = match outcome {
         ResultWord::Ok => format!("the backup of {servers} is valid"),
-        ResultWord::Warning => {
+        ResultWord::Warning | ResultWord::Incomplete => {
             format!(
                 "the backup of {servers} is valid, but its state needs attention (see `verify` \
                  for the next steps)"
-            )
-        }
-        ResultWord::Incomplete => {
-            format!(
-                "the backup of {servers} is valid, but does not contain every member of the \
-                 cluster"
             )
         }
         ResultWord::Failed | ResultWord::Refused => {

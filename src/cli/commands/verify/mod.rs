@@ -56,7 +56,7 @@ warning means that op-conductor works, but may not behave as you expect. Run
 `op-conductor-init explain ID` for the details of a finding.
 
 Exit status:
-  0  no errors: OK, WARNING, or INCOMPLETE if some members were not checked
+  0  OK or WARNING: the checked servers have no errors
   1  FAILED: an error was found, or a warning with --fail-on warning
   2  nothing was checked: no state, invalid arguments, or an I/O error
   For a running cluster, the exit status is that of `status`.";
@@ -143,7 +143,7 @@ pub(super) fn check_state_files(
         let error = anyhow::anyhow!(
             "no state directory was given, and no op-conductor was found on this host"
         );
-        return Err(Failure::new(error).hint("give the state directory with --state-dir DIR"));
+        return Err(Failure::new(error).hint("give the state directory, as in `verify DIR`"));
     }
     state_files::check(options, format, &dirs, conductors, &processes)
 }

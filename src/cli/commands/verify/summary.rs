@@ -9,8 +9,8 @@ use crate::cli::render::server_lists::ids_with_verb;
 use crate::cli::render::text::{ResultWord, paragraph, pluralize};
 use crate::raft::Server;
 use crate::remediation::StateOrigin;
-use crate::report::{Category, Finding, FindingId, Severity};
-use crate::state::{Node, is_corruption};
+use crate::report::{Finding, FindingId, Severity};
+use crate::state::Node;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus, State};
 use crate::text::one_line;
 use crate::verify::{Advice, Report, Sequence};
@@ -96,9 +96,7 @@ impl ServerStatus {
             Severity::Error if finding.is_any(&MISSING) => ServerStatus::Missing,
             Severity::Error if finding.is(FindingId::FileUnreadable) => ServerStatus::Unreadable,
             Severity::Error if finding.is(FindingId::MemberUnreachable) => ServerStatus::BadAddress,
-            Severity::Error if is_corruption(finding) || finding.is_in(Category::RaftStore) => {
-                ServerStatus::Corrupt
-            }
+            Severity::Error if finding.is_corrupt_database() => ServerStatus::Corrupt,
             Severity::Error => ServerStatus::Error,
         }
     }
@@ -165,17 +163,12 @@ pub(super) fn server_rows(report: &Report) -> Vec<ServerRow<'_>> {
 /// Returns the result word for a report of state files, given the verdict that decides the exit
 /// status.
 ///
-/// One server's directory is a complete check of that server. Several directories are a check of
-/// the cluster, which is incomplete if a member is absent.
+/// The word describes the checked servers. A host usually has only one of them, so unchecked
+/// members do not change the word, and the summary counts them instead.
 pub(crate) fn result_word(report: &Report, verdict: Verdict) -> ResultWord {
     match verdict {
         Verdict::Failed => ResultWord::Failed,
         Verdict::Inconclusive => ResultWord::Incomplete,
-        Verdict::Passed
-            if report.nodes.len() > 1 && server_rows(report).len() > report.nodes.len() =>
-        {
-            ResultWord::Incomplete
-        }
         Verdict::Passed if has_problems(report) || report.is_urgent() => ResultWord::Warning,
         Verdict::Passed => ResultWord::Ok,
     }
@@ -214,24 +207,16 @@ impl Headline {
         }
 
         let rows = server_rows(report);
-        let checked = format!(
-            "{} checked",
-            pluralize(report.nodes.len() as u64, "server", "servers")
-        );
+        let checked_count = report.nodes.len();
+        let checked = if rows.len() > checked_count {
+            format!("{checked_count} of {} servers checked", rows.len())
+        } else {
+            let servers = pluralize(checked_count as u64, "server", "servers");
+            format!("{servers} checked")
+        };
         let summary = match word {
             ResultWord::Ok => format!("{checked}, no problems found"),
-            ResultWord::Incomplete => {
-                let problems = if has_problems(report) {
-                    "warnings"
-                } else {
-                    "no problems"
-                };
-                format!(
-                    "{} of {} servers checked, {problems} found",
-                    report.nodes.len(),
-                    rows.len()
-                )
-            }
+            ResultWord::Incomplete => checked,
             ResultWord::Warning => format!("{checked}. {}", warning_summary(report)),
             ResultWord::Failed | ResultWord::Refused if report.counts().errors == 0 => {
                 format!("{checked}, warnings found (--fail-on warning)")
@@ -363,11 +348,10 @@ fn with_fault_tolerance(quorum: &str, report: &Report) -> String {
             } else {
                 "next"
             };
-            let tolerance = format!(
-                "Fault tolerance: {spare} after the {election} election, which requires {}",
-                one_line(required_leader)
-            );
-            paragraph(quorum) + &paragraph(&tolerance)
+            let tolerance = format!("Fault tolerance: {spare} after the {election} election");
+            let requirement =
+                format!("Server {required_leader} must be running for that election.");
+            paragraph(quorum) + &paragraph(&tolerance) + &paragraph(&requirement)
         }
         _ => paragraph(&format!("{quorum} Fault tolerance: {spare}")),
     }
