@@ -118,7 +118,7 @@ fn verify_suggests_apply_for_servers_without_the_planned_state() {
     assert_eq!(
         commands,
         [
-            "op-conductor-init recover apply DIR/plan.json --state-dir DIR/state --only c",
+            "op-conductor-init recover apply DIR/plan.json DIR/state --only c",
             "mv DIR/state/b DIR/state/.b-old"
         ]
     );

@@ -33,7 +33,7 @@ fn salvage_reports_whether_data_was_lost() {
 /// Salvages server `id` and verifies the result. Returns the transcript of both commands.
 fn salvage_and_verify(cluster: &Cluster, id: &str) -> String {
     let salvage = format!("salvage --state-dir {id} --output-dir saved-{id}");
-    let verify = format!("verify --state-dir saved-{id}");
+    let verify = format!("verify saved-{id} --verbose");
     transcript(cluster.path(), &[&salvage, &verify])
 }
 

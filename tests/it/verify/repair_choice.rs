@@ -336,10 +336,7 @@ fn single_server_cluster_has_a_short_report_and_is_recovered_by_id() {
         "recover ",
     );
     assert!(
-        commands
-            .last()
-            .unwrap()
-            .ends_with(" --state-dir a --only a"),
+        commands.last().unwrap().ends_with(" plan.json a --only a"),
         "{commands:?}"
     );
 }

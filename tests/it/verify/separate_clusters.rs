@@ -162,10 +162,11 @@ fn server_that_advanced_alone_after_a_recovery_keeps_its_blocks() {
         panic!("{:?}", cluster.verify().advice())
     };
     assert_eq!(strangers, ["a"]);
-    let advice = advice_text(&cluster);
-    assert!(advice.contains("mv DIR/b "), "{advice}");
-    assert!(advice.contains("mv DIR/c "), "{advice}");
-    assert!(!advice.contains("mv DIR/a "), "{advice}");
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    let advice = steps_text(&report);
+    assert!(advice.contains("mv ./b "), "{advice}");
+    assert!(advice.contains("mv ./c "), "{advice}");
+    assert!(!advice.contains("mv ./a "), "{advice}");
 }
 
 /// The volume comes from another cluster with the same ids. Its higher index says nothing about the
