@@ -137,9 +137,9 @@ pub enum LineError {
          export` instead"
     )]
     Listing,
-    /// The input is a JSON array instead of one object per line.
+    /// An element of a JSON array is another array instead of an entry.
     #[error(
-        "expected one entry per line, but found a JSON array; convert the array with `jq -c '.[]'`"
+        "expected an entry, but found a nested JSON array; convert the input with `jq flatten`"
     )]
     List,
     /// The line has a format version that this release does not know.
@@ -186,6 +186,10 @@ pub enum LineError {
     },
     #[error(transparent)]
     Decode(#[from] raft::Error),
+    #[error("the JSON array is not closed, so the input is truncated")]
+    UnclosedArray,
+    #[error("expected a comma or the end of the JSON array")]
+    MissingComma,
 }
 
 /// Returns the message of `error` without its position, which is relative to the entry and would be

@@ -1,7 +1,10 @@
-//! Reads log entries from a stream of JSON lines.
+//! Reads log entries from a stream of JSON lines, or from a JSON array.
 
 use std::io::{BufRead, Read};
 use std::path::Path;
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use super::Error;
 use super::line::{Line, LineError};
@@ -11,16 +14,18 @@ use crate::report::Progress;
 
 /// Maximum length of a line. A payload of more than 128 MiB must be stored in a separate file.
 const MAX_LINE_LEN: u64 = 256 << 20;
-const BYTE_ORDER_MARK: char = '\u{feff}';
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// A reader that decodes one entry at a time from JSON lines.
+/// A reader that decodes one entry at a time. An array is never held in memory as a whole.
 pub(super) struct LineReader<'a, R> {
     input: R,
     /// The directory that contains the payload files.
     payload_dir: Option<&'a Path>,
     progress: &'a dyn Progress,
-    /// The number of the current line, starting at 1.
+    /// The number of the line that contains the next byte, starting at 1.
     line_number: u64,
+    /// Whether the previous entry was an element of an array.
+    is_in_array: bool,
     /// The JSON text of the current entry.
     text: String,
 }
@@ -43,7 +48,8 @@ impl<'a, R: BufRead> LineReader<'a, R> {
             input,
             payload_dir,
             progress,
-            line_number: 0,
+            line_number: 1,
+            is_in_array: false,
             text: String::new(),
         }
     }
@@ -70,29 +76,116 @@ impl<'a, R: BufRead> LineReader<'a, R> {
         Ok(None)
     }
 
-    /// Reads the next line, or all lines of a pretty-printed entry, into `self.text`. Returns the
-    /// number of the first line.
+    /// Reads the next entry into `self.text`, and returns the number of its first line.
     fn read_entry_text(&mut self) -> Result<Option<u64>, Error> {
+        if self.line_number == 1 && self.buffered()?.starts_with(BYTE_ORDER_MARK) {
+            self.input.consume(BYTE_ORDER_MARK.len());
+        }
         self.text.clear();
-        self.line_number += 1;
-        let first_line = self.line_number;
-        if self.append_line()? == 0 {
+        if !self.skip_to_entry()? {
             return Ok(None);
         }
-        if first_line == 1 && self.text.starts_with(BYTE_ORDER_MARK) {
-            self.text.remove(0);
+        let first_line = self.line_number;
+        if self.is_in_array {
+            self.read_array_element()?;
+        } else {
+            self.read_lines()?;
         }
+        Ok(Some(first_line))
+    }
 
+    /// Skips the white space, brackets and comma before the next entry. Returns `false` at the end
+    /// of the input.
+    fn skip_to_entry(&mut self) -> Result<bool, Error> {
+        loop {
+            match (self.is_in_array, self.skip_white_space()?) {
+                (false, None) => return Ok(false),
+                (false, Some(b'[')) => {
+                    self.input.consume(1);
+                    self.is_in_array = true;
+                    if self.skip_white_space()? != Some(b']') {
+                        return Ok(true);
+                    }
+                }
+                (false, Some(_)) => return Ok(true),
+                (true, Some(b',')) => {
+                    self.input.consume(1);
+                    self.skip_white_space()?;
+                    return Ok(true);
+                }
+                (true, Some(b']')) => {
+                    self.input.consume(1);
+                    self.is_in_array = false;
+                }
+                (true, Some(_)) => return Err(self.line_error(LineError::MissingComma)),
+                (true, None) => return Err(self.line_error(LineError::UnclosedArray)),
+            }
+        }
+    }
+
+    /// Skips white space, and returns the next byte without consuming it.
+    fn skip_white_space(&mut self) -> Result<Option<u8>, Error> {
+        loop {
+            match self.buffered()?.first().copied() {
+                Some(b'\n') => self.line_number += 1,
+                Some(byte) if byte.is_ascii_whitespace() => {}
+                next => return Ok(next),
+            }
+            self.input.consume(1);
+        }
+    }
+
+    /// Returns the next bytes of the input, which are empty only at its end.
+    fn buffered(&mut self) -> Result<&[u8], Error> {
+        let line = self.line_number;
+        self.input
+            .fill_buf()
+            .map_err(|source| Error::Read { line, source })
+    }
+
+    /// Reads one JSON value into `self.text`.
+    fn read_array_element(&mut self) -> Result<(), Error> {
+        let line = self.line_number;
+        let mut limited = (&mut self.input).take(MAX_LINE_LEN);
+        // serde_json reads nothing beyond the closing brace of an object.
+        let result =
+            Box::<RawValue>::deserialize(&mut serde_json::Deserializer::from_reader(&mut limited));
+        let source = match result {
+            Ok(element) => {
+                self.text.push_str(element.get());
+                self.line_number += self.text.matches('\n').count() as u64;
+                return Ok(());
+            }
+            Err(cause) if cause.is_io() => {
+                let source = cause.into();
+                return Err(Error::Read { line, source });
+            }
+            Err(_) if limited.limit() == 0 => LineError::TooLong { most: MAX_LINE_LEN },
+            Err(cause) if cause.is_eof() => LineError::UnclosedArray,
+            Err(cause) => LineError::Json { cause },
+        };
+        Err(Error::Line { line, source })
+    }
+
+    /// Reads the rest of the line, or all lines of a pretty-printed entry, into `self.text`.
+    fn read_lines(&mut self) -> Result<(), Error> {
+        self.append_line()?;
         // jq prints an object on several lines, with each outer brace on a line of its own.
         if self.text.trim_end() == "{" {
             while self.append_line()? > 0 {
-                self.line_number += 1;
                 if self.text.trim_end().ends_with("\n}") {
                     break;
                 }
             }
         }
-        Ok(Some(first_line))
+        Ok(())
+    }
+
+    fn line_error(&self, source: LineError) -> Error {
+        Error::Line {
+            line: self.line_number,
+            source,
+        }
     }
 
     /// Appends the next line to `self.text`, and returns its length.
@@ -104,11 +197,9 @@ impl<'a, R: BufRead> LineReader<'a, R> {
             .read_line(&mut self.text)
             .map_err(|source| Error::Read { line, source })?;
         if len as u64 == limit {
-            return Err(Error::Line {
-                line,
-                source: LineError::TooLong { most: MAX_LINE_LEN },
-            });
+            return Err(self.line_error(LineError::TooLong { most: MAX_LINE_LEN }));
         }
+        self.line_number += 1;
         Ok(len)
     }
 }

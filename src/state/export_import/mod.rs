@@ -66,7 +66,7 @@ pub struct Imported {
 }
 
 /// Reads JSON `lines` in any order, and writes their entries as a log store to the empty `file`.
-/// `payloads` is the directory of the payload files.
+/// The entries may also be in a JSON array. `payloads` is the directory of the payload files.
 pub fn import(
     lines: impl BufRead,
     payloads: Option<&Path>,
@@ -320,6 +320,66 @@ mod tests {
             reject(with_data_file, None),
             (1, LineError::NoPayloads)
         ));
+    }
+
+    #[test]
+    fn array_gives_the_same_entries_as_lines() {
+        let expected: Vec<_> = (1..20).map(|index| sample_log(index, 1)).collect();
+        let lines: Vec<_> = expected
+            .iter()
+            .map(|log| Line::new(log, None).unwrap())
+            .collect();
+        let (head, tail) = lines.split_at(5);
+        for text in [
+            serde_json::to_string(&lines).unwrap(),
+            format!(
+                "\u{feff}{}\r\n",
+                serde_json::to_string_pretty(&lines).unwrap()
+            ),
+            format!(
+                "{}\n[ ]\n{}\n",
+                serde_json::to_string(head).unwrap(),
+                serde_json::to_string(tail).unwrap()
+            ),
+        ] {
+            assert_eq!(try_import(&text).unwrap().1, expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn malformed_array_is_rejected_with_its_line() {
+        let entry = "{\"index\":1,\n\"term\":1,\"type\":1}";
+        let array = format!("[\n{entry},\n{}]", entry.replacen('1', "2", 1));
+        assert!(import_text(&array, None).is_ok());
+        for len in 1..array.len() {
+            let (_, reason) = reject(&array[..len], None);
+            assert!(
+                matches!(reason, LineError::UnclosedArray),
+                "{len}: {reason}"
+            );
+        }
+
+        assert!(matches!(
+            reject(&format!("[{entry}\n{entry}]"), None),
+            (3, LineError::MissingComma)
+        ));
+        assert!(matches!(
+            reject(&format!("[{entry},\n{entry}]"), None),
+            (3, LineError::Repeated { .. })
+        ));
+        assert!(matches!(
+            reject(&format!("[{entry},]"), None),
+            (2, LineError::Json { .. })
+        ));
+        assert!(matches!(
+            reject(&format!("[{entry}]]"), None),
+            (2, LineError::Json { .. })
+        ));
+        assert!(matches!(
+            reject(&format!("[[{entry}]]"), None),
+            (1, LineError::List)
+        ));
+        assert!(matches!(import_text("[]", None), Err(Error::Empty)));
     }
 
     /// Imports `text`, and returns the number of the rejected line and the reason.
