@@ -33,19 +33,14 @@ op-conductor-init generate [OPTIONS] --nodes <LIST> --server-ids <LIST>
 
 const HELP: &str = "\
 Examples:
-  Generate the state of three servers, with sequencer-1 as the initial \
-                    leader:
+  Generate the state of three servers, with sequencer-1 as the initial leader:
     op-conductor-init generate \\
-      --server-ids sequencer-1,sequencer-2,sequencer-3 \
-                    \\
+      --server-ids sequencer-1,sequencer-2,sequencer-3 \\
       --nodes seq1.example:50050,seq2.example:50050,seq3.example:50050 \\
-      \
-                    --initial-leader sequencer-1
+      --initial-leader sequencer-1 --execution-rpc http://seq1.example:8545
 
-  Generate one server's state in an init container, \
-                    at every pod start:
-    op-conductor-init generate --if-absent --only \"$POD_NAME\" \
-                    \\
+  Generate one server's state in an init container, at every pod start:
+    op-conductor-init generate --if-absent --only \"$POD_NAME\" \\
       --output-dir /data --peer-rpc http://seq-2:8547,http://seq-3:8547 \\
       ...followed by the cluster's flags, which are the same in every pod
 

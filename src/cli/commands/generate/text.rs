@@ -35,7 +35,7 @@ pub(super) fn render(plan: &Plan<'_>, options: &Options, outcome: Option<&Genera
         )
     };
     let mut sections = vec![
-        result_line(ResultWord::Ok, &summary),
+        summary_line(plan, &summary),
         server_table(plan, &outcome.nodes),
     ];
     sections.extend(unsafe_head(plan).as_ref().map(head_fields));
@@ -62,16 +62,25 @@ fn render_dry_run(plan: &Plan<'_>, options: &Options) -> String {
         destination(plan, options)
     );
 
-    let mut sections = vec![
-        result_line(ResultWord::Ok, &summary),
-        server_table(plan, &changes),
-    ];
+    let mut sections = vec![summary_line(plan, &summary), server_table(plan, &changes)];
     sections.extend(unsafe_head(plan).as_ref().map(head_fields));
     sections.push(entry_table(plan));
     sections.push(vote_table(plan));
     sections.push(election_explanation(plan));
     sections.extend(diagnostics(plan, options));
     sections.join("\n")
+}
+
+/// Renders the first line. State without an unsafe head gets `WARNING`, as it does in `verify`.
+fn summary_line(plan: &Plan<'_>, summary: &str) -> String {
+    if plan.payload().is_some() {
+        result_line(ResultWord::Ok, summary)
+    } else {
+        result_line(
+            ResultWord::Warning,
+            &format!("{summary}, with no unsafe head"),
+        )
+    }
 }
 
 fn count_written(changes: &[Change]) -> usize {
