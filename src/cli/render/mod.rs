@@ -7,6 +7,7 @@ pub(crate) mod color;
 pub(crate) mod findings;
 pub(crate) mod github;
 pub(crate) mod html;
+pub(crate) mod interruption;
 pub(crate) mod json;
 pub(crate) mod junit;
 pub(crate) mod next_steps;

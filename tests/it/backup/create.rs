@@ -382,3 +382,43 @@ fn backup_of_freshly_generated_state_prints_a_warning() {
         &["backup", "state", "ran"]
     ));
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn ctrl_c_ends_the_backup_and_names_the_directory_with_its_remains() {
+    use std::os::unix::process::ExitStatusExt;
+    use std::process::Stdio;
+
+    use rustix::process::{Pid, Signal, kill_process};
+
+    let (dir, state, backups) = cluster_with_snapshots();
+    // The backup waits for this lock, so it cannot finish before the signal.
+    let state_lock = File::open(&state).unwrap();
+    state_lock.lock().unwrap();
+    // A test runner in the background has SIGINT ignored, and the program would inherit that.
+    let mut child = crate::common::program::launcher("env")
+        .args(["--default-signal=INT", crate::common::program::PROGRAM])
+        .args(["backup", "--archive", "--lock-timeout", "5m"])
+        .args([&state, &backups])
+        .current_dir(dir.path())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+
+    let sigint_bit = 1 << (Signal::INT.as_raw() - 1);
+    loop {
+        assert!(child.try_wait().unwrap().is_none());
+        let status = fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
+        let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
+        if u64::from_str_radix(caught.unwrap().trim(), 16).unwrap() & sigint_bit != 0 {
+            break;
+        }
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    kill_process(Pid::from_child(&child), Signal::INT).unwrap();
+
+    let output = child.wait_with_output().unwrap();
+    assert_eq!(output.status.signal(), Some(Signal::INT.as_raw()));
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.contains(backups.to_str().unwrap()), "{stderr}");
+}

@@ -10,6 +10,7 @@ use crate::backup::{self, BackupFormat, Error};
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption};
 use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::findings_text;
+use crate::cli::render::interruption;
 use crate::cli::render::json::backup::BackupOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::progress::ProgressBar;
@@ -33,7 +34,7 @@ op-conductor can keep running during a backup. Back up all servers of a cluster
 together if you can, because `restore` refuses to restore a single server if
 that could lose blocks.
 
-The backup is named <backup-dir>/raft-backup-<UTC time>. The name of a single
+The backup is named <TO>/raft-backup-<UTC time>. The name of a single
 server's backup ends with the server id. In the output, \"rebuilt\" means that a
 busy database was copied entry by entry instead of byte for byte.
 
@@ -79,6 +80,11 @@ impl Options {
             BackupFormat::Directory
         };
         let state_dirs: Vec<&Path> = self.state_dir.iter().map(PathBuf::as_path).collect();
+        interruption::print_on_ctrl_c(format!(
+            "note: the backup was interrupted. Its files may remain in a hidden directory in {}, \
+             which the next backup removes",
+            self.backup_dir.display()
+        ));
         let (created, is_state_used) = backup::backup_all(
             &state_dirs,
             &self.backup_dir,

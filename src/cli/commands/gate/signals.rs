@@ -4,9 +4,7 @@ use futures_util::future::select_all;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::failure::Failure;
-
-/// The bit of SIGHUP, which is signal 1, in a signal mask.
-const SIGHUP_MASK: u64 = 1;
+use crate::cli::render::interruption::is_signal_ignored;
 
 /// Installs handlers for Ctrl-C, SIGTERM and SIGHUP, so that they no longer end the process.
 /// Returns a future that completes when one of them arrives.
@@ -17,7 +15,7 @@ pub(super) fn listen() -> Result<impl Future<Output = Failure>, Failure> {
         ("Ctrl-C", SignalKind::interrupt()),
         ("SIGTERM", SignalKind::terminate()),
     ];
-    if !is_sighup_ignored() {
+    if !is_signal_ignored(SignalKind::hangup().as_raw_value()) {
         kinds.push(("SIGHUP", SignalKind::hangup()));
     }
 
@@ -33,14 +31,4 @@ pub(super) fn listen() -> Result<impl Future<Output = Failure>, Failure> {
         let (failure, ..) = select_all(listeners).await;
         failure
     })
-}
-
-/// Returns whether the process was started with SIGHUP ignored, as `nohup` does. Only Linux reports
-/// this.
-fn is_sighup_ignored() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let Some(mask) = status.lines().find_map(|line| line.strip_prefix("SigIgn:")) else {
-        return false;
-    };
-    u64::from_str_radix(mask.trim(), 16).is_ok_and(|mask| mask & SIGHUP_MASK != 0)
 }
