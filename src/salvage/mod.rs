@@ -46,6 +46,7 @@ use serde::Serialize;
 pub use self::entry_ranges::Origin;
 use self::output::SalvageOutput;
 use self::pipeline::StagedState;
+pub(crate) use self::truncate_log::cut_log_in_mode;
 #[doc(hidden)]
 pub use self::truncate_log::{CUT_GUARDS, Cut, cut_log};
 use crate::bolt;

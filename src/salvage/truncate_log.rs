@@ -51,8 +51,26 @@ pub fn cut_log(
     lock_timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<Cut, Error> {
-    let mut output =
-        SalvageOutput::open(state_dir, Destination::InPlace, RunMode::Real, lock_timeout)?;
+    cut_log_in_mode(
+        state_dir,
+        after,
+        may_remove_committed,
+        RunMode::Real,
+        lock_timeout,
+        progress,
+    )
+}
+
+/// Does what [`cut_log`] does. A dry run discards the new log instead of installing it.
+pub(crate) fn cut_log_in_mode(
+    state_dir: &Path,
+    after: Index,
+    may_remove_committed: bool,
+    mode: RunMode,
+    lock_timeout: Duration,
+    progress: &dyn Progress,
+) -> Result<Cut, Error> {
+    let mut output = SalvageOutput::open(state_dir, Destination::InPlace, mode, lock_timeout)?;
     let path = output.source.log_path();
     let original = open_for_rewrite(&path, &output.source.snapshots_path(), after)?;
     let file = output.create_database(LOG_FILE)?;

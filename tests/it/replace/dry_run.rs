@@ -119,6 +119,22 @@ fn dry_run_leaves_an_interrupted_replacement_unfinished() {
 }
 
 #[test]
+fn dry_run_of_log_cut_has_the_result_of_the_real_run() {
+    let fixture = Fixture::new();
+    let allowed = "log cut state/a --after 1 --allow CUT-001";
+    let running = lock(&[StateDir::new(fixture.state.join("a"))], Duration::ZERO).unwrap();
+    assert_eq!(
+        compare_runs(&fixture, &format!("{allowed} --lock-timeout 1ms")),
+        1
+    );
+    drop(running);
+
+    assert_eq!(compare_runs(&fixture, "log cut state/a --after 1000"), 0);
+    assert_eq!(compare_runs(&fixture, "log cut state/a --after 1"), 1);
+    assert_eq!(compare_runs(&fixture, allowed), 0);
+}
+
+#[test]
 fn dry_run_keeps_an_abandoned_stage() {
     let fixture = Fixture::new();
     stage_interrupted_replacement(&fixture.state, &[("a", &fixture.newer.join("a"))]);

@@ -1,9 +1,11 @@
 //! `log cut`, which removes the end of a stopped server's log.
 
+use std::path::PathBuf;
+
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 
-use crate::cli::args::shared::{FormatOption, LockTimeoutOption, StateDirOption};
+use crate::cli::args::shared::{FormatOption, LockTimeoutOption};
 use crate::cli::commands::salvage::salvage_failure;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::finding_text;
@@ -12,12 +14,13 @@ use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::replacement_notices::{report_interrupted_replacement, undo_instructions};
 use crate::cli::render::text::{ResultWord, paragraph, result_line};
 use crate::raft::Index;
-use crate::salvage::{CUT_GUARDS, Cut, cut_log};
+use crate::salvage::{CUT_GUARDS, Cut, cut_log_in_mode};
+use crate::state::RunMode;
 
 const HELP: &str = "\
 Examples:
   Remove entry 1201 and all later entries:
-    op-conductor-init log cut --state-dir ./raft-state/sequencer-1 --after 1200
+    op-conductor-init log cut ./raft-state/sequencer-1 --after 1200
 
 One server's log cannot prove whether an entry was committed. Removing entries
 that no snapshot covers therefore requires --allow CUT-001. To read about the
@@ -25,7 +28,7 @@ risk, run `op-conductor-init explain CUT-001`. The old log is kept in
 .replaced-<time>.
 
 Exit status:
-  0  the entries were removed, or there was nothing to remove
+  0  the entries were removed, there was nothing to remove, or a dry run passed
   1  refused: an entry may be committed, the server is running, a page is
      corrupt, or entries up to --after are missing (use `salvage` instead)
   2  invalid usage, not enough disk space, or an I/O error; nothing was changed";
@@ -34,8 +37,9 @@ Exit status:
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
-    #[command(flatten)]
-    state_dir: StateDirOption,
+    /// Directory of one server (<storage dir>/<server id>)
+    #[arg(long, value_name = "DIR")]
+    state_dir: PathBuf,
 
     /// Index of the last entry to keep
     #[arg(long, value_name = "INDEX")]
@@ -44,6 +48,11 @@ pub(crate) struct Options {
     /// Override the safety check with this id. Can be repeated
     #[arg(long, value_name = "ID", value_parser = PossibleValuesParser::new(CUT_GUARDS), ignore_case = true, value_delimiter = ',')]
     allow: Vec<String>,
+
+    /// Run all checks on a temporary copy, and change nothing. The exit status is that of a real
+    /// run
+    #[arg(long)]
+    dry_run: bool,
 
     #[command(flatten)]
     lock_timeout: LockTimeoutOption,
@@ -56,10 +65,12 @@ impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let after = Index(self.after);
         let is_data_loss_allowed = !self.allow.is_empty();
-        let cut = cut_log(
-            self.state_dir.path(),
+        let mode = RunMode::from_dry_run(self.dry_run);
+        let cut = cut_log_in_mode(
+            &self.state_dir,
             after,
             is_data_loss_allowed,
+            mode,
             self.lock_timeout.get(),
             &ProgressBar::bytes("cut"),
         )
@@ -69,8 +80,14 @@ impl Options {
             report_interrupted_replacement(recovery);
         }
         self.format
-            .print(|| render_result(&cut, after), || CutOutput::new(&cut))
-            .map_err(|failure| failure.after_success("the log was cut"))?;
+            .print(
+                || render_result(&cut, after, mode),
+                || CutOutput::new(&cut, mode),
+            )
+            .map_err(|failure| match mode {
+                RunMode::Real => failure.after_success("the log was cut"),
+                RunMode::DryRun => failure,
+            })?;
         Ok(if cut.refused.is_some() {
             Verdict::Failed
         } else {
@@ -80,7 +97,7 @@ impl Options {
 }
 
 /// Renders which entries were removed, or why their removal was refused.
-fn render_result(cut: &Cut, after: Index) -> String {
+fn render_result(cut: &Cut, after: Index, mode: RunMode) -> String {
     let Some((first, last)) = cut.removed else {
         return result_line(
             ResultWord::Ok,
@@ -104,6 +121,10 @@ fn render_result(cut: &Cut, after: Index) -> String {
                 "Nothing was removed. To accept this risk, add --allow {}",
                 finding.id
             ));
+    }
+    if mode == RunMode::DryRun {
+        let summary = format!("would remove {entries} from the log (dry run)");
+        return result_line(ResultWord::Ok, &summary);
     }
     let mut text = result_line(ResultWord::Ok, &format!("removed {entries} from the log"));
     if let Some(replaced) = &cut.replaced {

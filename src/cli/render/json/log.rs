@@ -12,6 +12,7 @@ use crate::raft::codec::{decode_configuration, decode_log};
 use crate::raft::{Index, Log, LogType, Server, Term};
 use crate::report::Finding;
 use crate::salvage::Cut;
+use crate::state::RunMode;
 use crate::state::entries::Bounds;
 use crate::state::export_import::Imported;
 
@@ -177,6 +178,7 @@ impl ImportOutput {
 /// The output of `log cut`.
 #[derive(Serialize)]
 pub(crate) struct CutOutput<'a> {
+    dry_run: bool,
     /// The entries that were removed, or that would have been removed without a refusal.
     removed: Option<IndexRange>,
     /// The safety check that refused the removal.
@@ -186,8 +188,9 @@ pub(crate) struct CutOutput<'a> {
 }
 
 impl<'a> CutOutput<'a> {
-    pub(crate) fn new(cut: &'a Cut) -> Self {
+    pub(crate) fn new(cut: &'a Cut, mode: RunMode) -> Self {
         CutOutput {
+            dry_run: mode == RunMode::DryRun,
             removed: IndexRange::from_bounds(cut.removed),
             refused: cut.refused.as_ref(),
             replaced: cut.replaced.as_deref().map(path_string),
