@@ -6,12 +6,15 @@ use std::process::ExitCode;
 use super::args::argv::Argv;
 use super::args::redact::redact_arguments;
 use super::failure::Failure;
-use super::failure_report_files;
 use super::render::{github, output};
+use super::{failure_report_files, suggestions};
 use crate::payload::Release;
 
 /// Reports a failure on stderr and in every requested format, and returns its exit status.
-pub(crate) fn report(failure: Failure, argv: &Argv<'_>) -> ExitCode {
+pub(crate) fn report(mut failure: Failure, argv: &Argv<'_>) -> ExitCode {
+    if let Some(hint) = suggestions::backups_hint(argv) {
+        failure = failure.hint(hint);
+    }
     let failure = failure.map_text(|text| redact_arguments(text, argv));
     write_requested_formats(&failure, argv);
     output::print_error(&failure);

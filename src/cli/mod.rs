@@ -23,6 +23,7 @@ mod leader_guard;
 mod reference;
 mod render;
 mod resource_limits;
+mod suggestions;
 mod usage_error;
 
 use std::ffi::OsString;
@@ -31,7 +32,7 @@ use std::process::ExitCode;
 use args::argv::Argv;
 use args::default_directory::{self, DefaultDirectory};
 use args::env::{self, Environment};
-use args::{help, normalize, op_cdtr, redact};
+use args::{aliases, help, help_definition, normalize, op_cdtr, redact};
 use clap::{CommandFactory, FromArgMatches, Parser};
 #[cfg(feature = "gate")]
 use commands::gate;
@@ -48,9 +49,10 @@ use crate::status::observe::run_state_probe;
 /// The end of the top-level help.
 const AFTER_HELP: &str = "\
 Environment variables:
-  Most flags can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. Each
-  command's --help lists the names. OP_CONDUCTOR_INIT_CONFIG names TOML files
-  with default values. A flag overrides a variable, which overrides a file.
+  Most flags can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. The man
+  pages and docs/reference/cli.md list all names. OP_CONDUCTOR_INIT_CONFIG
+  names TOML files with default values. A flag overrides a variable, which
+  overrides a file.
 
 Exit status:
   0  success
@@ -140,8 +142,8 @@ impl Subcommand {
             Subcommand::Undo(options) => options.run(),
             Subcommand::Recover(options) => options.run(),
             Subcommand::Handover(options) => options.run(),
-            Subcommand::Completions(options) => options.run(env::add_env_vars_to_help(command())),
-            Subcommand::Man(options) => options.run(env::add_env_vars_to_help(command())),
+            Subcommand::Completions(options) => options.run(aliases::declare(command())),
+            Subcommand::Man(options) => options.run(reference_definition()),
             #[cfg(feature = "gate")]
             Subcommand::Gate(options) => options.run(),
             #[cfg(not(feature = "gate"))]
@@ -192,6 +194,11 @@ fn command() -> clap::Command {
     help::with_command_list(env::allow_switch_values(command))
 }
 
+/// Returns the definition for the man pages and the reference, which name every variable.
+fn reference_definition() -> clap::Command {
+    help_definition::documented(env::add_env_vars_to_help(command()))
+}
+
 /// Takes the arguments through the stages that [`args`] describes, and runs the subcommand.
 fn run(args: &[OsString]) -> ExitCode {
     let definition = command();
@@ -206,7 +213,7 @@ fn run(args: &[OsString]) -> ExitCode {
     };
     let cli = match parse(&argv) {
         Ok(cli) => cli,
-        Err(error) => return usage_error::report(&error, &argv, &warnings),
+        Err(error) => return usage_error::report(error, &argv, &warnings),
     };
 
     failure_report_files::invalidate(&argv);
@@ -246,6 +253,7 @@ fn resolve(
     warnings.extend(environment.unknown_env_var_warnings(argv.root_command()));
     warnings.extend(environment.apply(argv));
     let normalized = normalize::normalize_values(argv);
+    argv.check_output_paths()?;
     files_read.and(positionals_assigned).and(normalized)?;
 
     let processes = Processes::for_discovery();
@@ -307,6 +315,8 @@ mod tests {
     #[test]
     fn clap_definition_is_consistent() {
         command().debug_assert();
+        reference_definition().debug_assert();
+        aliases::declare(command()).debug_assert();
     }
 
     #[test]

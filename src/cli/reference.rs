@@ -8,19 +8,18 @@ use std::fs;
 use clap::builder::StyledStr;
 use clap::{Arg, Command};
 
-use super::args::env::add_env_vars_to_help;
 use super::args::help::synopsis;
 
 const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/cli.md");
 /// The generated text follows this line, and extends to the end of the document.
 const MARKER: &str = "<!-- The rest of this file is generated. Edit the help in src/cli, then run \
                       `just cli-reference`. -->\n";
-/// Flags that every command has. The introduction of the document describes them.
-const COMMON_FLAGS: [&str; 3] = ["help", "version", "quiet"];
+/// Flags that all or most commands have. The introduction of the document describes them.
+const COMMON_FLAGS: [&str; 4] = ["help", "version", "quiet", "json"];
 
 /// Returns the Markdown reference of all commands that this build supports.
 fn render_reference() -> String {
-    let mut program = add_env_vars_to_help(super::command()).disable_help_subcommand(true);
+    let mut program = super::reference_definition().disable_help_subcommand(true);
     program.build();
     let commands: Vec<&Command> = visible_subcommands(&program)
         .filter(|command| cfg!(feature = "gate") || command.get_name() != "gate")
@@ -59,10 +58,12 @@ fn render_command(command: &Command, path: &str) -> String {
     let usage = command.clone().render_usage().to_string();
     text += &format!("\n```text\n{}\n```\n", usage.trim_end());
 
-    let arguments: Vec<&Arg> = command
+    let mut arguments: Vec<&Arg> = command
         .get_arguments()
         .filter(|argument| is_documented(argument))
         .collect();
+    // The positionals come first.
+    arguments.sort_by_key(|argument| argument.get_index().unwrap_or(usize::MAX));
     if !arguments.is_empty() {
         text.push('\n');
     }
@@ -93,10 +94,17 @@ fn render_argument(argument: &Arg) -> String {
     let help = plain_text(argument.get_long_help().or(argument.get_help()));
     let mut paragraphs = Vec::new();
     let mut env_vars = Vec::new();
+    let mut other_names = Vec::new();
+    for alias in argument.get_visible_aliases().unwrap_or_default() {
+        other_names.push(format!("`--{alias}`"));
+    }
     for line in help.lines().filter(|line| !line.is_empty()) {
-        match line.strip_prefix("[env: ") {
-            Some(name) => env_vars.push(format!("`{}`", name.trim_end_matches(']'))),
-            None => paragraphs.push(escape_markdown(line)),
+        if let Some(name) = line.strip_prefix("[env: ") {
+            env_vars.push(format!("`{}`", name.trim_end_matches(']')));
+        } else if let Some(name) = line.strip_prefix("[flag: ") {
+            other_names.push(format!("`{}`", name.trim_end_matches(']')));
+        } else {
+            paragraphs.push(escape_markdown(line));
         }
     }
 
@@ -109,6 +117,9 @@ fn render_argument(argument: &Arg) -> String {
         for default in argument.get_default_values() {
             text += &format!("  - Default: `{}`\n", default.to_string_lossy());
         }
+    }
+    if !other_names.is_empty() {
+        text += &format!("  - Also accepted as: {}\n", other_names.join(", "));
     }
     if !env_vars.is_empty() {
         text += &format!("  - Environment: {}\n", env_vars.join(", "));

@@ -2,30 +2,79 @@
 
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ErrorKind};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use super::args::argv::Argv;
-use super::args::help;
 use super::args::redact::{escape_arguments, redact_arguments};
+use super::args::{help, help_definition};
 use super::failure::{EXIT_INCOMPLETE, Failure, Message};
-use super::failure_report;
 use super::render::output::{self, notice, notice_after_blank_line};
+use super::{failure_report, suggestions};
 
 /// Prints a clap error, and returns the exit status. The `warnings` about the environment precede a
 /// usage error, because they may explain it.
-pub(super) fn report(error: &clap::Error, argv: &Argv<'_>, warnings: &[String]) -> ExitCode {
+pub(super) fn report(mut error: clap::Error, argv: &Argv<'_>, warnings: &[String]) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayHelp => help::print_requested(argv),
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             help::print_for_missing_arguments(argv);
         }
-        ErrorKind::DisplayVersion => print_redacted(error, argv),
-        _ => report_invalid_usage(error, argv, warnings),
+        ErrorKind::DisplayVersion => print_redacted(&error, argv),
+        _ => {
+            use_documented_form(&mut error, argv);
+            improve_suggestions(&mut error, argv);
+            report_invalid_usage(&error, argv, warnings);
+        }
     }
     if error.use_stderr() {
         ExitCode::from(EXIT_INCOMPLETE)
     } else {
         ExitCode::SUCCESS
+    }
+}
+
+/// Makes `error` show the usage and the missing arguments as the help does.
+fn use_documented_form(error: &mut clap::Error, argv: &Argv<'_>) {
+    if error.get(ContextKind::Usage).is_some() {
+        let usage = help_definition::invoked_command(argv).render_usage();
+        error.insert(ContextKind::Usage, ContextValue::StyledStr(usage));
+    }
+    if error.kind() == ErrorKind::MissingRequiredArgument
+        && let Some(ContextValue::Strings(missing)) = error.get(ContextKind::InvalidArg)
+    {
+        // clap offers the missing arguments only as text, such as `--state-dir <DIR>`.
+        let positionals = missing
+            .iter()
+            .map(|text| {
+                text.replace("--state-dir ", "")
+                    .replace("--backup-dir ", "")
+            })
+            .collect();
+        error.insert(ContextKind::InvalidArg, ContextValue::Strings(positionals));
+    }
+}
+
+/// Replaces clap's suggestions, which rest on the spelling alone, if the intention is known.
+fn improve_suggestions(error: &mut clap::Error, argv: &Argv<'_>) {
+    if let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand)
+        && let Some(name) = suggestions::subcommand_for(typed, argv)
+    {
+        let names = ContextValue::Strings(vec![name.to_owned()]);
+        error.insert(ContextKind::SuggestedSubcommand, names);
+    }
+
+    let mut tip = suggestions::backups_hint(argv);
+    if error.kind() == ErrorKind::UnknownArgument
+        && let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg)
+    {
+        tip = tip.or_else(|| suggestions::alias_tip(flag, argv));
+    }
+    if let Some(tip) = tip {
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![tip.into()]),
+        );
     }
 }
 

@@ -14,7 +14,9 @@ use std::slice;
 
 use clap::{Arg, ArgAction, Command};
 
+use super::aliases::{self, JSON_FLAG, Meaning, YES_FLAGS};
 use super::special_flags::{PATH_LIST_ALIAS, SERVER_ID_FLAGS};
+use crate::cli::failure::Failure;
 
 /// The flags that request the help or the version.
 const HELP_FLAGS: [&str; 4] = ["-h", "--help", "-V", "--version"];
@@ -36,6 +38,8 @@ pub(crate) struct Argv<'a> {
     /// Whether the command line requests the help or the version.
     pub(crate) requests_help: bool,
     unknown_flags: Vec<UnknownFlag>,
+    /// The values that were given with `-o`.
+    output_paths: Vec<OsString>,
 }
 
 /// A flag together with its value, or any other single argument.
@@ -71,6 +75,7 @@ impl<'a> Argv<'a> {
             tokens: vec![program],
             requests_help: false,
             unknown_flags: Vec::new(),
+            output_paths: Vec::new(),
         };
         Tokenizer {
             argv,
@@ -120,6 +125,20 @@ impl<'a> Argv<'a> {
         let short: char = name.strip_prefix('-')?.parse().ok()?;
         self.declared_args()
             .find(|arg| arg.get_short() == Some(short))
+    }
+
+    /// Returns the argument that an alias such as `-v` stands for, if the invoked command has it.
+    pub(crate) fn alias(&self, name: &OsStr) -> Option<(&'a Arg, Meaning)> {
+        let args: Vec<&Arg> = self.declared_args().collect();
+        aliases::resolve(name, self.invoked_command(), &args)
+    }
+
+    /// Refuses a value of `-o` that is the name of a format.
+    pub(crate) fn check_output_paths(&self) -> Result<(), Failure> {
+        for path in &self.output_paths {
+            aliases::check_output_path(path)?;
+        }
+        Ok(())
     }
 
     /// Returns the occurrences of `arg`.
@@ -274,11 +293,13 @@ impl<'a> Token<'a> {
 
 /// The meaning of a flag for the invoked command.
 enum FlagKind<'a> {
-    /// One of [`IGNORED_SWITCHES`].
+    /// One of [`IGNORED_SWITCHES`], or one of [`YES_FLAGS`] for a command without a prompt.
     IgnoredSwitch,
     /// One of [`IGNORED_FLAGS_WITH_VALUE`].
     IgnoredWithValue,
     Declared(&'a Arg),
+    /// Another spelling of this argument.
+    Alias(&'a Arg, Meaning),
     /// [`PATH_LIST_ALIAS`], whose value belongs to this positional.
     AliasOfPositional(&'a Arg),
     /// A flag that clap will reject or, like `--help`, handle itself.
@@ -332,17 +353,38 @@ impl<'a, 'args> Tokenizer<'a, 'args> {
                     self.take_next();
                 }
             }
-            FlagKind::Declared(arg) => {
+            FlagKind::Declared(arg) | FlagKind::Alias(arg, Meaning::Same) => {
                 let value = inline_value.or_else(|| self.take_value_for(arg));
                 self.argv.tokens.push(Token::flag(arg, value));
+            }
+            FlagKind::Alias(arg, Meaning::OutputPath) => {
+                let value = inline_value.or_else(|| self.take_value_for(arg));
+                self.argv.output_paths.extend(value.map(OsStr::to_owned));
+                self.argv.tokens.push(Token::flag(arg, value));
+            }
+            FlagKind::Alias(arg, Meaning::LastEntries) => {
+                let mut range = OsString::from("~");
+                range.extend(inline_value.or_else(|| self.take_value_for(arg)));
+                self.argv.tokens.push(Token::flag(arg, Some(&range)));
+            }
+            FlagKind::Alias(arg, Meaning::Json) if inline_value.is_none() => {
+                self.argv
+                    .tokens
+                    .push(Token::flag(arg, Some("json".as_ref())));
             }
             FlagKind::AliasOfPositional(arg) => {
                 let value = inline_value.or_else(|| self.take_next());
                 self.argv.tokens.push(Token::flag(arg, value));
             }
-            FlagKind::Unknown => {
-                // The next argument is not consumed, because the flag may be a switch.
-                if let Some(value) = inline_value.or_else(|| self.peek()) {
+            FlagKind::Unknown | FlagKind::Alias(_, Meaning::Json) => {
+                if argument == JSON_FLAG {
+                    // The usage error is then reported as JSON, as it is for the long form.
+                    self.argv.unknown_flags.push(UnknownFlag {
+                        name: "--format".into(),
+                        possible_value: "json".into(),
+                    });
+                } else if let Some(value) = inline_value.or_else(|| self.peek()) {
+                    // The next argument is not consumed, because the flag may be a switch.
                     self.argv.unknown_flags.push(UnknownFlag {
                         name: name.to_owned(),
                         possible_value: value.to_owned(),
@@ -361,6 +403,10 @@ impl<'a, 'args> Tokenizer<'a, 'args> {
             FlagKind::IgnoredWithValue
         } else if let Some(arg) = self.argv.flag(name) {
             FlagKind::Declared(arg)
+        } else if let Some((arg, meaning)) = self.argv.alias(name) {
+            FlagKind::Alias(arg, meaning)
+        } else if is_one_of(name, &YES_FLAGS) && !self.argv.invoked_command().has_subcommands() {
+            FlagKind::IgnoredSwitch
         } else if name == PATH_LIST_ALIAS
             && let Some(arg) = self.path_list_positional()
         {
@@ -414,7 +460,7 @@ impl<'a, 'args> Tokenizer<'a, 'args> {
     }
 
     /// Returns whether `argument` can be the value of `flag`, as opposed to the next flag. A server
-    /// id such as `-n1` or `--n1` is a value.
+    /// id such as `-n1` or `--n1` is a value, even if it is spelled like an alias.
     fn can_be_value_of(&self, flag: &Arg, argument: &OsStr) -> bool {
         let (name, _) = split_flag(argument);
         if argument == "--" || is_one_of(argument, &HELP_FLAGS) || self.argv.flag(name).is_some() {
@@ -423,7 +469,10 @@ impl<'a, 'args> Tokenizer<'a, 'args> {
         let takes_server_id = flag
             .get_long()
             .is_some_and(|long| SERVER_ID_FLAGS.contains(&long));
-        takes_server_id || !argument.as_bytes().starts_with(b"--")
+        let is_flag = argument.as_bytes().starts_with(b"--")
+            || is_one_of(name, &YES_FLAGS)
+            || self.argv.alias(name).is_some();
+        takes_server_id || !is_flag
     }
 
     /// Returns the positional of the invoked command that takes several paths, if it has one.

@@ -3,46 +3,35 @@
 use clap::builder::StyledStr;
 use clap::{Arg, Command};
 
-use super::argv::{Argv, takes_path};
-use super::env::add_env_vars_to_help;
+use super::argv::Argv;
+use super::env::example_env_var;
+use super::help_definition;
 use crate::cli::render::output;
 use crate::cli::render::text::wrap;
 
-/// The subcommands that most operators need, grouped by task.
+/// The subcommands that most operators need, grouped by task. [`main_commands`] fills in `{gate}`.
 const MAIN_COMMANDS: &str = "\
-Set up:
+Set up and upgrade:
   generate     Generate the initial Raft state of a new cluster
   handover     Move sequencing to another op-node without halting the chain
-Troubleshoot:
+  gate         {gate}
+Inspect and troubleshoot:
   status       Show the health of a running cluster
   verify       Check Raft state for problems, and show how to fix them
   explain      Explain an error code, a log message or a symptom
-  recover      Recover from a lost quorum, or change addresses or unsafe head
-Back up:
+  info         Show a server's role, term, last vote, members and log
+  log          Show, search and compare Raft log entries
+Back up and repair:
   backup       Back up the state of one or all servers, and verify the backup
   backups      List, verify or prune backups
   restore      Restore the state of one or all servers from a backup
   undo         List the state that commands have replaced, or bring it back
-Inspect:
-  info         Show a server's role, term, last vote, members and log
-  log          Show, search and compare Raft log entries
+  salvage      Repair a corrupt server, or extract its readable data
+  recover      Recover from a lost quorum, or change addresses or unsafe head
 ";
-/// The entry of `gate`. The short help has it only in a build with that feature.
-const GATE_COMMAND: &str = if cfg!(feature = "gate") {
-    "\
-Test upgrades:
-  gate         Test Raft state against op-conductor releases, in containers
-"
-} else {
-    "\
-Test upgrades:
-  gate         Not in this build. Install with --features gate to use it
-"
-};
 /// The subcommands that only the long help lists.
 const OTHER_COMMANDS: &str = "\
 Other commands:
-  salvage      Extract the readable data from a server's corrupt databases
   compact      Shrink databases by removing their free pages
   snapshot     Show and check the snapshots of a server
   pages        Show the pages of a bbolt database file
@@ -73,6 +62,7 @@ const COMMON_FLAGS: &[&str] = &[
     "keep",
     "archive",
     "after",
+    "tail",
     "block",
     "term",
     "payload",
@@ -92,17 +82,26 @@ const CLAUSE_SEPARATORS: [&str; 5] = [". ", ": ", "; ", " (", " ["];
 /// Adds the grouped list of subcommands to the help of the root command.
 pub(crate) fn with_command_list(root: Command) -> Command {
     root.help_template(ROOT_TEMPLATE)
-        .before_help(format!("{MAIN_COMMANDS}{GATE_COMMAND}{OTHER_COMMANDS}"))
+        .before_help(main_commands() + OTHER_COMMANDS)
+}
+
+/// Returns the list of the main subcommands, which says if this build lacks `gate`.
+fn main_commands() -> String {
+    let gate = if cfg!(feature = "gate") {
+        "Test Raft state against op-conductor releases, in containers"
+    } else {
+        "Not in this build. Install with --features gate to use it"
+    };
+    MAIN_COMMANDS.replace("{gate}", gate)
 }
 
 /// Prints the short or the long help to stdout, whichever the command line requests.
 pub(crate) fn print_requested(argv: &Argv<'_>) {
-    let args = argv.to_clap_args();
-    if args.iter().any(|arg| arg == "-h") {
+    if argv.to_clap_args().iter().any(|arg| arg == "-h") {
         // There is no way to report that the terminal is gone.
         _ = output::print(&short_help(argv));
-    } else if let Err(long_help) = definition_for_help(argv).try_get_matches_from(args) {
-        output::print_clap_help(&long_help);
+    } else {
+        print_long_help(argv);
     }
 }
 
@@ -111,45 +110,55 @@ pub(crate) fn print_for_missing_arguments(argv: &Argv<'_>) {
     output::print_error(short_help(argv).trim_end());
 }
 
-/// Returns an argument as the help lists it, such as `--format <FORMAT>`. The optional value of a
+/// Returns an argument as the help lists it, such as `-o, --output <FILE>`. The optional value of a
 /// switch is omitted.
 pub(crate) fn synopsis(arg: &Arg) -> String {
-    match arg.get_long() {
+    let long_form = match arg.get_long() {
         Some(long) if arg.is_require_equals_set() => format!("--{long}"),
         _ => arg.to_string(),
+    };
+    match arg.get_short() {
+        Some(short) => format!("-{short}, {long_form}"),
+        None => long_form,
     }
 }
 
-/// Returns the root command with the additions that only the help needs. They are not made on every
-/// run, because they take as long as the rest of the startup.
-fn definition_for_help(argv: &Argv<'_>) -> Command {
-    show_positional_directories(add_env_vars_to_help(argv.root_command().clone()), "")
+/// Prints the long help of the invoked command, which ends with the rule for environment variables.
+fn print_long_help(argv: &Argv<'_>) {
+    let mut command = help_definition::invoked_command(argv);
+    if let Some((flag, env_var)) = example_env_var(argv.commands()) {
+        let rule = format!(
+            "A flag can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. For example, {env_var} \
+             sets --{flag}. Aliases and flags that override a safety check have no variable. The \
+             man pages and docs/reference/cli.md list all names."
+        );
+        let notes = unstyled(command.get_after_help());
+        let text = format!(
+            "{notes}\n\nEnvironment variables:\n{}",
+            wrap("  ", 2, &rule)
+        );
+        command = command.after_long_help(text.trim().to_owned());
+    }
+    if let Err(help) = command.try_get_matches_from(["op-conductor-init", "--help"]) {
+        output::print_clap_help(&help);
+    }
 }
 
 /// Returns the short help of the invoked command.
 fn short_help(argv: &Argv<'_>) -> String {
-    let mut root = definition_for_help(argv);
-    root.build();
+    let command = help_definition::invoked_command(argv);
     if argv.subcommand_name().is_none() {
-        return root_short_help(&root);
+        root_short_help(&command)
+    } else {
+        subcommand_short_help(&command)
     }
-    let invoked = argv.commands()[1..]
-        .iter()
-        .try_fold(&root, |parent, command| {
-            parent.find_subcommand(command.get_name())
-        });
-    subcommand_short_help(invoked.unwrap_or(&root))
 }
 
 fn root_short_help(root: &Command) -> String {
-    let gate = if cfg!(feature = "gate") {
-        GATE_COMMAND
-    } else {
-        ""
-    };
     format!(
-        "{}{MAIN_COMMANDS}{gate}Run with --help to list all commands.\n",
-        about_and_usage(root)
+        "{}{}\nRun with --help to list all commands.\n",
+        about_and_usage(root),
+        main_commands()
     )
 }
 
@@ -212,37 +221,9 @@ fn short_help_row(name: &str, description: Option<&StyledStr>) -> String {
         .filter_map(|separator| description.find(separator))
         .min()
         .unwrap_or(description.len());
-    wrap(&format!("  {name:<21}  "), 25, &description[..clause_end])
+    wrap(&format!("  {name:<22}  "), 26, &description[..clause_end])
 }
 
 fn unstyled(text: Option<&StyledStr>) -> String {
     text.map(ToString::to_string).unwrap_or_default()
-}
-
-/// Rewrites the usage of `command` and its subcommands to show directories without their flags.
-/// `parent_path` has the names of the enclosing commands, separated by spaces.
-fn show_positional_directories(mut command: Command, parent_path: &str) -> Command {
-    let path = format!("{parent_path} {}", command.get_name())
-        .trim_start()
-        .to_owned();
-    let declared_usage = command.clone().bin_name(&path).render_usage().to_string();
-
-    let mut usage = declared_usage
-        .replace(" --state-dir <", " <")
-        .replace("--backup-dir <", "<");
-    if has_optional_directory(&command) && !declared_usage.contains("--state-dir") {
-        usage = usage.replacen("[OPTIONS]", "[OPTIONS] [DIR]", 1);
-    }
-    if usage != declared_usage {
-        command = command.override_usage(usage.replacen("Usage: ", "", 1));
-    }
-    command.mut_subcommands(|subcommand| show_positional_directories(subcommand, &path))
-}
-
-/// Returns whether `--state-dir` is optional, and no declared path would precede a bare directory.
-fn has_optional_directory(command: &Command) -> bool {
-    let is_optional = command.get_arguments().any(|arg| {
-        arg.get_long() == Some("state-dir") && !arg.is_required_set() && !arg.is_hide_set()
-    });
-    is_optional && !command.get_positionals().any(takes_path)
 }

@@ -2,7 +2,8 @@
 //!
 //! Arguments pass through these stages:
 //!
-//! 1. [`argv`] splits the command line into tokens, and links each to its clap definition.
+//! 1. [`argv`] splits the command line into tokens, resolves [`aliases`], and links each token to
+//!    its clap definition.
 //! 2. [`positional_directories`] assigns a bare `DIR` to `--state-dir` or `--backup-dir`.
 //! 3. [`mod@env`] adds the values of environment variables and [`config`] files.
 //! 4. [`normalize`] removes stray quotes and white space, and refuses unexpanded placeholders.
@@ -14,12 +15,14 @@
 //! no equivalent, and each module gives the reason. The remaining modules hold the help, and
 //! options that several subcommands share.
 
+pub(crate) mod aliases;
 pub(crate) mod argv;
 mod config;
 pub(crate) mod default_directory;
 pub(crate) mod env;
 pub(crate) mod expected;
 pub(crate) mod help;
+pub(crate) mod help_definition;
 mod input_file;
 pub(crate) mod members_file;
 pub(crate) mod normalize;

@@ -22,7 +22,7 @@ const FOREIGN_SUBCOMMANDS: [ForeignSubcommand; 4] = [
         path: &["raft", "recover"],
         explanation: "a recovery is planned once for all servers, and then applied on each host",
         hint: "run op-conductor-init recover plan DIR... --output plan.json, then \
-               op-conductor-init recover apply plan.json --state-dir DIR --only ID",
+               op-conductor-init recover apply plan.json DIR --only ID",
     },
     ForeignSubcommand {
         path: &["raft", "edit"],
@@ -34,7 +34,7 @@ const FOREIGN_SUBCOMMANDS: [ForeignSubcommand; 4] = [
     ForeignSubcommand {
         path: &["raft", "search"],
         explanation: "`log search` finds log entries",
-        hint: "run op-conductor-init log search --state-dir DIR --block NUMBER",
+        hint: "run op-conductor-init log search DIR --block NUMBER",
     },
     ForeignSubcommand {
         path: &["bootstrap"],
@@ -127,10 +127,7 @@ mod tests {
                 "x raft edit unsafehead --execution-rpc http://key@h",
                 "recover plan DIR... --execution-rpc URL",
             ),
-            (
-                "x raft search --block-number 5",
-                "log search --state-dir DIR",
-            ),
+            ("x raft search --block-number 5", "log search DIR"),
             ("x bootstrap cluster --a", "generate --execution-rpc URL"),
         ] {
             let message = rejection(command_line).unwrap();

@@ -7,13 +7,14 @@
 //! - the environment: so it is in `backup A`, if a variable names the state directory;
 //! - the value and the file system: `log ./15` names a directory, and `log 15` an entry.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use anyhow::anyhow;
 use clap::Arg;
 
 use super::argv::{Argv, Token, is_repeatable, takes_path};
+use crate::backup::EXTENSION;
 use crate::cli::failure::Failure;
 
 /// The clap ids of the flags that may be omitted before their value.
@@ -86,12 +87,18 @@ impl<'a> Argv<'a> {
         }
     }
 
+    /// Returns the first directory on the command line, whether or not it has been assigned.
+    pub(crate) fn first_typed_directory(&self) -> Option<&OsStr> {
+        let mut typed = self.tokens.iter().filter(|token| token.origin.is_none());
+        let first = typed.find(|token| is_directory(token) || token.is_flag("--state-dir"))?;
+        first.text.as_deref()
+    }
+
     /// Returns the directory flags that the invoked command has and the command line lacks.
     fn missing_directory_flags(&self) -> Vec<&'a Arg> {
         let mut flags: Vec<&Arg> = self
             .declared_args()
-            .filter(|arg| DIRECTORY_FLAG_IDS.contains(&arg.get_id().as_str()))
-            .filter(|arg| !arg.is_positional() && !self.has(arg))
+            .filter(|arg| is_directory_flag(arg) && !self.has(arg))
             .collect();
         flags.dedup_by_key(|flag| flag.get_id());
         flags
@@ -115,25 +122,22 @@ impl<'a> Argv<'a> {
 
     /// Returns the failure for a single directory that could belong to either of `flags`.
     fn ambiguous_directory_failure(&self, flags: &[&Arg]) -> Failure {
-        let mut as_positionals = Vec::new();
-        let mut as_flags = Vec::new();
-        for flag in flags {
-            let placeholder = format!("<{}>", flag.get_value_names().unwrap_or_default().join(" "));
-            as_flags.push(format!(
-                "--{} {placeholder}",
-                flag.get_long().unwrap_or_default()
-            ));
-            as_positionals.push(placeholder);
-        }
-
+        let placeholders: Vec<String> = flags
+            .iter()
+            .map(|flag| format!("<{}>", flag.get_value_names().unwrap_or_default().join(" ")))
+            .collect();
         let subcommand = self.invoked_command().get_name();
         let error = anyhow!("{subcommand} requires two directories, but only one was given");
         Failure::new(error).hint(format!(
-            "run op-conductor-init {subcommand} {}, or pass {}",
-            as_positionals.join(" "),
-            as_flags.join(" ")
+            "run op-conductor-init {subcommand} {}",
+            placeholders.join(" ")
         ))
     }
+}
+
+/// Returns whether `arg` is a flag that may be omitted before its value.
+pub(super) fn is_directory_flag(arg: &Arg) -> bool {
+    !arg.is_positional() && DIRECTORY_FLAG_IDS.contains(&arg.get_id().as_str())
 }
 
 /// Returns whether a token is a positional directory that no flag has been assigned to yet.
@@ -148,9 +152,12 @@ fn is_directory(token: &Token<'_>) -> bool {
     !takes_path(declared) && looks_like_directory(&text)
 }
 
-/// Returns whether `text` is a directory, where the subcommand also accepts an index or an id.
+/// Returns whether `text` is a directory or an archive, where the subcommand also accepts an index
+/// or an id.
 fn looks_like_directory(text: &str) -> bool {
-    text.contains('/') || (text.starts_with(char::is_alphabetic) && Path::new(text).is_dir())
+    text.contains('/')
+        || text.ends_with(EXTENSION)
+        || (text.starts_with(char::is_alphabetic) && Path::new(text).exists())
 }
 
 #[cfg(test)]
@@ -252,10 +259,6 @@ mod tests {
     fn one_of_two_directories_is_refused_with_the_usage() {
         let error = assign("backup DIR", "").unwrap_err();
         assert!(error.contains("backup <DIR> <TO>"), "{error}");
-        assert!(
-            error.contains("--state-dir <DIR> --backup-dir <TO>"),
-            "{error}"
-        );
 
         let error = assign("restore K", "").unwrap_err();
         assert!(error.contains("restore <BACKUP> <DIR>"), "{error}");

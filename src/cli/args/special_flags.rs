@@ -2,8 +2,9 @@
 
 /// The flags whose values begin with a server id, and may therefore begin with two dashes. clap's
 /// `allow_hyphen_values` would also consume a known flag if the value is missing.
-pub(super) const SERVER_ID_FLAGS: [&str; 10] = [
+pub(super) const SERVER_ID_FLAGS: [&str; 11] = [
     "only",
+    "node",
     "initial-leader",
     "server-ids",
     "nonvoters",

@@ -12,8 +12,7 @@ use crate::fixtures::command_line::{run_line, stdout_text};
 fn help_lists_the_subcommands_and_the_exit_status() {
     let help = format_output(&run_line(temp_dir().path(), "--help"));
 
-    // The position of `gate` depends on whether its feature is enabled, so the snapshot omits it.
-    let help = help.replace("Test upgrades:\n", "");
+    // The description of `gate` depends on its feature, so the snapshot omits it.
     let gate_line = help.lines().find(|line| line.starts_with("  gate  "));
     assert_eq!(
         gate_line.unwrap().contains("--features gate"),
@@ -102,9 +101,53 @@ fn help_of_each_command_has_examples_and_the_exit_status() {
     ];
     for subcommand in subcommands {
         let help = String::from_utf8(run(dir.path(), &[subcommand, "--help"]).stdout).unwrap();
-        for part in ["Examples:", "[env: OP_CONDUCTOR_INIT_", "\nExit status"] {
+        for part in ["Examples:", "\nExit status"] {
             assert!(help.contains(part), "{subcommand} --help has no {part:?}");
         }
+    }
+}
+
+#[test]
+fn help_states_the_rule_for_variables_once_and_the_man_page_names_them() {
+    let dir = temp_dir();
+    let help = stdout_text(&run_line(dir.path(), "generate --help"));
+    assert_eq!(
+        help.matches("OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>").count(),
+        1
+    );
+    assert_eq!(help.matches("OP_CONDUCTOR_INIT_GENERATE_").count(), 1);
+
+    assert!(run_line(dir.path(), "man --output-dir .").status.success());
+    let page = fs::read_to_string(dir.path().join("op-conductor-init-generate.1")).unwrap();
+    assert!(page.contains("OP_CONDUCTOR_INIT_GENERATE_PAGE_SIZE"));
+}
+
+#[test]
+fn help_usage_errors_and_the_reference_show_the_same_usage() {
+    let dir = temp_dir();
+    let reference = fs::read_to_string("docs/reference/cli.md").unwrap();
+    for subcommand in [
+        "info",
+        "verify",
+        "log",
+        "log search",
+        "log import",
+        "log cut",
+        "snapshot show",
+        "compact",
+        "salvage",
+        "backup",
+        "restore",
+        "recover apply",
+    ] {
+        let [short_help, long_help, error] = ["-h", "--help", "--nope"].map(|flag| {
+            let text = format_output(&run_line(dir.path(), &format!("{subcommand} {flag}")));
+            let usage = text.lines().find(|line| line.starts_with("Usage: "));
+            usage.unwrap().to_owned()
+        });
+        assert_eq!([&short_help, &error], [&long_help; 2]);
+        assert!(!long_help.contains("--state-dir"), "{long_help}");
+        assert!(reference.contains(&format!("{long_help}\n")), "{long_help}");
     }
 }
 

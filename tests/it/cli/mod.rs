@@ -1,6 +1,7 @@
 //! Tests of behaviour that all subcommands share: help, arguments, environment variables and
 //! output.
 
+mod aliases;
 mod closed_pipe;
 mod completions;
 mod control_characters;

@@ -27,7 +27,8 @@ fn allow_value_if_switch(arg: Arg) -> Arg {
         .value_parser(BoolishValueParser::new())
 }
 
-/// Adds the names of the environment variables to the long help of every flag.
+/// Adds the names of the environment variables to the long help of every flag, for the man pages
+/// and the reference.
 pub(crate) fn add_env_vars_to_help(root: Command) -> Command {
     document_command(root, &[])
 }

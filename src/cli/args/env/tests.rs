@@ -104,7 +104,7 @@ fn different_flags_never_share_an_env_var() {
 }
 
 #[test]
-fn help_names_the_env_var_of_each_flag() {
+fn reference_names_the_env_var_of_each_flag() {
     let command = add_env_vars_to_help(crate::cli::command());
     for flag in all_flag_names(&command) {
         if flag.arg.get_long().is_some() {

@@ -1,0 +1,64 @@
+//! Points to the right subcommand or flag after a guess that failed.
+
+use std::path::Path;
+
+use super::args::aliases::is_alias;
+use super::args::argv::Argv;
+
+/// The subcommands, each with other words for its job. clap would suggest a name that is merely
+/// spelled similarly.
+const SUBCOMMAND_SYNONYMS: [(&str, &[&str]); 6] = [
+    ("generate", &["create", "init", "new"]),
+    ("info", &["inspect", "show"]),
+    ("salvage", &["fix", "repair"]),
+    ("status", &["health"]),
+    ("undo", &["revert", "rollback"]),
+    ("verify", &["check", "doctor", "validate"]),
+];
+
+/// Returns the subcommand that does what the unknown subcommand `typed` names.
+pub(super) fn subcommand_for(typed: &str, argv: &Argv<'_>) -> Option<&'static str> {
+    let (name, _) = SUBCOMMAND_SYNONYMS
+        .iter()
+        .find(|(_, synonyms)| synonyms.contains(&typed))?;
+    argv.invoked_command().find_subcommand(name)?;
+    Some(name)
+}
+
+/// Returns a tip if the flag that clap has rejected is an alias that cannot be used in this way.
+pub(super) fn alias_tip(flag: &str, argv: &Argv<'_>) -> Option<String> {
+    if !is_alias(flag) {
+        return None;
+    }
+    if argv.subcommand_name().is_none() {
+        return Some(format!("put {flag} after the name of the command"));
+    }
+    if argv.alias(flag.as_ref()).is_some() {
+        return Some(format!("pass {flag} as a separate argument"));
+    }
+    if flag != "-o" {
+        return None;
+    }
+    let mut tip = "this command prints its result. To save it, append > FILE".to_owned();
+    if argv.flag("--format").is_some() {
+        tip += ". For JSON output, pass --json";
+    }
+    Some(tip)
+}
+
+/// Returns a hint if a command line such as `backup list DIR`, which has failed, names a subcommand
+/// of `backups` where `backup` expects a directory.
+pub(super) fn backups_hint(argv: &Argv<'_>) -> Option<String> {
+    if argv.subcommand_name() != Some("backup") {
+        return None;
+    }
+    let typed = argv.first_typed_directory()?;
+    let backups = argv.root_command().find_subcommand("backups")?;
+    let name = backups.find_subcommand(typed)?.get_name();
+    if Path::new(typed).exists() {
+        return None;
+    }
+    Some(format!(
+        "did you mean `op-conductor-init backups {name}`? `backup` only creates a backup"
+    ))
+}

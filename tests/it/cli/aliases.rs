@@ -1,0 +1,232 @@
+//! Tests of the usual spellings, such as `-v` and `--json`, and of the tips after a wrong guess.
+
+use std::fs;
+use std::path::Path;
+
+use tempfile::TempDir;
+
+use crate::common::command::{command, format_output};
+use crate::common::state::read_file_tree;
+use crate::fixtures::command_line::{
+    file_names, run_line, split_args, stderr_text, stdout_json, stdout_text,
+};
+use crate::fixtures::sample_state::generate_abc;
+
+const GENERATE: &str = "generate --nodes a.example:1,b.example:1 --server-ids a,b";
+
+/// Returns a directory with the servers a, b and c in `raft-state`, and their backup in `backups`.
+fn state_and_backup() -> TempDir {
+    let dir = generate_abc();
+    assert_eq!(exit_code(dir.path(), "backup raft-state backups"), 0);
+    dir
+}
+
+fn exit_code(dir: &Path, line: &str) -> i32 {
+    run_line(dir, line).status.code().unwrap()
+}
+
+/// Asserts that `line` has the same output with `alias` as with `long_form` in place of `{}`.
+fn assert_same_output(dir: &Path, line: &str, alias: &str, long_form: &str, expected_code: i32) {
+    let line = line.replace("GENERATE", GENERATE);
+    let with_alias = run_line(dir, &line.replace("{}", alias));
+    let with_long_form = run_line(dir, &line.replace("{}", long_form));
+    let text = format_output(&with_alias);
+    assert_eq!(text, format_output(&with_long_form), "{line}: {alias}");
+    assert_eq!(
+        with_alias.status.code(),
+        Some(expected_code),
+        "{line}: {text}"
+    );
+}
+
+#[test]
+fn alias_equals_its_long_form() {
+    let dir = state_and_backup();
+    for (line, alias, long_form) in [
+        ("info {} raft-state", "-v", "--verbose"),
+        ("verify raft-state {}", "-v", "--verbose"),
+        ("info {} raft-state", "--json", "--format json"),
+        ("snapshot list raft-state/a {}", "--json", "--format json"),
+        (
+            "GENERATE --dry-run -o new {} b",
+            "--leader",
+            "--initial-leader",
+        ),
+        (
+            "GENERATE --dry-run -o new --leader a {} b",
+            "--node",
+            "--only",
+        ),
+        ("GENERATE --dry-run --leader a {} new", "-o", "--output-dir"),
+        (
+            "restore backups raft-state --dry-run {} a",
+            "--only",
+            "--node",
+        ),
+        ("info raft-state/a {} 1", "--tail", "--entries"),
+        ("log raft-state/a {}", "--tail 2", "~2"),
+        ("log {} raft-state/a", "--tail=2", "~2"),
+        ("log {} raft-state/a", "-n 2", "~2"),
+        ("log raft-state/a {}", "--entries 2", "~2"),
+        ("log export raft-state/a {}", "--tail 1", "~1"),
+        (
+            "log search raft-state/a --index 1.. {} 1",
+            "--limit",
+            "--most",
+        ),
+    ] {
+        assert_same_output(dir.path(), line, alias, long_form, 0);
+    }
+}
+
+#[test]
+fn alias_equals_its_long_form_if_the_command_fails() {
+    let dir = state_and_backup();
+    for (line, alias, long_form, code) in [
+        ("info nowhere {}", "--json", "--format json", 2),
+        ("info --nope {}", "--json", "--format json", 2),
+        ("info $DIR {}", "--json", "--format json", 2),
+        ("backup raft-state {}", "--json", "--format json", 2),
+        (
+            "info raft-state --format text {}",
+            "--json",
+            "--format json",
+            2,
+        ),
+        ("GENERATE --leader a {}", "--json", "--format json", 1),
+        ("info raft-state --entries {}", "-v", "--verbose", 2),
+        ("GENERATE {} z", "--leader", "--initial-leader", 2),
+        ("GENERATE --leader a {}", "-o", "--output-dir", 2),
+        ("GENERATE --leader a {} z", "--node", "--only", 2),
+        ("restore nowhere raft-state {}", "-y", "--force", 2),
+        ("undo raft-state {}", "--yes", "--force", 2),
+        ("log raft-state/a {}", "--tail x", "~x", 2),
+        ("log raft-state {}", "--tail 2", "~2", 2),
+    ] {
+        assert_same_output(dir.path(), line, alias, long_form, code);
+    }
+}
+
+#[test]
+fn json_alias_reports_a_usage_error_as_json_where_there_is_no_format() {
+    let dir = generate_abc();
+    for line in ["log export raft-state/a --json", "--json info raft-state"] {
+        let error = stdout_json(&run_line(dir.path(), line));
+        assert_eq!(error["error"]["exit_status"], 2, "{line}");
+    }
+}
+
+#[test]
+fn alias_overrides_the_variable_of_its_flag_and_has_none_of_its_own() {
+    let dir = generate_abc();
+    let output = command(dir.path(), &split_args("log --json --tail 1"))
+        .env("OP_CONDUCTOR_INIT_FORMAT", "text")
+        .env("OP_CONDUCTOR_INIT_STATE_DIR", "raft-state/a")
+        .output()
+        .unwrap();
+    assert_eq!(stdout_json(&output)["index"], 3);
+
+    let output = command(dir.path(), &split_args("log raft-state/a"))
+        .env("OP_CONDUCTOR_INIT_LOG_JSON", "true")
+        .env("OP_CONDUCTOR_INIT_LOG_TAIL", "1")
+        .output()
+        .unwrap();
+    let plain = run_line(dir.path(), "log raft-state/a");
+    assert_eq!(stdout_text(&output), stdout_text(&plain));
+}
+
+#[test]
+fn yes_answers_the_prompt_of_restore() {
+    let dir = state_and_backup();
+    assert_ne!(exit_code(dir.path(), "restore backups restored"), 0);
+    assert_eq!(exit_code(dir.path(), "restore backups restored -y"), 0);
+    assert!(dir.path().join("restored/a/raft-log.db").exists());
+}
+
+#[test]
+fn yes_neither_overwrites_state_nor_overrides_a_safety_check() {
+    let dir = state_and_backup();
+    let other_cluster = "generate --nodes x:1,y:1,z:1 --server-ids a,b,c --leader b -o other";
+    assert_eq!(exit_code(dir.path(), other_cluster), 0);
+    let files = read_file_tree(dir.path());
+    for flag in ["-y", "--yes"] {
+        for line in [
+            "GENERATE --leader a {}",
+            "log cut raft-state/a --after 1 {}",
+            "restore backups other {}",
+        ] {
+            let line = line.replace("GENERATE", GENERATE).replace("{}", flag);
+            assert_eq!(exit_code(dir.path(), &line), 1, "{line}");
+        }
+    }
+    assert!(read_file_tree(dir.path()) == files);
+}
+
+#[test]
+fn o_names_the_output_path() {
+    let dir = generate_abc();
+    for (line, created) in [
+        ("backup -o backups raft-state", "backups"),
+        ("compact raft-state -o ./json", "json/a"),
+        ("compact raft-state --output-dir yaml", "yaml/a"),
+        ("salvage raft-state/a -o salvaged", "salvaged/a"),
+        (
+            "recover plan raft-state -o plan.json --allow RECOVER-001",
+            "plan.json",
+        ),
+        ("recover apply plan.json -o recovered", "recovered/a"),
+    ] {
+        let output = run_line(dir.path(), line);
+        assert!(output.status.success(), "{}", format_output(&output));
+        assert!(dir.path().join(created).exists(), "{line}");
+    }
+}
+
+#[test]
+fn o_rejects_the_name_of_a_format() {
+    let dir = generate_abc();
+    for line in [
+        "backup raft-state -o json",
+        "compact raft-state -o=JSON",
+        "recover plan raft-state -o yaml",
+        "info raft-state -o json",
+    ] {
+        let output = run_line(dir.path(), line);
+        assert_eq!(output.status.code(), Some(2), "{line}");
+        assert!(stderr_text(&output).contains("--json"), "{line}");
+    }
+    assert_eq!(file_names(dir.path()), ["raft-state"]);
+}
+
+#[test]
+fn backup_list_suggests_backups_list_only_if_it_fails() {
+    let dir = state_and_backup();
+    for (line, suggestion) in [
+        ("backup list", "backups list"),
+        ("backup list backups", "backups list"),
+        ("backup verify backups", "backups verify"),
+        ("backup prune backups --keep 1", "backups prune"),
+    ] {
+        let output = run_line(dir.path(), line);
+        assert_eq!(output.status.code(), Some(2), "{line}");
+        assert!(stderr_text(&output).contains(suggestion), "{line}");
+    }
+
+    fs::rename(dir.path().join("raft-state"), dir.path().join("list")).unwrap();
+    assert_eq!(exit_code(dir.path(), "backup list more"), 0);
+    assert_eq!(file_names(&dir.path().join("more")).len(), 1);
+}
+
+#[test]
+fn unknown_subcommand_suggests_the_one_with_that_job() {
+    let dir = generate_abc();
+    for (typed, suggestion) in [
+        ("create", "'generate'"),
+        ("repair", "'salvage'"),
+        ("rollback", "'undo'"),
+    ] {
+        let output = run_line(dir.path(), typed);
+        assert_eq!(output.status.code(), Some(2), "{typed}");
+        assert!(stderr_text(&output).contains(suggestion), "{typed}");
+    }
+}
