@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 
 use crate::backup::{Backup, Catalog, EXTENSION};
 use crate::cli::failure::Failure;
+use crate::cli::render::output::notice;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::shell_quote_path;
 use crate::durable::{TempDir, temp_dir};
 use crate::report::FindingId;
 use crate::restore::{self, RestoreOptions, RestorePlan};
-use crate::state::Node;
+use crate::state::{Node, ServerDirs};
 
 /// The safety checks that do not apply to a temporary copy. No server starts on that copy, and the
 /// subcommand that inspects it reports such problems itself.
@@ -83,7 +84,6 @@ impl StateSource {
     }
 
     /// Replaces the temporary directory in `text` with the path of the backup.
-    #[cfg(feature = "gate")]
     pub(crate) fn replace_temp_path(&self, text: &str) -> String {
         text.replace(
             &*self.path().to_string_lossy(),
@@ -101,6 +101,78 @@ impl StateSource {
                 node.path = self.display_path.join(relative);
             }
         }
+    }
+}
+
+/// The state that `info` or `log` shows. An archive is read like a directory, so `ARCHIVE/ID` names
+/// one of its servers.
+pub(crate) struct ShownState {
+    source: StateSource,
+    /// The directory to read, which is that of `source` or one of its subdirectories.
+    directory: PathBuf,
+}
+
+impl ShownState {
+    /// Opens `path`. If it is a backup of a single server, the result is that server's directory.
+    ///
+    /// # Errors
+    /// Fails with exit status 2 if an archive cannot be unpacked.
+    pub(crate) fn open(path: &Path) -> Result<ShownState, Failure> {
+        let (source_path, server_id) = match (path.parent(), path.file_name()) {
+            (Some(archive), Some(id)) if archive.is_file() => (archive, Some(id)),
+            _ => (path, None),
+        };
+        let source =
+            StateSource::open_unpacking_archive(source_path).map_err(Failure::into_incomplete)?;
+        let is_latest_backup = source.display_path != source_path;
+        if is_latest_backup {
+            notice(format_args!(
+                "note: reading the latest backup, {}",
+                source.display_path.display()
+            ));
+        }
+
+        let mut directory = source.path().to_owned();
+        if let Some(id) = server_id {
+            directory.push(id);
+        } else if (is_latest_backup || source.is_unpacked())
+            && let Ok(servers) = ServerDirs::find(&directory)
+            && let [only] = servers.dirs()
+        {
+            directory = only.path().to_owned();
+        }
+        Ok(ShownState { source, directory })
+    }
+
+    /// Returns the directory to read.
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Returns whether [`Self::directory`] is a temporary copy of an archive.
+    pub(crate) fn is_unpacked(&self) -> bool {
+        self.source.is_unpacked()
+    }
+
+    /// Returns how the output names `path`, which is [`Self::directory`] or a path below it.
+    pub(crate) fn display_path(&self, path: &Path) -> PathBuf {
+        match path.strip_prefix(self.source.path()) {
+            Ok(relative) if self.is_unpacked() => {
+                let mut shown = self.source.display_path.clone();
+                // Unlike `join`, this adds no slash if `relative` is empty.
+                shown.extend(relative);
+                shown
+            }
+            _ => path.to_owned(),
+        }
+    }
+
+    /// Makes `failure` name the archive instead of its temporary copy.
+    pub(crate) fn replace_temp_path_in(&self, failure: Failure) -> Failure {
+        if !self.is_unpacked() {
+            return failure;
+        }
+        failure.map_text(|text| self.source.replace_temp_path(text))
     }
 }
 

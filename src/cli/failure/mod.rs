@@ -133,6 +133,14 @@ impl Failure {
         Failure { exit_code, ..self }
     }
 
+    /// Sets the exit status to 2, for a command in which 1 is a result and not a refusal.
+    pub(crate) fn into_incomplete(self) -> Failure {
+        Failure {
+            exit_code: EXIT_INCOMPLETE,
+            ..self
+        }
+    }
+
     /// Prefixes the message with `context`, which is usually a flag or a path.
     pub(crate) fn context(self, context: impl Into<String>) -> Failure {
         Failure {

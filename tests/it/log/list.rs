@@ -9,7 +9,8 @@ use tempfile::TempDir;
 use super::listed_indexes;
 use crate::common::command::format_output;
 use crate::common::state::{V3_PAYLOAD, append_log_entry, put_store_value};
-use crate::fixtures::command_line::{run_line, transcript};
+use crate::fixtures::cluster::patched;
+use crate::fixtures::command_line::{run_line, stderr_text, stdout_text, transcript};
 use crate::fixtures::sample_state::{generate_abc, server_with_log, used_cluster};
 
 #[test]
@@ -57,6 +58,31 @@ fn ranges_and_filters_select_entries() {
     assert_eq!(select(&dir, "--type noop --term 3..4"), [30, 40]);
     assert_eq!(select(&dir, "--since 2027-01-15T08:01:38Z"), [98, 99, 100]);
     assert_eq!(select(&dir, "--block 5"), [0; 0]);
+}
+
+#[test]
+fn empty_selection_prints_a_message_instead_of_a_table() {
+    let dir = generate_abc();
+    let [list, search] = ["log", "log search"]
+        .map(|name| run_line(dir.path(), &format!("{name} raft-state/a --block 999999")));
+    assert_eq!(list.status.code(), Some(0));
+    assert_eq!(stdout_text(&list), "");
+    assert_ne!(stderr_text(&list), "");
+    assert_eq!(stderr_text(&list), stderr_text(&search));
+}
+
+#[test]
+fn row_of_a_block_fits_80_columns_on_a_long_chain() {
+    /// The offset of the block number in `V3_PAYLOAD`, after the parent beacon block root.
+    const NUMBER_OFFSET: usize = 32 + 404;
+    let dir = generate_abc();
+    let payload = patched(V3_PAYLOAD, NUMBER_OFFSET, &123_456_789_u64.to_le_bytes());
+    let log = dir.path().join("raft-state/a").join(LOG_FILE);
+    append_log_entry(&log, 987_654_321, 1005, LogType::Command, Some(&payload));
+
+    let table = stdout_text(&run_line(dir.path(), "log raft-state/a 987654321"));
+    assert!(table.contains("123456789"), "{table}");
+    assert!(table.lines().all(|row| row.len() <= 80), "{table}");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Tests of `log` and its subcommands.
 
+mod archives;
 mod cut;
 mod diff;
 mod export_import;

@@ -4,10 +4,11 @@ mod cluster_text;
 pub(super) mod server_text;
 
 use std::collections::VecDeque;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::log::entry_text::describe_data;
-use crate::cli::args::shared::{FormatOption, StateDirOption};
+use crate::cli::args::shared::FormatOption;
+use crate::cli::args::state_source::ShownState;
 use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::json::info::{EntrySummary, InfoOutput, ServerInfo};
 use crate::cli::render::progress::ProgressBar;
@@ -22,10 +23,10 @@ use crate::state::{CheckLevel, Node, ServerDirs, StateDir, read_committed};
 const HELP: &str = "\
 Examples:
   Show one server and its last 20 log entries:
-    op-conductor-init info --state-dir ./raft-state/sequencer-1 --entries 20
+    op-conductor-init info ./raft-state/sequencer-1 --entries 20
 
   Show all servers in a directory as JSON:
-    op-conductor-init info --state-dir ./raft-state --format json
+    op-conductor-init info ./raft-state --format json
 
 info takes no lock and changes no file, so it is safe on a running server. The
 files cannot show which server is the leader now. For that, run `status`.
@@ -40,8 +41,10 @@ Exit status:
 #[derive(Debug, clap::Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
-    #[command(flatten)]
-    state_dir: StateDirOption,
+    /// State directory of one server, or the parent directory of several. It can also be a backup,
+    /// a directory of backups, an archive, or ARCHIVE/ID for one server in an archive
+    #[arg(long, value_name = "DIR")]
+    state_dir: PathBuf,
 
     /// Number of log entries to list, from the end of the log. Applies only to a single server
     #[arg(long, value_name = "N", default_value_t = 10)]
@@ -65,12 +68,23 @@ struct InspectedServer {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let servers = ServerDirs::find(self.state_dir.path()).map_err(Failure::new)?;
-        stray_files::note_strays(&servers);
-        let inspected = self.read_servers(servers.dirs())?;
+        let state = ShownState::open(&self.state_dir)?;
+        self.show(&state)
+            .map_err(|failure| state.replace_temp_path_in(failure))
+    }
 
-        self.format
-            .print(|| self.render_text(&inspected), || json_output(&inspected))?;
+    fn show(&self, state: &ShownState) -> Result<Verdict, Failure> {
+        let servers = ServerDirs::find(state.directory()).map_err(Failure::new)?;
+        stray_files::note_strays(&servers);
+        let mut inspected = self.read_servers(servers.dirs())?;
+        for InspectedServer { node, .. } in &mut inspected {
+            node.path = state.display_path(&node.path);
+        }
+
+        self.format.print(
+            || self.render_text(&state.display_path(state.directory()), &inspected),
+            || json_output(&inspected),
+        )?;
         ensure_readable(&inspected)?;
         Ok(Verdict::Passed)
     }
@@ -92,7 +106,7 @@ impl Options {
             .collect()
     }
 
-    fn render_text(&self, servers: &[InspectedServer]) -> String {
+    fn render_text(&self, directory: &Path, servers: &[InspectedServer]) -> String {
         let verbosity = if self.verbose {
             Verbosity::Verbose
         } else {
@@ -100,7 +114,7 @@ impl Options {
         };
         match servers {
             [server] => server_text::render(server, verbosity),
-            _ => cluster_text::render(self.state_dir.path(), servers, verbosity),
+            _ => cluster_text::render(directory, servers, verbosity),
         }
     }
 }

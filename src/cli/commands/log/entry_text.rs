@@ -9,7 +9,8 @@ use crate::raft::{Configuration, Index, Log, LogType, Suffrage};
 use crate::text::one_line;
 
 /// The layout of a table of entries. Rows are printed as they are read, so the column widths are
-/// fixed in advance.
+/// fixed in advance. The row of a block fits 80 columns if its index and its number have at most
+/// nine digits.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct EntryTable {
     index_width: usize,
@@ -26,7 +27,7 @@ impl EntryTable {
     pub(super) fn header(self) -> String {
         let index_width = self.index_width;
         format!(
-            "{:>index_width$}  {:>4}  {:<13}  {:>7}  {:<19}  CONTENT",
+            "{:>index_width$}  {:>4}  {:<7}  {:>7}  {:<19}  BLOCK OR MEMBERS",
             "INDEX", "TERM", "TYPE", "SIZE", "APPENDED (UTC)"
         )
     }
@@ -38,16 +39,23 @@ impl EntryTable {
             Some(time) => time.strftime("%Y-%m-%d %H:%M:%S").to_string(),
             None => "-".to_owned(),
         };
-        let mut content = describe_data(log.kind, data);
-        // Only a configuration contains server ids, which may need escaping.
-        if log.kind == LogType::Configuration {
-            content = one_line(&content);
-        }
+        let mut kind = type_name(log.kind);
+        let content = match log.kind {
+            LogType::Configuration => {
+                kind.truncate("config".len());
+                // Only a configuration contains server ids, which may need escaping.
+                one_line(&describe_data(log.kind, data))
+            }
+            LogType::Command => {
+                Head::peek(data).map_or_else(|error| error.to_string(), |head| short_block(&head))
+            }
+            _ => String::new(),
+        };
         let row = format!(
-            "{:>index_width$}  {:>4}  {:<13}  {:>7}  {time:<19}  {content}",
+            "{:>index_width$}  {:>4}  {:<7}  {:>7}  {time:<19}  {content}",
             log.index,
             log.term,
-            type_name(log.kind),
+            kind,
             format_bytes(data.len() as u64)
         );
         row.trim_end().to_owned()
@@ -67,11 +75,16 @@ pub(crate) fn describe_data(kind: LogType, data: &[u8]) -> String {
             Err(error) => error.to_string(),
         },
         LogType::Command => match Head::peek(data) {
-            Ok(head) => format!("block {} {:.10}..", head.number, head.hash.to_string()),
+            Ok(head) => format!("block {}", short_block(&head)),
             Err(error) => error.to_string(),
         },
         _ => String::new(),
     }
+}
+
+/// Returns the number of a block and the start of its hash.
+fn short_block(head: &Head) -> String {
+    format!("{} {:.10}..", head.number, head.hash.to_string())
 }
 
 /// Lists the member ids, with the suffrage of each member that is not a voter.

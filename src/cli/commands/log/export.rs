@@ -21,8 +21,8 @@ use crate::state::snapshots;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  op-conductor-init log export --state-dir ./raft-state/sequencer-1 > log.ndjson
-  op-conductor-init log export --state-dir ./raft-state/sequencer-1 \\
+  op-conductor-init log export ./raft-state/sequencer-1 > log.ndjson
+  op-conductor-init log export ./raft-state/sequencer-1 \\
     --payloads ./blocks 100..200 > some.ndjson
 
 Exit status:
@@ -46,11 +46,14 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let directory = self.directory.path()?;
+        self.directory.read(|state| self.export(state.directory()))
+    }
+
+    fn export(&self, directory: &Path) -> Result<Verdict, Failure> {
         ensure_valid_meta_pages(directory)?;
-        let bounds = read_bounds("--state-dir", directory)?;
+        let bounds = read_bounds(directory)?;
         let range = self.indexes.clone().unwrap_or_default().to_range(bounds);
-        let mut entries = open_log("--state-dir", directory, *range.start())?;
+        let mut entries = open_log(directory, *range.start())?;
         let payload_dir = self
             .payloads
             .as_deref()

@@ -11,6 +11,8 @@ use crate::cli::render::output::notice;
 use crate::raft::LogType;
 use crate::state::entries::{Entries, Filter, Span, WantedBlock};
 
+/// The message for a selection that contains no entry.
+pub(super) const NO_MATCH_MESSAGE: &str = "no matching entries found";
 /// The length of a Unix time in seconds, for any date from 2001 to 2286.
 const UNIX_TIME_LEN: usize = 10;
 
@@ -45,7 +47,8 @@ enum EntryType {
     Noop,
     /// An entry that Raft uses to wait until all earlier entries are applied
     Barrier,
-    /// A list of the cluster's members
+    /// A list of the cluster's members. Tables show it as `config`, which is also accepted
+    #[value(alias = "config")]
     Configuration,
 }
 

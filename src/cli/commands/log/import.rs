@@ -1,14 +1,15 @@
 //! `log import`, which creates a server directory from the output of `log export`.
 
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 
-use super::ServerDirOption;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::log::ImportOutput;
+use crate::cli::render::output::notice;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::replacement_notices::report_interrupted_replacement;
 use crate::cli::render::text::{ResultWord, fields, paragraph, pluralize, result_line};
@@ -35,10 +36,12 @@ Exit status:
   2  a line is invalid, an entry is missing or duplicated, a term decreases, or
      an I/O error occurred; nothing was created")]
 pub(crate) struct Options {
-    #[command(flatten)]
-    directory: ServerDirOption,
+    /// Directory of the server to create (<storage dir>/<server id>)
+    #[arg(long, value_name = "DIR")]
+    state_dir: PathBuf,
 
-    /// File with the output of `log export` [default: - for standard input]
+    /// File with the output of `log export`, or with a JSON array of those entries as `jq -s`
+    /// writes it [default: - for standard input]
     #[arg(value_name = "FILE", default_value = "-", hide_default_value = true)]
     file: PathBuf,
 
@@ -56,11 +59,11 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let directory = self.directory.path()?;
+        let directory = self.state_dir.as_path();
         let (root, name) = dir::parent_and_name(directory).map_err(Failure::new)?;
         let Some(name) = name.to_str().filter(|name| !name.is_empty()) else {
             let error = anyhow!(
-                "--state-dir: {} does not end with a valid directory name",
+                "{} does not end with a valid directory name",
                 directory.display()
             );
             return Err(Failure::new(error));
@@ -82,6 +85,9 @@ impl Options {
             return Err(already_exists(directory));
         }
 
+        if self.file.as_os_str() == "-" && io::stdin().is_terminal() {
+            notice("note: no file was given, so the entries are read from the terminal");
+        }
         let lines = open_input(&self.file)
             .and_then(utf8_reader)
             .with_context(|| self.input_name())
@@ -149,7 +155,7 @@ impl Options {
 }
 
 fn already_exists(directory: &Path) -> Failure {
-    let error = anyhow!("--state-dir: {} already exists", directory.display());
+    let error = anyhow!("{} already exists", directory.display());
     Failure::refused(error)
         .hint("pass a directory that does not exist yet, because `log import` creates it")
 }

@@ -1,15 +1,17 @@
 //! `log` without a subcommand, which lists entries as a table or as one JSON object per line.
 
+use std::path::Path;
+
 use super::ServerDirOption;
 use super::completeness::ensure_complete;
 use super::entry_text::{EntryTable, payload_json};
-use super::filter::FilterOptions;
+use super::filter::{FilterOptions, NO_MATCH_MESSAGE};
 use super::open::{read_bounds, read_failure};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::Format;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::log::EntryJson;
-use crate::cli::render::output::{LineStream, PipeReader};
+use crate::cli::render::output::{LineStream, PipeReader, notice};
 use crate::cli::render::progress::ProgressBar;
 use crate::raft::{Log, LogType};
 use crate::report::Progress;
@@ -38,8 +40,11 @@ pub(crate) struct ListOptions {
 
 impl ListOptions {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let directory = self.directory.path()?;
-        let bounds = read_bounds("--state-dir", directory)?;
+        self.directory.read(|state| self.list(state.directory()))
+    }
+
+    fn list(&self, directory: &Path) -> Result<Verdict, Failure> {
+        let bounds = read_bounds(directory)?;
         let range = self.indexes.clone().unwrap_or_default().to_range(bounds);
         let mut entries = Entries::open(directory, *range.start()).map_err(read_failure)?;
         let filter = self.filter.to_filter(&entries)?;
@@ -48,19 +53,19 @@ impl ListOptions {
         let mut output = LineStream::new();
         let bar =
             ProgressBar::printed_entries("log", range.end().0.saturating_sub(range.start().0));
-        if self.format.get() == Format::Text
-            && output.write_text(&table.header())? == PipeReader::Gone
-        {
-            return Ok(Verdict::Passed);
-        }
 
         let mut read_count = 0;
+        let mut has_match = false;
         while let Some(log) = entries.next_log_up_to(*range.end()).map_err(read_failure)? {
             read_count += 1;
             bar.advance(1);
             if !filter.matches(&log) {
                 continue;
             }
+            if !has_match && self.format.get() == Format::Text {
+                output.write_text(&table.header())?;
+            }
+            has_match = true;
             let reader = match self.format.get() {
                 Format::Json => output.write_json(&self.entry_json(&log))?,
                 Format::Text => output.write_text(&self.entry_text(table, &log))?,
@@ -72,6 +77,9 @@ impl ListOptions {
         output.finish()?;
 
         ensure_complete(directory, &range, read_count)?;
+        if !has_match {
+            notice(NO_MATCH_MESSAGE);
+        }
         Ok(Verdict::Passed)
     }
 

@@ -12,25 +12,25 @@ pub(super) mod open;
 mod search;
 mod stats;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::anyhow;
 use clap::{Args, Subcommand};
 
+use crate::cli::args::state_source::ShownState;
 use crate::cli::failure::{Failure, Verdict};
 
 const HELP: &str = "\
 Examples:
   Show the last 20 entries:
-    op-conductor-init log ./raft-state/sequencer-1 '~20'
+    op-conductor-init log ./raft-state/sequencer-1 --tail 20
 
   Show the blocks of the last 10 minutes, as one JSON object per line:
-    op-conductor-init log --state-dir ./raft-state/sequencer-1 \\
+    op-conductor-init log ./raft-state/sequencer-1 \\
       --type command --since 10m --format json
 
   Find block 1234567:
-    op-conductor-init log search --state-dir ./raft-state/sequencer-1 \\
-      --block 1234567
+    op-conductor-init log search ./raft-state/sequencer-1 --block 1234567
 
   Compare the logs of two servers:
     op-conductor-init log diff ./raft-state/sequencer-1 ./raft-state/sequencer-2
@@ -85,19 +85,28 @@ impl Options {
     }
 }
 
-/// The `--state-dir` flag of `log` and its subcommands.
+/// The directory of the subcommands of `log` that read one log.
 #[derive(Debug, Args)]
 struct ServerDirOption {
-    /// Directory of one server (<storage dir>/<server id>)
+    /// Directory of one server (<storage dir>/<server id>), or a backup archive. If the archive has
+    /// several servers, pass ARCHIVE/ID
     // The flag of `log` itself is absent when a subcommand is given, so the field is optional.
     #[arg(long, value_name = "DIR", required = true)]
     state_dir: Option<PathBuf>,
 }
 
 impl ServerDirOption {
-    fn path(&self) -> Result<&Path, Failure> {
-        self.state_dir
-            .as_deref()
-            .ok_or_else(|| Failure::new(anyhow!("--state-dir is required")))
+    /// Opens the server's state, and runs `command` on it.
+    fn read(
+        &self,
+        command: impl FnOnce(&ShownState) -> Result<Verdict, Failure>,
+    ) -> Result<Verdict, Failure> {
+        let Some(path) = &self.state_dir else {
+            return Err(Failure::new(anyhow!(
+                "the directory of a server is required"
+            )));
+        };
+        let state = open::open_server(path)?;
+        command(&state).map_err(|failure| state.replace_temp_path_in(failure))
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 
+use crate::cli::args::state_source::ShownState;
 use crate::cli::failure::{Failure, RUN_VERIFY_HINT};
 use crate::cli::render::output::notice;
 use crate::raft::Index;
@@ -16,11 +17,18 @@ use crate::state::{ServerDirs, read_committed};
 /// The time to wait before an invalid meta page is read again.
 const META_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Opens the log in `directory` at index `start`. `argument` names the directory in errors.
+/// Opens the state at `path`, and fails unless it is that of one server.
+pub(super) fn open_server(path: &Path) -> Result<ShownState, Failure> {
+    let state = ShownState::open(path)?;
+    ensure_single_server(state.directory())
+        .map_err(|failure| state.replace_temp_path_in(failure))?;
+    Ok(state)
+}
+
+/// Opens the log in `directory` at index `start`.
 ///
 /// Opening the log at index 0 also prints a note if a meta page is corrupt.
-pub(super) fn open_log(argument: &str, directory: &Path, start: Index) -> Result<Entries, Failure> {
-    ensure_single_server(argument, directory)?;
+pub(super) fn open_log(directory: &Path, start: Index) -> Result<Entries, Failure> {
     if start == Index(0) && has_corrupt_meta_page(&directory.join(LOG_FILE)) {
         notice(format_args!(
             "note: the latest entries of {} may be missing, because one of the two meta pages of \
@@ -32,8 +40,8 @@ pub(super) fn open_log(argument: &str, directory: &Path, start: Index) -> Result
 }
 
 /// Returns the first and last index of the log in `directory`.
-pub(super) fn read_bounds(argument: &str, directory: &Path) -> Result<Bounds, Failure> {
-    open_log(argument, directory, Index(0))?
+pub(super) fn read_bounds(directory: &Path) -> Result<Bounds, Failure> {
+    open_log(directory, Index(0))?
         .bounds()
         .map_err(read_failure)
 }
@@ -57,10 +65,9 @@ fn has_invalid_meta_page(path: &Path) -> bool {
     .unwrap_or(false)
 }
 
-/// Fails unless `directory` is the directory of one server. `argument` names it in errors.
-pub(crate) fn ensure_single_server(argument: &str, directory: &Path) -> Result<(), Failure> {
-    let servers =
-        ServerDirs::find(directory).map_err(|error| Failure::new(error).context(argument))?;
+/// Fails unless `directory` is the directory of one server.
+pub(crate) fn ensure_single_server(directory: &Path) -> Result<(), Failure> {
+    let servers = ServerDirs::find(directory).map_err(Failure::new)?;
     if servers.is_single_server() {
         return Ok(());
     }
@@ -72,13 +79,10 @@ pub(crate) fn ensure_single_server(argument: &str, directory: &Path) -> Result<(
         .map(|dir| dir.path().display().to_string())
         .collect();
     if let [only] = server_paths.as_slice() {
-        let error = anyhow!("{argument}: {directory} is the parent of a server directory");
+        let error = anyhow!("{directory} is the parent of a server directory");
         return Err(Failure::new(error).hint(format!("pass the server's directory, {only}")));
     }
-    let error = anyhow!(
-        "{argument}: {directory} contains {} servers",
-        server_paths.len()
-    );
+    let error = anyhow!("{directory} contains {} servers", server_paths.len());
     let hint = format!(
         "pass the directory of one server: {}",
         server_paths.join(", ")

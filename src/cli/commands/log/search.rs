@@ -1,13 +1,14 @@
 //! `log search`, which finds entries in the log and blocks in the snapshots.
 
 use std::ops::RangeInclusive;
+use std::path::Path;
 
 use clap::ArgGroup;
 
 use super::ServerDirOption;
 use super::completeness::ensure_complete;
 use super::entry_text::EntryTable;
-use super::filter::FilterOptions;
+use super::filter::{FilterOptions, NO_MATCH_MESSAGE};
 use super::open::{open_log, read_failure};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::Format;
@@ -26,13 +27,12 @@ use crate::state::entries::Span;
 ///
 /// If a block is no longer in the log, the command looks for it in the snapshots.
 #[derive(Debug, clap::Args)]
-#[command(override_usage = "op-conductor-init log search --state-dir <DIR> [OPTIONS]")]
+#[command(override_usage = "op-conductor-init log search [OPTIONS] <DIR>")]
 #[command(group = ArgGroup::new("what").required(true).multiple(true).args(["index", "kinds", "term", "block", "since"]))]
 #[command(after_help = "\
 Examples:
-  op-conductor-init log search --state-dir ./raft-state/sequencer-1 \\
-    --block 0x9f3c
-  op-conductor-init log search --state-dir ./raft-state/sequencer-1 \\
+  op-conductor-init log search ./raft-state/sequencer-1 --block 0x9f3c
+  op-conductor-init log search ./raft-state/sequencer-1 \\
     --type configuration --term 3..7
 
 Exit status:
@@ -61,7 +61,11 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let match_count = self.search_log()?;
+        self.directory.read(|state| self.search(state.directory()))
+    }
+
+    fn search(&self, directory: &Path) -> Result<Verdict, Failure> {
+        let match_count = self.search_log(directory)?;
         if match_count == self.most {
             notice(format_args!(
                 "note: the search stopped after {}. To see more, increase --most",
@@ -71,26 +75,25 @@ impl Options {
         if match_count > 0 {
             return Ok(Verdict::Passed);
         }
-        if let Some(stored) = self.search_snapshots()? {
+        if let Some(stored) = self.search_snapshots(directory)? {
             self.print_snapshot_match(stored)?;
             return Ok(Verdict::Passed);
         }
-        notice("no matching entries found");
+        notice(NO_MATCH_MESSAGE);
         Ok(Verdict::Failed)
     }
 
     /// Prints the matching entries of the log, and returns their number.
-    fn search_log(&self) -> Result<u64, Failure> {
-        let directory = self.directory.path()?;
+    fn search_log(&self, directory: &Path) -> Result<u64, Failure> {
         let range = self.index_range();
-        let mut entries = open_log("--state-dir", directory, *range.start())?;
+        let mut entries = open_log(directory, *range.start())?;
         let bounds = entries.bounds().map_err(read_failure)?;
         let last_index = bounds.map_or(Index(0), |(_, last)| last);
         let filter = self.filter.to_filter(&entries)?;
         if let Some(number) = self.single_block_number()
             && let Some(index) = entries.find_block(number).map_err(read_failure)?
         {
-            entries = open_log("--state-dir", directory, index)?.with_small_first_chunk();
+            entries = open_log(directory, index)?.with_small_first_chunk();
         }
 
         let table = EntryTable::new(last_index);
@@ -154,11 +157,11 @@ impl Options {
 
     /// Looks for the block of `--block` in the snapshots, because Raft removes entries from the log
     /// after it takes a snapshot.
-    fn search_snapshots(&self) -> Result<Option<StoredHead>, Failure> {
+    fn search_snapshots(&self, directory: &Path) -> Result<Option<StoredHead>, Failure> {
         let Some(block) = self.filter.block() else {
             return Ok(None);
         };
-        let heads = state::heads_of_snapshots(self.directory.path()?).map_err(Failure::new)?;
+        let heads = state::heads_of_snapshots(directory).map_err(Failure::new)?;
         Ok(heads.into_iter().find(|stored| block.matches(&stored.head)))
     }
 

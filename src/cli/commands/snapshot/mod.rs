@@ -20,8 +20,8 @@ const MAX_ATTEMPTS: u32 = 10;
 
 const HELP: &str = "\
 Examples:
-  op-conductor-init snapshot --state-dir ./raft-state/sequencer-1
-  op-conductor-init snapshot check --state-dir ./raft-state/sequencer-1
+  op-conductor-init snapshot ./raft-state/sequencer-1
+  op-conductor-init snapshot check ./raft-state/sequencer-1
 
 op-conductor keeps only one snapshot, and does not start if it cannot load that
 snapshot.
@@ -63,9 +63,11 @@ enum SnapshotCommand {
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let Some(state_dir) = &self.state_dir else {
-            return Err(Failure::new(anyhow!("--state-dir is required")));
+            return Err(Failure::new(anyhow!(
+                "the directory of a server is required"
+            )));
         };
-        ensure_single_server("--state-dir", state_dir)?;
+        ensure_single_server(state_dir)?;
 
         let directory = state_dir.join(SNAPSHOTS_DIR);
         match &self.command {

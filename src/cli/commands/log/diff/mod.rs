@@ -5,8 +5,9 @@ mod text;
 use std::path::{Path, PathBuf};
 
 use super::completeness::ensure_complete;
-use super::open::{open_log, read_bounds, read_failure};
+use super::open::{open_log, open_server, read_bounds, read_failure};
 use crate::cli::args::shared::FormatOption;
+use crate::cli::args::state_source::ShownState;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::log::{ComparedLogJson, DiffOutput, DivergenceJson};
 use crate::cli::render::progress::ProgressBar;
@@ -29,10 +30,10 @@ Exit status:
   1  the logs differ
   2  the logs could not be compared, or have no index in common")]
 pub(crate) struct Options {
-    /// Directory of the first server
+    /// Directory or backup archive of the first server
     a: PathBuf,
 
-    /// Directory of the second server
+    /// Directory or backup archive of the second server
     b: PathBuf,
 
     #[command(flatten)]
@@ -48,20 +49,27 @@ struct ComparedLog<'a> {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
+        let a = open_server(&self.a).map_err(|failure| failure.context("first directory"))?;
+        let b = open_server(&self.b).map_err(|failure| failure.context("second directory"))?;
+        self.compare(&a, &b)
+            .map_err(|failure| b.replace_temp_path_in(a.replace_temp_path_in(failure)))
+    }
+
+    fn compare(&self, state_a: &ShownState, state_b: &ShownState) -> Result<Verdict, Failure> {
         let a = ComparedLog {
-            directory: &self.a,
-            bounds: read_bounds("first directory", &self.a)?,
+            directory: &state_a.display_path(state_a.directory()),
+            bounds: read_bounds(state_a.directory())?,
         };
         let b = ComparedLog {
-            directory: &self.b,
-            bounds: read_bounds("second directory", &self.b)?,
+            directory: &state_b.display_path(state_b.directory()),
+            bounds: read_bounds(state_b.directory())?,
         };
         let range = range_to_compare(a.bounds, b.bounds);
         let first = *range.start();
 
         let bar = ProgressBar::entries("diff", range.end().0.saturating_sub(first.0));
-        let entries_a = open_log("first directory", &self.a, first)?;
-        let entries_b = open_log("second directory", &self.b, first)?;
+        let entries_a = open_log(state_a.directory(), first)?;
+        let entries_b = open_log(state_b.directory(), first)?;
         let comparison = compare_logs(entries_a, entries_b, &bar).map_err(read_failure)?;
         drop(bar);
 
@@ -70,8 +78,8 @@ impl Options {
             // An entry that could not be read may be the one that differs. The comparison does not
             // count the entries of each log, so both files are always checked.
             let read_count = 0;
-            ensure_complete(&self.a, &range, read_count)?;
-            ensure_complete(&self.b, &range, read_count)?;
+            ensure_complete(state_a.directory(), &range, read_count)?;
+            ensure_complete(state_b.directory(), &range, read_count)?;
         }
 
         self.format.print(

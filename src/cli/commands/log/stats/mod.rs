@@ -6,6 +6,7 @@ use super::ServerDirOption;
 use super::completeness::ensure_complete;
 use super::open::{open_log, read_failure};
 use crate::cli::args::shared::FormatOption;
+use crate::cli::args::state_source::ShownState;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::log_stats::{StatsOutput, TermTotals};
 use crate::cli::render::progress::ProgressBar;
@@ -19,8 +20,8 @@ use crate::state::{ALL_INDEXES, Growth, Store};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  op-conductor-init log stats --state-dir ./raft-state/sequencer-1
-  op-conductor-init log stats --state-dir ./raft-state/sequencer-1 --format json
+  op-conductor-init log stats ./raft-state/sequencer-1
+  op-conductor-init log stats ./raft-state/sequencer-1 --format json
 
 Exit status:
   0  success
@@ -35,17 +36,26 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let directory = self.directory.path()?;
-        let mut entries = open_log("--state-dir", directory, Index(0))?;
+        self.directory.read(|state| self.print_statistics(state))
+    }
+
+    fn print_statistics(&self, state: &ShownState) -> Result<Verdict, Failure> {
+        let directory = state.directory();
+        let mut entries = open_log(directory, Index(0))?;
         let statistics = collect_statistics(&mut entries)?;
         ensure_complete(directory, &ALL_INDEXES, statistics.total.entries)?;
 
         let growth = Store::read(entries.path())
             .ok()
             .and_then(|store| statistics.growth(&store));
-        let free_bytes = Volume::from_path(parent(entries.path()))
-            .ok()
-            .and_then(|volume| volume.reported_free());
+        // The volume of a temporary copy says nothing about the server's disk.
+        let free_bytes = if state.is_unpacked() {
+            None
+        } else {
+            Volume::from_path(parent(entries.path()))
+                .ok()
+                .and_then(|volume| volume.reported_free())
+        };
         self.format.print(
             || text::render(&statistics, growth, free_bytes),
             || json_output(&statistics, growth, free_bytes),
