@@ -261,7 +261,7 @@ impl Error {
                  discard it instead, move it away"
             }
             Error::Existing { .. } => {
-                "pass a new directory, or use --state-dir to replace the state that the plan was \
+                "pass a new directory, or omit --output-dir to replace the state that the plan was \
                  created from"
             }
             Error::Unverified { .. } => "do not start this server, and run `verify --expect PLAN`",

@@ -19,10 +19,10 @@ use crate::state::compact::{self, Compacted, Destination};
 const HELP: &str = "\
 Examples:
   Compact one stopped server in place, and keep its old files:
-    op-conductor-init compact --state-dir ./raft-state/sequencer-1 --in-place
+    op-conductor-init compact ./raft-state/sequencer-1 --in-place
 
   Write compacted copies of all servers to a new directory:
-    op-conductor-init compact --state-dir ./raft-state --output-dir ./small
+    op-conductor-init compact ./raft-state --output-dir ./small
 
 Compaction removes free pages and does not change any stored data. The new files
 are compared with the originals before anything is replaced.
@@ -38,8 +38,8 @@ Exit status:
 /// Shrink the databases of stopped servers by removing free pages
 #[derive(Debug, Args)]
 #[command(
-    override_usage = "op-conductor-init compact --state-dir <DIR> --output-dir <DIR>\n       \
-                      op-conductor-init compact --state-dir <DIR> --in-place"
+    override_usage = "op-conductor-init compact [OPTIONS] <DIR> --output-dir <DIR>\n       \
+                      op-conductor-init compact [OPTIONS] <DIR> --in-place"
 )]
 #[command(after_help = HELP, group = ArgGroup::new("target").required(true).args(["output_dir", "in_place"]))]
 pub(crate) struct Options {

@@ -21,7 +21,7 @@ const CLUSTER_FLAGS: [&str; 6] = [
     "initial_term",
 ];
 
-const HEADING: &str = "Cluster to generate, instead of --state-dir";
+const HEADING: &str = "Cluster to generate, instead of DIR";
 
 /// The cluster that is tested if the flags describe none.
 const SAMPLE_CLUSTER: SpecText<'_> = SpecText::new(

@@ -47,22 +47,22 @@ const MAX_SETTINGS_LEN: u64 = 16 << 20;
 const HELP: &str = "\
 Examples:
   Test generated state in CI:
-    op-conductor-init gate --state-dir ./raft-state --junit gate.xml
+    op-conductor-init gate ./raft-state --junit gate.xml
 
   Test any image on the latest backup, and keep it running for a minute:
-    op-conductor-init gate --state-dir /backups --soak 60s \\
+    op-conductor-init gate /backups --soak 60s \\
       --target example.org/op-conductor:v1.20.0
 
   Test two releases and Raft alone in parallel, with an HTML report:
-    op-conductor-init gate --state-dir ./raft-state --parallel 2 \\
+    op-conductor-init gate ./raft-state --parallel 2 \\
       --target v0.7.3,v0.9.4,raft:1.8.0 --html gate.html
 
   Test a rolling upgrade and its rollback with your own configuration:
-    op-conductor-init gate --state-dir ./raft-state --upgrade v0.9.3..v0.9.4 \\
+    op-conductor-init gate ./raft-state --upgrade v0.9.3..v0.9.4 \\
       --rollup-config rollup.json --conductor-settings op-conductor.env
 
   Test block production and failover with a real op-node and op-geth:
-    op-conductor-init gate --state-dir ./raft-state --stack real
+    op-conductor-init gate ./raft-state --stack real
 
 Each target gets a copy of the state, its own network, and a stub in place of
 op-node and the execution client. The checks are:
@@ -91,8 +91,8 @@ fn help() -> String {
 /// Test op-conductor releases on a copy of a cluster's state, in containers
 ///
 /// Checks that a release loads the Raft state, elects the initial leader, produces blocks, fails
-/// over, and survives restarts and crashes. The original state is never modified. Without --state-dir or --nodes, gate
-/// uses ./raft-state if it exists, and otherwise a sample cluster. Requires Docker.
+/// over, and survives restarts and crashes. The original state is never modified. Without DIR or
+/// --nodes, gate uses ./raft-state if it exists, and otherwise a sample cluster. Requires Docker.
 #[derive(Debug, Args)]
 #[command(after_help = help())]
 pub(crate) struct Options {
@@ -395,9 +395,9 @@ impl Options {
         tested_state: &TestedState,
         reports: &[TargetReport],
     ) -> Vec<String> {
-        let state_flag = match tested_state {
+        let state_argument = match tested_state {
             TestedState::Directory(path) | TestedState::Backup(path) => {
-                format!(" --state-dir {}", shell_quote_path(path))
+                format!(" {}", shell_quote_path(path))
             }
             TestedState::Sample => String::new(),
             // The flags that describe the state may contain secrets.
@@ -421,7 +421,7 @@ impl Options {
         }
         jobs.iter()
             .filter_map(Job::upstream_image_flag)
-            .map(|flag| format!("op-conductor-init gate{state_flag}{stack_flag} {flag}"))
+            .map(|flag| format!("op-conductor-init gate{state_argument}{stack_flag} {flag}"))
             .collect()
     }
 

@@ -22,9 +22,9 @@ To recover from the loss of a quorum:
      Execution clients must be at the unsafe head or at its parent. To use a
      client's latest block as the head, add --execution-rpc URL.
   4. Apply the same plan on every host:
-       op-conductor-init recover apply plan.json --state-dir DIR --only ID
+       op-conductor-init recover apply plan.json DIR --only ID
   5. Check the state, then start every op-conductor with --raft.bootstrap=false:
-       op-conductor-init verify --state-dir DIR --expect plan.json
+       op-conductor-init verify DIR --expect plan.json
 
 Examples:
   Change one address and remove one member:

@@ -19,11 +19,11 @@ use crate::state::compact::Destination;
 const HELP: &str = "\
 Examples:
   Save the readable data of a stopped server, and report possible data loss:
-    op-conductor-init salvage --state-dir ./raft-state/sequencer-1 \\
+    op-conductor-init salvage ./raft-state/sequencer-1 \\
       --output-dir ./salvaged
 
   Repair the databases in place, but only if no data was lost:
-    op-conductor-init salvage --state-dir ./raft-state/sequencer-1 --in-place
+    op-conductor-init salvage ./raft-state/sequencer-1 --in-place
 
 The command reads every page, including unreachable pages. With --output-dir, it
 leaves the original unchanged, and rebuilds a missing or corrupt file of the
@@ -48,8 +48,8 @@ Exit status:
 /// Save the readable data of a server's corrupt databases, and report any data loss
 #[derive(Debug, Args)]
 #[command(
-    override_usage = "op-conductor-init salvage --state-dir <DIR> --output-dir <DIR>\n       \
-                      op-conductor-init salvage --state-dir <DIR> --in-place"
+    override_usage = "op-conductor-init salvage [OPTIONS] <DIR> --output-dir <DIR>\n       \
+                      op-conductor-init salvage [OPTIONS] <DIR> --in-place"
 )]
 #[command(after_help = HELP, group = ArgGroup::new("target").required(true).args(["output_dir", "in_place"]))]
 pub(crate) struct Options {

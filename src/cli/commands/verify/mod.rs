@@ -29,22 +29,21 @@ use crate::host::{Discovery, Processes};
 const HELP: &str = "\
 Examples:
   Check the state files of all servers, and compare the servers:
-    op-conductor-init verify --state-dir ./raft-state
+    op-conductor-init verify ./raft-state
 
   Check copies from three hosts as one cluster:
-    op-conductor-init verify --state-dir from-1/raft --state-dir from-2/raft \\
-      --state-dir from-3/raft
+    op-conductor-init verify from-1/raft from-2/raft from-3/raft
 
   Check one server in CI, and fail on warnings:
-    op-conductor-init verify --state-dir /data/raft/sequencer-1 \\
+    op-conductor-init verify /data/raft/sequencer-1 \\
       --fail-on warning --ignore CLUSTER-006 --junit verify.xml
 
   Compare the unsafe head with each server's execution client:
-    op-conductor-init verify --state-dir ./raft-state \\
+    op-conductor-init verify ./raft-state \\
       --execution-rpc n1=http://n1:8545 --execution-rpc n2=http://n2:8545
 
   Check that op-conductor can start, on the host that has the volume:
-    op-conductor-init verify --state-dir /data/raft/sequencer-1 \\
+    op-conductor-init verify /data/raft/sequencer-1 \\
       --preflight --user 1000:1000
 
 With a directory, `verify` checks state files. With URLs or without an

@@ -42,7 +42,7 @@ op-conductor-init recover apply [OPTIONS] <PLAN> <DIR>
 const HELP: &str = "\
 Examples:
   Replace the state of the local server:
-    op-conductor-init recover apply plan.json --state-dir /data/raft \\
+    op-conductor-init recover apply plan.json /data/raft \\
       --only sequencer-1
 
   Write all servers to a new directory, to be copied to their hosts:

@@ -90,7 +90,7 @@ fn apply_step(file: &PlanFile, plan_path: &str) -> NextStep {
     for server in &file.members {
         let only = flag_with_value("--only", &shell_quote(&server.id));
         step = step.with_command(format!(
-            "op-conductor-init recover apply {plan_path} --state-dir DIR {only}"
+            "op-conductor-init recover apply {plan_path} DIR {only}"
         ));
     }
     step
