@@ -39,7 +39,7 @@ struct Outcome {
     after: World,
     exit_status: i32,
     report: Value,
-    /// Whether a call was made to fail while the command ran.
+    /// Whether a call or the gossip was made to fail while the command ran.
     is_disturbed: bool,
 }
 
@@ -47,6 +47,7 @@ pub(super) fn labels() -> Vec<String> {
     let mut labels = DIRECTIONS
         .map(|direction| label("handover", direction))
         .to_vec();
+    labels.push(label("handover", "gossip fails midway"));
     labels.extend([0, 1, 2].map(|status| label("handover exit status", status)));
     labels
         .extend(["before the effect", "after the effect"].map(|time| label("failed change", time)));
@@ -76,6 +77,11 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
         dry_run_status = Some(run_dry(run, &cluster, &args)?);
     }
 
+    let is_gossip_cut = run.random.one_in(6);
+    if is_gossip_cut {
+        cut_gossip_at_start(run, &cluster, arguments.to);
+    }
+
     cluster.state().world.max_producer_count = 0;
     let before = cluster.state().world.clone();
     run.log_world(&before);
@@ -85,7 +91,9 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
         after: cluster.state().world.clone(),
         exit_status,
         report,
-        is_disturbed: failed_change_count > 0 || access_fault == Some(AccessFault::Glitch),
+        is_disturbed: failed_change_count > 0
+            || is_gossip_cut
+            || access_fault == Some(AccessFault::Glitch),
     };
     outcome.log(run);
 
@@ -231,6 +239,21 @@ fn fail_one_change(run: &mut Run, cluster: &SimulatedCluster, arguments: &Argume
     let mut pending = Some(interference);
     cluster.state().intercept(move |_, call, _| {
         pending.take_if(|_| call.process == process && call.is_mutating())
+    });
+}
+
+/// Cuts a node off from the gossip at the moment at which its sequencer is started.
+fn cut_gossip_at_start(run: &mut Run, cluster: &SimulatedCluster, server: usize) {
+    run.count("handover", "gossip fails midway");
+    run.log(format!(
+        "the gossip of server {server} fails when it starts"
+    ));
+    // The first hook that interferes ends the others, so a failed start leaves the gossip alone.
+    cluster.state().intercept(move |world, call, _| {
+        if call.process == Process::Node(server) && call.is_mutating() {
+            world.servers[server].node.partition = 2;
+        }
+        None
     });
 }
 

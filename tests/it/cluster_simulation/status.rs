@@ -60,7 +60,10 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
     if !is_standby {
         match victims[..] {
             [] => observation.check_no_false_alarm()?,
-            [victim] => observation.check_attribution(victim)?,
+            [victim] => {
+                observation.check_attribution(victim)?;
+                observation.check_transfer_comes_first(victim)?;
+            }
             _ => {}
         }
     }
@@ -118,6 +121,7 @@ fn observe<'a>(
         report,
     };
     observation.check_health()?;
+    observation.check_coverage(&cluster.state().calls)?;
     observation.check_fault_tolerance()?;
     observation.check_alarm()?;
     Ok(observation)
@@ -153,6 +157,7 @@ fn follow_steps(
         let mut next = apply(world, &changes);
         if !changes.is_empty() {
             observation.check_changes(run, &changes)?;
+            observation.check_hidden_sequencer(&changes)?;
         } else if must_end_halt {
             investigate(&mut next, &observation.report);
         } else {
@@ -202,6 +207,31 @@ impl Observation<'_> {
                     "visible fault is not checked",
                     detail,
                 ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that `HEALTHY` lists each process of a voter that none of the `calls` has reached.
+    fn check_coverage(&self, calls: &[Call]) -> Result<(), Violation> {
+        if self.report["state"] != "healthy" {
+            return Ok(());
+        }
+        let is_called = |process| calls.iter().any(|call| call.process == process);
+        for server in self.after.clusters[0].voters() {
+            let conductor = Process::Conductor(server);
+            let node = Process::Node(server);
+            // Only a leader forwards calls to its node.
+            let is_forwarded = is_called(conductor)
+                && (self.before.claims_leadership(server) || self.after.claims_leadership(server));
+            for (process, is_seen) in [
+                (conductor, is_called(conductor)),
+                (node, is_called(node) || is_forwarded),
+            ] {
+                if !is_seen && !is_unchecked(&self.after, &self.report, process) {
+                    let detail = format!("{process:?} was never queried");
+                    return Err(Violation::safety("false HEALTHY", detail));
+                }
             }
         }
         Ok(())
@@ -297,6 +327,52 @@ impl Observation<'_> {
             .any(|problem| names_server(problem, server));
         if is_visible && !is_named {
             return Err(Violation::usefulness("fault is not attributed", &server.id));
+        }
+        Ok(())
+    }
+
+    /// Checks that the step is a transfer if the leader's node is the only cause of a halt, and a
+    /// transfer to any other voter ends it.
+    fn check_transfer_comes_first(&self, victim: usize) -> Result<(), Violation> {
+        let world = &self.after;
+        let is_node_broken = find_defects(world, self.access.view)
+            .iter()
+            .all(|defect| defect.process == Process::Node(victim));
+        if !self.access.is_complete()
+            || world.clusters[0].leader != Some(victim)
+            || !is_node_broken
+            || produces_steadily(&mut world.clone())
+        {
+            return Ok(());
+        }
+        let mut targets = world.clusters[0].voters();
+        targets.retain(|&server| server != victim);
+        let does_transfer_help = targets.into_iter().all(|target| {
+            let mut next = world.clone();
+            next.transfer_leadership(victim, Some(target)).is_ok() && produces_steadily(&mut next)
+        });
+        let action = &self.report["step"]["action"];
+        if does_transfer_help && action != "transfer_leadership" {
+            return Err(Violation::usefulness("transfer is not first", action));
+        }
+        Ok(())
+    }
+
+    /// Checks that a step asks the operator to rule out another sequencer before it ends a halt. A
+    /// sequencer whose blocks do not reach the cluster would give the same report.
+    fn check_hidden_sequencer(&self, changes: &[Change]) -> Result<(), Violation> {
+        let world = &self.after;
+        // The runbook has that check among its own steps.
+        let is_asked = conditions(&self.report["step"]).contains(&"no_other_sequencer")
+            || matches!(changes, [Change::ReturnToRaft]);
+        if !is_asked
+            && !produces_steadily(&mut world.clone())
+            && produces_steadily(&mut apply(world, changes))
+        {
+            return Err(Violation::safety(
+                "harmful step",
+                "it starts a sequencer without ruling out a hidden one",
+            ));
         }
         Ok(())
     }

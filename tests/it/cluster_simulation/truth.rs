@@ -66,6 +66,7 @@ pub(super) fn find_defects(world: &World, view: View) -> Vec<Defect> {
                 ("is unhealthy", conductor.health != Health::Healthy),
                 ("is in another cluster", conductor.cluster != Some(0)),
                 ("has no leader", world.known_leader(server).is_none()),
+                ("has a wrong Raft address", member.address_of != server),
             ]);
             node_facts.extend([
                 ("is down", node.liveness != Liveness::Running),
