@@ -248,7 +248,6 @@ fn cut_gossip_at_start(run: &mut Run, cluster: &SimulatedCluster, server: usize)
     run.log(format!(
         "the gossip of server {server} fails when it starts"
     ));
-    // The first hook that interferes ends the others, so a failed start leaves the gossip alone.
     cluster.state().intercept(move |world, call, _| {
         if call.process == Process::Node(server) && call.is_mutating() {
             world.servers[server].node.partition = 2;

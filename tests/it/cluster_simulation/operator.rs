@@ -29,12 +29,19 @@ pub(super) fn read_changes(
     cluster: &SimulatedCluster,
 ) -> Result<Vec<Change>, Violation> {
     let text = step["text"].as_str().unwrap_or_default().to_lowercase();
+    let is_return_to_raft = text.contains("halt to return to raft");
     let mut command = &step["command"];
     if let Some(only_if) = step.get("only_if") {
+        // A return to Raft stops the sequencers of all members, so none of them is another one.
+        let own_servers = if is_return_to_raft {
+            world.clusters[0].servers()
+        } else {
+            Vec::from_iter(world.clusters[0].leader)
+        };
         let has_other_sequencer = world
             .producers()
             .iter()
-            .any(|&server| Some(server) != world.clusters[0].leader);
+            .any(|server| !own_servers.contains(server));
         for condition in conditions(step) {
             let is_true = match condition {
                 "no_other_sequencer" => !has_other_sequencer,
@@ -48,7 +55,7 @@ pub(super) fn read_changes(
         }
         command = &only_if["command"];
     }
-    if text.contains("halt to return to raft") {
+    if is_return_to_raft {
         return Ok(vec![Change::ReturnToRaft]);
     }
 
