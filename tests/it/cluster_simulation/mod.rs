@@ -23,11 +23,13 @@ use run::{Run, Severity, Violation};
 
 use crate::common::env_number;
 
-/// The seeds of `cargo test`. Most of them fail with release 0.5.0. A change to the generators gives
-/// each seed another world, so choose the seeds again after one.
+/// The seeds of `cargo test`. Most of them fail with release 0.5.0, or if one rule of `status` or
+/// `handover` is disabled. A change to the generators gives each seed another world, so choose the
+/// seeds again after one.
 const ORDINARY_SEEDS: &[u64] = &[
-    0, 6, 10, 13, 19, 28, 54, 56, 60, 64, 72, 75, 82, 111, 122, 123, 156, 167, 178, 211, 280, 356,
-    372, 637, 643, 789, 10333, 11874, 1000593,
+    0, 2, 6, 10, 13, 19, 28, 54, 56, 60, 64, 72, 75, 82, 102, 111, 122, 123, 156, 162, 167, 178,
+    211, 280, 356, 372, 454, 468, 559, 637, 643, 789, 3144, 4634, 5274, 5328, 10333, 11874,
+    1000593,
 ];
 /// How often a seed is tried before a result counts that a timeout could explain.
 const MAX_ATTEMPTS: usize = 3;
