@@ -166,31 +166,32 @@ fn check_raft_addresses(view: &ClusterView<'_>, problems: &mut ProblemList) {
         problems.add_by_name(Cause::WrongRaftAddress, &member.id);
     }
 
-    // Outside the cluster's network, any of the names may resolve to one gateway.
-    let comparable: Vec<_> = servers
-        .iter()
-        .filter(|server| {
-            let is_literal = server
-                .member
-                .as_ref()
-                .is_some_and(|member| member.address.parse::<SocketAddr>().is_ok());
-            is_literal || view.observations.vantage != Vantage::Remote
-        })
-        .collect();
-    for server in &comparable {
-        let sharing_count = comparable
+    for server in servers {
+        if servers
             .iter()
-            .filter(|other| {
-                other
-                    .raft_endpoints
-                    .iter()
-                    .any(|endpoint| server.raft_endpoints.contains(endpoint))
-            })
-            .count();
-        if sharing_count > 1 {
+            .any(|other| other.id != server.id && share_raft_endpoint(view, server, other))
+        {
             problems.add_by_name(Cause::WrongRaftAddress, &server.id);
         }
     }
+}
+
+/// Returns whether the Raft addresses of two members are known to lead to one endpoint.
+fn share_raft_endpoint(
+    view: &ClusterView<'_>,
+    server: &ServerObservation,
+    other: &ServerObservation,
+) -> bool {
+    let has_ip_address = |server: &ServerObservation| {
+        let member = server.member.as_ref();
+        member.is_some_and(|member| member.address.parse::<SocketAddr>().is_ok())
+    };
+    // Outside the cluster's network, two names may resolve to one gateway.
+    let are_comparable = view.observations.vantage != Vantage::Remote
+        || has_ip_address(server)
+        || has_ip_address(other);
+    let mut endpoints = server.raft_endpoints.iter();
+    are_comparable && endpoints.any(|endpoint| other.raft_endpoints.contains(endpoint))
 }
 
 /// Reports one problem for all op-nodes whose L1 head is old, with the lowest of their ages.

@@ -79,6 +79,21 @@ fn members_whose_addresses_resolve_to_one_endpoint_are_reported_only_on_a_member
 }
 
 #[test]
+fn name_that_resolves_to_the_ip_address_of_another_member_is_reported_from_any_host() {
+    let endpoint = "192.0.2.2:50050";
+    Cluster::healthy()
+        .server("b", |server| {
+            server.raft_endpoints = vec![endpoint.parse().unwrap()];
+        })
+        .server("c", |server| {
+            server.raft_endpoints = vec![endpoint.parse().unwrap()];
+            server.member.as_mut().unwrap().address = endpoint.to_owned();
+        })
+        .assert_state(State::Degraded, &["wrong_raft_address"])
+        .assert_tolerance(Some(0));
+}
+
+#[test]
 fn followers_must_reach_each_other() {
     Cluster::healthy()
         .on_host("b")
