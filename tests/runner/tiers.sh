@@ -75,7 +75,7 @@ select_tests() {
 # the way Cargo does, so a new one needs no entry here.
 tier_1_targets() {
     local path name
-    printf '%s\n' --lib --bins
+    printf '%s\n' --lib --bins --test=model
     for path in tests/*.rs tests/*/main.rs; do
         name=$(basename "${path%/main.rs}" .rs)
         if [ "$name" != round_trip ] && [ "$name" != oracle ]; then

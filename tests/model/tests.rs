@@ -8,7 +8,6 @@
 //! cluster to stateright. File names such as raft.go in comments refer to hashicorp/raft.
 //!
 //! [`Plan`]: op_conductor_init::plan::Plan
-#![cfg(test)]
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
