@@ -53,10 +53,12 @@ pub(super) fn write_timeline(html: &mut String, events: &[TimelineEvent], end: O
         axis.total_seconds
     );
     write_grid(html, &axis, height);
+    let images: Vec<&str> = events.iter().filter_map(started_image).collect();
     let mut top = 4.0;
     for (server, server_events) in &events_by_server {
         let row = ServerRow {
             axis: &axis,
+            images: &images,
             center_y: top + ROW_HEIGHT / 2.0 - 6.0,
         };
         row.write(html, server, server_events);
@@ -138,6 +140,8 @@ struct Band {
 /// The position of one server's row in the drawing.
 struct ServerRow<'a> {
     axis: &'a TimeAxis,
+    /// The images that were started on any server.
+    images: &'a [&'a str],
     center_y: f64,
 }
 
@@ -234,7 +238,7 @@ impl ServerRow<'_> {
     fn write_versions(&self, html: &mut String, events: &[&TimelineEvent]) {
         let mut previous_image = None;
         for event in events {
-            let TimelineEventKind::Started { image } = &event.what else {
+            let Some(image) = started_image(event) else {
                 continue;
             };
             if previous_image == Some(image) {
@@ -247,7 +251,7 @@ impl ServerRow<'_> {
             _ = writeln!(
                 html,
                 "<text class=\"version\" x=\"{x:.1}\" y=\"{y:.1}\">{}</text>",
-                escape(image_version(image))
+                escape(image_label(image, self.images))
             );
         }
     }
@@ -261,6 +265,23 @@ fn raft_state_after(event: &TimelineEventKind) -> Option<Activity> {
         TimelineEventKind::Leader => Some(Activity::Leader),
         _ => None,
     }
+}
+
+/// Returns the image of the container that this event started.
+fn started_image(event: &TimelineEvent) -> Option<&str> {
+    match &event.what {
+        TimelineEventKind::Started { image } => Some(image),
+        _ => None,
+    }
+}
+
+/// Returns the version of `image`, or its full name if another of `images` has the same version.
+fn image_label<'a>(image: &'a str, images: &[&str]) -> &'a str {
+    let version = image_version(image);
+    let is_ambiguous = images
+        .iter()
+        .any(|other| *other != image && image_version(other) == version);
+    if is_ambiguous { image } else { version }
 }
 
 /// Returns the tag of an image. The tags of images that `gate` builds end with a hash of their
@@ -310,6 +331,13 @@ fn describe_event(event: &TimelineEventKind) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn images_with_the_same_tag_get_different_labels() {
+        let images = ["a:1", "b:1", "b:2", "b:2"];
+        let labels = images.map(|image| image_label(image, &images));
+        assert_eq!(labels, ["a:1", "b:1", "2", "2"]);
+    }
 
     #[test]
     fn image_version_is_the_tag_without_the_source_hash() {
