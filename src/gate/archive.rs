@@ -50,16 +50,21 @@ impl ArchiveBuilder {
         })
     }
 
-    /// Adds the directory `source` recursively as `archive_path`. Only regular files and
-    /// directories are included.
-    pub(super) fn add_directory(&mut self, archive_path: &str, source: &Path) -> Result<(), Error> {
+    /// Adds a directory without content.
+    pub(super) fn add_empty_directory(&mut self, archive_path: &str) -> Result<(), Error> {
         self.add_entry(
             &format!("{archive_path}/"),
             EntryType::Directory,
             DIR_MODE,
             0,
             io::empty(),
-        )?;
+        )
+    }
+
+    /// Adds the directory `source` recursively as `archive_path`. Only regular files and
+    /// directories are included.
+    pub(super) fn add_directory(&mut self, archive_path: &str, source: &Path) -> Result<(), Error> {
+        self.add_empty_directory(archive_path)?;
 
         let read_error = IoError::context("reading", source);
         for entry in fs::read_dir(source).map_err(&read_error)? {

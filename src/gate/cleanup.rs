@@ -9,7 +9,7 @@ use testcontainers::bollard::query_parameters::{
 };
 
 use super::docker::{connect, label_filter, remove_network_and_containers};
-use super::labels::{Labels, has_run_ended, host_identity, is_kept};
+use super::labels::{Labels, has_run_ended, host_identity, is_kept, is_own};
 use super::temp_dirs::remove_abandoned_temp_dirs;
 use super::{Error, LABEL};
 
@@ -63,6 +63,20 @@ pub(crate) async fn remove_all() -> Result<CleanupSummary, Error> {
         summary.removal_errors.extend(failures);
     }
     Ok(summary)
+}
+
+/// Returns the names of this process's networks that still exist. A network is removed only after
+/// all of its containers.
+pub(crate) async fn list_own_networks() -> Result<Vec<String>, Error> {
+    let options = ListNetworksOptionsBuilder::new()
+        .filters(&label_filter(LABEL))
+        .build();
+    let networks = connect().await?.list_networks(Some(options)).await?;
+    Ok(networks
+        .into_iter()
+        .filter(|network| network.labels.as_ref().is_some_and(is_own))
+        .filter_map(|network| network.name)
+        .collect())
 }
 
 /// Returns the tags that the gate gave to an image, or the image's id if it has no tag.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use super::conductor_help::{FlagDefaults, parse_flag_defaults};
 use super::container::{Container, ContainerSpec};
 use super::image::Image;
 use super::network::Network;
@@ -12,7 +13,7 @@ use super::target::Target;
 use super::{Cause, Error, RPC_PORT, START_TIMEOUT, owned_arguments, poll_until};
 
 /// The path of the rollup configuration in the container, without the leading slash.
-pub(super) const ROLLUP_CONFIG_PATH: &str = "rollup.json";
+pub(super) const ROLLUP_CONFIG_PATH: &str = "gate/rollup.json";
 /// The smallest rollup configuration that op-conductor accepts.
 const MINIMAL_ROLLUP_CONFIG: &[u8] = include_bytes!("../../oracle/op-conductor/rollup.json");
 
@@ -32,6 +33,9 @@ pub struct ConductorImage {
     /// The names of the supported flags, without dashes. The set is empty if the image contains a
     /// Raft-only node.
     pub(super) flags: BTreeSet<String>,
+    pub(super) flag_defaults: FlagDefaults,
+    /// The id of the image's own user.
+    pub(super) uid: u64,
     /// The arguments that come from the user's settings.
     pub(super) user_arguments: Vec<String>,
     /// The content of the file that is passed as `--rollup.config`.
@@ -45,24 +49,34 @@ impl ConductorImage {
     /// # Errors
     /// Fails if the image does not contain op-conductor, or if Docker fails.
     pub async fn from_image(image: Image, network: &Network) -> Result<ConductorImage, Error> {
-        let help = read_help(&image, network).await?;
-        let flags: BTreeSet<String> = help
-            .iter()
-            .flat_map(|line| parse_flag_names(line))
-            .map(str::to_owned)
-            .collect();
-        if !flags.contains("raft.server.id") {
-            return Err(Error::NoImage {
-                image: image.name,
-                reason: Cause::NotOpConductor,
-            });
+        let mut reason = Cause::NoCommand;
+        for command_prefix in possible_command_prefixes(&image) {
+            let image = Image {
+                command_prefix,
+                ..image.clone()
+            };
+            let HelpRun { lines, uid } = run_help(&image, network).await?;
+            let flags: BTreeSet<String> = lines
+                .iter()
+                .flat_map(|line| parse_flag_names(line))
+                .map(str::to_owned)
+                .collect();
+            if flags.contains("raft.server.id") {
+                return Ok(ConductorImage {
+                    image,
+                    version: parse_version(&lines),
+                    flags,
+                    flag_defaults: parse_flag_defaults(&lines),
+                    uid,
+                    user_arguments: Vec::new(),
+                    rollup_config: MINIMAL_ROLLUP_CONFIG.to_vec(),
+                });
+            }
+            reason = Cause::NotOpConductor;
         }
-        Ok(ConductorImage {
-            image,
-            version: parse_version(&help),
-            flags,
-            user_arguments: Vec::new(),
-            rollup_config: MINIMAL_ROLLUP_CONFIG.to_vec(),
+        Err(Error::NoImage {
+            image: image.name,
+            reason,
         })
     }
 
@@ -79,6 +93,8 @@ impl ConductorImage {
             image,
             version: None,
             flags: BTreeSet::new(),
+            flag_defaults: FlagDefaults::new(),
+            uid: 0,
             user_arguments: Vec::new(),
             rollup_config: Vec::new(),
         })
@@ -154,8 +170,35 @@ impl ConductorImage {
     }
 }
 
-/// Runs the image with `--help`, and returns the lines that it prints.
-async fn read_help(image: &Image, network: &Network) -> Result<Vec<String>, Error> {
+/// Returns the arguments that may have to precede op-conductor's flags, most likely first.
+///
+/// The image's `CMD` comes first, because it names the program if the entry point is an init
+/// program, and otherwise has flags that a deployment without arguments gets. A last argument
+/// that asks for the help or the version is a placeholder that every deployment replaces.
+fn possible_command_prefixes(image: &Image) -> Vec<Vec<String>> {
+    const PLACEHOLDERS: [&str; 5] = ["--help", "-h", "help", "--version", "-v"];
+    let mut command = image.command_prefix.clone();
+    command.pop_if(|last| PLACEHOLDERS.contains(&last.as_str()));
+
+    let mut prefixes = Vec::new();
+    if !command.is_empty() {
+        prefixes.push(command);
+    }
+    if image.has_entrypoint {
+        prefixes.push(Vec::new());
+    }
+    prefixes
+}
+
+/// The result of running an image with `--help`.
+struct HelpRun {
+    lines: Vec<String>,
+    /// The id of the user that the container ran as.
+    uid: u64,
+}
+
+/// Runs the image with `--help`.
+async fn run_help(image: &Image, network: &Network) -> Result<HelpRun, Error> {
     let spec = ContainerSpec {
         image,
         arguments: vec!["--help".to_owned()],
@@ -167,7 +210,10 @@ async fn read_help(image: &Image, network: &Network) -> Result<Vec<String>, Erro
     poll_until(START_TIMEOUT, || container.exit_code()).await?;
     let lines = container.log_lines().await?;
     container.remove().await?;
-    Ok(lines.into_iter().map(|line| line.text).collect())
+    Ok(HelpRun {
+        lines: lines.into_iter().map(|line| line.text).collect(),
+        uid: container.owner.uid,
+    })
 }
 
 /// Returns the names of the long flags that appear in `text`, without their dashes.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use testcontainers::bollard::Docker;
-use testcontainers::bollard::errors::Error::DockerResponseServerError;
+use testcontainers::bollard::errors::Error::{self as DockerError, DockerResponseServerError};
 use testcontainers::bollard::query_parameters::{
     ListContainersOptionsBuilder, ListNetworksOptionsBuilder, RemoveContainerOptionsBuilder,
 };
@@ -26,9 +26,7 @@ const HTTP_CONFLICT: u16 = 409;
 /// Returns [`Error::NoDocker`] if the daemon is unreachable.
 pub async fn check_docker() -> Result<(), Error> {
     let docker = connect().await?;
-    docker.version().await.map_err(|error| Error::NoDocker {
-        cause: error.into(),
-    })?;
+    docker.version().await.map_err(Error::no_docker)?;
     Ok(())
 }
 
@@ -39,11 +37,18 @@ pub(super) async fn connect() -> Result<Docker, Error> {
             cause: "DOCKER_HOST is empty; unset it for the local daemon".into(),
         });
     }
-    docker_client_instance()
-        .await
-        .map_err(|error| Error::NoDocker {
-            cause: error.into(),
-        })
+    docker_client_instance().await.map_err(Error::no_docker)
+}
+
+/// Returns whether the daemon responded that an object does not exist.
+pub(super) fn is_not_found(error: &DockerError) -> bool {
+    matches!(
+        error,
+        DockerResponseServerError {
+            status_code: HTTP_NOT_FOUND,
+            ..
+        }
+    )
 }
 
 /// Returns the filter that selects objects with a label, given as `key` or `key=value`.
@@ -51,23 +56,31 @@ pub(super) fn label_filter(label: &str) -> HashMap<String, Vec<String>> {
     HashMap::from([("label".to_owned(), vec![label.to_owned()])])
 }
 
+/// Returns the ids of all containers whose [`LABEL`] has the value `network_name`.
+pub(super) async fn list_containers(
+    docker: &Docker,
+    network_name: &str,
+) -> Result<Vec<String>, Error> {
+    let options = ListContainersOptionsBuilder::new()
+        .all(true)
+        .filters(&label_filter(&format!("{LABEL}={network_name}")))
+        .build();
+    let containers = docker.list_containers(Some(options)).await?;
+    Ok(containers
+        .into_iter()
+        .filter_map(|container| container.id)
+        .collect())
+}
+
 /// Removes all containers and networks whose [`LABEL`] has the value `network_name`.
 pub(super) async fn remove_network_and_containers(
     docker: &Docker,
     network_name: &str,
 ) -> Result<(), Error> {
+    let ids = list_containers(docker, network_name).await?;
+    try_join_all(ids.iter().map(|id| remove_container(docker, id))).await?;
+
     let filter = label_filter(&format!("{LABEL}={network_name}"));
-
-    let options = ListContainersOptionsBuilder::new()
-        .all(true)
-        .filters(&filter)
-        .build();
-    let containers = docker.list_containers(Some(options)).await?;
-    let removals = containers
-        .iter()
-        .map(|container| remove_container(docker, container.id.as_deref().unwrap_or_default()));
-    try_join_all(removals).await?;
-
     let options = ListNetworksOptionsBuilder::new().filters(&filter).build();
     let deadline = Instant::now() + MAX_REQUEST_DURATION;
     for network in docker.list_networks(Some(options)).await? {

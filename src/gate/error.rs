@@ -3,6 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
+use testcontainers::bollard::errors::Error as DockerError;
+
 use crate::durable::IoError;
 use crate::state::{self, dir};
 
@@ -55,7 +57,7 @@ pub enum Error {
     },
     /// Docker returned an error.
     #[error("docker: {0}")]
-    Docker(#[from] testcontainers::bollard::errors::Error),
+    Docker(#[source] DockerError),
     /// An image is missing and cannot be pulled or built.
     #[error("cannot use image {image}: {reason}")]
     NoImage { image: String, reason: Cause },
@@ -100,6 +102,25 @@ pub enum Error {
     /// The latest command in the state is not a block that this program can decode.
     #[error("cannot decode the unsafe head: {reason}")]
     UndecodableHead { reason: String },
+    /// The Docker daemon stopped responding.
+    #[error(
+        "Docker did not respond for {seconds} s; the next run removes any containers that are left"
+    )]
+    DockerHangs { seconds: u64 },
+    /// A check ended with `failure`, but the host had a `fault` that can explain it.
+    #[error("{fault}, so this failure may not be the release's: {failure}")]
+    HostFault { fault: String, failure: String },
+}
+
+impl From<DockerError> for Error {
+    fn from(error: DockerError) -> Error {
+        match error {
+            DockerError::HyperLegacyError { .. }
+            | DockerError::HyperResponseError { .. }
+            | DockerError::RequestTimeoutError => Error::no_docker(error),
+            _ => Error::Docker(error),
+        }
+    }
 }
 
 impl Error {
@@ -123,6 +144,18 @@ impl Error {
                 Some("run `verify` on the state for details")
             }
             _ => None,
+        }
+    }
+
+    /// Creates the error for an unreachable daemon. Only the root cause is kept, because the outer
+    /// errors describe the internals of the HTTP client.
+    pub(super) fn no_docker(error: impl std::error::Error) -> Error {
+        let mut cause: &dyn std::error::Error = &error;
+        while let Some(source) = cause.source() {
+            cause = source;
+        }
+        Error::NoDocker {
+            cause: cause.to_string().into(),
         }
     }
 
@@ -162,7 +195,7 @@ pub enum Cause {
         "the pull failed: {0}; if the registry requires a login, run `docker pull` first; \
          upstream publishes some releases only under images/nexus/"
     )]
-    Pull(testcontainers::bollard::errors::Error),
+    Pull(DockerError),
     /// The `release` cannot be built from source. `image` is upstream's image of it, and `nearest`
     /// is the closest release that can be built.
     #[error(
@@ -201,4 +234,10 @@ pub enum Cause {
         expected: &'static str,
         found: String,
     },
+    /// The image does not say which program to run.
+    #[error("the image has neither an ENTRYPOINT nor a CMD")]
+    NoCommand,
+    /// The name of the container's user cannot be resolved.
+    #[error("the image's /etc/passwd does not list the user {name}; pass --user with a number")]
+    UnknownUser { name: String },
 }

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use rustix::io::Errno;
-use rustix::process::{Pid, test_kill_process};
+use rustix::process::{Pid, getpid, test_kill_process};
 
 use super::LABEL;
 
@@ -68,6 +68,12 @@ pub(super) fn has_run_ended(labels: &Labels, local_host: &str) -> bool {
 /// form counts as alive.
 pub(super) fn is_owner_alive(name: &str) -> bool {
     parse_owner_pid(name).is_none_or(|pid| test_kill_process(pid) != Err(Errno::SRCH))
+}
+
+/// Returns whether this process created the network with these labels.
+pub(super) fn is_own(labels: &Labels) -> bool {
+    let owner = labels.get(LABEL).and_then(|name| parse_owner_pid(name));
+    owner == Some(getpid()) && labels.get(HOST_LABEL) == Some(&host_identity())
 }
 
 fn parse_owner_pid(name: &str) -> Option<Pid> {

@@ -4,15 +4,20 @@ use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use testcontainers::bollard::Docker;
 use testcontainers::bollard::models::{ContainerCreateBody, NetworkCreateRequest};
 use testcontainers::bollard::query_parameters::CreateContainerOptionsBuilder;
 use tokio::time::{Instant, sleep};
 
+use super::daemon_monitor::DaemonMonitor;
 use super::docker::{MAX_REQUEST_DURATION, connect, remove_network_and_containers};
 use super::labels::{Retention, network_labels};
 use super::{Error, POLL_INTERVAL, lock};
+
+/// The time for which a destructor waits for a daemon that does not respond.
+const REMOVAL_HANG_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A Docker network and the containers on it. All of them carry [`LABEL`](super::LABEL) with the
 /// network's name.
@@ -133,8 +138,12 @@ fn tear_down_blocking(name: &str, pending_creations: &BTreeSet<String>) {
     };
     let _ = runtime.block_on(async {
         let docker = connect().await?;
-        wait_until_created(&docker, pending_creations).await;
-        remove_network_and_containers(&docker, name).await
+        let removal = async {
+            wait_until_created(&docker, pending_creations).await;
+            remove_network_and_containers(&docker, name).await
+        };
+        let monitor = DaemonMonitor::start().await?;
+        monitor.cancel_on_hang(REMOVAL_HANG_TIMEOUT, removal).await
     });
 }
 

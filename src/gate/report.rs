@@ -10,6 +10,8 @@ use serde::Serialize;
 
 use super::boot_or_upgrade::{Job, Upgrade};
 use super::checks::{CheckKind, Direction, SNAPSHOT_FLAGS, UntestedCheck};
+use super::conductor_help::FlagChanges;
+use super::image::Image;
 use super::settings::IgnoredSetting;
 use super::state_copy::{StateCopy, describe_finding};
 use super::target::Target;
@@ -96,6 +98,58 @@ pub struct BootedImage {
     /// The version that op-conductor reports, such as `v0.9.4`. Other programs have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
+    /// The image's id, which is a hash of its content.
+    pub id: String,
+    /// The image's references in registries, as `REPOSITORY@DIGEST`. A local build has none.
+    pub digests: Vec<String>,
+    /// The user that the containers ran as, in Docker's notation. `None` is root.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// Whether the root file system was read-only.
+    pub read_only: bool,
+    /// The part of the image's `CMD` that preceded the gate's arguments.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub command: Vec<String>,
+}
+
+impl BootedImage {
+    pub(super) fn new(image: &Image, version: Option<String>) -> BootedImage {
+        BootedImage {
+            name: image.name.clone(),
+            version,
+            id: image.id.clone(),
+            digests: image.digests.clone(),
+            user: Some(image.user.0.clone()).filter(|user| !user.is_empty()),
+            read_only: image.is_read_only,
+            command: image.command_prefix.clone(),
+        }
+    }
+
+    /// Returns lines that identify the image, and that say how it was run.
+    pub(crate) fn details(&self) -> Vec<String> {
+        let mut details = vec![format!("id: {}", self.id)];
+        if self.digests.is_empty() {
+            details.push("digest: none (not from a registry)".to_owned());
+        }
+        for digest in &self.digests {
+            details.push(format!("digest: {digest}"));
+        }
+        if let Some(user) = &self.user {
+            details.push(format!("user: {user}"));
+        }
+        if self.read_only {
+            details.push("root file system: read-only".to_owned());
+        }
+        if !self.command.is_empty() {
+            details.push(format!("command: {}", self.command.join(" ")));
+        }
+        details
+    }
+
+    /// Describes the image and its details in one line.
+    pub(crate) fn describe(&self) -> String {
+        format!("{self}, {}", self.details().join(", "))
+    }
 }
 
 impl fmt::Display for BootedImage {
@@ -158,6 +212,9 @@ pub struct TargetReport {
     /// The observations that deserve attention, but do not fail a check.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
+    /// The differences between the flags of both releases, if the job upgrades op-conductor.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) flag_changes: Option<FlagChanges>,
     /// The user's flags that were passed to a release.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) applied_settings: Vec<String>,
@@ -215,6 +272,7 @@ impl TargetReport {
             fault: None,
             not_tested: Vec::new(),
             warnings: Vec::new(),
+            flag_changes: None,
             applied_settings: Vec::new(),
             ignored_settings: Vec::new(),
             ignored_lines: Vec::new(),
@@ -263,7 +321,7 @@ impl TargetReport {
 
     /// Returns notes that help to interpret the checks.
     pub fn notes(&self) -> Vec<String> {
-        let mut notes = self.warnings.clone();
+        let mut notes = Vec::new();
         notes.extend(self.describe_not_tested());
         if let Some(Head { number, hash, .. }) = &self.chain {
             notes.push(format!(
@@ -273,6 +331,7 @@ impl TargetReport {
         }
         notes.extend(self.built_with.clone());
         notes.extend(self.known_limit.map(str::to_owned));
+        notes.extend(self.flag_changes.iter().flat_map(FlagChanges::notes));
         notes.extend(self.settings_notes());
         let has_used_snapshot_flags = self.checks.iter().any(|check| {
             check.kind.overrides_snapshot_settings() && check.outcome != Status::Skipped
@@ -360,8 +419,12 @@ impl TargetReport {
         let mut output: Vec<String> = self
             .state_warnings
             .iter()
+            .chain(&self.warnings)
             .map(|warning| one_line(&format!("warning: {warning}")))
             .collect();
+        for image in &self.images {
+            output.push(one_line(&format!("image: {}", image.describe())));
+        }
         output.extend(self.notes().iter().map(|note| one_line(note)));
         if !output.is_empty() {
             suite.system_out = Some(output.join("\n").into());

@@ -10,9 +10,12 @@ use super::checks::{
     CheckContext, CheckError, CheckKind, CheckResult, Plan, UntestedCheck, check_state,
 };
 use super::conductor_cluster::ConductorCluster;
+use super::conductor_help::FlagChanges;
 use super::conductor_image::ConductorImage;
 use super::container::Storage;
+use super::daemon_monitor::DaemonMonitor;
 use super::docker::check_docker;
+use super::host_fault::find_host_fault;
 use super::image::{Image, ensure_buildable};
 use super::labels::Retention;
 use super::network::Network;
@@ -27,6 +30,9 @@ use super::timeline::longest_uptime;
 use super::{Error, OnProgress};
 use crate::report::with_sources;
 
+/// The reason why an interrupted job is inconclusive.
+const INTERRUPTED: &str = "the run was interrupted";
+
 /// Runs a job on a copy of the state. Containers and networks are removed unless
 /// [`GateOptions::keep`] is set.
 pub async fn run(
@@ -35,14 +41,17 @@ pub async fn run(
     options: GateOptions,
     progress: OnProgress<'_>,
 ) -> TargetReport {
-    let on_check: OnCheck<'_> = &|check| progress(&describe_check(job, check));
+    let observer = Observer {
+        on_check: &|check| progress(&describe_check(job, check)),
+        on_interim_report: &|_| (),
+    };
     run_with_settings(
         state,
         job,
         options,
         &Settings::default(),
         progress,
-        on_check,
+        observer,
     )
     .await
 }
@@ -57,14 +66,14 @@ fn describe_check(job: &Job, check: &Check) -> String {
     )
 }
 
-/// Runs a job with the user's op-conductor settings, and calls `on_check` after each check.
+/// Runs a job with the user's op-conductor settings.
 pub(crate) async fn run_with_settings(
     state: &StateCopy,
     job: &Job,
     options: GateOptions,
     settings: &Settings,
     progress: OnProgress<'_>,
-    on_check: OnCheck<'_>,
+    observer: Observer<'_>,
 ) -> TargetReport {
     let start = Instant::now();
     let plan = Plan::new(job, options, state.nodes.len());
@@ -74,9 +83,10 @@ pub(crate) async fn run_with_settings(
         options,
         settings,
         progress,
-        on_check,
+        observer,
         report: TargetReport::new(job, state),
         pending: plan.checks.into(),
+        start,
         check_start: start,
     };
     runner.report.not_tested = plan.omitted;
@@ -86,12 +96,30 @@ pub(crate) async fn run_with_settings(
     }
     TargetReport {
         seconds: seconds_since(start),
-        ..runner.finish()
+        ..conclude(runner.report, runner.pending)
     }
 }
 
-/// Receives each check as soon as it has finished.
-type OnCheck<'a> = &'a (dyn Fn(&Check) + Sync);
+/// Returns the report of a job that is interrupted before it starts.
+pub(crate) fn report_before_start(
+    state: &StateCopy,
+    job: &Job,
+    options: GateOptions,
+) -> TargetReport {
+    let mut report = TargetReport::new(job, state);
+    report.reason = Some(INTERRUPTED.to_owned());
+    let plan = Plan::new(job, options, state.nodes.len());
+    conclude(report, plan.checks.into())
+}
+
+/// Receives the results of a job while it runs.
+#[derive(Clone, Copy)]
+pub(crate) struct Observer<'a> {
+    /// Receives each check as soon as it has finished.
+    pub on_check: &'a (dyn Fn(&Check) + Sync),
+    /// Receives the report that applies if the job is interrupted before its next result.
+    pub on_interim_report: &'a (dyn Fn(TargetReport) + Sync),
+}
 
 /// The state of a job while it runs.
 struct Runner<'a> {
@@ -100,10 +128,11 @@ struct Runner<'a> {
     options: GateOptions,
     settings: &'a Settings,
     progress: OnProgress<'a>,
-    on_check: OnCheck<'a>,
+    observer: Observer<'a>,
     report: TargetReport,
     /// The checks that have not finished. The first one is running.
     pending: VecDeque<CheckKind>,
+    start: Instant,
     check_start: Instant,
 }
 
@@ -119,31 +148,40 @@ impl Runner<'_> {
         for target in self.job.targets() {
             ensure_buildable(target)?;
         }
+        let monitor = DaemonMonitor::start().await?;
+        monitor
+            .cancel_on_hang(self.options.timeout, self.run_in_containers(&monitor))
+            .await
+    }
+
+    /// Runs the checks that need Docker.
+    async fn run_in_containers(&mut self, monitor: &DaemonMonitor) -> Result<(), Error> {
         check_docker().await?;
         let network = self.create_network().await?;
         let mut programs = self.prepare_programs(&network).await?;
-        self.report.images = programs
-            .iter()
-            .map(|program| booted_image(&program.image, program.version.clone()))
-            .collect();
+        self.record_programs(&programs);
         if let Some(reason) = self.find_unsupported_flag(&programs) {
             return self.record(Err(CheckError::Failed(reason)));
         }
         self.apply_settings(&mut programs);
 
         let stubs = self.start_stubs(&network).await?;
-        self.run_cluster(self.state, &programs, network, stubs)
+        self.run_cluster(self.state, &programs, network, stubs, monitor)
             .await?;
         if self.is_finished() {
             return Ok(());
         }
 
-        self.run_on_real_stack(&programs).await
+        self.run_on_real_stack(&programs, monitor).await
     }
 
     /// Starts a test chain, reseeds the state with its head, and runs the remaining checks on a new
     /// cluster.
-    async fn run_on_real_stack(&mut self, programs: &[ConductorImage]) -> Result<(), Error> {
+    async fn run_on_real_stack(
+        &mut self,
+        programs: &[ConductorImage],
+        monitor: &DaemonMonitor,
+    ) -> Result<(), Error> {
         let network = self.create_network().await?;
         let mut hosts = Vec::new();
         for id in &self.state.nodes {
@@ -154,12 +192,16 @@ impl Runner<'_> {
             head,
             images,
         } = TestChain::start(&network, &hosts, self.progress).await?;
-        self.report.images.push(booted_image(&images.op_geth, None));
-        self.report.images.push(booted_image(&images.op_node, None));
+        self.report
+            .images
+            .push(BootedImage::new(&images.op_geth, None));
+        self.report
+            .images
+            .push(BootedImage::new(&images.op_node, None));
         self.report.chain = Some(head.head);
 
         let reseeded = self.state.reseed(&head)?;
-        self.run_cluster(&reseeded, programs, network, sequencers)
+        self.run_cluster(&reseeded, programs, network, sequencers, monitor)
             .await
     }
 
@@ -177,10 +219,13 @@ impl Runner<'_> {
     ///
     /// All builds come first, because a build uses every processor and would make a container time
     /// out.
-    async fn prepare_programs(&self, network: &Network) -> Result<Vec<ConductorImage>, Error> {
+    async fn prepare_programs(&mut self, network: &Network) -> Result<Vec<ConductorImage>, Error> {
         let mut images = Vec::new();
         for target in self.job.targets() {
-            images.push((target, Image::for_target(target, self.progress).await?));
+            let image = Image::for_target(target, self.progress).await?;
+            // The report identifies the image even if it cannot be run.
+            self.report.images.push(BootedImage::new(&image, None));
+            images.push((target, image));
         }
         if self.job.initial_target().has_conductor() {
             Image::stub(self.progress).await?;
@@ -188,12 +233,36 @@ impl Runner<'_> {
         if self.options.stack == Stack::Real {
             Image::real_stack(self.progress).await?;
         }
-        try_join_all(
+        let mut programs = try_join_all(
             images
                 .into_iter()
                 .map(|(target, image)| ConductorImage::for_target(target, image, network)),
         )
-        .await
+        .await?;
+        // The help is read without these settings, so that an image which cannot run with them
+        // fails a check.
+        for program in &mut programs {
+            program.image.apply_deployment(&self.settings.deployment);
+        }
+        Ok(programs)
+    }
+
+    /// Adds the images to the report, and for an upgrade also their differences.
+    fn record_programs(&mut self, programs: &[ConductorImage]) {
+        self.report.images = programs
+            .iter()
+            .map(|program| BootedImage::new(&program.image, program.version.clone()))
+            .collect();
+        if let [old, new] = programs
+            && !old.is_raft_only()
+        {
+            self.report.flag_changes =
+                Some(FlagChanges::between(&old.flag_defaults, &new.flag_defaults));
+            if self.settings.deployment.user.is_none() && old.uid != new.uid {
+                self.report.warnings.push(describe_user_change(old, new));
+            }
+        }
+        self.publish_interim_report();
     }
 
     /// Describes the first flag of the settings file that one of the releases would exit on.
@@ -262,6 +331,7 @@ impl Runner<'_> {
         programs: &[ConductorImage],
         network: Network,
         sequencers: Vec<Sequencer>,
+        monitor: &DaemonMonitor,
     ) -> Result<(), Error> {
         // A job has one target, or two for an upgrade.
         let old_program = &programs[0];
@@ -282,7 +352,9 @@ impl Runner<'_> {
             self.options,
             cluster,
         );
-        let result = self.run_checks(&mut context).await;
+        let result = self
+            .run_checks(&mut context, &old_program.image, monitor)
+            .await;
 
         let CheckContext {
             cluster,
@@ -307,9 +379,23 @@ impl Runner<'_> {
 
     /// Runs pending checks until one fails or is inconclusive, or until the next one needs a new
     /// cluster on the real stack.
-    async fn run_checks(&mut self, context: &mut CheckContext<'_>) -> Result<(), Error> {
+    async fn run_checks(
+        &mut self,
+        context: &mut CheckContext<'_>,
+        first_image: &Image,
+        monitor: &DaemonMonitor,
+    ) -> Result<(), Error> {
         while let Some(&check) = self.pending.front() {
-            self.record(context.run(check).await)?;
+            monitor.start_check();
+            let result = context.run(check).await;
+            if let Err(CheckError::Failed(failure)) = &result
+                && let Some(fault) =
+                    find_host_fault(monitor, context.cluster.network(), first_image).await
+            {
+                let failure = failure.clone();
+                return Err(Error::HostFault { fault, failure });
+            }
+            self.record(result)?;
             if self.has_failed() || self.pending.front() == Some(&CheckKind::Chain) {
                 break;
             }
@@ -349,17 +435,28 @@ impl Runner<'_> {
         };
         if let Some(kind) = self.pending.pop_front() {
             let check = Check::new(kind, outcome, detail, seconds_since(self.check_start));
-            (self.on_check)(&check);
             if outcome == Status::Skipped {
                 self.report.not_tested.push(UntestedCheck {
                     name: kind.to_string(),
                     reason: check.detail.clone(),
                 });
             }
-            self.report.checks.push(check);
+            self.report.checks.push(check.clone());
+            self.publish_interim_report();
+            (self.observer.on_check)(&check);
         }
         self.check_start = Instant::now();
         Ok(())
+    }
+
+    /// Gives the observer the report that applies if the job is interrupted now.
+    fn publish_interim_report(&self) {
+        let mut report = self.report.clone();
+        report.seconds = seconds_since(self.start);
+        if !self.has_failed() {
+            report.reason = Some(INTERRUPTED.to_owned());
+        }
+        (self.observer.on_interim_report)(conclude(report, self.pending.clone()));
     }
 
     fn has_failed(&self) -> bool {
@@ -369,32 +466,32 @@ impl Runner<'_> {
     fn is_finished(&self) -> bool {
         self.pending.is_empty() || self.has_failed()
     }
+}
 
-    /// Sets the outcome and adds the checks that did not run, so that every report of a job lists
-    /// the same checks.
-    fn finish(mut self) -> TargetReport {
-        if self.has_failed() {
-            self.report.outcome = Status::Failed;
-        } else if let Some(reason) = self.report.reason.clone() {
-            self.report.outcome = Status::Unknown;
-            // If no check is pending, the error occurred while the containers were removed.
-            let kind = self.pending.pop_front().unwrap_or(CheckKind::CleanUp);
-            self.report
-                .checks
-                .push(Check::new(kind, Status::Unknown, reason, 0.0));
-        } else {
-            self.report.outcome = Status::Passed;
-        }
-        for kind in self.pending {
-            self.report.checks.push(Check::new(
-                kind,
-                Status::Skipped,
-                "an earlier check did not pass".to_owned(),
-                0.0,
-            ));
-        }
-        self.report
+/// Sets the outcome and adds the checks that did not run, so that every report of a job lists
+/// the same checks.
+fn conclude(mut report: TargetReport, mut pending: VecDeque<CheckKind>) -> TargetReport {
+    if report.fault.is_some() {
+        report.outcome = Status::Failed;
+    } else if let Some(reason) = report.reason.clone() {
+        report.outcome = Status::Unknown;
+        // If no check is pending, the error occurred while the containers were removed.
+        let kind = pending.pop_front().unwrap_or(CheckKind::CleanUp);
+        report
+            .checks
+            .push(Check::new(kind, Status::Unknown, reason, 0.0));
+    } else {
+        report.outcome = Status::Passed;
     }
+    for kind in pending {
+        report.checks.push(Check::new(
+            kind,
+            Status::Skipped,
+            "an earlier check did not pass".to_owned(),
+            0.0,
+        ));
+    }
+    report
 }
 
 /// Starts `program` for every server that has a directory in `state`.
@@ -417,11 +514,16 @@ async fn start_servers(
         .await
 }
 
-fn booted_image(image: &Image, version: Option<String>) -> BootedImage {
-    BootedImage {
-        name: image.name.clone(),
-        version,
-    }
+/// Returns the warning for an upgrade between images that run as different users. No check can
+/// fail for this reason, because each server gets a copy of the state that its user owns.
+fn describe_user_change(old: &ConductorImage, new: &ConductorImage) -> String {
+    format!(
+        "the old image runs as {} and the new image as {}, so one may be unable to open the \
+         other's files. Change the owner of the state together with the image, or pass --user if \
+         your deployment sets the user",
+        old.image.user.describe(old.uid),
+        new.image.user.describe(new.uid)
+    )
 }
 
 /// Returns the elapsed seconds, rounded to one decimal place.

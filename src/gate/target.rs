@@ -46,7 +46,14 @@ impl FromStr for Target {
         if let Some(version) = text.strip_prefix("raft:") {
             return parse_raft_version(version).map(Target::Raft);
         }
-        Ok(Target::Conductor(text.parse()?))
+        match text.parse() {
+            Ok(release) => Ok(Target::Conductor(release)),
+            // A name such as op-conductor:dev can only be an image.
+            Err(_) if text.contains(':') && !text.ends_with(':') => {
+                Ok(Target::Image(text.to_owned()))
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 }
 
@@ -154,7 +161,14 @@ mod tests {
             parse_error("raft:2"),
             "expected raft:<version> with one of 1.6.1, 1.7.1, 1.7.3, 1.8.0, found \"2\""
         );
-        let error = parse_error("op-conductor:v2");
+        let error = parse_error("v2");
         assert!(error.contains("v0.9.3, v0.9.4"), "{error}");
+    }
+
+    #[test]
+    fn tag_that_is_not_a_release_names_an_image() {
+        for text in ["op-conductor:dev", "op-conductor:latest", "op-conductor:v2"] {
+            assert_eq!(text.parse(), Ok(Target::Image(text.to_owned())));
+        }
     }
 }

@@ -115,15 +115,6 @@ impl Failure {
         }
     }
 
-    /// Creates the failure of a `gate` run that a signal interrupted.
-    #[cfg(feature = "gate")]
-    pub(crate) fn interrupted(signal_name: &str, signal: i32) -> Failure {
-        let error = anyhow::anyhow!(
-            "interrupted by {signal_name}. The containers that this run started were removed"
-        );
-        Failure::new(error).caused_by_signal(signal)
-    }
-
     /// Sets the exit status to that of a process which `signal` ended.
     pub(crate) fn caused_by_signal(self, signal: i32) -> Failure {
         let exit_code = match u8::try_from(signal) {

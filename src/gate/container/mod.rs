@@ -5,6 +5,7 @@
 //! also supports neither network aliases (which make the state's addresses resolve) nor file
 //! owners, holds copied files in memory, and cannot copy a directory out.
 
+mod create;
 mod logs;
 mod spec;
 
@@ -13,20 +14,19 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use futures_util::TryStreamExt;
+use testcontainers::bollard::Docker;
 use testcontainers::bollard::container::LogOutput;
 use testcontainers::bollard::models::{ContainerState, NetworkSettings};
 use testcontainers::bollard::query_parameters::{
     DownloadFromContainerOptionsBuilder, LogsOptionsBuilder, StopContainerOptionsBuilder,
-    UploadToContainerOptionsBuilder,
 };
-use testcontainers::bollard::{Docker, body_try_stream};
 
 use self::logs::parse_log_lines;
 pub(super) use self::logs::{LogLine, OutputStream, format_log_section};
 pub(super) use self::spec::{ContainerSpec, DataDir, Storage};
 use self::spec::{daemon_host, rpc_port_key};
 use super::Error;
-use super::archive::{ArchiveBuilder, InMemoryFiles, unpack};
+use super::archive::{FileOwner, InMemoryFiles, unpack};
 use super::docker::remove_container;
 use super::image::Image;
 use super::network::Network;
@@ -42,6 +42,8 @@ pub(super) struct Container {
     /// The host name at which other containers reach this one.
     pub host: String,
     pub image_name: String,
+    /// The owner of the files that the container received.
+    pub owner: FileOwner,
     /// The number of lines that the container printed before its last start.
     earlier_line_count: AtomicUsize,
     /// Whether the container's log is known to contain Raft's state changes.
@@ -57,31 +59,14 @@ impl Container {
     ) -> Result<Container, Error> {
         let name = format!("{}-{name}", network.name());
         let docker = network.docker.clone();
-        network
-            .create_container(&name, spec.to_create_request(network.name())?)
-            .await?;
-
-        let mut archive = ArchiveBuilder::new(spec.image.owner)?;
-        if let Some(DataDir {
-            path,
-            storage: Storage::Copy(source),
-        }) = spec.data_dir
-        {
-            archive.add_directory(path, source)?;
-        }
-        archive.add_files(spec.files)?;
-        let body = body_try_stream(archive.into_stream()?);
-        let options = UploadToContainerOptionsBuilder::new().path("/").build();
-        docker
-            .upload_to_container(&name, Some(options), body)
-            .await?;
-
+        let owner = create::create(network, &name, &spec).await?;
         docker.start_container(&name, None).await?;
         Ok(Container {
             docker,
             name,
             host: spec.host.unwrap_or_default().to_owned(),
             image_name: spec.image.name.clone(),
+            owner,
             earlier_line_count: AtomicUsize::new(0),
             logs_raft_states: AtomicBool::new(false),
         })

@@ -1,6 +1,6 @@
 //! The description of a container to start, and its translation into Docker's creation request.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use testcontainers::bollard::models::{
 };
 
 use crate::durable::IoError;
-use crate::gate::archive::{FileOwner, InMemoryFiles};
+use crate::gate::archive::InMemoryFiles;
 use crate::gate::image::Image;
 use crate::gate::{Error, LABEL, RPC_PORT};
 
@@ -24,7 +24,7 @@ pub(in crate::gate) struct ContainerSpec<'a> {
     /// The host name at which other containers reach this one. Without one, the container has no
     /// network.
     pub host: Option<&'a str>,
-    /// The files to place at the root of the container's file system.
+    /// The files to place in the container. With a read-only root, each must be in a directory.
     pub files: InMemoryFiles<'a>,
     pub data_dir: Option<DataDir<'a>>,
 }
@@ -54,11 +54,11 @@ impl ContainerSpec<'_> {
     ) -> Result<ContainerCreateBody, Error> {
         let mut host_config = HostConfig {
             network_mode: Some("none".to_owned()),
+            readonly_rootfs: Some(self.image.is_read_only),
             ..HostConfig::default()
         };
 
-        // The container must run as the owner of its files, whichever user the image names.
-        let mut user = self.image.owner;
+        let mut user = self.image.user.0.clone();
         if let Some(DataDir {
             path,
             storage: Storage::Mount(source),
@@ -68,15 +68,13 @@ impl ContainerSpec<'_> {
             let source = source.canonicalize().map_err(&mount_error)?;
             let metadata = source.metadata().map_err(mount_error)?;
             host_config.binds = Some(vec![format!("{}:/{path}", source.display())]);
-            user = FileOwner {
-                uid: metadata.uid().into(),
-                gid: metadata.gid().into(),
-            };
+            // The container must run as the owner of its files, whichever user the image names.
+            user = format!("{}:{}", metadata.uid(), metadata.gid());
         }
 
         let mut request = ContainerCreateBody {
-            user: Some(format!("{}:{}", user.uid, user.gid)),
-            image: Some(self.image.name.clone()),
+            user: Some(user),
+            image: Some(self.image.id.clone()),
             cmd: Some(
                 self.image
                     .command_prefix
@@ -97,6 +95,23 @@ impl ContainerSpec<'_> {
         }
         request.host_config = Some(host_config);
         Ok(request)
+    }
+
+    /// Returns the request for a writable container that is never started. It has a volume for each
+    /// top-level directory that receives files.
+    pub(super) fn to_loader_request(&self, network_name: &str) -> ContainerCreateBody {
+        let file_paths = self.files.iter().map(|(path, _)| *path);
+        let volumes: BTreeSet<String> = file_paths
+            .chain(self.data_dir.map(|dir| dir.path))
+            .map(|path| format!("/{}", path.split('/').next().unwrap_or(path)))
+            .collect();
+        ContainerCreateBody {
+            image: Some(self.image.id.clone()),
+            volumes: Some(volumes.into_iter().collect()),
+            labels: Some(HashMap::from([(LABEL.to_owned(), network_name.to_owned())])),
+            network_disabled: Some(true),
+            ..ContainerCreateBody::default()
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod builder;
 mod recipe;
+mod user;
 
 use futures_util::TryStreamExt;
 use testcontainers::bollard::Docker;
@@ -10,21 +11,71 @@ use testcontainers::bollard::query_parameters::CreateImageOptionsBuilder;
 
 use self::builder::{ImageBuilder, acquire_build_lock};
 use self::recipe::Recipe;
-use super::archive::FileOwner;
-use super::docker::connect;
+pub(super) use self::user::User;
+use super::docker::{check_docker, connect, is_not_found};
 use super::target::Target;
 use super::{Cause, Error, OnProgress};
+use crate::payload::RELEASES;
 
 /// An image that is present on the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Image {
     /// The image's name and tag.
     pub name: String,
-    /// The arguments that precede the gate's own: the image's default command if it has no entry
-    /// point, and otherwise none.
+    /// The image's id. Containers are created from it, because the tag can move during a run.
+    pub(super) id: String,
+    /// The image's references in registries, as `REPOSITORY@DIGEST`. A local build has none.
+    pub(super) digests: Vec<String>,
+    pub(super) has_entrypoint: bool,
+    /// The arguments between the entry point and the gate's own. Initially, this is the image's
+    /// `CMD`.
     pub(super) command_prefix: Vec<String>,
-    /// The user and group that the image runs as.
-    pub(super) owner: FileOwner,
+    /// The user that the image's containers run as.
+    pub(super) user: User,
+    /// Whether the image's containers have a read-only root file system.
+    pub(super) is_read_only: bool,
+}
+
+/// The settings with which a deployment runs its containers.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Deployment {
+    /// The user that replaces the image's own, as `USER[:GROUP]`.
+    pub user: Option<String>,
+    /// Whether the root file system is read-only.
+    pub is_read_only: bool,
+}
+
+/// What the name of a target means, given the images that the daemon has.
+#[derive(Debug)]
+pub(crate) enum TargetMeaning {
+    Unique(Target),
+    /// The name fits both a local image and a known release. The fields are names that fit only one
+    /// of them.
+    Ambiguous {
+        image: String,
+        release: &'static str,
+    },
+}
+
+/// Returns the meaning of `name`, which was parsed as `target`.
+pub(crate) async fn find_meaning(name: &str, target: &Target) -> Result<TargetMeaning, Error> {
+    let release = match target {
+        Target::Conductor(release) if name.starts_with("op-conductor:") => release,
+        _ => return Ok(TargetMeaning::Unique(target.clone())),
+    };
+    if check_docker().await.is_err() {
+        // Nothing can be tested, and the report of the job gives the reason.
+        return Ok(TargetMeaning::Unique(target.clone()));
+    }
+    match connect().await?.inspect_image(name).await {
+        Ok(_) if RELEASES.contains(release) => Ok(TargetMeaning::Ambiguous {
+            image: format!("docker.io/library/{name}"),
+            release: release.name,
+        }),
+        Ok(_) => Ok(TargetMeaning::Unique(Target::Image(name.to_owned()))),
+        Err(error) if is_not_found(&error) => Ok(TargetMeaning::Unique(target.clone())),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// The images of the real stack.
@@ -57,6 +108,14 @@ impl Image {
     /// Returns the image of the stub, and builds it if necessary.
     pub async fn stub(progress: OnProgress<'_>) -> Result<Image, Error> {
         build_if_missing(&Recipe::stub(), progress).await
+    }
+
+    /// Makes the image's containers run as they do in `deployment`.
+    pub(super) fn apply_deployment(&mut self, deployment: &Deployment) {
+        if let Some(user) = &deployment.user {
+            self.user = User(user.clone());
+        }
+        self.is_read_only = deployment.is_read_only;
     }
 }
 
@@ -138,49 +197,17 @@ async fn build_if_missing(recipe: &Recipe, progress: OnProgress<'_>) -> Result<I
     inspect(&docker, &name).await
 }
 
-/// Reads the command and the user of an image that the daemon has.
+/// Reads the identity, the command and the user of an image that the daemon has.
 async fn inspect(docker: &Docker, name: &str) -> Result<Image, Error> {
-    let config = docker.inspect_image(name).await?.config.unwrap_or_default();
-    let has_entrypoint = config
-        .entrypoint
-        .is_some_and(|entrypoint| !entrypoint.is_empty());
-    let command_prefix = if has_entrypoint {
-        Vec::new()
-    } else {
-        config.cmd.unwrap_or_default()
-    };
+    let details = docker.inspect_image(name).await?;
+    let config = details.config.unwrap_or_default();
     Ok(Image {
         name: name.to_owned(),
-        command_prefix,
-        owner: parse_user(&config.user.unwrap_or_default()),
+        id: details.id.unwrap_or_default(),
+        digests: details.repo_digests.unwrap_or_default(),
+        has_entrypoint: !config.entrypoint.unwrap_or_default().is_empty(),
+        command_prefix: config.cmd.unwrap_or_default(),
+        user: User(config.user.unwrap_or_default()),
+        is_read_only: false,
     })
-}
-
-/// Parses an image's `uid[:gid]`. A name cannot be resolved outside of the image, so it is treated
-/// as root.
-fn parse_user(user: &str) -> FileOwner {
-    let (uid, gid) = user.split_once(':').unwrap_or((user, ""));
-    FileOwner {
-        uid: uid.parse().unwrap_or(0),
-        gid: gid.parse().unwrap_or(0),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn image_user_is_numeric_or_root() {
-        assert_eq!(parse_user(""), FileOwner { uid: 0, gid: 0 });
-        assert_eq!(
-            parse_user("65532:100"),
-            FileOwner {
-                uid: 65532,
-                gid: 100
-            }
-        );
-        assert_eq!(parse_user("1000"), FileOwner { uid: 1000, gid: 0 });
-        assert_eq!(parse_user("nobody"), FileOwner { uid: 0, gid: 0 });
-    }
 }

@@ -41,6 +41,7 @@ const NUMERIC_SUFFIXES: [&str; 4] = ["_TIMEOUT", "_INTERVAL", "_THRESHOLD", "_LO
 pub(crate) struct Settings {
     /// The content of the rollup configuration file.
     pub rollup: Option<Vec<u8>>,
+    pub deployment: super::Deployment,
     from_file: Vec<Setting>,
     other_lines: Vec<usize>,
     verbatim: Vec<VerbatimFlag>,
@@ -148,6 +149,7 @@ impl Settings {
         }
         Ok(Settings {
             rollup,
+            deployment: super::Deployment::default(),
             from_file: file.settings,
             other_lines: file.other_lines,
             verbatim,

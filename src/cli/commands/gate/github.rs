@@ -28,6 +28,9 @@ pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
                 format!("skipped: {}", one_line(&check.detail)),
             ));
         }
+        for warning in &report.warnings {
+            annotations.push((Severity::Warning, report.target.clone(), one_line(warning)));
+        }
         annotations.extend(
             report
                 .notes()
@@ -107,6 +110,12 @@ fn target_summary(report: &TargetReport) -> String {
         report.outcome.as_str(),
         report.seconds
     );
+    for image in &report.images {
+        _ = write!(text, "Image: {}\n\n", escape_markdown(&image.describe()));
+    }
+    for warning in &report.warnings {
+        _ = write!(text, "Warning: {}\n\n", escape_markdown(warning));
+    }
     for note in report.notes() {
         _ = write!(text, "Note: {}\n\n", escape_markdown(&note));
     }

@@ -5,7 +5,6 @@ use std::fmt::Write;
 use super::outcome::GateOutcome;
 use super::text::{describe_warning, status_symbol};
 use super::timeline_svg::write_timeline;
-use crate::cli::commands::verify::forecast_lines;
 use crate::cli::render::html::{self, escape, preformatted, table};
 use crate::gate::{Status, TargetReport};
 
@@ -36,7 +35,6 @@ fn summary_list(outcome: &GateOutcome<'_>) -> String {
         ("State", outcome.tested_state.to_string()),
         ("Servers", servers.join(", ")),
     ];
-    fields.extend(forecast_lines(&copy.outlook));
     for warning in &copy.warnings {
         fields.push(("Warning", describe_warning(warning)));
     }
@@ -74,7 +72,10 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
     );
     _ = writeln!(body, "<section id=\"target-{number}\">\n<h2>{title}</h2>");
     for image in &report.images {
-        _ = writeln!(body, "<p>Image: {}</p>", escape(&image.to_string()));
+        _ = writeln!(body, "<p>Image: {}</p>", escape(&image.describe()));
+    }
+    for warning in &report.warnings {
+        _ = writeln!(body, "<p>Warning: {}</p>", escape(warning));
     }
     for note in report.notes() {
         _ = writeln!(body, "<p>Note: {}</p>", escape(&note));

@@ -8,11 +8,13 @@ mod outcome;
 mod progress;
 mod signals;
 mod state_source;
+mod target_names;
 mod text;
 mod timeline_svg;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::anyhow;
@@ -20,11 +22,15 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use futures_util::{StreamExt, stream};
 use tokio::runtime::Runtime;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use self::cluster_options::ClusterOptions;
 use self::outcome::GateOutcome;
 use self::progress::ProgressPrinter;
+use self::signals::{Interrupt, LEFTOVER_HINT, Signals};
 use self::state_source::TestedState;
+use self::target_names::Spelled;
 use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::args::values;
 use crate::cli::failure::{Failure, Verdict};
@@ -34,8 +40,8 @@ use crate::cli::render::output_file::{check_distinct_reports, try_write_report, 
 use crate::cli::render::text::{pluralize, shell_quote_path};
 use crate::durable::read_input;
 use crate::gate::{
-    self, CheckSelection, GateOptions, Job, MAX_SERVERS, Settings, Stack, StateCopy, Status,
-    Target, TargetReport, Upgrade, VerbatimFlag,
+    self, CheckSelection, Deployment, GateOptions, Job, MAX_SERVERS, Observer, Settings, Stack,
+    StateCopy, Status, Target, TargetReport, Upgrade, VerbatimFlag,
 };
 use crate::payload::{RELEASES, Release};
 use crate::report::junit;
@@ -43,6 +49,10 @@ use crate::text::one_line;
 
 /// The maximum size of a settings file or a rollup configuration.
 const MAX_SETTINGS_LEN: u64 = 16 << 20;
+/// The stack size of the thread that runs the jobs. It is the usual size for a main thread.
+const JOB_STACK_LEN: usize = 8 << 20;
+/// The time within which Docker must confirm the clean-up after an interrupt.
+const LEFTOVER_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 const HELP: &str = "\
 Examples:
@@ -73,10 +83,10 @@ use, with Go or Docker. --clean removes them.
 Exit status:
   0    every target passed; the result names any check that was skipped
   1    a check failed, or the state has errors
-  2    not tested: no Docker, no image, a locked state, an undecodable unsafe
-       head, invalid usage, or an I/O error
-  130  interrupted by Ctrl-C; the containers are removed
-  143  interrupted by SIGTERM; the containers are removed";
+  2    not tested: no Docker, no image, a fault of the host, a locked state, an
+       undecodable unsafe head, invalid usage, or an I/O error
+  130  interrupted by Ctrl-C; a second signal skips the clean-up
+  143  interrupted by SIGTERM; a second signal skips the clean-up";
 
 /// Returns the help text, with the titles of the checks from docs/reference/gate-checks.md.
 fn help() -> String {
@@ -108,7 +118,7 @@ pub(crate) struct Options {
     /// Release to test: a version such as v0.9.4, latest, an image name, or raft:<version>.
     /// Repeatable [default: v0.9.4, the newest that can be built]
     #[arg(long, value_name = "TARGET", value_delimiter = ',')]
-    target: Vec<Target>,
+    target: Vec<Spelled<Target>>,
 
     /// Any image of op-conductor, as for --target
     #[arg(long, hide = true, value_name = "IMAGE", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
@@ -116,7 +126,7 @@ pub(crate) struct Options {
 
     /// Test a rolling upgrade from one release or image to another, and its rollback. Repeatable
     #[arg(long, value_name = "FROM..TO", value_delimiter = ',')]
-    upgrade: Vec<Upgrade>,
+    upgrade: Vec<Spelled<Upgrade>>,
 
     /// Skip the rollback after an upgrade
     #[arg(long, requires = "upgrade")]
@@ -138,6 +148,14 @@ pub(crate) struct Options {
     /// Flag to pass to op-conductor unchanged, as in --conductor-flag=--name=value. Repeatable
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
     conductor_flag: Vec<VerbatimFlag>,
+
+    /// Run the release as this user, if your deployment sets one [default: the image's user]
+    #[arg(long, value_name = "USER[:GROUP]", value_parser = NonEmptyStringValueParser::new())]
+    user: Option<String>,
+
+    /// Run the release with a read-only root file system
+    #[arg(long)]
+    read_only: bool,
 
     /// Keep the tested release running and committing blocks for this long, to catch late crashes
     #[arg(long, value_name = "TIME", value_parser = values::parse_duration)]
@@ -191,16 +209,38 @@ pub(crate) fn restrict_head_flag(arg: clap::Arg) -> clap::Arg {
     }
 }
 
-/// The state that was tested, and the report of each job.
+/// The inputs of a run, and the latest report of each job.
 struct TestRun {
     tested_state: TestedState,
     copy: StateCopy,
-    reports: Vec<TargetReport>,
+    settings: Settings,
+    /// One report per job. Until a job has finished, its report says that it was interrupted.
+    reports: Mutex<Vec<TargetReport>>,
+}
+
+impl TestRun {
+    fn reports(&self) -> Vec<TargetReport> {
+        self.reports
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    fn set_report(&self, job_index: usize, report: TargetReport) {
+        self.reports.lock().unwrap_or_else(PoisonError::into_inner)[job_index] = report;
+    }
 }
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let runtime = start_runtime()?;
+        let result = self.run_on(&runtime);
+        // A cancelled request must not delay the exit.
+        runtime.shutdown_background();
+        result
+    }
+
+    fn run_on(&self, runtime: &Runtime) -> Result<Verdict, Failure> {
         let _runtime_guard = runtime.enter();
         if self.clean {
             runtime.block_on(clean::remove_leftovers())?;
@@ -210,24 +250,103 @@ impl Options {
 
         // Signals are handled from here on, so that an interrupt leaves no container or temporary
         // file behind.
-        let interrupt = signals::listen()?;
+        let signals = Signals::listen()?;
         let progress = ProgressPrinter::new(self.format.get());
-        let result = self.test_state(&runtime, interrupt, &progress);
+        let result = self
+            .prepare_run()
+            .and_then(|run| self.test_and_report(&run, runtime, &signals, &progress));
         progress.finish();
-        let TestRun {
+        result
+    }
+
+    /// Reads the settings and copies the state. Fails if no release could run on that state.
+    fn prepare_run(&self) -> Result<TestRun, Failure> {
+        let settings = self.read_settings()?;
+        let (tested_state, copy) = match self.state_dir() {
+            Some(path) => state_source::copy_state(path)?,
+            None => self.cluster.generate_state(&self.head)?,
+        };
+        let mut reports = Vec::new();
+        for job in self.jobs() {
+            copy.check_for(&job)
+                .map_err(|error| state_source::state_failure(&error, str::to_owned))?;
+            reports.push(gate::report_before_start(&copy, &job, self.gate_options()));
+        }
+        self.check_stack(&copy)?;
+        Ok(TestRun {
             tested_state,
             copy,
-            reports,
-        } = result?;
+            settings,
+            reports: Mutex::new(reports),
+        })
+    }
 
-        let suggested_commands = self.suggest_commands(&tested_state, &reports);
+    /// Runs the jobs until they finish or a signal arrives, and reports their results.
+    ///
+    /// The jobs have their own thread, because cancelling them blocks until their containers are
+    /// removed, and the reports must not wait for that.
+    fn test_and_report(
+        &self,
+        run: &TestRun,
+        runtime: &Runtime,
+        signals: &Signals,
+        progress: &ProgressPrinter,
+    ) -> Result<Verdict, Failure> {
+        progress.print_interactive(&format!(
+            "Testing {}\n{}\n",
+            one_line(&run.tested_state.to_string()),
+            text::describe_state(&run.copy)
+        ));
+        let (result_sender, result_receiver) = oneshot::channel();
+        let mut interrupt = None;
+        let verdict = std::thread::scope(|scope| {
+            std::thread::Builder::new()
+                .stack_size(JOB_STACK_LEN)
+                .spawn_scoped(scope, || {
+                    runtime.block_on(async {
+                        tokio::select! {
+                            biased;
+                            _ = signals.interrupted() => {}
+                            result = self.run_jobs(run, progress) => drop(result_sender.send(result)),
+                        }
+                    });
+                })
+                .map_err(Failure::new)?;
+            interrupt = runtime.block_on(async {
+                tokio::select! {
+                    biased;
+                    interrupt = signals.interrupted() => Ok(Some(interrupt)),
+                    result = result_receiver => result.map_err(Failure::new)?.map(|()| None),
+                }
+            })?;
+            progress.finish();
+            let verdict = self.report_results(run, interrupt, progress);
+            signals.confirm_reports_written();
+            verdict
+        });
+        match interrupt {
+            Some(interrupt) => Err(runtime.block_on(describe_cleanup(interrupt, &run.reports()))),
+            None => verdict,
+        }
+    }
+
+    /// Prints the results of the run so far, and writes the report files.
+    fn report_results(
+        &self,
+        run: &TestRun,
+        interrupt: Option<Interrupt>,
+        progress: &ProgressPrinter,
+    ) -> Result<Verdict, Failure> {
+        let reports = run.reports();
+        let suggested_commands = self.suggest_commands(&run.tested_state, &reports);
         let outcome = GateOutcome {
-            tested_state: &tested_state,
-            copy: &copy,
+            tested_state: &run.tested_state,
+            copy: &run.copy,
             reports: &reports,
             suggested_commands: &suggested_commands,
+            interrupt,
         };
-        let printed = self.print_outcome(&outcome, &progress);
+        let printed = self.print_outcome(&outcome, progress);
         // The reports are written even if standard output is closed.
         self.write_reports(&outcome);
         for report in &reports {
@@ -237,43 +356,6 @@ impl Options {
         }
         printed.map_err(Failure::after_printed_result)?;
         Ok(outcome.exit_verdict())
-    }
-
-    /// Runs every job on a copy of the state, unless no release could run on that state. The jobs
-    /// are cancelled when `interrupt` completes.
-    fn test_state(
-        &self,
-        runtime: &Runtime,
-        interrupt: impl Future<Output = Failure>,
-        progress: &ProgressPrinter,
-    ) -> Result<TestRun, Failure> {
-        let settings = self.read_settings()?;
-        let (tested_state, copy) = match self.state_dir() {
-            Some(path) => state_source::copy_state(path)?,
-            None => self.cluster.generate_state(&self.head)?,
-        };
-        for job in self.jobs() {
-            copy.check_for(&job)
-                .map_err(|error| state_source::state_failure(&error, str::to_owned))?;
-        }
-        self.check_stack(&copy)?;
-
-        progress.print_interactive(&format!(
-            "Testing {}\n{}\n",
-            one_line(&tested_state.to_string()),
-            text::describe_state(&copy)
-        ));
-        let reports = runtime.block_on(async {
-            tokio::select! {
-                reports = self.run_jobs(&copy, &settings, progress) => Ok(reports),
-                failure = interrupt => Err(failure),
-            }
-        })?;
-        Ok(TestRun {
-            tested_state,
-            copy,
-            reports,
-        })
     }
 
     /// Returns `--state-dir`, or `generate`'s default output directory if no flag selects another
@@ -295,12 +377,17 @@ impl Options {
         let text = read_flag_file("--conductor-settings", self.conductor_settings.as_deref())?
             .unwrap_or_default();
         let rollup = read_flag_file("--rollup-config", self.rollup_config.as_deref())?;
-        Settings::new(
+        let mut settings = Settings::new(
             rollup,
             &String::from_utf8_lossy(&text),
             self.conductor_flag.clone(),
         )
-        .map_err(|error| Failure::new(error).context("--conductor-settings"))
+        .map_err(|error| Failure::new(error).context("--conductor-settings"))?;
+        settings.deployment = Deployment {
+            user: self.user.clone(),
+            is_read_only: self.read_only,
+        };
+        Ok(settings)
     }
 
     /// Checks that the real stack, if requested, supports the jobs and the number of servers.
@@ -337,54 +424,75 @@ impl Options {
             return vec![Job::Boot(Target::Conductor(Release::newest()))];
         }
         let images = self.image.iter().cloned().map(Target::Image);
-        let targets = self.target.iter().cloned().chain(images).map(Job::Boot);
+        let targets = self
+            .target
+            .iter()
+            .map(|target| target.value.clone())
+            .chain(images)
+            .map(Job::Boot);
         let rollback = !self.no_rollback;
-        let upgrades = self.upgrade.iter().cloned().map(|upgrade| {
+        let upgrades = self.upgrade.iter().map(|upgrade| {
             Job::Upgrade(Upgrade {
                 rollback,
-                ..upgrade
+                ..upgrade.value.clone()
             })
         });
         targets.chain(upgrades).collect()
     }
 
-    /// Runs the jobs, at most `--parallel` at a time, and returns their reports in order.
-    async fn run_jobs(
-        &self,
-        copy: &StateCopy,
-        settings: &Settings,
-        progress: &ProgressPrinter,
-    ) -> Vec<TargetReport> {
-        // Containers of a killed run only cost memory, so a failure to remove them is ignored.
-        if let Ok(run_count @ 1..) = gate::remove_abandoned_runs().await {
-            let runs = pluralize(run_count as u64, "killed run", "killed runs");
-            progress.report_step(&format!("removed the containers of {runs}"));
+    /// Returns the requested jobs, with each name resolved against the local images.
+    async fn resolve_jobs(&self) -> Result<Vec<Job>, Failure> {
+        let mut jobs = self.jobs();
+        for (job, target) in jobs.iter_mut().zip(&self.target) {
+            *job = Job::Boot(target_names::resolve(&target.text, &target.value).await?);
         }
-        let options = GateOptions {
+        // The parser has already made an image of each side that is not a known release.
+        for Spelled { value, text } in &self.upgrade {
+            for (name, target) in text.splitn(2, "..").zip([&value.from, &value.to]) {
+                target_names::resolve(name, target).await?;
+            }
+        }
+        Ok(jobs)
+    }
+
+    fn gate_options(&self) -> GateOptions {
+        GateOptions {
             timeout: self.timeout,
             keep: self.keep,
             stack: self.stack,
             soak: self.soak,
             checks: self.checks,
-        };
-        stream::iter(self.jobs())
-            .map(|job| async move {
+        }
+    }
+
+    /// Runs the jobs, at most `--parallel` at a time, and stores their reports in `run`.
+    async fn run_jobs(&self, run: &TestRun, progress: &ProgressPrinter) -> Result<(), Failure> {
+        // Containers of a killed run only cost memory, so a failure to remove them is ignored.
+        if let Ok(Ok(run_count @ 1..)) = timeout(self.timeout, gate::remove_abandoned_runs()).await
+        {
+            let runs = pluralize(run_count as u64, "killed run", "killed runs");
+            progress.report_step(&format!("removed the containers of {runs}"));
+        }
+        stream::iter(self.resolve_jobs().await?.into_iter().enumerate())
+            .for_each_concurrent(self.parallel.get(), |(index, job)| async move {
                 let target = job.to_string();
-                gate::run_with_settings(
-                    copy,
+                let observer = Observer {
+                    on_check: &|check| progress.report_check(&target, check),
+                    on_interim_report: &|report| run.set_report(index, report),
+                };
+                let report = gate::run_with_settings(
+                    &run.copy,
                     &job,
-                    options,
-                    settings,
+                    self.gate_options(),
+                    &run.settings,
                     &|step| progress.report_step(step),
-                    &|check| {
-                        progress.report_check(&target, check);
-                    },
+                    observer,
                 )
-                .await
+                .await;
+                run.set_report(index, report);
             })
-            .buffered(self.parallel.get())
-            .collect()
-            .await
+            .await;
+        Ok(())
     }
 
     /// Returns commands that test the images of releases which cannot be built from source.
@@ -408,7 +516,13 @@ impl Options {
         } else {
             ""
         };
-        let mut jobs = self.jobs();
+        let mut jobs = Vec::new();
+        for (job, report) in self.jobs().into_iter().zip(reports) {
+            // A release's name may have turned out to mean a local image, which was then tested.
+            if report.images.is_empty() {
+                jobs.push(job);
+            }
+        }
         let all_passed = reports
             .iter()
             .all(|report| report.outcome == Status::Passed);
@@ -465,12 +579,35 @@ impl Options {
     }
 }
 
+/// Returns the failure of an interrupted run, which says whether Docker still has its containers.
+async fn describe_cleanup(interrupt: Interrupt, reports: &[TargetReport]) -> Failure {
+    let kept: Vec<&String> = reports
+        .iter()
+        .filter_map(|report| report.kept.as_ref())
+        .collect();
+    let failure = match timeout(LEFTOVER_QUERY_TIMEOUT, gate::list_own_networks()).await {
+        Ok(Ok(networks)) if networks.is_empty() => {
+            interrupt.failure(". The containers that this run started were removed")
+        }
+        Ok(Ok(networks)) if networks.iter().all(|network| kept.contains(&network)) => {
+            interrupt.failure(". Only the containers of the finished targets were kept")
+        }
+        Ok(Ok(_)) => interrupt
+            .failure(". Some containers of this run could not be removed")
+            .hint(LEFTOVER_HINT),
+        Ok(Err(_)) | Err(_) => interrupt
+            .failure(". Docker does not respond, so containers of this run may be left")
+            .hint(LEFTOVER_HINT),
+    };
+    failure.after_printed_result()
+}
+
 /// Starts the asynchronous runtime. tokio and the progress spinner panic if they cannot start a
 /// thread, so that is checked first.
 fn start_runtime() -> Result<Runtime, Failure> {
     let worker_count = std::thread::available_parallelism().map_or(1, usize::from);
-    // The spinner and tokio's pool for blocking work need one thread each.
-    crate::host::threads::check_available(worker_count + 2).map_err(|error| {
+    // The jobs, the spinner and tokio's pool for blocking work need one thread each.
+    crate::host::threads::check_available(worker_count + 3).map_err(|error| {
         Failure::new(error)
             .context("cannot start a thread")
             .hint("raise the process limit (ulimit -u, or the container's pids limit)")

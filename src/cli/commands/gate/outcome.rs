@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::signals::Interrupt;
 use super::state_source::TestedState;
 use crate::cli::failure::Verdict;
 use crate::cli::render::json::gate::GateOutput;
@@ -19,6 +20,8 @@ pub(super) struct GateOutcome<'a> {
     pub(super) reports: &'a [TargetReport],
     /// Commands that test releases which this run did not test.
     pub(super) suggested_commands: &'a [String],
+    /// The signal that ended the run early.
+    pub(super) interrupt: Option<Interrupt>,
 }
 
 /// How much of a failure's cause a verdict contains.
@@ -212,6 +215,9 @@ impl GateOutcome<'_> {
             verdict: self.verdict_sentence(),
             next: self.suggested_commands,
             targets: self.reports,
+            error: self
+                .interrupt
+                .and_then(|interrupt| interrupt.failure("").to_json()),
         }
     }
 }
@@ -271,7 +277,10 @@ fn join_names(names: &[&str]) -> String {
     }
 }
 
-/// Returns a target's name without the `op-conductor:` prefix.
+/// Returns a release's name without the `op-conductor:` prefix, and any other name unchanged.
 pub(super) fn short_name(target: &str) -> &str {
-    target.strip_prefix("op-conductor:").unwrap_or(target)
+    match target.strip_prefix("op-conductor:") {
+        Some(name) if name.starts_with('v') => name,
+        _ => target,
+    }
 }

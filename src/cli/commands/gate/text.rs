@@ -112,6 +112,12 @@ fn target_details(report: &TargetReport) -> String {
     }
     for image in &report.images {
         text += &wrap("  image: ", 4, &image.to_string());
+        for detail in image.details() {
+            _ = writeln!(text, "    {}", one_line(&detail));
+        }
+    }
+    for warning in &report.warnings {
+        text += &wrap("  warning: ", 4, warning);
     }
     for note in report.notes() {
         text += &wrap("  note: ", 4, &note);

@@ -31,7 +31,7 @@ pub(super) fn forecast_text(forecast: &StartupForecast) -> String {
 }
 
 /// Returns a label and a prediction for each stage of a start.
-pub(crate) fn forecast_lines(forecast: &StartupForecast) -> [(&'static str, String); 5] {
+fn forecast_lines(forecast: &StartupForecast) -> [(&'static str, String); 5] {
     [
         ("Startup", describe_startup(forecast)),
         ("Addresses", describe_addresses(forecast)),

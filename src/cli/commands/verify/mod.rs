@@ -14,7 +14,6 @@ mod text;
 use std::path::PathBuf;
 
 #[cfg(feature = "gate")]
-pub(crate) use forecast::forecast_lines;
 pub(super) use options::CheckOptions;
 pub(crate) use summary::result_word;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use crate::cli::failure::ErrorJson;
 use crate::gate::{MovedServer, Status, TargetReport};
 use crate::payload::Head;
 use crate::raft::Server;
@@ -35,4 +36,7 @@ pub(crate) struct GateOutput<'a> {
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     pub(crate) next: &'a [String],
     pub(crate) targets: &'a [TargetReport],
+    /// The error of a run that a signal interrupted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) error: Option<ErrorJson>,
 }

@@ -1,0 +1,43 @@
+//! The names of targets on the command line, of which `op-conductor:TAG` can mean a release or a
+//! local image.
+
+use std::str::FromStr;
+
+use anyhow::anyhow;
+
+use crate::cli::failure::Failure;
+use crate::gate::{self, Target, TargetMeaning};
+
+/// A parsed value of a flag, together with the text that the user wrote.
+#[derive(Debug, Clone)]
+pub(super) struct Spelled<T> {
+    pub(super) value: T,
+    pub(super) text: String,
+}
+
+impl<T: FromStr> FromStr for Spelled<T> {
+    type Err = T::Err;
+
+    fn from_str(text: &str) -> Result<Spelled<T>, T::Err> {
+        Ok(Spelled {
+            value: text.parse()?,
+            text: text.to_owned(),
+        })
+    }
+}
+
+/// Returns the target that `name` means on this Docker daemon, given that it was parsed as `target`.
+pub(super) async fn resolve(name: &str, target: &Target) -> Result<Target, Failure> {
+    match gate::find_meaning(name, target)
+        .await
+        .map_err(Failure::new)?
+    {
+        TargetMeaning::Unique(target) => Ok(target),
+        TargetMeaning::Ambiguous { image, release } => {
+            let error = anyhow!("{name} names both a local image and a known release");
+            Err(Failure::new(error).hint(format!(
+                "write {image} to test the local image, or {release} to test the release"
+            )))
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! The flags that op-conductor's `--help` describes, and their changes between two releases.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+/// The default value of each flag, if it has one, by the flag's name with its dashes.
+pub(super) type FlagDefaults = BTreeMap<String, Option<String>>;
+
+/// Parses the list of flags in the output of `--help`.
+///
+/// A flag's line starts with its names, and ends with its default and its environment variables.
+/// Depending on the template, the description is between them or on further lines with a deeper
+/// indentation. (urfave/cli v2 flag.go stringifyFlag; go-ethereum internal/flags FlagString)
+pub(super) fn parse_flag_defaults(help: &[String]) -> FlagDefaults {
+    let lines: Vec<&String> = help
+        .iter()
+        .filter(|line| line.trim_start().starts_with("--"))
+        .collect();
+    let flag_indentation = lines.iter().map(|line| indentation(line)).min();
+
+    let mut defaults = FlagDefaults::new();
+    for line in lines {
+        if Some(indentation(line)) != flag_indentation {
+            continue;
+        }
+        let names = line.trim_start().split("  ").next().unwrap_or_default();
+        for name in names.split([' ', ',']) {
+            if name.starts_with("--") {
+                defaults.insert(name.to_owned(), parse_default(line));
+            }
+        }
+    }
+    defaults
+}
+
+fn indentation(line: &str) -> usize {
+    line.len() - line.trim_start().len()
+}
+
+/// Returns the value in a flag's `(default: VALUE)`. The value may contain parentheses.
+fn parse_default(line: &str) -> Option<String> {
+    let (_, rest) = line.rsplit_once("(default: ")?;
+    let variables_start = rest.find(" ($").or_else(|| rest.find(" [$"));
+    let (value, _) = rest[..variables_start.unwrap_or(rest.len())].rsplit_once(')')?;
+    Some(value.to_owned())
+}
+
+/// The differences between the flags of the old and the new release of an upgrade.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
+pub(crate) struct FlagChanges {
+    added: Vec<String>,
+    removed: Vec<String>,
+    changed_defaults: Vec<ChangedDefault>,
+}
+
+/// A flag that both releases have, but with different defaults.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+struct ChangedDefault {
+    flag: String,
+    from: Option<String>,
+    to: Option<String>,
+}
+
+impl FlagChanges {
+    pub(super) fn between(old: &FlagDefaults, new: &FlagDefaults) -> FlagChanges {
+        let mut changes = FlagChanges::default();
+        for (flag, new_default) in new {
+            match old.get(flag) {
+                None => changes.added.push(flag.clone()),
+                Some(old_default) if old_default == new_default => {}
+                Some(old_default) => changes.changed_defaults.push(ChangedDefault {
+                    flag: flag.clone(),
+                    from: old_default.clone(),
+                    to: new_default.clone(),
+                }),
+            }
+        }
+        changes.removed = old
+            .keys()
+            .filter(|flag| !new.contains_key(*flag))
+            .cloned()
+            .collect();
+        changes
+    }
+
+    /// Returns one note for each kind of change, or a note that nothing has changed.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let changed_defaults: Vec<String> = self
+            .changed_defaults
+            .iter()
+            .map(ChangedDefault::describe)
+            .collect();
+        let mut notes = Vec::new();
+        for (label, flags) in [
+            ("flags removed", &self.removed),
+            ("defaults changed", &changed_defaults),
+            ("flags added", &self.added),
+        ] {
+            if !flags.is_empty() {
+                notes.push(format!("{label}: {}", flags.join(", ")));
+            }
+        }
+        if notes.is_empty() {
+            notes.push("both releases have the same flags and defaults".to_owned());
+        }
+        notes
+    }
+}
+
+impl ChangedDefault {
+    fn describe(&self) -> String {
+        format!(
+            "{} from {} to {}",
+            self.flag,
+            self.from.as_deref().unwrap_or("none"),
+            self.to.as_deref().unwrap_or("none")
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(help: &str) -> FlagDefaults {
+        let lines: Vec<String> = help.lines().map(str::to_owned).collect();
+        parse_flag_defaults(&lines)
+    }
+
+    const OLD_HELP: &str = r#"GLOBAL OPTIONS:
+   --port value   Port, see --addr (default: 1) [$PORT]
+   --name value   Name (default: "a (b)") [$NAME]
+   --old value    A flag that is renamed
+   --gone         A flag that is removed (default: false)
+   --url value    URL
+"#;
+
+    const NEW_HELP: &str = r#"GLOBAL OPTIONS:
+    --port value     (default: 2)      ($PORT)
+          Port. Mind that
+          --other is not a flag (default: 3)
+    --name value (default: "a (b)")    ($NAME)
+    --new value, --old value           ($NEW, $OLD)
+    --url value      (default: "x")
+"#;
+
+    #[test]
+    fn changes_are_found_across_both_help_templates() {
+        assert_eq!(
+            FlagChanges::between(&parse(OLD_HELP), &parse(NEW_HELP)).notes(),
+            [
+                "flags removed: --gone",
+                "defaults changed: --port from 1 to 2, --url from none to \"x\"",
+                "flags added: --new",
+            ]
+        );
+    }
+
+    #[test]
+    fn release_has_no_changes_against_itself() {
+        let flags = parse(NEW_HELP);
+        assert_eq!(FlagChanges::between(&flags, &flags), FlagChanges::default());
+    }
+}

@@ -1,0 +1,71 @@
+//! Tells a fault of the host from a fault of the release.
+//!
+//! A full disk, exhausted memory or a stalled daemon can make any check fail, with any message. So
+//! the gate does not interpret the failure. It blames the release only if work that does not depend
+//! on the release succeeded: the daemon responded throughout the check, and the host can still
+//! store data and start a container.
+
+use super::Error;
+use super::container::{Container, ContainerSpec};
+use super::daemon_monitor::DaemonMonitor;
+use super::docker::list_containers;
+use super::image::Image;
+use super::network::Network;
+use crate::report::with_sources;
+
+/// The amount of data that the host must be able to store. bbolt grows a file by 16 MiB at a time.
+/// (bbolt internal/common/types.go DefaultAllocSize)
+const PROBE_FILE_LEN: usize = 32 << 20;
+
+/// Describes a fault of the host that can explain why the current check failed, if there is one.
+///
+/// A container of `image` must have been started before.
+pub(super) async fn find_host_fault(
+    monitor: &DaemonMonitor,
+    network: &Network,
+    image: &Image,
+) -> Option<String> {
+    if let Some(stall) = monitor.longest_stall() {
+        return Some(format!(
+            "Docker or the host stalled for {} s",
+            stall.as_secs()
+        ));
+    }
+    match find_oom_killed_container(network).await {
+        Ok(None) => {}
+        Ok(Some(name)) => return Some(format!("{name} was killed because memory ran out")),
+        Err(error) => return Some(with_sources(&error)),
+    }
+    let error = start_probe_container(network, image).await.err()?;
+    Some(format!(
+        "the host cannot store {} MiB and start a container: {}",
+        PROBE_FILE_LEN >> 20,
+        with_sources(&error)
+    ))
+}
+
+/// Returns the name of a container on `network` that the kernel killed because memory ran out.
+async fn find_oom_killed_container(network: &Network) -> Result<Option<String>, Error> {
+    for id in list_containers(&network.docker, network.name()).await? {
+        let details = network.docker.inspect_container(&id, None).await?;
+        if details.state.and_then(|state| state.oom_killed) == Some(true) {
+            let name = details.name.unwrap_or(id);
+            return Ok(Some(name.trim_start_matches('/').to_owned()));
+        }
+    }
+    Ok(None)
+}
+
+/// Starts and removes a container with a large file. The result does not depend on what the
+/// program in the image does.
+async fn start_probe_container(network: &Network, image: &Image) -> Result<(), Error> {
+    let spec = ContainerSpec {
+        image,
+        arguments: vec!["--help".to_owned()],
+        host: None,
+        files: &[("gate/probe", &vec![0; PROBE_FILE_LEN])],
+        data_dir: None,
+    };
+    let container = Container::start(network, &network.next_name("probe"), spec).await?;
+    container.remove().await
+}
