@@ -35,6 +35,7 @@ mod fsync_order;
 mod gate;
 mod gate_coverage;
 mod gate_defects;
+mod gate_environment;
 mod gate_verdicts;
 mod generated_files;
 mod handover;
