@@ -107,7 +107,8 @@ pub struct BootedImage {
     pub user: Option<String>,
     /// Whether the root file system was read-only.
     pub read_only: bool,
-    /// The part of the image's `CMD` that preceded the gate's arguments.
+    /// The part of the image's `CMD` that preceded the gate's arguments, without the values of
+    /// flags.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
 }
@@ -121,7 +122,7 @@ impl BootedImage {
             digests: image.digests.clone(),
             user: Some(image.user.0.clone()).filter(|user| !user.is_empty()),
             read_only: image.is_read_only,
-            command: image.command_prefix.clone(),
+            command: without_flag_values(&image.command_prefix),
         }
     }
 
@@ -432,6 +433,21 @@ impl TargetReport {
         suite.system_err = self.logs.as_deref().map(Into::into);
         suite
     }
+}
+
+/// Returns the program and the names of the flags in a command. Values are omitted, because they
+/// may be secrets.
+fn without_flag_values(command: &[String]) -> Vec<String> {
+    let mut shown = Vec::new();
+    let mut has_seen_flag = false;
+    for argument in command {
+        let is_flag = argument.starts_with('-');
+        has_seen_flag |= is_flag;
+        if is_flag || !has_seen_flag {
+            shown.push(argument.split('=').next().unwrap_or_default().to_owned());
+        }
+    }
+    shown
 }
 
 /// Formats ascending numbers as ranges, such as `1-3, 7`.

@@ -45,7 +45,7 @@ pub(crate) struct Deployment {
     pub is_read_only: bool,
 }
 
-/// What the name of a target means, given the images that the daemon has.
+/// The meaning of a target's name, given the images that the daemon has.
 #[derive(Debug)]
 pub(crate) enum TargetMeaning {
     Unique(Target),

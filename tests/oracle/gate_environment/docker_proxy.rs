@@ -9,9 +9,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 const DISK_FULL_RESPONSE: &str = "HTTP/1.1 500 Internal Server Error\r\nConnection: close\r\n\
-                                  Content-Length: 21\r\n\r\n{\"message\":\"no room\"}";
+                                  Content-Length: 21\r\n\r\n{\"message\":\"no disk\"}";
 
-/// What the proxy does when the request that triggers the fault arrives.
+/// The proxy's reaction to the request that triggers the fault.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Fault {
     /// All requests are delayed until this time has passed.

@@ -106,6 +106,10 @@ fn flags_in_cmd_reach_the_release() {
     let image = TestImage::build(&[INVALID_CMD]);
     let target = run_target(&["--target", &image.name], 1);
     assert_eq!(target["fault"], "release");
+    assert_eq!(
+        target["images"][0]["command"],
+        json!(["--raft.lease-timeout"])
+    );
 }
 
 #[test]
