@@ -276,6 +276,22 @@ impl Cluster {
         container.remove().await
     }
 
+    /// Removes all nodes, which must be stopped. The files of each are copied to the subdirectory
+    /// of `root` that is named after it, and its log is kept.
+    pub(super) async fn remove_all_stopped(&mut self, root: &Path) -> Result<(), Error> {
+        let this = &*self;
+        let removals = this.containers.iter().map(|(id, container)| async move {
+            this.copy_out(id, &root.join(id)).await?;
+            let lines = this.log_lines(id).await?;
+            container.remove().await?;
+            Ok::<_, Error>((id.clone(), lines))
+        });
+        let logs = try_join_all(removals).await?;
+        self.archived_logs.extend(logs);
+        self.containers.clear();
+        Ok(())
+    }
+
     /// Copies a node's state directory to `destination`.
     pub async fn copy_out(&self, id: &str, destination: &Path) -> Result<(), Error> {
         self.container(id)?

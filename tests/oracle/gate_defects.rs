@@ -108,7 +108,7 @@ const SAMPLE: [(&str, &str); 5] = [
     ("wipes-term-once", "own-log"),
 ];
 
-/// The checks that judge the state or Docker, and not a release.
+/// The checks that test the state or Docker, and not a release.
 const CHECKS_WITHOUT_DEFECT: [&str; 2] = ["state", "clean-up"];
 
 impl Defect {

@@ -53,19 +53,32 @@ impl<'a> CheckContext<'a> {
         }
     }
 
-    /// Starts a server at its address, with its release, on a copy of the state in `directory`.
-    pub(super) async fn start_server(&mut self, id: &str, directory: &Path) -> Result<(), Error> {
-        let node = NodeSpec {
-            id,
-            address: self.state.address(id)?,
-            storage: Storage::Copy(directory),
-        };
+    /// Starts each server at its address, with its release, on a copy of its directory in `root`.
+    pub(super) async fn start_servers(&mut self, ids: &[String], root: &Path) -> Result<(), Error> {
         let mut flags = self.state.required_flags().to_vec();
         if self.raft_settings == RaftSettings::FrequentSnapshots {
             flags.extend(SNAPSHOT_FLAGS);
         }
-        let program = self.program(self.release_of(id));
-        self.cluster.start_nodes(program, &[node], &flags).await
+        // A real op-node needs its op-conductor at the same IP address, which requires the order
+        // of `Cluster::start_all`.
+        let keeps_order = self.cluster.has_real_stack();
+        let batches: Vec<&[String]> = ids
+            .chunk_by(|a, b| !keeps_order && self.release_of(a) == self.release_of(b))
+            .collect();
+        for batch in batches {
+            let directories: Vec<_> = batch.iter().map(|id| root.join(id)).collect();
+            let mut nodes = Vec::new();
+            for (id, directory) in batch.iter().zip(&directories) {
+                nodes.push(NodeSpec {
+                    id,
+                    address: self.state.address(id)?,
+                    storage: Storage::Copy(directory),
+                });
+            }
+            let program = self.program(self.release_of(&batch[0]));
+            self.cluster.start_nodes(program, &nodes, &flags).await?;
+        }
+        Ok(())
     }
 
     /// Restarts all servers and stubs with `settings`, unless the servers already use them.
@@ -74,15 +87,13 @@ impl<'a> CheckContext<'a> {
             return Ok(());
         }
         self.stop_cluster().await?;
-        // A sequencer that is started anew shows which unsafe head its op-conductor has loaded.
+        // The next start of a sequencer shows which unsafe head its op-conductor has loaded.
         self.cluster.restart_stubs().await?;
         self.raft_settings = settings;
         let root = create_temp_dir()?;
-        for id in self.cluster.restart_order() {
-            let directory = root.path().join(&id);
-            self.cluster.remove_stopped(&id, &directory).await?;
-            self.start_server(&id, &directory).await?;
-        }
+        let ids = self.cluster.restart_order();
+        self.cluster.remove_all_stopped(root.path()).await?;
+        self.start_servers(&ids, root.path()).await?;
         self.expect_recovery(match settings {
             RaftSettings::User => "all servers restarted on their snapshots",
             RaftSettings::FrequentSnapshots => "all servers restarted with frequent snapshots",

@@ -1,8 +1,11 @@
 //! The `membership` check, which replaces a server as an operator does after the loss of its disk.
 
+use std::fs;
+
 use serde_json::{Value, json};
 
 use super::{CheckContext, CheckResult, skip};
+use crate::durable::IoError;
 use crate::gate::Error;
 use crate::gate::reported_member::Member;
 use crate::gate::temp_dirs::create_temp_dir;
@@ -34,7 +37,10 @@ impl CheckContext<'_> {
         let discarded = create_temp_dir()?;
         self.cluster.remove_stopped(&id, discarded.path()).await?;
         let empty = create_temp_dir()?;
-        self.start_server(&id, empty.path()).await?;
+        let directory = empty.path().join(&id);
+        fs::create_dir(&directory).map_err(IoError::context("creating", &directory))?;
+        self.start_servers(std::slice::from_ref(&id), empty.path())
+            .await?;
         // The leader refuses to add a server whose Raft port is still closed.
         self.require(
             &format!("{id} did not start on an empty directory"),

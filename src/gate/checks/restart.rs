@@ -72,16 +72,11 @@ impl CheckContext<'_> {
         let backups = create_temp_dir()?;
         let restored = create_temp_dir()?;
         self.cluster.kill_all().await?;
-        for id in &self.state.nodes {
-            self.cluster
-                .remove_stopped(id, &stopped.path().join(id))
-                .await?;
-        }
+        self.cluster.remove_all_stopped(stopped.path()).await?;
         back_up_and_restore(stopped.path(), backups.path(), restored.path())
             .map_err(CheckError::Failed)?;
-        for id in self.cluster.restart_order() {
-            self.start_server(&id, &restored.path().join(&id)).await?;
-        }
+        let ids = self.cluster.restart_order();
+        self.start_servers(&ids, restored.path()).await?;
         self.expect_recovery("all servers were restored from a backup")
             .await
     }

@@ -25,7 +25,8 @@ impl CheckContext<'_> {
             Direction::Upgrade => self.upgraded.insert(id.clone()),
             Direction::Rollback => self.upgraded.remove(&id),
         };
-        self.start_server(&id, &saved.state_dir()).await?;
+        self.start_servers(std::slice::from_ref(&id), saved.state_root.path())
+            .await?;
         self.replaced.push(saved);
         step += &format!("{id} now runs {}", self.target_name(direction));
 
