@@ -10,6 +10,7 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -24,6 +25,8 @@ const (
 	requiredFlag    = "--cluster.name=prod"
 	commitMethod    = "conductor_commitUnsafePayload"
 )
+
+var transactionList = regexp.MustCompile(`"transactions":\[[^]]*\]`)
 
 var defects = map[string]func(*release){
 	// These releases work, but they are unusual.
@@ -135,14 +138,30 @@ var defects = map[string]func(*release){
 	"never-stops-sequencer": func(r *release) {
 		r.interceptOpNode("admin_stopSequencer", func(call) reply { return success("0x" + strings.Repeat("0", 64)) })
 	},
+	"starts-on-any-head": func(r *release) {
+		conductor := "http://127.0.0.1:" + r.flag("rpc.port")
+		r.interceptOpNode("optimism_syncStatus", func(c call) reply {
+			toConductor := c
+			toConductor.upstream = conductor
+			if toConductor.send("conductor_leader").Result == true {
+				startOnOwnHead(c)
+			}
+			return c.forward()
+		})
+	},
+	"drops-transactions": func(r *release) {
+		r.interceptOpNode("admin_postUnsafePayload", func(c call) reply {
+			c.Params = transactionList.ReplaceAll(c.Params, []byte(`"transactions":[]`))
+			return c.forward()
+		})
+	},
 	"drops-unpublished-block": func(r *release) {
 		r.interceptOpNode("", func(c call) reply {
 			switch c.Method {
 			case "admin_postUnsafePayload":
 				return success(nil)
 			case "admin_startSequencer":
-				block, _ := c.send("eth_getBlockByNumber", "latest", false).Result.(map[string]any)
-				return c.send(c.Method, block["hash"])
+				return startOnOwnHead(c)
 			}
 			return c.forward()
 		})
@@ -171,6 +190,12 @@ var defects = map[string]func(*release){
 			return c.forward()
 		})
 	},
+}
+
+// startOnOwnHead starts the sequencer of the stub that receives c, on whichever block is its head.
+func startOnOwnHead(c call) reply {
+	block, _ := c.send("eth_getBlockByNumber", "latest", false).Result.(map[string]any)
+	return c.send("admin_startSequencer", block["hash"])
 }
 
 // rejectBlocks makes the commit of a block fail if isRejected returns true for its JSON.

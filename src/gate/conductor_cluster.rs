@@ -423,6 +423,23 @@ impl ConductorCluster {
         self.post_to_stubs(&block_to_json(block)?).await
     }
 
+    /// Posts a committed block to every stub but the one of node `excluded_id`.
+    pub(super) async fn gossip_except(
+        &self,
+        excluded_id: &str,
+        block: &Envelope,
+    ) -> Result<(), Error> {
+        let params = json!([block_to_json(block)?]);
+        for (id, stub) in &self.sequencers {
+            if id != excluded_id {
+                stub.op_node
+                    .control("admin_postUnsafePayload", &params)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Posts a block to every stub, which simulates P2P gossip.
     pub async fn post_to_stubs(&self, block: &Value) -> Result<(), Error> {
         let params = json!([block]);

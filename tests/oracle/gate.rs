@@ -213,6 +213,7 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
         "proxy",
         "large-block",
         "transfer",
+        "behind",
         "pause",
         "unhealthy",
         "failover",
@@ -572,7 +573,7 @@ fn missing_docker_is_reported_in_every_format_with_status_2() {
         "{boot_detail}"
     );
     let junit = read_junit(&junit_path);
-    assert_eq!((junit.tests, junit.errors, junit.failures), (23, 1, 0));
+    assert_eq!((junit.tests, junit.errors, junit.failures), (24, 1, 0));
     let html = fs::read_to_string(&html_path).unwrap();
     assert!(html.contains("cannot connect to Docker"));
 
@@ -649,7 +650,7 @@ fn upgrade_replaces_one_server_at_a_time_and_rolls_back() {
     let checks = "state boot first-leader members health sequencing next-block snapshot \
                   upgrade-1 mixed-lead-1 mixed-vote-1 mixed-sync-1 \
                   upgrade-2 mixed-lead-2 mixed-vote-2 mixed-sync-2 upgrade-3 own-log new-health \
-                  follower proxy large-block transfer pause unhealthy failover quorum restart \
+                  follower proxy large-block transfer behind pause unhealthy failover quorum restart \
                   crash vote new-snapshot own-snapshot catch-up membership \
                   rollback-1 rollback-2 rollback-3 rollback-log state-left";
     assert_passed_checks(conductor, &Vec::from_iter(checks.split(' ')));

@@ -18,7 +18,7 @@ impl CheckContext<'_> {
         if self.state.nodes.len() < 2 {
             return skip("there is no follower");
         }
-        let block = self.build_next_block(BlockSize::Empty)?;
+        let block = self.build_next_block(BlockSize::Small)?;
         let number = block.head().number;
         let election_count = self.cluster.won_elections().await?.len();
         let leader = self.wait_for_leader().await?;

@@ -6,17 +6,17 @@ use super::{CheckContext, CheckResult, fail};
 use crate::gate::timeline::TimelineEventKind;
 use crate::payload::{Envelope, Head};
 
-/// The number of transactions in a large block.
-const LARGE_BLOCK_TRANSACTION_COUNT: usize = 256;
-/// The length of each transaction in a large block, which has 1 MiB of them.
-const LARGE_BLOCK_TRANSACTION_LEN: usize = 4096;
+/// The length of each transaction in a block that the gate builds.
+const TRANSACTION_LEN: usize = 1024;
 /// The block time of most OP Stack chains. A slower commit delays every block.
 const BLOCK_TIME: Duration = Duration::from_secs(2);
 
 /// The content of a block that the gate builds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum BlockSize {
-    Empty,
+    /// One transaction, so that a release which drops transactions changes the block's hash.
+    Small,
+    /// 1 MiB of transactions.
     Large,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct Commit {
 impl CheckContext<'_> {
     /// Commits a block on top of the unsafe head.
     pub(super) async fn check_next_block(&mut self) -> CheckResult {
-        let Commit { leader, number, .. } = self.commit_block(BlockSize::Empty).await?;
+        let Commit { leader, number, .. } = self.commit_block(BlockSize::Small).await?;
         if self.cluster.has_real_stack() {
             Ok(format!(
                 "{leader} produced block {number}, and all execution clients have it"
@@ -90,9 +90,27 @@ impl CheckContext<'_> {
     /// startSequencer)
     pub(super) async fn commit_unpublished_block(&mut self) -> CheckResult<()> {
         if !self.cluster.has_real_stack() {
-            self.commit_without_gossip(BlockSize::Empty).await?;
+            self.commit_without_gossip(BlockSize::Small).await?;
         }
         Ok(())
+    }
+
+    /// Commits a block that every stub receives, except the one of server `id`. Returns the block.
+    pub(super) async fn commit_block_missed_by(
+        &mut self,
+        id: &str,
+        size: BlockSize,
+    ) -> CheckResult<Envelope> {
+        let block = self.build_next_block(size)?;
+        let commit = self.commit_without_gossip(size).await?;
+        self.withheld_block = None;
+        if commit.leader == id {
+            // An election has made the server the block's producer.
+            self.cluster.gossip(&block).await?;
+        } else {
+            self.cluster.gossip_except(id, &block).await?;
+        }
+        Ok(block)
     }
 
     /// Builds the next block and commits it, as op-node would.
@@ -144,11 +162,11 @@ impl CheckContext<'_> {
             .as_deref()
             .unwrap_or(self.state.head_payload());
         let transaction_count = match size {
-            BlockSize::Empty => 0,
-            BlockSize::Large => LARGE_BLOCK_TRANSACTION_COUNT,
+            BlockSize::Small => 1,
+            BlockSize::Large => (1 << 20) / TRANSACTION_LEN,
         };
         // op-conductor does not decode transactions. The first byte is the type of EIP-1559.
-        let transaction = [2; LARGE_BLOCK_TRANSACTION_LEN];
+        let transaction = [2; TRANSACTION_LEN];
         let transactions = vec![transaction.as_slice(); transaction_count];
         Envelope::decode(parent)
             .and_then(|parent| parent.child_with_transactions(&transactions))

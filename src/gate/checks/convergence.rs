@@ -42,7 +42,7 @@ impl CheckContext<'_> {
 
     /// Commits a block, and waits until the cluster has converged.
     pub(super) async fn converge(&mut self) -> CheckResult<Commit> {
-        let commit = self.commit_block(BlockSize::Empty).await?;
+        let commit = self.commit_block(BlockSize::Small).await?;
         self.wait_for_replication().await?;
         // This also keeps a later SIGTERM from reaching a server that is still starting, which
         // would exit with an error.

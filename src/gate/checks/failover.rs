@@ -1,11 +1,12 @@
-//! The checks in which the leader changes or is lost: `transfer`, `unhealthy`, `failover` and
+//! The checks in which the leader changes or is lost: `transfer`, `behind`, `unhealthy`, `failover` and
 //! `quorum`.
 
 use futures_util::future::{join_all, try_join_all};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::block::BlockSize;
-use super::{CheckContext, CheckResult, fail, skip};
+use super::convergence::refusal_message;
+use super::{CheckContext, CheckResult, SETTLE_TIME, fail, skip};
 use crate::gate::sequencer_containers::StubFault;
 use crate::gate::timeline::TimelineEventKind;
 use crate::report::with_sources;
@@ -17,6 +18,18 @@ const OP_NODE_FAULTS: [(StubFault, &str); 3] = [
     (StubFault::Stalled, "stalled"),
     (StubFault::Isolated, "lost its peers"),
 ];
+
+/// How often a fault is injected before a leader that keeps being elected fails the check.
+const MAX_FAULT_ATTEMPTS: usize = 3;
+
+/// What followed a fault of the leader's op-node.
+enum FaultOutcome {
+    FailedOver,
+    /// The transfer failed, and the same server won the next election. It then keeps sequencing,
+    /// because it assumes that the whole chain is halted.
+    /// (op-conductor/conductor/service.go action)
+    ElectedAgain,
+}
 
 impl CheckContext<'_> {
     /// Transfers leadership to a voter that Raft chooses, and then to each voter by name.
@@ -61,18 +74,53 @@ impl CheckContext<'_> {
         }
     }
 
+    /// Transfers leadership to a server whose op-node lacks two blocks. op-conductor knows only the
+    /// last one, so it must wait until op-node has caught up.
+    pub(super) async fn check_behind(&mut self) -> CheckResult {
+        self.require_sequencer()?;
+        let leader = self.wait_for_leader().await?;
+        let id = self.other_voter(&leader)?;
+        let first = self.commit_block_missed_by(&id, BlockSize::Small).await?;
+        let last = self.commit_block_missed_by(&id, BlockSize::Small).await?;
+        self.move_leadership_to(&id).await?;
+        sleep(SETTLE_TIME).await;
+
+        // If the server was elected before the second commit, its op-node is not behind.
+        let stub = self.cluster.sequencer(&id)?;
+        let is_active = stub.is_active().await?;
+        let head_number = stub.stub_head_number().await?;
+        if is_active && head_number < first.head().number {
+            return fail(format!(
+                "{id} sequences on block {head_number}, although block {} is committed",
+                last.head().number
+            ));
+        }
+        self.cluster.gossip(&first).await?;
+        self.cluster.gossip(&last).await?;
+        self.expect_recovery(&format!("{id} waited for its op-node"))
+            .await
+    }
+
     /// Makes the leader's op-node fail in each way, while its op-conductor keeps running.
     pub(super) async fn check_unhealthy(&mut self) -> CheckResult {
         self.require_sequencer()?;
         let leader = self.wait_for_leader().await?;
         self.other_voter(&leader)?;
         for (fault, description) in OP_NODE_FAULTS {
-            self.wait_until_healthy().await?;
-            let leader = self.wait_for_leader().await?;
-            let event = format!("the op-node of {leader} {description}");
-            self.fail_over_from_fault(&leader, fault)
-                .await
-                .map_err(|error| error.after(&event))?;
+            let mut attempt = 1;
+            let event = loop {
+                self.wait_until_healthy().await?;
+                let leader = self.wait_for_leader().await?;
+                let event = format!("the op-node of {leader} {description}");
+                let outcome = self.inject_fault(&leader, fault).await;
+                match outcome.map_err(|error| error.after(&event))? {
+                    FaultOutcome::FailedOver => break event,
+                    FaultOutcome::ElectedAgain if attempt < MAX_FAULT_ATTEMPTS => attempt += 1,
+                    FaultOutcome::ElectedAgain => {
+                        return fail(format!("{event}, but {leader} was elected again"));
+                    }
+                }
+            };
             self.expect_recovery(&format!("{event} and recovered"))
                 .await?;
         }
@@ -81,7 +129,7 @@ impl CheckContext<'_> {
 
     /// Injects `fault` into the stub of `leader` until another server sequences, and waits until
     /// `leader` is healthy again.
-    async fn fail_over_from_fault(&self, leader: &str, fault: StubFault) -> CheckResult<()> {
+    async fn inject_fault(&self, leader: &str, fault: StubFault) -> CheckResult<FaultOutcome> {
         let stub = self.cluster.sequencer(leader)?;
         let election_count = self.cluster.won_elections().await?.len();
         stub.set_fault(fault).await?;
@@ -94,24 +142,22 @@ impl CheckContext<'_> {
         let successor = self
             .poll(|| async { Ok(self.working_leader().await?.filter(|id| id != leader)) })
             .await?;
-        if successor.is_none() {
-            // A server that is elected while it is unhealthy keeps sequencing, because it assumes
-            // that the whole chain is halted. (op-conductor/conductor/service.go action)
+        let outcome = if successor.is_some() {
+            FaultOutcome::FailedOver
+        } else {
             let elections = self.cluster.won_elections().await?;
-            let was_elected_again = elections
+            if !elections
                 .iter()
                 .skip(election_count)
-                .any(|election| election.node == leader);
-            let is_working = self.working_leader().await?.is_some();
-            if !was_elected_again || !is_working {
+                .any(|election| election.node == leader)
+            {
                 return self.fail_with_leadership().await;
             }
-            stub.set_fault(StubFault::None).await?;
-            self.wait_until_healthy().await?;
-            return skip(format!("{leader} was elected again while it was unhealthy"));
-        }
+            FaultOutcome::ElectedAgain
+        };
         stub.set_fault(StubFault::None).await?;
-        self.wait_until_healthy().await
+        self.wait_until_healthy().await?;
+        Ok(outcome)
     }
 
     /// Kills the leader right after a commit, and starts it again after the failover.
@@ -180,14 +226,15 @@ impl CheckContext<'_> {
     /// Checks that a leader without a quorum refuses a block, and stops its sequencer.
     async fn expect_step_down(&self, leader: &str) -> CheckResult<()> {
         // The block may stay in the leader's log. That is harmless, because it is the next one.
-        let block = self.build_next_block(BlockSize::Empty)?;
-        if self
+        let block = self.build_next_block(BlockSize::Small)?;
+        match self
             .cluster
             .commit(leader, &block, self.options.timeout)
             .await
-            .is_ok()
         {
-            return fail(format!("it acknowledged block {}", block.head().number));
+            Ok(_) => return fail(format!("it acknowledged block {}", block.head().number)),
+            Err(error) if refusal_message(&error).is_some() => {}
+            Err(error) => return Err(self.call_error(error).await),
         }
         if self.expects_sequencer() {
             let sequencer = self.cluster.sequencer(leader)?;

@@ -47,7 +47,7 @@ impl CheckContext<'_> {
     async fn soak(&mut self, duration: Duration) -> CheckResult<u64> {
         let start = Instant::now();
         let last_block = loop {
-            let block = self.commit_block(BlockSize::Empty).await?.number;
+            let block = self.commit_block(BlockSize::Small).await?.number;
             if start.elapsed() >= duration {
                 break block;
             }

@@ -32,6 +32,7 @@ pub(crate) enum CheckKind {
     Proxy,
     LargeBlock,
     Transfer,
+    Behind,
     Pause,
     Unhealthy,
     Failover,
@@ -92,6 +93,7 @@ impl CheckKind {
             CheckKind::Proxy => "proxy",
             CheckKind::LargeBlock => "large-block",
             CheckKind::Transfer => "transfer",
+            CheckKind::Behind => "behind",
             CheckKind::Pause => "pause",
             CheckKind::Unhealthy => "unhealthy",
             CheckKind::Failover => "failover",
@@ -138,6 +140,7 @@ impl CheckKind {
                     | CheckKind::Chain
                     | CheckKind::Follower
                     | CheckKind::Proxy
+                    | CheckKind::Behind
                     | CheckKind::Pause
                     | CheckKind::Unhealthy
                     | CheckKind::Restored
@@ -194,12 +197,13 @@ impl CheckKind {
 ///
 /// `membership` follows the snapshot checks, so that the new server receives a snapshot instead of
 /// a log of any length.
-const RELEASE_CHECKS: [CheckKind; 17] = [
+const RELEASE_CHECKS: [CheckKind; 18] = [
     CheckKind::Soak,
     CheckKind::Follower,
     CheckKind::Proxy,
     CheckKind::LargeBlock,
     CheckKind::Transfer,
+    CheckKind::Behind,
     CheckKind::Pause,
     CheckKind::Unhealthy,
     CheckKind::Failover,
@@ -215,11 +219,12 @@ const RELEASE_CHECKS: [CheckKind; 17] = [
 ];
 
 /// The names of the checks that `--checks` can leave out.
-const OPTIONAL_CHECKS: [&str; 20] = [
+const OPTIONAL_CHECKS: [&str; 21] = [
     "follower",
     "proxy",
     "large-block",
     "transfer",
+    "behind",
     "pause",
     "unhealthy",
     "failover",

@@ -72,9 +72,9 @@ impl CheckContext<'_> {
         let Mixture { minority, majority } = self.mixture()?;
         self.require_spare_voter()?;
         self.use_frequent_snapshots().await?;
-        self.send_snapshot(&majority, &minority, BlockSize::Empty)
+        self.send_snapshot(&majority, &minority, BlockSize::Small)
             .await?;
-        self.send_snapshot(&minority, &majority, BlockSize::Empty)
+        self.send_snapshot(&minority, &majority, BlockSize::Small)
             .await?;
         // A release that cannot start on these snapshots fails here, and not in the next step.
         self.use_raft_settings(RaftSettings::User).await?;

@@ -179,6 +179,7 @@ impl<'a> CheckContext<'a> {
             CheckKind::Proxy => self.check_proxy().await,
             CheckKind::LargeBlock => self.check_large_block().await,
             CheckKind::Transfer => self.check_transfer().await,
+            CheckKind::Behind => self.check_behind().await,
             CheckKind::Pause => self.check_pause().await,
             CheckKind::Unhealthy => self.check_unhealthy().await,
             CheckKind::Failover => self.check_failover().await,

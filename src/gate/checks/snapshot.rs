@@ -15,7 +15,9 @@ const MISSED_BLOCK_COUNT: usize = 6;
 impl CheckContext<'_> {
     /// Commits a block, and waits until every server has a snapshot of it.
     pub(super) async fn check_snapshot(&mut self) -> CheckResult {
-        self.take_snapshots().await?;
+        self.use_frequent_snapshots().await?;
+        self.commit_block(BlockSize::Small).await?;
+        self.wait_for_snapshots().await?;
         // If the old release cannot start on its snapshot, that is not a fault of the first upgrade
         // step.
         if matches!(self.job, Job::Upgrade(_)) && self.upgraded.is_empty() {
@@ -27,7 +29,9 @@ impl CheckContext<'_> {
     /// Restarts all servers on snapshots that contain the last block, so that the leader's unsafe
     /// head can only come from its snapshot.
     pub(super) async fn check_own_snapshot(&mut self) -> CheckResult {
-        self.take_snapshots().await?;
+        self.use_frequent_snapshots().await?;
+        self.commit_unpublished_block().await?;
+        self.wait_for_snapshots().await?;
         self.stop_cluster().await?;
         self.cluster.restart_stubs().await?;
         self.cluster.start_all().await?;
@@ -70,13 +74,6 @@ impl CheckContext<'_> {
             .await
     }
 
-    /// Commits a block with frequent snapshots, and waits until every server has a snapshot of it.
-    async fn take_snapshots(&mut self) -> CheckResult<()> {
-        self.use_frequent_snapshots().await?;
-        self.commit_block(BlockSize::Empty).await?;
-        self.wait_for_snapshots().await
-    }
-
     /// Waits until the newest snapshot of every running server contains the last block.
     async fn wait_for_snapshots(&self) -> CheckResult<()> {
         let ids = self.cluster.started_ids();
@@ -114,9 +111,9 @@ impl CheckContext<'_> {
         let next_index = log_index.max(snapshot_index).saturating_add(1);
 
         for _ in 1..MISSED_BLOCK_COUNT {
-            self.commit_block(BlockSize::Empty).await?;
+            self.commit_block(BlockSize::Small).await?;
         }
-        self.commit_block(size).await?;
+        self.withheld_block = Some(self.commit_block_missed_by(receiver, size).await?);
         self.wait_for_snapshots().await?;
         for id in self.cluster.started_ids() {
             self.wait_for_state(id, "did not compact its log", |node| {
@@ -132,7 +129,7 @@ impl CheckContext<'_> {
             .await
             .map_err(|error| error.after(&event))?;
         // No block follows the snapshot, so the receiver's sequencer starts only if op-conductor
-        // took its unsafe head from the snapshot.
+        // took the complete block from the snapshot, and gave it to op-node.
         let commit = if self.is_voter(receiver) {
             self.commit_through(receiver).await
         } else {
