@@ -4,7 +4,6 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::checks::Direction;
 use super::target::{ParseTargetError, Target};
 use crate::payload::RELEASES;
 
@@ -121,13 +120,9 @@ impl Job {
         Some(MIXED_PRE_VOTE_LIMIT)
     }
 
-    /// Returns whether the [known limitation](Job::known_limit) keeps a candidate from getting the
-    /// other release's vote. The candidate runs the release that `direction` installs.
-    pub(super) fn lacks_votes_for(&self, direction: Direction) -> bool {
-        let candidate = match (self, direction) {
-            (Job::Upgrade(upgrade), Direction::Upgrade) => &upgrade.to,
-            _ => self.initial_target(),
-        };
+    /// Returns whether the [known limitation](Job::known_limit) keeps a server that runs
+    /// `candidate` from getting the other release's vote.
+    pub(super) fn lacks_votes_for(&self, candidate: &Target) -> bool {
         self.known_limit().is_some() && uses_pre_vote(candidate) == Some(true)
     }
 

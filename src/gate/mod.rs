@@ -8,6 +8,7 @@
 mod address_map;
 mod archive;
 mod boot_or_upgrade;
+mod check_selection;
 mod checks;
 mod cleanup;
 mod compat;
@@ -46,7 +47,8 @@ use std::time::Duration;
 
 pub use address_map::MovedServer;
 pub use boot_or_upgrade::{Job, ParseUpgradeError, Upgrade};
-pub(crate) use checks::{CheckKind, CheckSelection};
+pub(crate) use check_selection::CheckSelection;
+pub(crate) use checks::CheckKind;
 pub(crate) use cleanup::{list_own_networks, remove_abandoned_runs, remove_all};
 #[allow(deprecated)]
 pub use compat::{CallError, Happened, Moment, NoImage, StateCopyError, docker_answers};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::checks::CheckSelection;
+use super::check_selection::CheckSelection;
 
 /// The op-node and execution client that each op-conductor connects to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]

@@ -151,7 +151,7 @@ impl CheckContext<'_> {
         result.map_err(|error| {
             error.after(&format!(
                 "{} was started without peers",
-                self.target_name(direction)
+                self.target(direction)
             ))
         })?;
         Ok(removal?)

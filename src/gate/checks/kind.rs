@@ -1,7 +1,6 @@
 //! The list of checks, and the order in which a job runs them.
 
 use std::fmt;
-use std::str::FromStr;
 
 use serde::Serialize;
 
@@ -187,7 +186,7 @@ impl CheckKind {
             {
                 Some("omitted by --no-rollback")
             }
-            _ if !options.checks.includes(self) => Some("omitted by --checks"),
+            _ if !options.checks.includes(self.entry_name()) => Some("omitted by --checks"),
             _ => None,
         }
     }
@@ -217,80 +216,6 @@ const RELEASE_CHECKS: [CheckKind; 18] = [
     CheckKind::CatchUp,
     CheckKind::Membership,
 ];
-
-/// The names of the checks that `--checks` can leave out.
-const OPTIONAL_CHECKS: [&str; 21] = [
-    "follower",
-    "proxy",
-    "large-block",
-    "transfer",
-    "behind",
-    "pause",
-    "unhealthy",
-    "failover",
-    "quorum",
-    "restart",
-    "crash",
-    "restored",
-    "snapshot",
-    "own-snapshot",
-    "catch-up",
-    "membership",
-    "vote",
-    "mixed-lead",
-    "mixed-vote",
-    "mixed-sync",
-    "own-log",
-];
-
-/// The optional checks that a run includes. The other checks always run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct CheckSelection {
-    /// Whether the entry of [`OPTIONAL_CHECKS`] at the same index is included.
-    is_included: [bool; OPTIONAL_CHECKS.len()],
-}
-
-/// A name in `--checks` is not an optional check.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected all, none, or a list of {}; found {found:?}", OPTIONAL_CHECKS.join(", "))]
-pub(crate) struct ParseCheckError {
-    found: String,
-}
-
-impl CheckSelection {
-    pub(crate) const ALL: CheckSelection = CheckSelection {
-        is_included: [true; OPTIONAL_CHECKS.len()],
-    };
-
-    fn includes(self, check: CheckKind) -> bool {
-        optional_check_index(check.entry_name()).is_none_or(|index| self.is_included[index])
-    }
-}
-
-impl FromStr for CheckSelection {
-    type Err = ParseCheckError;
-
-    /// Parses `all`, `none`, or names that are separated by commas.
-    fn from_str(text: &str) -> Result<CheckSelection, ParseCheckError> {
-        if text == "all" {
-            return Ok(CheckSelection::ALL);
-        }
-        let mut is_included = [false; OPTIONAL_CHECKS.len()];
-        if text != "none" {
-            for name in text.split(',') {
-                let index = optional_check_index(name).ok_or_else(|| ParseCheckError {
-                    found: name.to_owned(),
-                })?;
-                is_included[index] = true;
-            }
-        }
-        Ok(CheckSelection { is_included })
-    }
-}
-
-fn optional_check_index(name: &str) -> Option<usize> {
-    OPTIONAL_CHECKS.iter().position(|known| *known == name)
-}
 
 /// A check that did not run, although it applies to the job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -378,6 +303,7 @@ fn complete_sequence(job: &Job, server_count: usize) -> Vec<CheckKind> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::gate::check_selection::OPTIONAL_CHECKS;
     use crate::report::explain::find_check;
 
     #[test]

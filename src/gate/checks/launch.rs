@@ -7,7 +7,7 @@ use crate::gate::conductor_image::ConductorImage;
 use crate::gate::container::Storage;
 use crate::gate::node_spec::NodeSpec;
 use crate::gate::temp_dirs::create_temp_dir;
-use crate::gate::{Error, Job};
+use crate::gate::{Error, Job, Target};
 
 /// Flags that make op-conductor take a snapshot soon after every block, and truncate its log.
 pub(in crate::gate) const SNAPSHOT_FLAGS: [&str; 3] = [
@@ -34,13 +34,11 @@ impl<'a> CheckContext<'a> {
         }
     }
 
-    /// Returns the name of the target that servers run after they were replaced in this direction.
-    pub(super) fn target_name(&self, direction: Direction) -> String {
+    /// Returns the target that servers run after they were replaced in this direction.
+    pub(super) fn target(&self, direction: Direction) -> &'a Target {
         match (self.job, direction) {
-            (Job::Upgrade(upgrade), Direction::Upgrade) => upgrade.to.to_string(),
-            (Job::Upgrade(_), Direction::Rollback) | (Job::Boot(_), _) => {
-                self.job.initial_target().to_string()
-            }
+            (Job::Upgrade(upgrade), Direction::Upgrade) => &upgrade.to,
+            (Job::Upgrade(_), Direction::Rollback) | (Job::Boot(_), _) => self.job.initial_target(),
         }
     }
 

@@ -34,7 +34,10 @@ impl CheckContext<'_> {
     pub(super) async fn check_mixed_vote(&mut self) -> CheckResult {
         let Mixture { minority, majority } = self.mixture()?;
         self.require_spare_voter()?;
-        if self.job.lacks_votes_for(self.release_of(&majority)) {
+        if self
+            .job
+            .lacks_votes_for(self.target(self.release_of(&majority)))
+        {
             return skip("raft 1.7 cannot get a pre-vote from raft 1.6");
         }
 

@@ -22,7 +22,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub(super) use kind::Plan;
-pub(crate) use kind::{CheckKind, CheckSelection, Direction, UntestedCheck};
+pub(crate) use kind::{CheckKind, Direction, UntestedCheck};
 pub(super) use launch::SNAPSHOT_FLAGS;
 pub(super) use state::check_state;
 use tempfile::TempDir;

@@ -66,7 +66,7 @@ impl CheckContext<'_> {
             let release = self.release_of(id);
             let program = self.program(release);
             if !SNAPSHOT_FLAGS.iter().all(|flag| program.supports(flag)) {
-                let target = self.target_name(release);
+                let target = self.target(release);
                 return skip(format!("{target} has no flags to request a snapshot"));
             }
         }

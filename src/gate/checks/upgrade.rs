@@ -28,7 +28,7 @@ impl CheckContext<'_> {
         self.start_servers(std::slice::from_ref(&id), saved.state_root.path())
             .await?;
         self.replaced.push(saved);
-        step += &format!("{id} now runs {}", self.target_name(direction));
+        step += &format!("{id} now runs {}", self.target(direction));
 
         let block = self
             .converge_and_verify()
