@@ -14,9 +14,10 @@ use tokio::time::{Instant, sleep};
 
 use super::block::{BlockSize, Commit};
 use super::{CheckContext, CheckError, CheckResult, fail};
+use crate::gate::state_copy::describe_finding;
 use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Cause, Error, POLL_INTERVAL};
-use crate::report::with_sources;
+use crate::report::{Severity, with_sources};
 use crate::state::{CheckLevel, Node, StateDir};
 
 /// The texts of Raft's errors for a request that met a change of leader.
@@ -269,6 +270,15 @@ impl CheckContext<'_> {
             self.timeout_secs(),
             self.cluster.most_relevant_log_line(id).await?
         );
+        // For example, the server may have stored the block in a format that this program cannot
+        // decode.
+        if let Some(finding) = node
+            .findings
+            .iter()
+            .find(|finding| finding.severity != Severity::Note)
+        {
+            reason += &format!("; its files have the finding {}", describe_finding(finding));
+        }
         if let Some(leader) = self.raft_leader().await?.filter(|leader| leader != id) {
             let log_line = self.cluster.most_relevant_log_line(&leader).await?;
             reason += &format!("; the leader {leader} logged: {log_line}");

@@ -121,8 +121,17 @@ impl Container {
             .await?)
     }
 
-    /// Stops the container without a grace period.
+    /// Ends the container with SIGKILL, and waits until it has exited.
+    ///
+    /// A stop without a grace period is not enough, because it sends the stop signal first, and the
+    /// program can shut down cleanly before SIGKILL follows.
     pub(super) async fn kill(&self) -> Result<(), Error> {
+        // Docker refuses to signal a container that has already exited.
+        if let Err(error) = self.docker.kill_container(&self.name, None).await
+            && self.is_running().await?
+        {
+            return Err(error.into());
+        }
         self.stop(0).await
     }
 
