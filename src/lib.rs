@@ -83,6 +83,7 @@ mod host;
 #[cfg(test)]
 #[path = "../tests/common/http_server.rs"]
 mod http_server;
+mod live_checks;
 pub mod payload;
 pub mod plan;
 pub mod raft;

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::cli::failure::Message;
+use crate::live_checks::{find_other_leader, other_leader_finding};
 use crate::raft::Server;
-use crate::remediation::{OtherLeader, find_other_leader};
-use crate::report::{Finding, FindingId};
+use crate::report::Finding;
 
 /// Returns the hint for a command that [`check_no_other_leader`] refused.
 pub(crate) fn other_leader_hint() -> Message {
@@ -24,24 +24,4 @@ pub(crate) fn check_no_other_leader(
     fallback_members: &[Arc<Server>],
 ) -> Option<Finding> {
     find_other_leader(dirs, fallback_members).map(other_leader_finding)
-}
-
-/// Returns the error finding that refuses to replace state while `other_leader` is the leader.
-pub(crate) fn other_leader_finding(other_leader: OtherLeader) -> Finding {
-    let OtherLeader {
-        local_id: id,
-        leader_id: leader,
-        leader_rpc: rpc,
-    } = other_leader;
-
-    let message = format!(
-        "the cluster is running with {leader} as its leader. If the state of {id} were replaced, \
-         {id} would lose votes and log entries but still take part in elections"
-    );
-    let hint = format!(
-        "start {id} with its existing state. If that state is lost or corrupt, keep {id} stopped, \
-         call conductor_removeServer at {rpc}, start {id} with an empty directory, and call \
-         conductor_addServerAsVoter"
-    );
-    Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint)
 }

@@ -87,7 +87,6 @@ pub use quorum_coverage::{Coverage, Uncounted};
 pub(crate) use refused_plan::{PlanRemedy, choose_plan_remedy};
 #[doc(hidden)]
 pub use safety_checks::GUARDS;
-pub(crate) use safety_checks::explain_head_mismatch;
 pub use source_server::SourceServer;
 pub use stored_heads::WhichHead;
 pub use verify_expect::compare_with_plan;

@@ -8,6 +8,7 @@ use super::input::Input;
 use super::quorum_coverage::{Coverage, Exclusion, exclusion_reason};
 use super::source_server::SourceServer;
 use crate::cluster::{ClusterSpec, unreachable_members};
+use crate::live_checks::explain_head_mismatch;
 use crate::payload::{EnvelopeError, Head, Release};
 use crate::report::{Finding, FindingId};
 use crate::text::flag_with_value;
@@ -343,27 +344,6 @@ pub(super) fn check_execution_client(head: &Head, client: ExecutionClient) -> Op
     let hint = "stop sequencing, and use the execution client's latest block as the head, by \
                 leaving out --head and --block";
     Some(Finding::error(FindingId::RecoveryExecutionClientMismatch, message).hint(hint))
-}
-
-/// Explains why op-conductor cannot sequence on `head` with an execution client at `latest`, or
-/// returns `None` if it can.
-///
-/// `head_name` is how the message refers to the head.
-pub(crate) fn explain_head_mismatch(head: &Head, latest: &Head, head_name: &str) -> Option<String> {
-    if head.sequences_on(latest) {
-        return None;
-    }
-    let Head {
-        number,
-        hash,
-        parent_hash,
-        ..
-    } = head;
-    Some(format!(
-        "the execution client is at block {} ({}), which is neither {head_name}, block {number} \
-         ({hash}), nor its parent ({parent_hash}), so op-conductor could not start sequencing",
-        latest.number, latest.hash
-    ))
 }
 
 /// Refuses inputs whose servers are running (RECOVER-008).

@@ -19,7 +19,6 @@ mod directories;
 mod dispatch;
 mod healthy_state;
 mod host_problems;
-mod leader_guard;
 mod membership;
 mod mixed_clusters;
 mod recovery;
@@ -41,7 +40,6 @@ pub(crate) use condition::Condition;
 use context::RepairContext;
 pub(crate) use context::{DEFAULT_RPC_PORT, Invocation};
 pub(crate) use dispatch::{Diagnosis, plan_repair};
-pub(crate) use leader_guard::{OtherLeader, find_other_leader};
 pub(crate) use refused_restore::{
     RestartMethod, RestoreRemedy, choose_restart_method, choose_restore_remedy,
     find_leader_preventing_restore,

@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use super::leader_guard::{OtherLeader, find_other_leader};
 use crate::backup;
 use crate::durable::parent;
+use crate::live_checks::{OtherLeader, find_other_leader};
 use crate::report::FindingId;
 use crate::restore::{PreparedRestore, Rename, RestorePlan};
 use crate::state;

@@ -19,7 +19,6 @@ use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption, Sta
 use crate::cli::args::unsafe_head::ClientOptions;
 use crate::cli::args::values::{self, Format};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::leader_guard;
 use crate::cli::render::findings::set_quiet_findings;
 use crate::cli::render::json::restore::{RestoreOutput, RestoreStatus};
 use crate::cli::render::output::{notice, print_even_if_quiet};
@@ -29,7 +28,7 @@ use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_other_entries,
 };
 use crate::cli::render::text::name_list;
-use crate::recover::explain_head_mismatch;
+use crate::live_checks::{explain_head_mismatch, other_leader_finding};
 use crate::remediation;
 use crate::report::FindingId;
 use crate::restore::{
@@ -254,8 +253,7 @@ impl RestoreFlags {
     fn run_live_checks(&self, prepared: &mut PreparedRestore) -> Result<(), Failure> {
         let leader = remediation::find_leader_preventing_restore(prepared);
         let plan = &mut prepared.plan;
-        plan.findings
-            .extend(leader.map(leader_guard::other_leader_finding));
+        plan.findings.extend(leader.map(other_leader_finding));
         plan.apply_overrides(&self.allow);
 
         if plan.is_refused_by(FindingId::RestoreClusterHasLeader) {

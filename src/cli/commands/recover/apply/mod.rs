@@ -21,8 +21,8 @@ use crate::cli::render::replacement_notices::{
 use crate::cli::render::shell::{move_aside_command, plan_command};
 use crate::cli::render::text::name_list;
 use crate::durable::{Presence, presence, read_input};
+use crate::live_checks::{find_other_leader, other_leader_finding};
 use crate::recover::{self, ApplyOptions, ApplyOutcome, Destination, FormatError, PlanFile};
-use crate::remediation::find_other_leader;
 use crate::report::{Finding, FindingId, apply_allow_list};
 use crate::state::RunMode;
 
@@ -210,7 +210,7 @@ impl Options {
 
         let leader_id = leader.as_ref().map(|leader| leader.leader_id.as_str());
         let mut findings = recover::check_clients_for_apply(&clients, &head, leader_id);
-        findings.extend(leader.map(leader_guard::other_leader_finding));
+        findings.extend(leader.map(other_leader_finding));
         let refused_by = apply_allow_list(&mut findings, &self.allow, |finding| {
             GUARDS.contains(&finding.id)
         });

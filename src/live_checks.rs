@@ -1,13 +1,18 @@
-//! The safety check against replacing a member's state while another member is the leader.
+//! The safety checks against a running system that `restore` and `recover` share.
 //!
-//! Such a leader has every committed entry and replicates it, so the right repair is to re-add the
-//! server. Replacing its state would make it lose votes and entries while it remains a voter.
+//! A member's state is not replaced while another member is the leader (GUARD-013). Such a leader
+//! has every committed entry and replicates it, so the right repair is to re-add the server.
+//! Replacing its state would make it lose votes and entries while it remains a voter.
+//!
+//! The new unsafe head must also be one on which an execution client lets op-conductor start.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use crate::host::Processes;
+use crate::payload::Head;
 use crate::raft::Server;
+use crate::report::{Finding, FindingId};
 use crate::status::observation::{Observations, PortState, ServerObservation};
 use crate::status::observe::{Timeouts, observe_leader};
 
@@ -18,6 +23,26 @@ pub(crate) struct OtherLeader {
     pub local_id: String,
     pub leader_id: String,
     pub leader_rpc: String,
+}
+
+/// Returns the error finding that refuses to replace state while `other_leader` is the leader.
+pub(crate) fn other_leader_finding(other_leader: OtherLeader) -> Finding {
+    let OtherLeader {
+        local_id: id,
+        leader_id: leader,
+        leader_rpc: rpc,
+    } = other_leader;
+
+    let message = format!(
+        "the cluster is running with {leader} as its leader. If the state of {id} were replaced, \
+         {id} would lose votes and log entries but still take part in elections"
+    );
+    let hint = format!(
+        "start {id} with its existing state. If that state is lost or corrupt, keep {id} stopped, \
+         call conductor_removeServer at {rpc}, start {id} with an empty directory, and call \
+         conductor_addServerAsVoter"
+    );
+    Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint)
 }
 
 /// Queries the cluster of the local op-conductors that use one of `dirs`, and returns its leader if
@@ -88,6 +113,27 @@ fn count_naming(observations: &Observations, id: &str) -> usize {
     responses
         .filter(|conductor| conductor.leader_id.as_deref() == Some(id))
         .count()
+}
+
+/// Explains why op-conductor cannot sequence on `head` with an execution client at `latest`, or
+/// returns `None` if it can.
+///
+/// `head_name` is how the message refers to the head.
+pub(crate) fn explain_head_mismatch(head: &Head, latest: &Head, head_name: &str) -> Option<String> {
+    if head.sequences_on(latest) {
+        return None;
+    }
+    let Head {
+        number,
+        hash,
+        parent_hash,
+        ..
+    } = head;
+    Some(format!(
+        "the execution client is at block {} ({}), which is neither {head_name}, block {number} \
+         ({hash}), nor its parent ({parent_hash}), so op-conductor could not start sequencing",
+        latest.number, latest.hash
+    ))
 }
 
 #[cfg(test)]
