@@ -25,24 +25,26 @@ pub(crate) struct OtherLeader {
     pub leader_rpc: String,
 }
 
-/// Returns the error finding that refuses to replace state while `other_leader` is the leader.
-pub(crate) fn other_leader_finding(other_leader: OtherLeader) -> Finding {
-    let OtherLeader {
-        local_id: id,
-        leader_id: leader,
-        leader_rpc: rpc,
-    } = other_leader;
+impl OtherLeader {
+    /// Returns the error finding that refuses to replace the local server's state.
+    pub(crate) fn to_finding(&self) -> Finding {
+        let OtherLeader {
+            local_id: id,
+            leader_id: leader,
+            leader_rpc: rpc,
+        } = self;
 
-    let message = format!(
-        "the cluster is running with {leader} as its leader. If the state of {id} were replaced, \
+        let message = format!(
+            "the cluster is running with {leader} as its leader. If the state of {id} were replaced, \
          {id} would lose votes and log entries but still take part in elections"
-    );
-    let hint = format!(
-        "start {id} with its existing state. If that state is lost or corrupt, keep {id} stopped, \
+        );
+        let hint = format!(
+            "start {id} with its existing state. If that state is lost or corrupt, keep {id} stopped, \
          call conductor_removeServer at {rpc}, start {id} with an empty directory, and call \
          conductor_addServerAsVoter"
-    );
-    Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint)
+        );
+        Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint)
+    }
 }
 
 /// Queries the cluster of the local op-conductors that use one of `dirs`, and returns its leader if
@@ -55,6 +57,9 @@ pub(crate) fn find_other_leader(
     dirs: &[&Path],
     fallback_members: &[Arc<Server>],
 ) -> Option<OtherLeader> {
+    if dirs.is_empty() {
+        return None;
+    }
     let conductors = Processes::local().conductors_using(dirs);
     let fallback_members: Vec<Server> = fallback_members
         .iter()

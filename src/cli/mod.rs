@@ -18,7 +18,6 @@ mod commands;
 mod failure;
 mod failure_report;
 mod failure_report_files;
-mod leader_guard;
 #[cfg(test)]
 mod reference;
 mod render;

@@ -150,7 +150,7 @@ impl<'a> ClientComparison<'a> {
 
 /// Returns the findings of `recover apply` about the clients. `running_leader` is the leader that
 /// the cluster already has, if any.
-pub(crate) fn check_clients_for_apply(
+pub(super) fn check_clients_for_apply(
     clients: &[ObservedClient],
     head: &Head,
     running_leader: Option<&str>,

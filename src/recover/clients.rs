@@ -29,9 +29,9 @@ pub(crate) enum ClientKind {
     OpNode,
 }
 
-/// A client to query.
+/// An execution client or op-node whose blocks a recovery must account for.
 #[derive(Debug, Clone)]
-pub(crate) struct ClientAddress {
+pub struct ClientAddress {
     /// The id of the client's server, or `None` for a bare `--execution-rpc URL`.
     pub(crate) server: Option<String>,
     pub(crate) kind: ClientKind,
@@ -82,7 +82,7 @@ impl ObservedClient {
 }
 
 /// Returns the client of each op-conductor of this host that is configured to use one of `dirs`.
-pub(crate) fn find_local_clients(dirs: &[&Path]) -> Vec<ClientAddress> {
+pub(super) fn find_local_clients(dirs: &[&Path]) -> Vec<ClientAddress> {
     let mut addresses = Vec::new();
     for conductor in Processes::local().conductors_using(dirs) {
         // The execution client may be behind a WebSocket or an IPC path. op-node has the same head.
@@ -106,7 +106,7 @@ pub(crate) fn find_local_clients(dirs: &[&Path]) -> Vec<ClientAddress> {
 ///
 /// Each client is also asked for its blocks at the heights of the inputs' heads, of `given_head`
 /// and of the other clients. That relates these blocks however far apart they are.
-pub(crate) fn observe_clients(
+pub(super) fn observe_clients(
     addresses: &[ClientAddress],
     inputs: &[Input],
     given_head: Option<&Head>,
@@ -184,6 +184,16 @@ fn exclude_other_chains(clients: &mut [ObservedClient], stored_hashes: &HashSet<
 }
 
 impl ClientAddress {
+    /// Returns the address of the execution client of the server `server_id`. If the client does
+    /// not respond, it is reported as not checked.
+    pub fn execution_client(server_id: &str, endpoint: Endpoint) -> ClientAddress {
+        ClientAddress {
+            server: Some(server_id.to_owned()),
+            kind: ClientKind::ExecutionClient,
+            endpoint: Ok(endpoint),
+        }
+    }
+
     fn unchecked(&self, reason: &dyn fmt::Display) -> ObservedClient {
         self.with_latest(Err(reason.to_string()))
     }

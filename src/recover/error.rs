@@ -8,6 +8,7 @@ use crate::cluster::SpecErrors;
 use crate::durable::{IoError, ReadError};
 use crate::payload::{EnvelopeError, Head};
 use crate::raft::{Index, Term};
+use crate::report::Finding;
 use crate::state::{self, dir, entries};
 use crate::text::{TextError, UnsupportedVersion};
 use crate::{backup, bolt, durable, plan};
@@ -128,6 +129,16 @@ pub enum Error {
     /// A server's databases cannot be created.
     #[error("creating the databases of {id:?}")]
     Bolt { id: String, source: bolt::Error },
+    /// An execution client that must respond cannot be queried.
+    #[error("{reason}")]
+    ExecutionClient { reason: String },
+    /// The checks against the running cluster and its clients refuse to apply the plan.
+    /// `refused_by` has the ids of the failed checks, and `findings` has the results of all.
+    #[error("refused by {}: nothing was changed", refused_by.join(", "))]
+    Refused {
+        refused_by: Vec<&'static str>,
+        findings: Vec<Finding>,
+    },
 }
 
 /// An error from decoding a plan or a `recover collect` file.
@@ -291,10 +302,35 @@ impl Error {
             | Error::Forgotten { .. }
             | Error::RanAgain { .. }
             | Error::Unseen { .. }
-            | Error::Existing { .. } => true,
+            | Error::Existing { .. }
+            | Error::Refused { .. } => true,
             Error::State(error) => error.is_refusal(),
             Error::Durable(error) => error.is_refusal(),
-            _ => false,
+            Error::Read(_)
+            | Error::Entries(_)
+            | Error::Backup(_)
+            | Error::Io(_)
+            | Error::File(_)
+            | Error::Unknown { .. }
+            | Error::Format { .. }
+            | Error::NoEntries
+            | Error::NoConfiguration
+            | Error::NoRoom { .. }
+            | Error::Plan(_)
+            | Error::UnknownMember { .. }
+            | Error::ChangedTwice { .. }
+            | Error::Members(_)
+            | Error::NoLeader { .. }
+            | Error::NoHead
+            | Error::UnclearHead { .. }
+            | Error::Head { .. }
+            | Error::Inconsistent(_)
+            | Error::UnknownServer { .. }
+            | Error::OneDirectory { .. }
+            | Error::Staged { .. }
+            | Error::Unverified { .. }
+            | Error::Bolt { .. }
+            | Error::ExecutionClient { .. } => false,
         }
     }
 }

@@ -35,6 +35,19 @@ pub enum HeadChoice {
     },
 }
 
+impl HeadChoice {
+    /// Returns the block that the caller provides. Invalid bytes are reported when the head is
+    /// chosen.
+    pub(super) fn given_block(&self) -> Option<Head> {
+        match self {
+            HeadChoice::Given { bytes, .. } | HeadChoice::Client { bytes, .. } => {
+                Head::peek(bytes).ok()
+            }
+            HeadChoice::Base(_) => None,
+        }
+    }
+}
+
 /// An execution client with which the planned head is compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExecutionClient {

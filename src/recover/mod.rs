@@ -14,6 +14,10 @@
 //!    every host writes the same bytes.
 //! 4. [`compare_with_plan`] reports whether servers have the planned state or have been used since.
 //!
+//! By default, the safety checks read only files. [`PlanOptions`] and [`ApplyOptions`] offer the
+//! checks that use the network: whether the cluster still has a leader, and which blocks the
+//! execution clients have.
+//!
 //! [`crate::plan::recovered`] explains the state that is written, and why it is safe.
 //!
 //! Some public names are fixed by the stored formats, and differ from the terms used here:
@@ -62,12 +66,13 @@ mod verify_expect;
 
 #[doc(hidden)]
 pub use applied_state::{AppliedState, applied_state};
-pub(crate) use apply::apply_with_details;
-pub use apply::{ApplyOptions, ApplyOutcome, Destination, ServerOutcome, apply};
-pub(crate) use client_checks::{ClientFit, check_clients_for_apply};
-pub(crate) use clients::{
-    ClientAddress, ClientKind, ObservedClient, find_local_clients, observe_clients,
+pub(crate) use apply::APPLY_GUARDS;
+pub use apply::{
+    ApplyDetails, ApplyOptions, ApplyOutcome, Destination, ServerOutcome, apply, apply_with_details,
 };
+pub(crate) use client_checks::ClientFit;
+pub use clients::ClientAddress;
+pub(crate) use clients::{ClientKind, ObservedClient};
 pub use collect::{CollectedFile, collect};
 #[allow(deprecated)]
 pub use compat::{Applied, Base, Change, Client, Facts, Planned, compare};
@@ -79,12 +84,12 @@ pub use head_choice::{ExecutionClient, HeadChoice};
 pub use input::{Input, Origin};
 pub use input_paths::{Inputs, read_inputs};
 pub use members::{MemberChanges, Members};
-pub(crate) use pending_servers::{has_readable_log, pending_directories, unrecovered_servers};
+pub(crate) use pending_servers::{has_readable_log, unrecovered_servers};
 pub use plan_file::{PlanFile, PlannedHead, PlannedInput, PlannedServer};
 pub(crate) use planning::{Assessment, assess};
 pub use planning::{PlanOptions, PlanOutcome, plan};
 pub use quorum_coverage::{Coverage, Uncounted};
-pub(crate) use refused_plan::{PlanRemedy, choose_plan_remedy};
+pub(crate) use refused_plan::PlanRemedy;
 #[doc(hidden)]
 pub use safety_checks::GUARDS;
 pub use source_server::SourceServer;

@@ -1,9 +1,10 @@
 //! Creates a recovery plan from the inputs, and runs the safety checks on it.
 
 use std::cmp::Reverse;
+use std::path::{Path, PathBuf};
 
 use super::client_checks::{ClientComparison, ClientFit};
-use super::clients::{ClientKind, ObservedClient};
+use super::clients::{ClientAddress, ClientKind, ObservedClient, observe_clients};
 use super::facts::Position;
 use super::foreign_inputs::find_foreign_inputs;
 use super::head_choice::{ChosenHead, ExecutionClient, HeadChoice, choose_head};
@@ -13,14 +14,15 @@ use super::plan_file::{
     Override, PlanFile, PlannedBase, PlannedHead, PlannedInput, describe_servers,
 };
 use super::quorum_coverage::{Coverage, exclusion_reason};
+use super::refused_plan::{PlanRemedy, choose_plan_remedy};
 use super::seen_blocks::SeenBlocks;
 use super::snapshot_position::choose_snapshot_position;
 use super::source_server::SourceServer;
 use super::{Error, safety_checks};
 use crate::cluster::ClusterSpec;
+use crate::live_checks::find_other_leader;
 use crate::payload::Release;
 use crate::plan::Plan;
-use crate::raft::Index;
 use crate::report::{Finding, Severity, apply_allow_list};
 
 /// Options of [`plan()`].
@@ -40,12 +42,16 @@ pub struct PlanOptions<'a> {
     pub release: Option<Release>,
     /// The ids of the safety checks to override.
     pub allow: &'a [String],
-    /// The answers of the clients that the command line has queried.
-    pub(crate) clients: &'a [ObservedClient],
+    /// The clients to query. The plan keeps their blocks, or is refused.
+    pub clients: &'a [ClientAddress],
+    /// Directories whose cluster is queried for a leader, if an op-conductor of this host uses one
+    /// of them. Planning changes no state, so another leader is only a warning (GUARD-013).
+    pub check_leader_of: &'a [PathBuf],
 }
 
 impl<'a> PlanOptions<'a> {
-    /// Returns options with the default leader, and with no safety check overridden.
+    /// Returns options with the default leader, which override no safety check and do not use the
+    /// network.
     pub fn new(members: &'a Members, head: &'a HeadChoice) -> PlanOptions<'a> {
         PlanOptions {
             members,
@@ -55,6 +61,7 @@ impl<'a> PlanOptions<'a> {
             release: None,
             allow: &[],
             clients: &[],
+            check_leader_of: &[],
         }
     }
 }
@@ -74,14 +81,14 @@ pub struct PlanOutcome {
 #[derive(Debug)]
 pub(crate) struct Assessment {
     pub(crate) planned: PlanOutcome,
-    /// Index of the first block that execution clients can replay, if the plan would lower the
-    /// head needlessly.
-    pub(crate) replay_from: Option<Index>,
+    /// The next step, if the plan is refused.
+    pub(crate) remedy: Option<PlanRemedy>,
     /// Each client that was queried, and where it stands.
     pub(crate) clients: Vec<(ObservedClient, ClientFit)>,
 }
 
-/// Plans the recovery of a cluster. The same inputs and options always give the same plan.
+/// Plans the recovery of a cluster. The same inputs, options and answers of the clients always
+/// give the same plan.
 ///
 /// # Errors
 /// Fails if no plan is possible. A failed safety check is not an error, and is reported in
@@ -95,8 +102,20 @@ pub(crate) fn assess(
     mut inputs: Vec<Input>,
     options: &PlanOptions<'_>,
 ) -> Result<Assessment, Error> {
+    let leader_dirs: Vec<&Path> = options
+        .check_leader_of
+        .iter()
+        .map(PathBuf::as_path)
+        .collect();
+    let other_leader = find_other_leader(&leader_dirs, &[]);
+    let clients = observe_clients(
+        options.clients,
+        &inputs,
+        options.head.given_block().as_ref(),
+    );
+
     sort_and_deduplicate(&mut inputs);
-    let mut draft = DraftPlan::new(&inputs, options)?;
+    let mut draft = DraftPlan::new(&inputs, &clients, options)?;
 
     let mut findings = draft.run_safety_checks(options);
     let refused_by = apply_allow_list(&mut findings, options.allow, |finding| {
@@ -107,10 +126,13 @@ pub(crate) fn assess(
     if !draft.seen.are_kept_by(head) {
         draft.coverage.withdraw_promise();
     }
-    let replay_from = draft.seen.first_replayable_index(head);
+    let remedy = choose_plan_remedy(
+        &refused_by,
+        other_leader.as_ref(),
+        draft.seen.first_replayable_index(head),
+    );
     let comparison = ClientComparison::new(&draft.seen, &draft.chosen_head.head);
-    let clients = options
-        .clients
+    let client_fits = clients
         .iter()
         .map(|client| (client.clone(), comparison.fit(client)))
         .collect();
@@ -118,14 +140,21 @@ pub(crate) fn assess(
         options.release,
         recorded_overrides(&findings, options.allow),
     )?;
+
+    // This warning is added last, because the plan file must not depend on the host that wrote it.
+    if let Some(leader) = other_leader {
+        let mut warning = leader.to_finding();
+        warning.severity = Severity::Warning;
+        findings.insert(0, warning);
+    }
     Ok(Assessment {
         planned: PlanOutcome {
             file,
             findings,
             refused_by,
         },
-        replay_from,
-        clients,
+        remedy,
+        clients: client_fits,
     })
 }
 
@@ -143,7 +172,11 @@ struct DraftPlan<'a> {
 }
 
 impl<'a> DraftPlan<'a> {
-    fn new(inputs: &'a [Input], options: &PlanOptions<'a>) -> Result<DraftPlan<'a>, Error> {
+    fn new(
+        inputs: &'a [Input],
+        clients: &'a [ObservedClient],
+        options: &PlanOptions<'a>,
+    ) -> Result<DraftPlan<'a>, Error> {
         let source = choose_source(inputs)?;
         let coverage = Coverage::new(&source, inputs);
         let foreign_inputs = find_foreign_inputs(inputs, &source)?;
@@ -152,7 +185,7 @@ impl<'a> DraftPlan<'a> {
 
         // The client of a removed member still counts, but any other id is probably misspelled.
         let old_members = source.facts().members().unwrap_or_default();
-        for client in options.clients {
+        for client in clients {
             if let (Some(id), ClientKind::ExecutionClient) = (&client.server, client.kind)
                 && old_members.server(id).is_none()
             {
@@ -160,7 +193,7 @@ impl<'a> DraftPlan<'a> {
             }
         }
 
-        let seen = SeenBlocks::new(source, inputs, options.clients, &coverage);
+        let seen = SeenBlocks::new(source, inputs, clients, &coverage);
         let chosen_head = choose_head(&seen, options.head);
         let ready_voters = match &chosen_head {
             Ok(chosen) => ClientComparison::new(&seen, &chosen.head).ready_voters(&members),
@@ -203,7 +236,7 @@ impl<'a> DraftPlan<'a> {
             coverage,
             source,
             head,
-            options.clients,
+            self.seen.clients,
         ));
         findings.extend(safety_checks::check_split_brain(
             coverage, source, inputs, spec,

@@ -42,7 +42,6 @@ pub(crate) use context::{DEFAULT_RPC_PORT, Invocation};
 pub(crate) use dispatch::{Diagnosis, plan_repair};
 pub(crate) use refused_restore::{
     RestartMethod, RestoreRemedy, choose_restart_method, choose_restore_remedy,
-    find_leader_preventing_restore,
 };
 pub(crate) use rejoin::plan_for_empty_directory;
 use repair_plan::only_if;

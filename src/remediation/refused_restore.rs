@@ -1,10 +1,9 @@
-//! Decides whether a running cluster forbids a restore, and what to do after a refused restore.
+//! Decides what to do after a refused restore.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use crate::backup;
 use crate::durable::parent;
-use crate::live_checks::{OtherLeader, find_other_leader};
 use crate::report::FindingId;
 use crate::restore::{PreparedRestore, Rename, RestorePlan};
 use crate::state;
@@ -37,28 +36,6 @@ pub(crate) enum RestartMethod {
     RecoverFromBackup,
     /// Recover from these backups, which each hold different servers.
     RecoverFromServerBackups(Vec<PathBuf>),
-}
-
-/// Returns the leader, if a server to restore belongs to a running cluster that has one.
-pub(crate) fn find_leader_preventing_restore(prepared: &PreparedRestore) -> Option<OtherLeader> {
-    // No server loses data in a lossless undo, so it does not matter whether another server is the
-    // leader.
-    if prepared.is_lossless_undo {
-        return None;
-    }
-    let servers = &prepared.plan.nodes;
-    let directories: Vec<&Path> = servers
-        .iter()
-        .map(|server| server.directory.as_path())
-        .collect();
-    // The members in the restored state are queried if the current state lists none.
-    let configuration = servers
-        .iter()
-        .find_map(|server| server.after.as_ref()?.configuration.as_ref());
-    find_other_leader(
-        &directories,
-        configuration.map_or(&[], |configuration| &configuration.servers),
-    )
 }
 
 /// Chooses the next step for a refused restore. This may verify the current state.

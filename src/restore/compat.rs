@@ -55,14 +55,13 @@ impl Request for Options<'_> {
             lock_timeout,
         } = *self;
         let options = RestoreOptions {
-            backup,
-            state_dir,
             node,
             owner,
             allow,
             peer_states,
             rename,
             lock_timeout,
+            ..RestoreOptions::new(backup, state_dir)
         };
         let PreparedRestore {
             plan,
@@ -91,6 +90,7 @@ impl PreparedPath {
         } = self;
         let prepared = PreparedRestore {
             plan,
+            client_mismatch: None,
             suggested_rename: None,
             stage,
             operation,

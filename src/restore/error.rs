@@ -7,7 +7,7 @@ use crate::cluster::NameError;
 use crate::durable::IoError;
 use crate::raft::ConfigurationError;
 use crate::state::{self, dir};
-use crate::{backup, bolt, durable};
+use crate::{backup, bolt, durable, head};
 
 /// An error from a restore. No error changes the state, except [`durable::Error::Unfinished`].
 #[derive(Debug, thiserror::Error)]
@@ -89,6 +89,12 @@ pub enum Error {
         path: PathBuf,
         undo_points: Vec<String>,
     },
+    /// The latest block of the execution client cannot be fetched.
+    #[error(transparent)]
+    ExecutionClient(Box<head::Error>),
+    /// The execution client is neither at the restored unsafe head nor at its parent.
+    #[error("{reason} (nothing was changed)")]
+    ClientMismatch { reason: String },
 }
 
 impl Error {
@@ -161,8 +167,14 @@ impl Error {
             | Error::BadId { .. }
             | Error::BadAddress { .. }
             | Error::Unreached { .. }
-            | Error::SameName { .. } => true,
-            _ => false,
+            | Error::SameName { .. }
+            | Error::ClientMismatch { .. } => true,
+            Error::Read(_)
+            | Error::Io(_)
+            | Error::Bolt { .. }
+            | Error::UnknownNode { .. }
+            | Error::UnknownName { .. }
+            | Error::ExecutionClient(_) => false,
         }
     }
 }

@@ -75,6 +75,7 @@ pub(super) fn prepare(
     plan.apply_overrides(options.allow);
     Ok(PreparedRestore {
         plan,
+        client_mismatch: None,
         suggested_rename: restore.suggest_rename(),
         stage: Some(staged.stage),
         operation: Operation::Restore,

@@ -1,10 +1,13 @@
-//! Restores server directories from a backup, atomically and only if the safety checks pass.
+//! Restores server directories from a backup, atomically and only if its safety checks pass.
 //!
 //! 1. [`prepare`] copies the backup to a staging directory inside the state directory, hashes it in
 //!    the same pass, and verifies the copy.
 //! 2. The [`RestorePlan`] lists what would change, and which safety checks refuse the restore.
 //! 3. [`PreparedRestore::commit`] swaps the directories in, using the journal of
 //!    [`durable`](crate::durable). If the value is dropped instead, nothing changes.
+//!
+//! By default, the safety checks read only files. The checks that use the network are options:
+//! [`RestoreOptions::check_leader`] and [`RestoreOptions::execution_client`].
 //!
 //! Whether a restore may proceed is decided in `safety_checks.rs`.
 
@@ -47,6 +50,7 @@ pub(crate) use undo::{PointContent, UndoPoint, find_undo_points, has_record, poi
 use crate::backup::Backup;
 use crate::durable::{Committed, LOCK_TIMEOUT, Owner};
 use crate::report::Progress;
+use crate::rpc::Endpoint;
 use crate::state::{Operation, Stage};
 
 /// Options of a restore.
@@ -73,11 +77,17 @@ pub struct RestoreOptions<'a> {
     pub rename: &'a Rename,
     /// The time to wait for each lock.
     pub lock_timeout: Duration,
+    /// Whether to refuse the restore if another server of the cluster is the leader (GUARD-013).
+    /// The members are queried only if an op-conductor of this host uses the destination.
+    pub check_leader: bool,
+    /// An execution client that must be at the restored unsafe head or at its parent. See
+    /// [`PreparedRestore::client_mismatch`].
+    pub execution_client: Option<&'a Endpoint>,
 }
 
 impl<'a> RestoreOptions<'a> {
-    /// Returns options that restore all servers of `backup`, without renaming them or overriding a
-    /// safety check.
+    /// Returns options that restore all servers of `backup`, without renaming them, overriding a
+    /// safety check or using the network.
     pub fn new(backup: &'a Path, state_dir: &'a Path) -> RestoreOptions<'a> {
         const NO_RENAME: &Rename = &Rename {
             servers: Vec::new(),
@@ -92,6 +102,8 @@ impl<'a> RestoreOptions<'a> {
             peer_states: &[],
             rename: NO_RENAME,
             lock_timeout: LOCK_TIMEOUT,
+            check_leader: false,
+            execution_client: None,
         }
     }
 }
@@ -101,6 +113,9 @@ impl<'a> RestoreOptions<'a> {
 pub struct PreparedRestore {
     /// The changes that the restore would make.
     pub plan: RestorePlan,
+    /// The reason why op-conductor could not start sequencing with
+    /// [`RestoreOptions::execution_client`]. It refuses the restore, and cannot be overridden.
+    pub client_mismatch: Option<String>,
     /// If the destination holds another cluster, the renaming that would map the backup's members
     /// to it.
     pub(crate) suggested_rename: Option<Rename>,
@@ -111,7 +126,7 @@ pub struct PreparedRestore {
     operation: Operation,
     /// Whether this is an undo, and its record proves that no server has changed since the
     /// replacement.
-    pub(crate) is_lossless_undo: bool,
+    is_lossless_undo: bool,
 }
 
 impl PreparedRestore {
@@ -120,9 +135,12 @@ impl PreparedRestore {
     /// If the plan is refused, nothing changes and the result is `Ok(None)`.
     ///
     /// # Errors
-    /// Fails, among other reasons, if a server has started or the destination has changed since the
-    /// plan was created.
+    /// Fails, among other reasons, if the execution client does not match, or if a server has
+    /// started or the destination has changed since the plan was created.
     pub fn commit(self) -> (RestorePlan, Result<Option<Committed>, Error>) {
+        if let Some(reason) = self.client_mismatch {
+            return (self.plan, Err(Error::ClientMismatch { reason }));
+        }
         let committed = match self.stage {
             Some(stage) if self.plan.refused_by.is_empty() => {
                 stage.commit(self.operation).map(Some).map_err(Error::from)
@@ -135,6 +153,7 @@ impl PreparedRestore {
     fn refused_before_staging(plan: RestorePlan) -> PreparedRestore {
         PreparedRestore {
             plan,
+            client_mismatch: None,
             suggested_rename: None,
             stage: None,
             operation: Operation::Restore,
@@ -159,14 +178,18 @@ impl Request for RestoreOptions<'_> {
 
     fn prepare(&self, progress: &dyn Progress) -> Result<PreparedRestore, Error> {
         destination::refuse_replaced_directory(self.state_dir)?;
-        match Undo::find(self)? {
-            Some(undo) => undo.prepare(self, progress),
-            None => from_backup::prepare(self, progress),
-        }
+        let mut prepared = match Undo::find(self)? {
+            Some(undo) => undo.prepare(self, progress)?,
+            None => from_backup::prepare(self, progress)?,
+        };
+        safety_checks::run_live_checks(&mut prepared, self)?;
+        Ok(prepared)
     }
 }
 
 /// Stages and verifies a backup, and runs the safety checks. The current state is not changed.
+///
+/// The cluster and the execution client are queried only if the options ask for that.
 pub fn prepare<R: Request>(options: &R, progress: &dyn Progress) -> Result<R::Prepared, Error> {
     options.prepare(progress)
 }

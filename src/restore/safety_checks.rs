@@ -1,11 +1,15 @@
 //! Decides whether a restore may proceed. Each safety check reports a finding, and can be
 //! overridden by its id.
 //!
-//! [`lock_and_check_space`] runs before anything is staged, and [`StagedRestore::check`] afterwards.
-//! The checks follow in the order in which they run. Two rules have their own files: `regression`
-//! compares terms, votes and logs, and `lost_blocks` compares blocks.
+//! 1. [`lock_and_check_space`] runs before anything is staged.
+//! 2. [`StagedRestore::check`] compares the staged state with the current one.
+//! 3. [`run_live_checks`] queries the cluster and the execution client, if the caller asks for it.
+//!
+//! Two rules have their own files: `regression` compares terms, votes and logs, and `lost_blocks`
+//! compares blocks.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use super::current_state::CurrentCluster;
@@ -17,9 +21,11 @@ use super::regression::{
 use super::rename::Rename;
 use super::rewrite_members::NewNames;
 use super::stage::StagedState;
-use super::{Error, RestoreOptions, RestorePlan};
+use super::{Error, PreparedRestore, RestoreOptions, RestorePlan};
 use crate::backup::{ConfigurationInfo, NodeEntry, NodeInfo};
 use crate::cluster::have_common_member;
+use crate::head::{BlockId, fetch_head};
+use crate::live_checks::{OtherLeader, explain_head_mismatch, find_other_leader};
 use crate::raft::{Configuration, ConfigurationAt, Index, Term};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::{Node, Replacement, Validity, dir};
@@ -402,6 +408,55 @@ impl StagedRestore<'_> {
             current.is_none() || current != self.staged.server(&server.name).map(NodeInfo::from)
         })
     }
+}
+
+/// Runs those checks against the running system that `options` ask for: no other server is the
+/// leader (GUARD-013), and op-conductor could start sequencing with the execution client.
+pub(super) fn run_live_checks(
+    prepared: &mut PreparedRestore,
+    options: &RestoreOptions<'_>,
+) -> Result<(), Error> {
+    let plan = &mut prepared.plan;
+
+    // No server loses data in a lossless undo, so it does not matter which server is the leader.
+    if options.check_leader
+        && !prepared.is_lossless_undo
+        && let Some(leader) = find_leader_of_restored_servers(plan)
+    {
+        plan.findings.push(leader.to_finding());
+        plan.apply_overrides(options.allow);
+    }
+    // The client of a running cluster is ahead of any backup. Reporting that would hide the cause.
+    if plan.is_refused_by(FindingId::RestoreClusterHasLeader) {
+        return Ok(());
+    }
+
+    if let Some(client) = options.execution_client {
+        let latest = fetch_head(client, BlockId::Latest)
+            .map_err(|error| Error::ExecutionClient(Box::new(error)))?;
+        if let Some(head) = plan.restored_head() {
+            prepared.client_mismatch =
+                explain_head_mismatch(&head, &latest, "the unsafe head of the backup");
+        }
+    }
+    Ok(())
+}
+
+fn find_leader_of_restored_servers(plan: &RestorePlan) -> Option<OtherLeader> {
+    let directories: Vec<&Path> = plan
+        .nodes
+        .iter()
+        .map(|server| server.directory.as_path())
+        .collect();
+    // The members in the restored state are queried if the current state lists none.
+    let restored = plan
+        .nodes
+        .iter()
+        .find_map(|server| server.after.as_ref()?.configuration.as_ref());
+    find_other_leader(
+        &directories,
+        restored.map_or(&[], |configuration| &configuration.servers),
+    )
 }
 
 /// The facts on which the safety of an undo depends.

@@ -213,10 +213,10 @@ pub(crate) struct ClientOptions {
 }
 
 impl ClientOptions {
-    /// Fetches the latest block, if an execution client was given.
-    pub(crate) fn fetch_latest(&self) -> Result<Option<Head>, Failure> {
+    /// Returns the execution client, if one was given.
+    pub(crate) fn endpoint(&self) -> Result<Option<Endpoint>, Failure> {
         match &self.execution_rpc {
-            Some(url) => fetch_latest_block(url, &self.rpc_header).map(Some),
+            Some(url) => resolve_endpoint(EXECUTION_RPC_FLAG, url, &self.rpc_header).map(Some),
             None => Ok(None),
         }
     }

@@ -1,18 +1,23 @@
 //! Writes the state that a recovery plan describes, for all of its servers or for one.
 
+mod live_checks;
 mod staging;
 mod target_group;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub(crate) use live_checks::APPLY_GUARDS;
+use live_checks::run_live_checks;
 use staging::{find_difference, stage_group};
 use target_group::{TargetGroup, TargetServer, is_mount_point};
 
 use super::Error;
+use super::clients::ClientAddress;
 use super::plan_file::PlanFile;
 use crate::durable::{Committed, LOCK_TIMEOUT, Owner, Recovery};
 use crate::plan::Plan;
+use crate::report::Finding;
 use crate::state::{Operation, Replacement, RunMode, Stage};
 
 /// The directory to which a plan is applied.
@@ -25,7 +30,7 @@ pub enum Destination<'a> {
     InPlace(&'a Path),
 }
 
-/// Options of [`apply()`].
+/// Options of [`apply()`]. The defaults do not use the network.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct ApplyOptions<'a> {
@@ -38,6 +43,17 @@ pub struct ApplyOptions<'a> {
     /// Whether to stage and check the new state, but then discard it. The outcome describes what
     /// a real run would do.
     pub dry_run: bool,
+    /// Whether to refuse if another server of the cluster is the leader (GUARD-013). The members
+    /// are queried only if an op-conductor of this host uses the destination.
+    pub check_leader: bool,
+    /// Clients to query. The plan is refused if it discards a block that one of them has
+    /// (RECOVER-016).
+    pub clients: &'a [ClientAddress],
+    /// Whether to also query the client of each op-conductor of this host that uses the
+    /// destination.
+    pub check_local_clients: bool,
+    /// The ids of the safety checks to override.
+    pub allow: &'a [String],
 }
 
 impl Default for ApplyOptions<'_> {
@@ -47,6 +63,10 @@ impl Default for ApplyOptions<'_> {
             owner: None,
             lock_timeout: LOCK_TIMEOUT,
             dry_run: false,
+            check_leader: false,
+            clients: &[],
+            check_local_clients: false,
+            allow: &[],
         }
     }
 }
@@ -79,12 +99,17 @@ pub struct ApplyOutcome {
     pub recovered: Vec<Recovery>,
 }
 
-/// An [`ApplyOutcome`], with the details that the command line reports.
+/// The result of [`apply_with_details`].
 #[derive(Debug)]
-pub(crate) struct ApplyDetails {
-    pub(crate) outcome: ApplyOutcome,
+#[non_exhaustive]
+pub struct ApplyDetails {
+    /// The result that [`apply()`] returns.
+    pub outcome: ApplyOutcome,
     /// All directories that keep replaced state, at most one per volume.
-    pub(crate) replaced_dirs: Vec<PathBuf>,
+    pub replaced_dirs: Vec<PathBuf>,
+    /// The warnings and notes of the checks that use the network, such as a client that was not
+    /// checked, or a check that was overridden.
+    pub findings: Vec<Finding>,
 }
 
 /// Writes the planned state of the selected servers, for all of them or for none. A plan produces
@@ -92,6 +117,9 @@ pub(crate) struct ApplyDetails {
 ///
 /// If server directories are mount points, all new state is staged first, and then the contents of
 /// each volume are replaced in turn. If that is interrupted, repeating the call completes it.
+///
+/// The cluster and its clients are queried only if `options` ask for that. Use
+/// [`apply_with_details`] to learn what those checks could not confirm.
 ///
 /// # Errors
 /// Fails, among other reasons, if a server has state that was not an input of the plan. State may
@@ -107,7 +135,7 @@ pub fn apply(
 }
 
 /// Applies a plan as [`apply()`] does, and returns further details.
-pub(crate) fn apply_with_details(
+pub fn apply_with_details(
     file: &PlanFile,
     destination: Destination<'_>,
     options: &ApplyOptions<'_>,
@@ -122,6 +150,10 @@ pub(super) fn apply_with_mount_points(
     options: &ApplyOptions<'_>,
     is_mount_point: &dyn Fn(&Path) -> Result<bool, Error>,
 ) -> Result<ApplyDetails, Error> {
+    let (Destination::New(directory) | Destination::InPlace(directory)) = destination;
+    let findings = run_live_checks(file, directory, options)?;
+
+    // The file may have been edited, so the state is derived again and compared with its hashes.
     let spec = file.cluster()?;
     let head = file.head.bytes()?;
     let plan = Plan::recovered(&spec, file.index, &head)?;
@@ -169,6 +201,7 @@ pub(super) fn apply_with_mount_points(
     Ok(ApplyDetails {
         outcome,
         replaced_dirs,
+        findings,
     })
 }
 

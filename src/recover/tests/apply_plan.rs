@@ -361,6 +361,7 @@ fn mount_point_stays_and_its_contents_are_replaced() {
     let ApplyDetails {
         outcome: applied,
         replaced_dirs,
+        ..
     } = apply_with_volumes(&cluster, &file, &ApplyOptions::default());
     assert_eq!(outcomes(&applied), [Written, Unchanged, Written]);
     assert_eq!(volume_inodes(&cluster), inodes_before);

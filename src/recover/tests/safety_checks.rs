@@ -121,7 +121,11 @@ fn blocks_above_a_lower_head_can_be_replayed_only_on_the_same_fork() {
     for (ssz, replay_from) in [(BLOCK_100, Some(Index(3))), (&other_fork, None)] {
         let head = given_head(ssz);
         let assessment = assess(cluster.inputs(&["a"]), &options_with_head(&head)).unwrap();
-        assert_eq!(assessment.replay_from, replay_from);
+        let suggested = match assessment.remedy {
+            Some(PlanRemedy::ReplayBlocks { from }) => Some(from),
+            _ => None,
+        };
+        assert_eq!(suggested, replay_from);
         assert_eq!(assessment.planned.refused_by, ["RECOVER-003"]);
     }
 }

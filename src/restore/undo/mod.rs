@@ -265,6 +265,7 @@ impl Undo {
         plan.apply_overrides(options.allow);
         Ok(PreparedRestore {
             plan,
+            client_mismatch: None,
             suggested_rename: None,
             stage: Some(staged.stage),
             operation: Operation::Undo,

@@ -11,12 +11,12 @@ use crate::common::state::run_in;
 use crate::fixtures::execution_client::start_rpc_server;
 
 const CLIENT_BEHIND: &str = "RECOVER-007";
-const CLIENT_BLOCKS_DISCARDED: &str = "RECOVER-016";
+pub(super) const CLIENT_BLOCKS_DISCARDED: &str = "RECOVER-016";
 const UNCOMMITTED_BLOCK_DISCARDED: &str = "RECOVER-017";
 const NOT_CHECKED: &str = "RECOVER-018";
 
 /// Returns the blocks from 100 to `last`, which include those of a [`StoppedCluster`].
-fn main_branch(last: u64) -> Vec<Envelope> {
+pub(super) fn main_branch(last: u64) -> Vec<Envelope> {
     extend(vec![Envelope::decode(V3_PAYLOAD).unwrap()], last)
 }
 
@@ -40,7 +40,7 @@ fn find_block<'a>(blocks: &'a [Envelope], selector: &Value) -> Option<&'a Envelo
         .rfind(|block| selector == "latest" || *selector == format!("{:#x}", block.head().number))
 }
 
-fn start_client(blocks: Vec<Envelope>) -> String {
+pub(super) fn start_client(blocks: Vec<Envelope>) -> String {
     start_rpc_server(move |call| match find_block(&blocks, &call["params"][0]) {
         Some(block) if call["params"][1] == true => block.to_json().unwrap(),
         Some(block) => {

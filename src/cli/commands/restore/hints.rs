@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use crate::cli::failure::Message;
-use crate::cli::leader_guard;
 use crate::cli::render::shell::plan_command;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::remediation::{RestartMethod, RestoreRemedy};
@@ -17,7 +16,7 @@ pub(super) fn refusal_hint(
     state_dir: &Path,
 ) -> Message {
     match remedy {
-        RestoreRemedy::RepairFromLeader => leader_guard::other_leader_hint(),
+        RestoreRemedy::RepairFromLeader => other_leader_hint(),
         RestoreRemedy::RestoreWithRename(rename) => Message::with_command(
             "the state directory belongs to another cluster. To replace that cluster with the \
              backup and keep its ids and addresses, run:",
@@ -35,6 +34,14 @@ pub(super) fn refusal_hint(
             &format!("op-conductor-init explain {}", plan.refused_by[0]),
         ),
     }
+}
+
+/// Returns the hint for a command that was refused because another server is the leader.
+pub(crate) fn other_leader_hint() -> Message {
+    Message::with_command(
+        "the cluster still has a leader. To see how to repair this server, run:",
+        "op-conductor-init verify",
+    )
 }
 
 /// Returns the hint on how to restart the servers without the restore.

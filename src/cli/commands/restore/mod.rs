@@ -11,6 +11,7 @@ use anyhow::anyhow;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 
+pub(super) use self::hints::other_leader_hint;
 pub(crate) use self::positional::assign_backup_argument;
 use super::backups::report_skipped;
 use super::discard_replaced::discard_replaced;
@@ -28,9 +29,7 @@ use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_other_entries,
 };
 use crate::cli::render::text::name_list;
-use crate::live_checks::{explain_head_mismatch, other_leader_finding};
 use crate::remediation;
-use crate::report::FindingId;
 use crate::restore::{
     self, BackupChoice, Error, GUARDS, LatestBackup, PreparedRestore, Rename, RestoreOptions,
     RestorePlan,
@@ -190,6 +189,7 @@ impl RestoreFlags {
         options.owner = self.owner.get();
         options.allow = &self.allow;
         options.lock_timeout = self.lock_timeout.get();
+        options.check_leader = true;
         options
     }
 
@@ -207,9 +207,17 @@ impl RestoreFlags {
     ) -> Result<Verdict, Failure> {
         self.ensure_can_confirm()?;
 
-        let mut prepared = prepare(options)?;
-        self.run_live_checks(&mut prepared)?;
+        let execution_client = self.client.endpoint()?;
+        let mut options = *options;
+        options.execution_client = execution_client.as_ref();
+
+        let prepared = prepare(&options)?;
         let plan = &prepared.plan;
+        if let Some(reason) = prepared.client_mismatch.clone() {
+            let method = remediation::choose_restart_method(plan);
+            let failure = Failure::from(Error::ClientMismatch { reason });
+            return Err(failure.hint(hints::restart_hint(&method, plan)));
+        }
         if !plan.refused_by.is_empty() {
             return self.refuse(&prepared, options.state_dir, skipped);
         }
@@ -246,38 +254,6 @@ impl RestoreFlags {
             anyhow!("cannot ask for confirmation, because standard input is not a terminal");
         Err(Failure::refused(error)
             .hint("pass --force to skip the prompt, or --dry-run to preview the restore"))
-    }
-
-    /// Runs the safety checks that query the running cluster and the execution client, and applies
-    /// `--allow` to the plan's findings.
-    fn run_live_checks(&self, prepared: &mut PreparedRestore) -> Result<(), Failure> {
-        let leader = remediation::find_leader_preventing_restore(prepared);
-        let plan = &mut prepared.plan;
-        plan.findings.extend(leader.map(other_leader_finding));
-        plan.apply_overrides(&self.allow);
-
-        if plan.is_refused_by(FindingId::RestoreClusterHasLeader) {
-            return Ok(());
-        }
-        self.check_execution_client(plan)
-    }
-
-    /// Refuses the restore if op-conductor could not sequence on the restored unsafe head, given
-    /// the execution client's latest block.
-    fn check_execution_client(&self, plan: &RestorePlan) -> Result<(), Failure> {
-        let client_head = self.client.fetch_latest()?;
-        if let (Some(restored_head), Some(client_head)) = (plan.restored_head(), client_head)
-            && let Some(reason) = explain_head_mismatch(
-                &restored_head,
-                &client_head,
-                "the unsafe head of the backup",
-            )
-        {
-            let error = anyhow!("{reason} (nothing was changed)");
-            let method = remediation::choose_restart_method(plan);
-            return Err(Failure::refused(error).hint(hints::restart_hint(&method, plan)));
-        }
-        Ok(())
     }
 
     /// Prints the failed safety checks, and ends the command with a refusal.
@@ -353,6 +329,7 @@ fn prepare(options: &RestoreOptions<'_>) -> Result<PreparedRestore, Failure> {
     let prepared =
         restore::prepare(options, &ProgressBar::bytes("restore")).map_err(|error| match error {
             Error::UnknownNode { .. } => Failure::from(error).context("--node"),
+            Error::ExecutionClient(cause) => Failure::new(*cause).context("--execution-rpc"),
             error => error.into(),
         })?;
     if !prepared.plan.left_out.is_empty() {

@@ -10,8 +10,8 @@ use clap::ArgGroup;
 use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
 use crate::cli::args::unsafe_head::resolve_clients;
+use crate::cli::commands::restore::other_leader_hint;
 use crate::cli::failure::{Failure, Message, Verdict};
-use crate::cli::leader_guard;
 use crate::cli::render::findings::{findings_text, set_quiet_findings};
 use crate::cli::render::json::recover::ApplyOutput;
 use crate::cli::render::output::{notice, notice_paragraph};
@@ -21,19 +21,14 @@ use crate::cli::render::replacement_notices::{
 use crate::cli::render::shell::{move_aside_command, plan_command};
 use crate::cli::render::text::name_list;
 use crate::durable::{Presence, presence, read_input};
-use crate::live_checks::{find_other_leader, other_leader_finding};
-use crate::recover::{self, ApplyOptions, ApplyOutcome, Destination, FormatError, PlanFile};
-use crate::report::{Finding, FindingId, apply_allow_list};
+use crate::recover::{
+    self, APPLY_GUARDS, ApplyOptions, ApplyOutcome, Destination, FormatError, PlanFile,
+};
+use crate::report::{Finding, FindingId};
 use crate::state::RunMode;
 
 /// The maximum size of a plan file. The unsafe head takes a few MiB, and twice that in hexadecimal.
 const MAX_PLAN_LEN: u64 = 1 << 30;
-
-/// The safety checks that `--allow` overrides.
-const GUARDS: [&str; 2] = [
-    FindingId::RestoreClusterHasLeader.code(),
-    FindingId::RecoveryDiscardsClientBlocks.code(),
-];
 
 const USAGE: &str = "\
 op-conductor-init recover apply [OPTIONS] <PLAN> <DIR>
@@ -97,7 +92,7 @@ pub(crate) struct Options {
     rpc_header: Vec<Secret>,
 
     /// Override the safety check with this id. Repeatable
-    #[arg(long, value_name = "ID", value_parser = GUARDS, ignore_case = true, value_delimiter = ',')]
+    #[arg(long, value_name = "ID", value_parser = APPLY_GUARDS, ignore_case = true, value_delimiter = ',')]
     allow: Vec<String>,
 
     /// Run all checks on a temporary copy, and change nothing. The exit status is that of a real
@@ -139,7 +134,7 @@ impl Options {
                 )));
             }
         };
-        let findings = self.run_live_checks(&plan, directory)?;
+        let clients = resolve_clients(&self.execution_rpc, &self.rpc_header)?;
 
         let creates_state_dir =
             self.state_dir.is_some() && matches!(presence(directory), Ok(Presence::Absent));
@@ -148,6 +143,10 @@ impl Options {
             owner: self.owner.get(),
             lock_timeout: self.lock_timeout.get(),
             dry_run: self.dry_run,
+            check_leader: true,
+            clients: &clients,
+            check_local_clients: true,
+            allow: &self.allow,
         };
         let applied = recover::apply_with_details(&plan, destination, &options)
             .map_err(|error| apply_failure(error, directory))?;
@@ -157,9 +156,9 @@ impl Options {
             applied: &applied.outcome,
             directory,
             replaced: applied.replaced_dirs.iter().collect(),
-            findings: &findings,
+            findings: &applied.findings,
         };
-        set_quiet_findings(&findings, "");
+        set_quiet_findings(outcome.findings, "");
         if !self.dry_run {
             self.print_notices(&outcome);
         }
@@ -170,7 +169,7 @@ impl Options {
                     &plan,
                     &applied.outcome,
                     directory,
-                    &findings,
+                    outcome.findings,
                     RunMode::from_dry_run(self.dry_run),
                 )
             },
@@ -180,60 +179,6 @@ impl Options {
             self.warn_about_new_directory(directory);
         }
         Ok(Verdict::Passed)
-    }
-
-    /// Refuses to replace a server's state while its cluster has a leader, or if that discards the
-    /// blocks of a client. Servers that already have the plan are exempt.
-    fn run_live_checks(&self, plan: &PlanFile, directory: &Path) -> Result<Vec<Finding>, Failure> {
-        let given_clients = resolve_clients(&self.execution_rpc, &self.rpc_header)?;
-        let pending_dirs = recover::pending_directories(plan, directory, self.only.as_deref());
-        let pending_dirs: Vec<&Path> = pending_dirs.iter().map(PathBuf::as_path).collect();
-        if pending_dirs.is_empty() {
-            return Ok(Vec::new());
-        }
-        let leader = find_other_leader(&pending_dirs, &plan.members);
-
-        let mut addresses = recover::find_local_clients(&pending_dirs);
-        addresses.retain(|local| {
-            given_clients
-                .iter()
-                .all(|given| given.server != local.server)
-        });
-        addresses.extend(given_clients);
-        let head = plan.head.decode()?;
-        let clients = recover::observe_clients(&addresses, &[], Some(&head));
-        for client in &clients {
-            if let (None, Err(reason)) = (&client.server, &client.latest) {
-                return Err(Failure::new(anyhow!("--execution-rpc: {reason}")));
-            }
-        }
-
-        let leader_id = leader.as_ref().map(|leader| leader.leader_id.as_str());
-        let mut findings = recover::check_clients_for_apply(&clients, &head, leader_id);
-        findings.extend(leader.map(other_leader_finding));
-        let refused_by = apply_allow_list(&mut findings, &self.allow, |finding| {
-            GUARDS.contains(&finding.id)
-        });
-        if refused_by.is_empty() {
-            return Ok(findings);
-        }
-
-        let hint = if refused_by.contains(&FindingId::RestoreClusterHasLeader.code()) {
-            leader_guard::other_leader_hint()
-        } else {
-            format!(
-                "create a new plan with --execution-rpc ID=URL for every server. If the recovered \
-                 cluster has produced these blocks, or to discard them, add --allow {}",
-                refused_by.join(",")
-            )
-            .into()
-        };
-        let error = Message::from_rendered(&format!(
-            "refused by {}: nothing was changed\n\n{}",
-            refused_by.join(", "),
-            findings_text(&findings).trim_end()
-        ));
-        Err(Failure::refused(error).hint(hint))
     }
 
     /// Warns that `--state-dir` did not exist, which may mean that it was misspelled.
@@ -295,13 +240,43 @@ fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
     })
 }
 
-/// Converts an error to a failure. If a server's state differs from the plan's input, the hint
-/// holds the command to run next.
+/// Converts an error to a failure, with the details and the next step that the command line adds.
 fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
-    let recover::Error::RanAgain { id, path } = &error else {
-        return error.into();
-    };
-    let hint = if recover::has_readable_log(path) {
+    match &error {
+        recover::Error::Refused {
+            refused_by,
+            findings,
+        } => {
+            let text = format!("{error}\n\n{}", findings_text(findings).trim_end());
+            Failure::refused(Message::from_rendered(&text)).hint(refusal_hint(refused_by))
+        }
+        recover::Error::ExecutionClient { reason } => {
+            Failure::new(anyhow!("--execution-rpc: {reason}"))
+        }
+        recover::Error::RanAgain { id, path } => {
+            let hint = changed_state_hint(id, path, directory);
+            Failure::from(error).hint(hint)
+        }
+        _ => error.into(),
+    }
+}
+
+/// Returns the next step after the checks `refused_by` have failed.
+fn refusal_hint(refused_by: &[&str]) -> Message {
+    if refused_by.contains(&FindingId::RestoreClusterHasLeader.code()) {
+        return other_leader_hint();
+    }
+    format!(
+        "create a new plan with --execution-rpc ID=URL for every server. If the recovered cluster \
+         has produced these blocks, or to discard them, add --allow {}",
+        refused_by.join(",")
+    )
+    .into()
+}
+
+/// Returns the next step if the state of server `id` in `path` is not the plan's input.
+fn changed_state_hint(id: &str, path: &Path, directory: &Path) -> Message {
+    if recover::has_readable_log(path) {
         Message::with_command(
             &format!(
                 "server {id} may have newer blocks. Create a new plan from the current state:"
@@ -314,8 +289,7 @@ fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
              apply the plan again:",
             &move_aside_command(path, id),
         )
-    };
-    Failure::from(error).hint(hint)
+    }
 }
 
 /// Warns about other servers in the directory that still have their old state, in case `--only`

@@ -5,7 +5,7 @@ mod member_options;
 mod next_steps;
 mod text;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::anyhow;
 use clap::builder::PossibleValuesParser;
@@ -17,20 +17,19 @@ use crate::cli::args::members_file;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::unsafe_head::{HeadOptions, resolve_endpoint};
 use crate::cli::commands::backups::report_skipped;
-use crate::cli::failure::{Failure, Verdict};
-use crate::cli::leader_guard;
+use crate::cli::commands::restore::other_leader_hint;
+use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::set_quiet_findings;
 use crate::cli::render::json::recover::PlanOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::stray_files;
 use crate::cli::render::text::name_list;
 use crate::durable::{Presence, presence};
-use crate::payload::{Head, Release};
+use crate::payload::Release;
 use crate::recover::{
     self, Assessment, ClientAddress, ClientKind, ExecutionClient, GUARDS, HeadChoice, Inputs,
     PlanOptions, PlanRemedy, WhichHead,
 };
-use crate::report::Severity;
 
 const HELP: &str = "\
 Examples:
@@ -159,48 +158,36 @@ impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let inputs = recover::read_inputs(&self.inputs)?;
         report_skipped(&inputs.skipped_backups);
-        let paths: Vec<&Path> = self.inputs.iter().map(PathBuf::as_path).collect();
-        let active_leader = leader_guard::check_no_other_leader(&paths, &[]);
         self.report_ignored_files(&inputs);
 
         let Assessment {
-            mut planned,
-            replay_from,
+            planned,
+            remedy,
             clients,
         } = self.create_plan(&inputs)?;
-        let is_accepted = planned.refused_by.is_empty();
         let output = self.output.as_deref();
-        if is_accepted && let Some(path) = output {
+        if planned.refused_by.is_empty()
+            && let Some(path) = output
+        {
             output_file::write_new(path, &planned.file.encode())?;
         }
 
-        // Planning changes no state, so an active leader is only a warning here.
-        if let Some(mut finding) = active_leader.clone() {
-            finding.severity = Severity::Warning;
-            planned.findings.insert(0, finding);
-        }
         set_quiet_findings(&planned.findings, "");
         self.format.print(
             || text::render(&planned, &inputs.list, &clients, output),
             || PlanOutput::new(&planned, &clients, &inputs.skipped_backups, output),
         )?;
-        if is_accepted {
+        let Some(remedy) = remedy else {
             return Ok(Verdict::Passed);
-        }
-
-        let hint = match active_leader {
-            Some(_) => leader_guard::other_leader_hint(),
-            None => remedy_hint(&recover::choose_plan_remedy(
-                &planned.refused_by,
-                replay_from,
-            ))
-            .into(),
         };
+
         let error = anyhow!(
             "refused by {}: no plan was written",
             planned.refused_by.join(", ")
         );
-        Err(Failure::refused(error).hint(hint).after_printed_result())
+        Err(Failure::refused(error)
+            .hint(remedy_hint(&remedy))
+            .after_printed_result())
     }
 
     /// Prints notes about the files among the inputs that are not Raft state.
@@ -229,12 +216,6 @@ impl Options {
     fn create_plan(&self, inputs: &Inputs) -> Result<Assessment, Failure> {
         let members = self.members.choose_members(&inputs.list)?;
         let (head, client) = self.choose_head()?;
-        let given_head = match &head {
-            HeadChoice::Given { bytes, .. } | HeadChoice::Client { bytes, .. } => {
-                Head::peek(bytes).ok()
-            }
-            HeadChoice::Base(_) => None,
-        };
         let mut addresses = self.head_options.clients()?;
         addresses.extend(self.read_op_nodes(inputs)?);
         if addresses.is_empty() && !self.head_options.headers().is_empty() {
@@ -242,12 +223,12 @@ impl Options {
                 "--rpc-header requires --execution-rpc or --op-nodes"
             )));
         }
-        let clients = recover::observe_clients(&addresses, &inputs.list, given_head.as_ref());
 
         let mut options = PlanOptions::new(&members, &head);
         options.leader = self.members.initial_leader();
         options.client = client;
-        options.clients = &clients;
+        options.clients = &addresses;
+        options.check_leader_of = &self.inputs;
         options.release = self.release;
         options.allow = &self.allow;
         Ok(recover::assess(inputs.list.clone(), &options)?)
@@ -323,8 +304,9 @@ impl Options {
     }
 }
 
-fn remedy_hint(remedy: &PlanRemedy) -> String {
-    match remedy {
+fn remedy_hint(remedy: &PlanRemedy) -> Message {
+    let text = match remedy {
+        PlanRemedy::RepairFromLeader => return other_leader_hint(),
         PlanRemedy::ReplayBlocks { from } => format!(
             "replay the blocks from index {from} to the execution clients, and run this command again"
         ),
@@ -335,5 +317,6 @@ fn remedy_hint(remedy: &PlanRemedy) -> String {
             "fix the errors above. To accept these risks instead, add --allow {}",
             checks.join(",")
         ),
-    }
+    };
+    text.into()
 }

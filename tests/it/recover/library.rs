@@ -1,0 +1,84 @@
+//! The checks against execution clients, as options of the library's operations.
+
+use std::path::Path;
+
+use op_conductor_init::head::Endpoint;
+use op_conductor_init::recover::{
+    self, ApplyOptions, ClientAddress, Destination, Error, HeadChoice, MemberChanges, Members,
+    PlanOptions, PlanOutcome,
+};
+use op_conductor_init::report::Severity;
+use op_conductor_init::restore::{self, RestoreOptions};
+
+use super::StoppedCluster;
+use super::kept_blocks::{CLIENT_BLOCKS_DISCARDED, main_branch, start_client};
+use crate::backup::back_up;
+use crate::common::state::read_file_tree;
+
+/// Starts an execution client whose latest block has this number.
+fn client_at(number: u64) -> Endpoint {
+    Endpoint::new(&start_client(main_branch(number)), []).unwrap()
+}
+
+fn plan_with_clients(state: &Path, clients: &[ClientAddress]) -> PlanOutcome {
+    let members = Members::Changed(MemberChanges::default());
+    let mut options = PlanOptions::new(&members, &HeadChoice::Base(None));
+    options.clients = clients;
+    recover::plan(recover::read_inputs(&[state]).unwrap().list, &options).unwrap()
+}
+
+#[test]
+fn plan_keeps_the_blocks_of_its_clients() {
+    let cluster = StoppedCluster::new();
+    let clients = [ClientAddress::execution_client("a", client_at(103))];
+    assert_eq!(plan_with_clients(&cluster.state, &[]).file.head.number, 101);
+    assert_eq!(
+        plan_with_clients(&cluster.state, &clients).file.head.number,
+        103
+    );
+}
+
+#[test]
+fn apply_refuses_to_discard_the_blocks_of_a_client_unless_that_is_allowed() {
+    let cluster = StoppedCluster::new();
+    let plan = plan_with_clients(&cluster.state, &[]).file;
+    let destination = Destination::InPlace(&cluster.state);
+    let before = read_file_tree(&cluster.state);
+    let clients = [ClientAddress::execution_client("a", client_at(103))];
+    let mut options = ApplyOptions::default();
+    options.clients = &clients;
+
+    let error = recover::apply(&plan, destination, &options).unwrap_err();
+    assert!(error.is_refusal());
+    let Error::Refused { refused_by, .. } = error else {
+        panic!("{error}");
+    };
+    assert_eq!(refused_by, [CLIENT_BLOCKS_DISCARDED]);
+    assert!(read_file_tree(&cluster.state) == before);
+
+    let allow = [CLIENT_BLOCKS_DISCARDED.to_owned()];
+    options.allow = &allow;
+    let applied = recover::apply_with_details(&plan, destination, &options).unwrap();
+    assert!(applied.outcome.replaced.is_some());
+    assert_eq!(applied.findings[0].id, CLIENT_BLOCKS_DISCARDED);
+    assert_eq!(applied.findings[0].severity, Severity::Warning);
+}
+
+#[test]
+fn restore_is_committed_only_if_the_client_fits_its_head() {
+    let cluster = StoppedCluster::new();
+    let backup = back_up(&cluster.state, &cluster.dir.path().join("backups"), &[]);
+    let destination = cluster.dir.path().join("restored");
+
+    for (latest, fits) in [(103, false), (101, true)] {
+        let client = client_at(latest);
+        let mut options = RestoreOptions::new(&backup, &destination);
+        options.execution_client = Some(&client);
+        let prepared = restore::prepare(&options, &()).unwrap();
+        assert_eq!(prepared.client_mismatch.is_none(), fits);
+
+        let (_, committed) = prepared.commit();
+        assert_eq!(committed.is_ok(), fits, "{committed:?}");
+        assert_eq!(destination.join("a").exists(), fits);
+    }
+}
