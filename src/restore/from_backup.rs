@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::current_state::CurrentCluster;
 use super::destination::{Destinations, ServerDestination};
-use super::file_changes::{RestoredFile, list_file_changes, total_len};
+use super::plan::{RestoredFile, list_file_changes, total_len};
 use super::safety_checks::{StagedRestore, lock_and_check_space, newest_configuration};
 use super::stage::StagedState;
 use super::{Error, PreparedRestore, Rename, RestoreOptions, open_backup};

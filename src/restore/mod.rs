@@ -18,7 +18,6 @@ mod compat;
 mod current_state;
 mod destination;
 mod error;
-mod file_changes;
 mod from_backup;
 mod lost_blocks;
 mod plan;

@@ -23,7 +23,7 @@ use stage::StagePlan;
 
 use super::current_state::CurrentCluster;
 use super::destination::{Destinations, is_replaced};
-use super::file_changes::list_file_changes;
+use super::plan::list_file_changes;
 use super::safety_checks::{ServerStatus, StagedRestore, lock_and_check_space};
 use super::stage::{StagedState, verify_stage};
 use super::{Error, PreparedRestore, RestoreOptions};

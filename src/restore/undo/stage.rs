@@ -11,7 +11,7 @@ use crate::durable::{IoError, Owner, Presence, Root, open_file_no_follow, presen
 use crate::raft::SNAPSHOTS_DIR;
 use crate::report::Progress;
 use crate::restore::Error;
-use crate::restore::file_changes::{self, RestoredFile};
+use crate::restore::plan::{self, RestoredFile};
 use crate::restore::stage::WRITABLE_DIR_MODE;
 use crate::state::dir::DIR_MODE;
 use crate::state::fingerprint::{STATE_PARTS, StateFingerprint};
@@ -137,7 +137,7 @@ impl StagePlan {
 
     /// Returns the number of bytes to copy.
     pub(super) fn total_len(&self) -> u64 {
-        file_changes::total_len(&self.files())
+        plan::total_len(&self.files())
     }
 
     /// Returns the files to copy.
