@@ -71,8 +71,7 @@ pub(super) fn prepare(
         rename: options.rename,
         undo: None,
     };
-    plan.findings.extend(restore.check());
-    plan.apply_overrides(options.allow);
+    restore.decide(&mut plan, options.allow);
     Ok(PreparedRestore {
         plan,
         client_mismatch: None,

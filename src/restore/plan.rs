@@ -5,12 +5,11 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use super::safety_checks::GUARDS;
 use crate::backup::NodeInfo;
 use crate::durable::Owner;
 use crate::payload::Head;
 use crate::raft::{META_FILE, STATE_FILE};
-use crate::report::{Finding, FindingId, Severity, apply_allow_list, lossy_path};
+use crate::report::{Finding, FindingId, lossy_path};
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::{ReplacementTargets, Stage, StateDir};
 
@@ -87,14 +86,6 @@ pub struct FileChange {
 }
 
 impl RestorePlan {
-    /// Turns the safety checks listed in `allow` into warnings, and records the other failed checks
-    /// in `refused_by`.
-    pub(crate) fn apply_overrides(&mut self, allow: &[String]) {
-        self.refused_by = apply_allow_list(&mut self.findings, allow, |finding| {
-            finding.severity == Severity::Error && GUARDS.contains(&finding.id)
-        });
-    }
-
     /// Returns whether `safety_check` failed and was not overridden.
     pub(crate) fn is_refused_by(&self, safety_check: FindingId) -> bool {
         self.refused_by.contains(&safety_check.code())

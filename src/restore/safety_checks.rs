@@ -2,7 +2,7 @@
 //! overridden by its id.
 //!
 //! 1. [`lock_and_check_space`] runs before anything is staged.
-//! 2. [`StagedRestore::check`] compares the staged state with the current one.
+//! 2. [`StagedRestore::decide`] compares the staged state with the current one.
 //! 3. [`run_live_checks`] queries the cluster and the execution client, if the caller asks for it.
 //!
 //! Two rules have their own files: `regression` compares terms, votes and logs, and `lost_blocks`
@@ -27,7 +27,7 @@ use crate::cluster::have_common_member;
 use crate::head::{BlockId, fetch_head};
 use crate::live_checks::{OtherLeader, explain_head_mismatch, find_other_leader};
 use crate::raft::{Configuration, ConfigurationAt, Index, Term};
-use crate::report::{Finding, FindingId, Severity};
+use crate::report::{Finding, FindingId, Severity, apply_allow_list};
 use crate::state::{Node, Replacement, Validity, dir};
 use crate::text::flag_with_value;
 
@@ -91,8 +91,17 @@ pub(super) fn lock_and_check_space(
         )),
         Err(error) => return Err(error.into()),
     }
-    plan.apply_overrides(options.allow);
+    apply_overrides(&mut plan, options.allow);
     Ok(plan)
+}
+
+/// Turns the safety checks listed in `allow` into warnings, and records the other failed checks in
+/// `refused_by`.
+fn apply_overrides(plan: &mut RestorePlan, allow: &[String]) {
+    // An error in the backup does not refuse the restore by itself. GUARD-007 does that for it.
+    plan.refused_by = apply_allow_list(&mut plan.findings, allow, |finding| {
+        finding.severity == Severity::Error && GUARDS.contains(&finding.id)
+    });
 }
 
 /// The facts on which the decision about a staged restore rests.
@@ -115,8 +124,14 @@ struct ServerPair<'a> {
 }
 
 impl StagedRestore<'_> {
+    /// Adds the findings of the safety checks to `plan`, and records which of them refuse it.
+    pub(super) fn decide(&self, plan: &mut RestorePlan, allow: &[String]) {
+        plan.findings.extend(self.check());
+        apply_overrides(plan, allow);
+    }
+
     /// Runs the safety checks. Returns their findings, and those about the backup itself.
-    pub(super) fn check(&self) -> Vec<Finding> {
+    fn check(&self) -> Vec<Finding> {
         let verified = &self.staged.report;
         let backup_findings = [&self.staged.checksum_findings[..], &verified.findings].concat();
         let mut findings = Vec::new();
@@ -424,7 +439,7 @@ pub(super) fn run_live_checks(
         && let Some(leader) = find_leader_of_restored_servers(plan)
     {
         plan.findings.push(leader.to_finding());
-        plan.apply_overrides(options.allow);
+        apply_overrides(plan, options.allow);
     }
     // The client of a running cluster is ahead of any backup. Reporting that would hide the cause.
     if plan.is_refused_by(FindingId::RestoreClusterHasLeader) {

@@ -261,8 +261,7 @@ impl Undo {
             rename: options.rename,
             undo: Some(&evidence),
         };
-        plan.findings.extend(restore.check());
-        plan.apply_overrides(options.allow);
+        restore.decide(&mut plan, options.allow);
         Ok(PreparedRestore {
             plan,
             client_mismatch: None,
