@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 
 use super::Error;
 use super::facts::ServerFacts;
+use super::input::WhichHead;
 use super::seen_blocks::SeenBlocks;
 use super::source_server::SourceServer;
-use super::stored_heads::WhichHead;
 use crate::payload::{Envelope, EnvelopeError, Head};
 
 /// Where the unsafe head of a recovery comes from.

@@ -225,6 +225,16 @@ impl PlanFile {
             .collect()
     }
 
+    /// Returns the ids of those of `members` that were in the old cluster and have no input.
+    pub(crate) fn missing_members<'a>(&self, members: &'a [Arc<Server>]) -> Vec<&'a str> {
+        members
+            .iter()
+            .map(|server| server.id.as_str())
+            .filter(|id| self.members_before.iter().any(|server| server.id == *id))
+            .filter(|id| self.inputs.iter().all(|input| input.facts.id != *id))
+            .collect()
+    }
+
     /// Checks that this release would write exactly the files that the plan lists.
     ///
     /// The descriptions of entries are for people, and are not compared: the file hashes cover the

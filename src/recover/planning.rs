@@ -14,7 +14,7 @@ use super::plan_file::{
     Override, PlanFile, PlannedBase, PlannedHead, PlannedInput, describe_servers,
 };
 use super::quorum_coverage::{Coverage, exclusion_reason};
-use super::refused_plan::{PlanRemedy, choose_plan_remedy};
+use super::safety_checks::{PlanRemedy, choose_plan_remedy};
 use super::seen_blocks::SeenBlocks;
 use super::snapshot_position::choose_snapshot_position;
 use super::source_server::SourceServer;

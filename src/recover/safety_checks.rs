@@ -8,8 +8,9 @@ use super::input::Input;
 use super::quorum_coverage::{Coverage, Exclusion, exclusion_reason};
 use super::source_server::SourceServer;
 use crate::cluster::{ClusterSpec, unreachable_members};
-use crate::live_checks::explain_head_mismatch;
+use crate::live_checks::{OtherLeader, explain_head_mismatch};
 use crate::payload::{EnvelopeError, Head, Release};
+use crate::raft::Index;
 use crate::report::{Finding, FindingId};
 use crate::text::flag_with_value;
 
@@ -26,16 +27,6 @@ pub const GUARDS: [&str; 10] = [
     FindingId::RecoveryForeignInput.code(),
     FindingId::RecoveryDiscardsClientBlocks.code(),
 ];
-
-/// Returns the ids that output may suggest overriding. The check for a running server is never
-/// among them.
-pub(crate) fn suggested_overrides(refused_by: &[&'static str]) -> Vec<&'static str> {
-    refused_by
-        .iter()
-        .copied()
-        .filter(|id| *id != FindingId::RecoveryServerRunning.code())
-        .collect()
-}
 
 /// Refuses a plan whose usable inputs are not a quorum (RECOVER-001).
 ///
@@ -359,5 +350,54 @@ pub(super) fn check_servers_stopped(inputs: &[Input]) -> Vec<Finding> {
         .iter()
         .filter(|input| input.facts.running)
         .map(|input| finding.clone().in_node(&input.facts.id))
+        .collect()
+}
+
+/// The next step after a refused plan.
+#[derive(Debug)]
+pub(crate) enum PlanRemedy {
+    /// Repair the server from the leader that its cluster still has.
+    RepairFromLeader,
+    /// Replay the blocks from this log index to the execution clients.
+    ReplayBlocks { from: Index },
+    /// Stop every op-conductor and sequencer. No override is suggested.
+    StopServers,
+    /// Fix the errors, or accept the risks by overriding these safety checks.
+    FixOrAllow { checks: Vec<&'static str> },
+}
+
+/// Chooses the next step if the plan is refused. It never suggests discarding blocks that the
+/// execution clients can replay from the log index `replay_from`.
+pub(super) fn choose_plan_remedy(
+    refused_by: &[&'static str],
+    other_leader: Option<&OtherLeader>,
+    replay_from: Option<Index>,
+) -> Option<PlanRemedy> {
+    if refused_by.is_empty() {
+        return None;
+    }
+    if other_leader.is_some() {
+        return Some(PlanRemedy::RepairFromLeader);
+    }
+    if let Some(from) = replay_from
+        && refused_by.contains(&FindingId::RecoveryChangesHead.code())
+    {
+        return Some(PlanRemedy::ReplayBlocks { from });
+    }
+    let checks = suggested_overrides(refused_by);
+    if checks.is_empty() {
+        Some(PlanRemedy::StopServers)
+    } else {
+        Some(PlanRemedy::FixOrAllow { checks })
+    }
+}
+
+/// Returns the ids that output may suggest overriding. The check for a running server is never
+/// among them.
+fn suggested_overrides(refused_by: &[&'static str]) -> Vec<&'static str> {
+    refused_by
+        .iter()
+        .copied()
+        .filter(|id| *id != FindingId::RecoveryServerRunning.code())
         .collect()
 }

@@ -7,10 +7,9 @@
 use std::collections::HashMap;
 
 use super::clients::ObservedClient;
-use super::input::Input;
+use super::input::{Input, LoggedBlock};
 use super::quorum_coverage::Coverage;
 use super::source_server::SourceServer;
-use super::stored_heads::LoggedBlock;
 use crate::payload::{Ancestry, BlockRef, Hash, Relation};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity};

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use super::*;
 use crate::recover::content_hash::ContentHash;
-use crate::recover::stored_heads::read_head;
+use crate::recover::input::read_head;
 
 fn damage_ids(cluster: &TestCluster, id: &str) -> Vec<String> {
     cluster
