@@ -3,7 +3,8 @@
 use serde::Serialize;
 
 use super::clients::{ClientKind, ObservedClient};
-use super::seen_blocks::{Fate, SeenBlocks, describe_discarded, fate};
+use super::head_choice::{Fate, SeenBlocks, fate};
+use super::lost_blocks::describe_discarded;
 use crate::payload::{Ancestry, Head, Relation};
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};

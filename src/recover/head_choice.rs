@@ -1,13 +1,18 @@
 //! Chooses the unsafe head that a recovered cluster starts from.
+//!
+//! [`SeenBlocks`] gathers the blocks of all inputs and clients, and [`choose_head`] selects one.
+//! `lost_blocks` then checks the result without knowing how it was chosen.
 
 use std::cmp::Reverse;
 
 use super::Error;
+use super::clients::ObservedClient;
 use super::facts::ServerFacts;
-use super::input::WhichHead;
-use super::seen_blocks::SeenBlocks;
+use super::input::{Input, LoggedBlock, WhichHead};
+use super::quorum_coverage::Coverage;
 use super::source_server::SourceServer;
-use crate::payload::{Envelope, EnvelopeError, Head};
+use crate::payload::{Ancestry, BlockRef, Envelope, EnvelopeError, Head, Relation};
+use crate::state::TERM_DISTANCE;
 
 /// Where the unsafe head of a recovery comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,47 +101,6 @@ pub(super) fn choose_head(seen: &SeenBlocks<'_>, choice: &HeadChoice) -> Result<
     }
 }
 
-impl ChosenHead {
-    /// Decodes a block without checking its hash. For a block that the caller provides, that check
-    /// is the caller's decision.
-    fn decode(bytes: Vec<u8>, description: String) -> Result<ChosenHead, Error> {
-        let (head, _) = decode_block(&bytes, &description)?;
-        Ok(ChosenHead {
-            bytes,
-            head,
-            description,
-            hash_error: None,
-            is_from_stale_term: false,
-        })
-    }
-
-    /// Decodes a block that a server has stored, and checks its hash.
-    fn decode_and_verify(bytes: Vec<u8>, description: String) -> Result<ChosenHead, Error> {
-        let (head, envelope) = decode_block(&bytes, &description)?;
-        let hash_error = envelope.check_hash().err();
-        Ok(ChosenHead {
-            bytes,
-            head,
-            description,
-            hash_error,
-            is_from_stale_term: false,
-        })
-    }
-}
-
-fn decode_block(bytes: &[u8], description: &str) -> Result<(Head, Envelope), Error> {
-    let head = Head::peek(bytes).map_err(|error| invalid_head(description, error.into()))?;
-    let envelope = Envelope::decode(bytes).map_err(|error| invalid_head(description, error))?;
-    Ok((head, envelope))
-}
-
-fn invalid_head(description: &str, cause: EnvelopeError) -> Error {
-    Error::Head {
-        from: description.to_owned(),
-        source: cause,
-    }
-}
-
 /// Chooses the highest block of any client or input that provably continues the source's log.
 ///
 /// In a fork this choice is only a proposal, because the final check refuses to discard the other
@@ -178,6 +142,60 @@ fn choose_default_head(seen: &SeenBlocks<'_>) -> Result<ChosenHead, Error> {
     read_source_head(source, WhichHead::Highest)
 }
 
+/// Fails if the last block is not the highest, because releases of op-conductor then disagree about
+/// the head.
+fn refuse_ambiguous_head(facts: &ServerFacts) -> Result<(), Error> {
+    // `last_head` is set only if it differs from `head`.
+    match (&facts.head, &facts.last_head) {
+        (Some(highest), Some(last)) => Err(Error::UnclearHead {
+            highest: highest.number,
+            last: last.number,
+        }),
+        _ => Ok(()),
+    }
+}
+
+impl ChosenHead {
+    /// Decodes a block without checking its hash. For a block that the caller provides, that check
+    /// is the caller's decision.
+    fn decode(bytes: Vec<u8>, description: String) -> Result<ChosenHead, Error> {
+        let (head, _) = decode_block(&bytes, &description)?;
+        Ok(ChosenHead {
+            bytes,
+            head,
+            description,
+            hash_error: None,
+            is_from_stale_term: false,
+        })
+    }
+
+    /// Decodes a block that a server has stored, and checks its hash.
+    fn decode_and_verify(bytes: Vec<u8>, description: String) -> Result<ChosenHead, Error> {
+        let (head, envelope) = decode_block(&bytes, &description)?;
+        let hash_error = envelope.check_hash().err();
+        Ok(ChosenHead {
+            bytes,
+            head,
+            description,
+            hash_error,
+            is_from_stale_term: false,
+        })
+    }
+}
+
+fn decode_block(bytes: &[u8], description: &str) -> Result<(Head, Envelope), Error> {
+    let head = Head::peek(bytes).map_err(|error| invalid_head(description, error.into()))?;
+    let envelope = Envelope::decode(bytes).map_err(|error| invalid_head(description, error))?;
+    Ok((head, envelope))
+}
+
+fn invalid_head(description: &str, cause: EnvelopeError) -> Error {
+    Error::Head {
+        from: description.to_owned(),
+        source: cause,
+    }
+}
+
 fn read_source_head(
     source_server: &SourceServer<'_>,
     which: WhichHead,
@@ -214,15 +232,161 @@ fn is_child_of(block: &Head, parent: &Head) -> bool {
         && parent.number.checked_add(1) == Some(block.number)
 }
 
-/// Fails if the last block is not the highest, because releases of op-conductor then disagree about
-/// the head.
-fn refuse_ambiguous_head(facts: &ServerFacts) -> Result<(), Error> {
-    // `last_head` is set only if it differs from `head`.
-    match (&facts.head, &facts.last_head) {
-        (Some(highest), Some(last)) => Err(Error::UnclearHead {
-            highest: highest.number,
-            last: last.number,
-        }),
-        _ => Ok(()),
+/// The highest or the last block of an input, if the source server's log does not account for it.
+pub(super) struct OtherTip<'a> {
+    pub(super) input: &'a Input,
+    pub(super) block: LoggedBlock,
+    /// The encoded block, if it is readable and matches its hash.
+    payload: Option<Vec<u8>>,
+    /// Whether Raft's rules prove that the block was never committed.
+    pub(super) is_uncommitted: bool,
+}
+
+/// All blocks of the inputs and the clients.
+pub(super) struct SeenBlocks<'a> {
+    pub(super) source: SourceServer<'a>,
+    pub(super) other_tips: Vec<OtherTip<'a>>,
+    /// The blocks that were found in corrupt logs, and cannot be read from them.
+    pub(super) hidden_tips: Vec<(&'a Input, BlockRef)>,
+    pub(super) has_quorum: bool,
+    pub(super) clients: &'a [ObservedClient],
+    pub(super) ancestry: Ancestry,
+}
+
+impl<'a> SeenBlocks<'a> {
+    pub(super) fn new(
+        source: SourceServer<'a>,
+        inputs: &'a [Input],
+        clients: &'a [ObservedClient],
+        coverage: &Coverage,
+    ) -> SeenBlocks<'a> {
+        // Later links replace earlier ones, so a corrupt input cannot change the source's chain.
+        let mut ancestry = Ancestry::default();
+        for input in inputs.iter().chain([source.input]) {
+            for block in &input.recent_blocks {
+                ancestry.insert(*block);
+            }
+        }
+        for client in clients {
+            ancestry.insert_branch(client.blocks());
+        }
+
+        let mut other_tips = Vec::new();
+        let source_blocks = &source.input.recent_blocks;
+        let tips = inputs.iter().flat_map(|input| {
+            input
+                .tip()
+                .into_iter()
+                .chain(input.last_block_if_not_tip())
+                .map(move |block| (input, block))
+        });
+        for (input, block) in tips {
+            // If the source's log has replaced this block, the cluster has abandoned it already.
+            if source_blocks
+                .iter()
+                .rev()
+                .any(|own| own.is_same_entry(&block) && own.hash == block.hash)
+            {
+                continue;
+            }
+            let payload = input.read_valid_head(block);
+            let is_corrupt_duplicate =
+                payload.is_none() && source_blocks.iter().any(|own| own.is_same_entry(&block));
+            if !is_corrupt_duplicate {
+                other_tips.push(OtherTip {
+                    input,
+                    block,
+                    payload,
+                    is_uncommitted: coverage.covered
+                        && was_overwritten(input, block, &source, &ancestry),
+                });
+            }
+        }
+        SeenBlocks {
+            source,
+            other_tips,
+            hidden_tips: inputs
+                .iter()
+                .filter_map(|input| Some((input, input.hidden_tip?)))
+                .collect(),
+            has_quorum: coverage.covered,
+            clients,
+            ancestry,
+        }
+    }
+
+    /// Returns whether `block` is the source server's head or provably continues it. Any block
+    /// continues a log that has none.
+    fn keeps_source_head(&self, block: BlockRef) -> bool {
+        self.source
+            .input
+            .tip()
+            .is_none_or(|tip| fate(&self.ancestry, tip.into(), block) == Fate::Kept)
+    }
+}
+
+/// Returns whether `block` is the last proposal of a leader, which the source's later leader did
+/// not have. If the inputs cover a quorum, such a block was never committed.
+fn was_overwritten(
+    input: &Input,
+    block: LoggedBlock,
+    source: &SourceServer<'_>,
+    ancestry: &Ancestry,
+) -> bool {
+    let source_blocks = &source.input.recent_blocks;
+    let is_proposal = input.facts.has_been_used()
+        && input
+            .facts
+            .snapshot
+            .is_none_or(|snapshot| snapshot.index < block.index);
+    if !is_proposal || block.term >= source.term {
+        return false;
+    }
+
+    // op-node builds a block only after its parent is committed, so a longer tail contradicts the
+    // quorum. (op-node/rollup/sequencing/sequencer.go onBuildSealed) A parent that compaction has
+    // cut off from the head contradicts nothing.
+    let parent = ancestry.chain(block.into()).nth(1);
+    let is_only_lost_block = parent
+        .zip(source.input.tip())
+        .is_some_and(|(parent, head)| {
+            matches!(
+                fate(ancestry, parent, head.into()),
+                Fate::Kept | Fate::Unknown
+            )
+        });
+
+    // Terms order entries only within one history. A recovery starts another history at a distant
+    // term, and state that was generated again has other blocks in the same terms.
+    let shares_parent_entry = input
+        .recent_blocks
+        .iter()
+        .rfind(|parent| parent.hash == block.parent_hash)
+        .is_some_and(|parent| source_blocks.contains(parent));
+    let is_same_history = (shares_parent_entry || source.term.0 - block.term.0 < TERM_DISTANCE)
+        && !source_blocks
+            .iter()
+            .any(|own| own.term == block.term && own.index >= block.index);
+    is_only_lost_block && is_same_history
+}
+
+/// The outcome for a block if the chain continues from a head.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fate {
+    Kept,
+    /// The block is discarded, because it is higher than the head.
+    Above,
+    /// The block is discarded, because the head is on another branch.
+    OtherBranch,
+    /// The block is lower than the head, and the blocks in between are missing.
+    Unknown,
+}
+
+pub(super) fn fate(ancestry: &Ancestry, block: BlockRef, head: BlockRef) -> Fate {
+    match ancestry.relation(block, head) {
+        Relation::Same | Relation::Ancestor => Fate::Kept,
+        Relation::Diverged => Fate::OtherBranch,
+        Relation::Unknown if block.number < head.number => Fate::Unknown,
+        Relation::Descendant | Relation::Unknown => Fate::Above,
     }
 }

@@ -46,6 +46,7 @@ mod foreign_inputs;
 mod head_choice;
 mod input;
 mod input_paths;
+mod lost_blocks;
 mod members;
 mod pending_servers;
 mod plan_file;
@@ -54,7 +55,6 @@ mod quorum_coverage;
 mod replacement_traces;
 mod rollback_check;
 mod safety_checks;
-mod seen_blocks;
 mod snapshot_position;
 mod source_server;
 #[cfg(test)]

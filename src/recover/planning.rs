@@ -7,15 +7,15 @@ use super::client_checks::{ClientComparison, ClientFit};
 use super::clients::{ClientAddress, ClientKind, ObservedClient, observe_clients};
 use super::facts::Position;
 use super::foreign_inputs::find_foreign_inputs;
-use super::head_choice::{ChosenHead, ExecutionClient, HeadChoice, choose_head};
+use super::head_choice::{ChosenHead, ExecutionClient, HeadChoice, SeenBlocks, choose_head};
 use super::input::Input;
+use super::lost_blocks::{check_blocks_kept, first_replayable_index, keeps_all_blocks};
 use super::members::{Members, build_cluster_spec, require_member};
 use super::plan_file::{
     Override, PlanFile, PlannedBase, PlannedHead, PlannedInput, describe_servers,
 };
 use super::quorum_coverage::{Coverage, exclusion_reason};
 use super::safety_checks::{PlanRemedy, choose_plan_remedy};
-use super::seen_blocks::SeenBlocks;
 use super::snapshot_position::choose_snapshot_position;
 use super::source_server::SourceServer;
 use super::{Error, safety_checks};
@@ -123,13 +123,13 @@ pub(crate) fn assess(
     });
 
     let head = (&draft.chosen_head.head).into();
-    if !draft.seen.are_kept_by(head) {
+    if !keeps_all_blocks(&draft.seen, head) {
         draft.coverage.withdraw_promise();
     }
     let remedy = choose_plan_remedy(
         &refused_by,
         other_leader.as_ref(),
-        draft.seen.first_replayable_index(head),
+        first_replayable_index(&draft.seen, head),
     );
     let comparison = ClientComparison::new(&draft.seen, &draft.chosen_head.head);
     let client_fits = clients
@@ -273,7 +273,7 @@ impl<'a> DraftPlan<'a> {
         }
 
         // Whatever was decided above, no block that was seen is discarded silently.
-        findings.extend(self.seen.check_kept_by(head.into()));
+        findings.extend(check_blocks_kept(&self.seen, head.into()));
         findings.extend(clients.check_for_plan(spec.configuration()));
         findings
     }

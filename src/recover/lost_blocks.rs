@@ -1,0 +1,207 @@
+//! The final check of a recovery plan: no block that was seen is discarded silently.
+//!
+//! The check does not know how the head was chosen. It compares the head with the newest block of
+//! every input, including copies and corrupt state. [`super::client_checks`] does the same for the
+//! clients.
+
+use std::collections::HashMap;
+
+use super::clients::ObservedClient;
+use super::head_choice::{Fate, SeenBlocks, fate};
+use crate::payload::{Ancestry, BlockRef, Hash, Relation};
+use crate::raft::Index;
+use crate::report::{Finding, FindingId, Severity};
+
+/// Names every stored block that `head` does not keep. That is an error (RECOVER-003) unless
+/// the block was never committed (RECOVER-017), or the relation is unknown (RECOVER-018).
+pub(super) fn check_blocks_kept(seen: &SeenBlocks<'_>, head: BlockRef) -> Vec<Finding> {
+    let mut findings = Vec::from_iter(check_source_head(seen, head));
+    for tip in &seen.other_tips {
+        let block = tip.block.into();
+        let path = tip.input.path.display();
+        let finding = match fate(&seen.ancestry, block, head) {
+            Fate::Kept => continue,
+            Fate::Unknown => {
+                let message = format!(
+                    "block {} in {path} was not compared with the planned head, because no \
+                     input has the blocks in between",
+                    tip.block.number
+                );
+                Finding::note(FindingId::RecoveryNotChecked, message)
+            }
+            Fate::Above | Fate::OtherBranch if tip.is_uncommitted => {
+                let message = format!(
+                    "the plan discards {}, which was never committed",
+                    describe_discarded(&seen.ancestry, block, head)
+                );
+                Finding::note(FindingId::RecoveryDiscardsUncommittedBlock, message)
+            }
+            Fate::Above | Fate::OtherBranch => {
+                let message = format!(
+                    "the plan continues from block {}, and discards {} in {path}, which may \
+                     have been committed",
+                    head.number,
+                    describe_discarded(&seen.ancestry, block, head)
+                );
+                let hint = "check which branch the execution clients have. To keep this one, \
+                            pass such a client as a bare --execution-rpc URL, or plan from this \
+                            input alone. Allow this check only if the blocks were abandoned";
+                Finding::error(FindingId::RecoveryChangesHead, message).hint(hint)
+            }
+        };
+        findings.push(finding.in_node(&tip.input.facts.id));
+    }
+    for &(input, block) in &seen.hidden_tips {
+        if is_discarded(seen, block, head) {
+            findings.push(hidden_tip_finding(seen, block, head).in_node(&input.facts.id));
+        }
+    }
+    findings
+}
+
+/// Returns whether `head` provably keeps the source server's head, and discards no other block
+/// that may be committed.
+pub(super) fn keeps_all_blocks(seen: &SeenBlocks<'_>, head: BlockRef) -> bool {
+    let mut published = seen.clients.iter().flat_map(ObservedClient::blocks);
+    !published.any(|block| is_discarded(seen, block, head))
+        && check_blocks_kept(seen, head)
+            .iter()
+            .all(|finding| finding.severity < Severity::Warning)
+}
+
+fn is_discarded(seen: &SeenBlocks<'_>, block: BlockRef, head: BlockRef) -> bool {
+    matches!(
+        fate(&seen.ancestry, block, head),
+        Fate::Above | Fate::OtherBranch
+    )
+}
+
+/// Returns the index of the first block after `head`, if the source's log continues beyond it.
+///
+/// The execution clients can then replay those blocks, and the head need not be lowered.
+pub(super) fn first_replayable_index(seen: &SeenBlocks<'_>, head: BlockRef) -> Option<Index> {
+    let input = seen.source.input;
+    if seen.ancestry.relation(head, input.tip()?) != Relation::Ancestor {
+        return None;
+    }
+    let mut in_log = input
+        .recent_blocks
+        .iter()
+        .filter(|block| !block.in_snapshot);
+    Some(in_log.find(|block| block.parent_hash == head.hash)?.index)
+}
+
+/// Names the discarded blocks of a corrupt log. Their terms are unknown, but a quorum proves
+/// that a single block which it lacks was never committed.
+fn hidden_tip_finding(seen: &SeenBlocks<'_>, block: BlockRef, head: BlockRef) -> Finding {
+    let message = format!(
+        "the plan discards {} in the corrupt part of this server's log",
+        describe_discarded(&seen.ancestry, block, head)
+    );
+    let is_single_proposal = seen.source.input.tip().is_some_and(|stored| {
+        let chain = seen.ancestry.chain(block).take(2);
+        chain
+            .filter(|link| is_discarded(seen, *link, stored.into()))
+            .count()
+            == 1
+    });
+    if seen.has_quorum && is_single_proposal {
+        return Finding::note(FindingId::RecoveryDiscardsUncommittedBlock, message);
+    }
+    Finding::error(FindingId::RecoveryChangesHead, message).hint(
+        "run `salvage` on this server and add its output to the inputs, or pass an execution \
+         client that has these blocks",
+    )
+}
+
+/// Names the source's last block if it is on another branch than the highest, which `head`
+/// keeps. That is only a warning, because op-conductor ignores such a block too.
+/// (op-conductor consensus/raft_fsm.go Apply)
+fn check_last_source_block(seen: &SeenBlocks<'_>, head: BlockRef) -> Option<Finding> {
+    let last = BlockRef::from(seen.source.input.last_block_if_not_tip()?);
+    if fate(&seen.ancestry, last, head) != Fate::OtherBranch {
+        return None;
+    }
+    let message = format!(
+        "the plan discards {}, which server {} stored after its highest block",
+        describe_discarded(&seen.ancestry, last, head),
+        seen.source.id()
+    );
+    let hint = "if the execution clients have that block, pass --head last";
+    Some(Finding::warning(FindingId::RecoveryChangesHead, message).hint(hint))
+}
+
+fn check_source_head(seen: &SeenBlocks<'_>, head: BlockRef) -> Option<Finding> {
+    let stored: BlockRef = seen.source.input.tip()?.into();
+    let hint = match fate(&seen.ancestry, stored, head) {
+        Fate::Kept => return check_last_source_block(seen, head),
+        Fate::Unknown => {
+            let message = format!(
+                "cannot check that the planned block {} continues the stored block {}, because \
+                 the blocks in between are missing",
+                head.number, stored.number
+            );
+            let hint = format!(
+                "check that block {} of the execution clients is {}",
+                stored.number, stored.hash
+            );
+            return Some(Finding::warning(FindingId::RecoveryNotChecked, message).hint(hint));
+        }
+        Fate::OtherBranch => "execution clients on the planned branch cannot reach the stored \
+                              head. If that branch is canonical, such as after a reorg, allow \
+                              this check to discard the stored blocks"
+            .to_owned(),
+        Fate::Above => match first_replayable_index(seen, head) {
+            Some(index) => format!(
+                "replay the blocks: read each with `log {index} --payload` and so on, and send \
+                 it to every op-node with admin_postUnsafePayload. op-conductor sends the last \
+                 block itself"
+            ),
+            None => "first roll back every execution client to the planned block or its \
+                     parent. To keep the source server's head, do not pass another head"
+                .to_owned(),
+        },
+    };
+    let message = format!(
+        "the plan continues from block {}, and discards {} from the source server {}",
+        head.number,
+        describe_discarded(&seen.ancestry, stored, head),
+        seen.source.id()
+    );
+    Some(Finding::error(FindingId::RecoveryChangesHead, message).hint(hint))
+}
+
+/// Names the blocks up to `tip` that `head` discards, as in "blocks 105 to 110 (0x...)".
+pub(super) fn describe_discarded(ancestry: &Ancestry, tip: BlockRef, head: BlockRef) -> String {
+    let kept: HashMap<u64, Hash> = ancestry
+        .chain(head)
+        .map(|block| (block.number, block.hash))
+        .collect();
+    let mut first = tip;
+    let mut has_common_block = false;
+    for block in ancestry.chain(tip) {
+        if kept.get(&block.number) == Some(&block.hash) {
+            has_common_block = true;
+            break;
+        }
+        first = block;
+    }
+
+    let last = format!("{} ({})", tip.number, tip.hash);
+    if fate(ancestry, tip, head) != Fate::OtherBranch {
+        return match head.number.saturating_add(1) {
+            next if next == tip.number => format!("block {last}"),
+            next => format!("blocks {next} to {last}"),
+        };
+    }
+    if !has_common_block {
+        return format!("another branch that ends in block {last}");
+    }
+    if first.number == tip.number {
+        return format!("block {last} of another branch");
+    }
+    format!(
+        "blocks {} ({}) to {last} of another branch",
+        first.number, first.hash
+    )
+}
