@@ -3,23 +3,21 @@
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
+use super::Error;
 use super::client_checks::{ClientComparison, ClientFit};
 use super::clients::{ClientAddress, ClientKind, ObservedClient, observe_clients};
-use super::facts::Position;
 use super::foreign_inputs::find_foreign_inputs;
-use super::head_choice::{ChosenHead, ExecutionClient, HeadChoice, SeenBlocks, choose_head};
+use super::head_choice::{ExecutionClient, HeadChoice, SeenBlocks, choose_head};
 use super::input::Input;
-use super::lost_blocks::{check_blocks_kept, first_replayable_index, keeps_all_blocks};
+use super::lost_blocks::{first_replayable_index, keeps_all_blocks};
 use super::members::{Members, build_cluster_spec, require_member};
 use super::plan_file::{
     Override, PlanFile, PlannedBase, PlannedHead, PlannedInput, describe_servers,
 };
 use super::quorum_coverage::{Coverage, exclusion_reason};
-use super::safety_checks::{PlanRemedy, choose_plan_remedy};
+use super::safety_checks::{DraftPlan, PlanRemedy, choose_plan_remedy};
 use super::snapshot_position::choose_snapshot_position;
 use super::source_server::SourceServer;
-use super::{Error, safety_checks};
-use crate::cluster::ClusterSpec;
 use crate::live_checks::find_other_leader;
 use crate::payload::Release;
 use crate::plan::Plan;
@@ -115,9 +113,9 @@ pub(crate) fn assess(
     );
 
     sort_and_deduplicate(&mut inputs);
-    let mut draft = DraftPlan::new(&inputs, &clients, options)?;
+    let mut draft = draft_plan(&inputs, &clients, options)?;
 
-    let mut findings = draft.run_safety_checks(options);
+    let mut findings = draft.run_safety_checks(options.release, options.client);
     let refused_by = apply_allow_list(&mut findings, options.allow, |finding| {
         finding.severity == Severity::Error
     });
@@ -136,7 +134,8 @@ pub(crate) fn assess(
         .iter()
         .map(|client| (client.clone(), comparison.fit(client)))
         .collect();
-    let file = draft.into_file(
+    let file = build_plan_file(
+        draft,
         options.release,
         recorded_overrides(&findings, options.allow),
     )?;
@@ -158,173 +157,104 @@ pub(crate) fn assess(
     })
 }
 
-/// The decisions of a plan, before they are checked.
-struct DraftPlan<'a> {
+/// Decides on the source server, the snapshot's position, the members, the unsafe head and the
+/// initial leader.
+fn draft_plan<'a>(
     inputs: &'a [Input],
-    /// The inputs that may belong to another cluster.
-    foreign_inputs: Vec<&'a Input>,
-    source: SourceServer<'a>,
-    coverage: Coverage,
-    snapshot: Position,
-    spec: ClusterSpec,
-    chosen_head: ChosenHead,
-    seen: SeenBlocks<'a>,
+    clients: &'a [ObservedClient],
+    options: &PlanOptions<'a>,
+) -> Result<DraftPlan<'a>, Error> {
+    let source = SourceServer::choose(inputs, |candidate| {
+        Coverage::new(candidate, inputs).has_quorum()
+    })?;
+    let coverage = Coverage::new(&source, inputs);
+    let foreign_inputs = find_foreign_inputs(inputs, &source)?;
+    let snapshot = choose_snapshot_position(inputs, &source)?;
+    let members = options.members.resolve(&source)?;
+
+    // The client of a removed member still counts, but any other id is probably misspelled.
+    let old_members = source.facts().members().unwrap_or_default();
+    for client in clients {
+        if let (Some(id), ClientKind::ExecutionClient) = (&client.server, client.kind)
+            && old_members.server(id).is_none()
+        {
+            require_member(id, &members)?;
+        }
+    }
+
+    let seen = SeenBlocks::new(source, inputs, clients, &coverage);
+    let chosen_head = choose_head(&seen, options.head);
+    let ready_voters = match &chosen_head {
+        Ok(chosen) => ClientComparison::new(&seen, &chosen.head).ready_voters(&members),
+        // An error in the members is reported first, so that it is found without a head too.
+        Err(_) => Vec::new(),
+    };
+    let spec = build_cluster_spec(
+        &members,
+        options.leader,
+        &ready_voters,
+        &source,
+        inputs,
+        snapshot.term,
+    )?;
+    Ok(DraftPlan {
+        inputs,
+        foreign_inputs,
+        source,
+        coverage,
+        snapshot,
+        spec,
+        chosen_head: chosen_head?,
+        seen,
+    })
 }
 
-impl<'a> DraftPlan<'a> {
-    fn new(
-        inputs: &'a [Input],
-        clients: &'a [ObservedClient],
-        options: &PlanOptions<'a>,
-    ) -> Result<DraftPlan<'a>, Error> {
-        let source = choose_source(inputs)?;
-        let coverage = Coverage::new(&source, inputs);
-        let foreign_inputs = find_foreign_inputs(inputs, &source)?;
-        let snapshot = choose_snapshot_position(inputs, &source)?;
-        let members = options.members.resolve(&source)?;
-
-        // The client of a removed member still counts, but any other id is probably misspelled.
-        let old_members = source.facts().members().unwrap_or_default();
-        for client in clients {
-            if let (Some(id), ClientKind::ExecutionClient) = (&client.server, client.kind)
-                && old_members.server(id).is_none()
-            {
-                require_member(id, &members)?;
-            }
-        }
-
-        let seen = SeenBlocks::new(source, inputs, clients, &coverage);
-        let chosen_head = choose_head(&seen, options.head);
-        let ready_voters = match &chosen_head {
-            Ok(chosen) => ClientComparison::new(&seen, &chosen.head).ready_voters(&members),
-            // An error in the members is reported first, so that it is found without a head too.
-            Err(_) => Vec::new(),
-        };
-        let spec = build_cluster_spec(
-            &members,
-            options.leader,
-            &ready_voters,
-            &source,
-            inputs,
-            snapshot.term,
-        )?;
-        Ok(DraftPlan {
-            inputs,
-            foreign_inputs,
-            source,
-            coverage,
-            snapshot,
-            spec,
-            chosen_head: chosen_head?,
-            seen,
-        })
-    }
-
-    /// Returns the findings of all safety checks, before any is overridden.
-    fn run_safety_checks(&self, options: &PlanOptions<'_>) -> Vec<Finding> {
-        let DraftPlan {
-            inputs,
-            source,
-            coverage,
-            spec,
-            ..
-        } = self;
-        let head = &self.chosen_head.head;
-        let mut findings = Vec::new();
-
-        findings.extend(safety_checks::check_quorum(
-            coverage,
-            source,
-            head,
-            self.seen.clients,
-        ));
-        findings.extend(safety_checks::check_split_brain(
-            coverage, source, inputs, spec,
-        ));
-        // A client that responds shows that the leader's host has survived.
-        let clients = ClientComparison::new(&self.seen, head);
-        let ready_voters = clients.ready_voters(spec.configuration());
-        if !ready_voters.contains(&spec.leader().id.as_str()) {
-            findings.extend(safety_checks::check_leader_has_state(inputs, spec));
-        }
-
-        findings.extend(safety_checks::check_head_not_stale(
-            &self.chosen_head,
-            source,
-        ));
-        findings.extend(safety_checks::check_release_decodes_head(
-            head,
-            options.release,
-        ));
-        if let Some(client) = options.client {
-            findings.extend(safety_checks::check_execution_client(head, client));
-        }
-
-        findings.extend(safety_checks::check_members_reachable(spec));
-        findings.extend(safety_checks::check_not_rolled_back(source, inputs));
-        findings.extend(safety_checks::check_inputs_intact(source, inputs));
-        findings.extend(safety_checks::check_servers_stopped(inputs));
-        findings.extend(safety_checks::check_origins_known(coverage, source, inputs));
-        if let Some(error) = &self.chosen_head.hash_error {
-            findings.push(safety_checks::corrupt_head_finding(source, error));
-        }
-        for input in &self.foreign_inputs {
-            findings.push(safety_checks::foreign_input_finding(source, input));
-        }
-
-        // Whatever was decided above, no block that was seen is discarded silently.
-        findings.extend(check_blocks_kept(&self.seen, head.into()));
-        findings.extend(clients.check_for_plan(spec.configuration()));
-        findings
-    }
-
-    fn into_file(
-        self,
-        release: Option<Release>,
-        overrides: Vec<Override>,
-    ) -> Result<PlanFile, Error> {
-        let DraftPlan {
-            inputs,
-            source,
-            coverage,
-            snapshot,
-            spec,
-            chosen_head,
-            ..
-        } = self;
-        let servers =
-            describe_servers(&Plan::recovered(&spec, snapshot.index, &chosen_head.bytes)?)?;
-        Ok(PlanFile {
-            format: PlanFile::FORMAT.to_owned(),
-            format_version: PlanFile::VERSION,
-            tool_version: env!("CARGO_PKG_VERSION").to_owned(),
-            inputs: inputs
-                .iter()
-                .map(|input| describe_input(input, &source, inputs))
-                .collect(),
-            base: PlannedBase {
-                id: source.id().to_owned(),
-                path: source.input.path.display().to_string(),
-                term: source.term,
-                index: source.index,
-            },
-            coverage,
-            members_before: source.facts().members().unwrap_or_default().servers,
-            members: spec.configuration().servers.clone(),
-            leader: spec.leader().id.clone(),
-            head: PlannedHead::new(
-                &chosen_head.head,
-                &chosen_head.bytes,
-                chosen_head.description,
-            ),
-            index: snapshot.index,
-            term: snapshot.term,
-            page_size: PlanFile::PAGE_SIZE,
-            release: release.map(|release| release.name.to_owned()),
-            overrides,
-            servers,
-        })
-    }
+/// Describes the draft as a plan file, with the hashes of the state that it would write.
+fn build_plan_file(
+    draft: DraftPlan<'_>,
+    release: Option<Release>,
+    overrides: Vec<Override>,
+) -> Result<PlanFile, Error> {
+    let DraftPlan {
+        inputs,
+        source,
+        coverage,
+        snapshot,
+        spec,
+        chosen_head,
+        ..
+    } = draft;
+    let servers = describe_servers(&Plan::recovered(&spec, snapshot.index, &chosen_head.bytes)?)?;
+    Ok(PlanFile {
+        format: PlanFile::FORMAT.to_owned(),
+        format_version: PlanFile::VERSION,
+        tool_version: env!("CARGO_PKG_VERSION").to_owned(),
+        inputs: inputs
+            .iter()
+            .map(|input| describe_input(input, &source, inputs))
+            .collect(),
+        base: PlannedBase {
+            id: source.id().to_owned(),
+            path: source.input.path.display().to_string(),
+            term: source.term,
+            index: source.index,
+        },
+        coverage,
+        members_before: source.facts().members().unwrap_or_default().servers,
+        members: spec.configuration().servers.clone(),
+        leader: spec.leader().id.clone(),
+        head: PlannedHead::new(
+            &chosen_head.head,
+            &chosen_head.bytes,
+            chosen_head.description,
+        ),
+        index: snapshot.index,
+        term: snapshot.term,
+        page_size: PlanFile::PAGE_SIZE,
+        release: release.map(|release| release.name.to_owned()),
+        overrides,
+        servers,
+    })
 }
 
 /// Sorts the inputs with the most up-to-date log first, and removes those that were passed twice.
@@ -342,24 +272,6 @@ fn sort_and_deduplicate(inputs: &mut Vec<Input>) {
     inputs.dedup_by(|next, previous| {
         next.origin == previous.origin && next.facts.describes_same_state(&previous.facts)
     });
-}
-
-/// Chooses the input with the most up-to-date log.
-///
-/// If that input is corrupt, rolled back, or recovered but unused, the best healthy input replaces
-/// it in two cases:
-///
-/// - The healthy voters are a quorum. The head can still come from the other input.
-/// - The healthy input has advanced since the other was recovered. That recovery then did not reach
-///   all servers, and the cluster continued without it.
-fn choose_source(inputs: &[Input]) -> Result<SourceServer<'_>, Error> {
-    let most_up_to_date = SourceServer::find(inputs)?;
-    if let Some(healthy) = most_up_to_date.healthy_alternative(inputs)
-        && (Coverage::new(&healthy, inputs).covered || most_up_to_date.was_overtaken_by(&healthy))
-    {
-        return Ok(healthy);
-    }
-    Ok(most_up_to_date)
 }
 
 /// Returns the findings whose ids are in `allow`, as the plan file records them.

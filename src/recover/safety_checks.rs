@@ -1,10 +1,15 @@
-//! The safety checks of a recovery plan. Each reports a finding, and each error can be overridden
-//! by its id.
+//! Decides whether a recovery plan may be used, and what to do if it is refused. Each safety check
+//! reports a finding, and each error can be overridden by its id.
+//!
+//! [`DraftPlan::run_safety_checks`] lists the checks. The final ones have their own files:
+//! `lost_blocks` compares the head with the inputs, and `client_checks` with the clients.
 
+use super::client_checks::ClientComparison;
 use super::clients::ObservedClient;
-use super::facts::History;
-use super::head_choice::{ChosenHead, ExecutionClient};
+use super::facts::{History, Position};
+use super::head_choice::{ChosenHead, ExecutionClient, SeenBlocks};
 use super::input::Input;
+use super::lost_blocks::check_blocks_kept;
 use super::quorum_coverage::{Coverage, Exclusion, exclusion_reason};
 use super::source_server::SourceServer;
 use crate::cluster::{ClusterSpec, unreachable_members};
@@ -28,11 +33,78 @@ pub const GUARDS: [&str; 10] = [
     FindingId::RecoveryDiscardsClientBlocks.code(),
 ];
 
+/// The decisions of a plan, before they are checked.
+pub(super) struct DraftPlan<'a> {
+    pub(super) inputs: &'a [Input],
+    /// The inputs that may belong to another cluster.
+    pub(super) foreign_inputs: Vec<&'a Input>,
+    pub(super) source: SourceServer<'a>,
+    pub(super) coverage: Coverage,
+    pub(super) snapshot: Position,
+    pub(super) spec: ClusterSpec,
+    pub(super) chosen_head: ChosenHead,
+    pub(super) seen: SeenBlocks<'a>,
+}
+
+impl DraftPlan<'_> {
+    /// Returns the findings of all safety checks, before any is overridden.
+    pub(super) fn run_safety_checks(
+        &self,
+        release: Option<Release>,
+        client: Option<ExecutionClient>,
+    ) -> Vec<Finding> {
+        let DraftPlan {
+            inputs,
+            source,
+            coverage,
+            spec,
+            ..
+        } = self;
+        let head = &self.chosen_head.head;
+        let mut findings = Vec::new();
+
+        // The inputs must hold every committed entry, and the lost servers must not return.
+        findings.extend(check_quorum(coverage, source, head, self.seen.clients));
+        findings.extend(check_split_brain(coverage, source, inputs, spec));
+        // A client that responds shows that the leader's host has survived.
+        let clients = ClientComparison::new(&self.seen, head);
+        let ready_voters = clients.ready_voters(spec.configuration());
+        if !ready_voters.contains(&spec.leader().id.as_str()) {
+            findings.extend(check_leader_has_state(inputs, spec));
+        }
+
+        // op-conductor must be able to sequence on the head.
+        findings.extend(check_head_not_stale(&self.chosen_head, source));
+        findings.extend(check_release_decodes_head(head, release));
+        if let Some(client) = client {
+            findings.extend(check_execution_client(head, client));
+        }
+
+        // The members must reach each other, and every input must be trustworthy.
+        findings.extend(check_members_reachable(spec));
+        findings.extend(check_not_rolled_back(source, inputs));
+        findings.extend(check_inputs_intact(source, inputs));
+        findings.extend(check_servers_stopped(inputs));
+        findings.extend(check_origins_known(coverage, source, inputs));
+        if let Some(error) = &self.chosen_head.hash_error {
+            findings.push(corrupt_head_finding(source, error));
+        }
+        for input in &self.foreign_inputs {
+            findings.push(foreign_input_finding(source, input));
+        }
+
+        // Whatever was decided above, no block that was seen is discarded silently.
+        findings.extend(check_blocks_kept(&self.seen, head.into()));
+        findings.extend(clients.check_for_plan(spec.configuration()));
+        findings
+    }
+}
+
 /// Refuses a plan whose usable inputs are not a quorum (RECOVER-001).
 ///
 /// Every committed entry is on a majority of the voters, so only a majority is certain to include a
 /// server that has all of them.
-pub(super) fn check_quorum(
+fn check_quorum(
     coverage: &Coverage,
     source: &SourceServer<'_>,
     head: &Head,
@@ -79,7 +151,7 @@ pub(super) fn check_quorum(
 ///
 /// The lost servers may return and elect their own leader. Raft does not authenticate the sender of
 /// entries, so that leader could overwrite the recovered log.
-pub(super) fn check_split_brain(
+fn check_split_brain(
     coverage: &Coverage,
     source: &SourceServer<'_>,
     inputs: &[Input],
@@ -124,7 +196,7 @@ pub(super) fn check_split_brain(
 /// Warns if the initial leader has no input while another voter has one.
 ///
 /// The initial leader's host may be lost, and no other server can win the first election.
-pub(super) fn check_leader_has_state(inputs: &[Input], spec: &ClusterSpec) -> Option<Finding> {
+fn check_leader_has_state(inputs: &[Input], spec: &ClusterSpec) -> Option<Finding> {
     let leader = &spec.leader().id;
     if has_input(inputs, leader) {
         return None;
@@ -149,7 +221,7 @@ fn has_input(inputs: &[Input], id: &str) -> bool {
 }
 
 /// Warns about members that keep an address at which the other members cannot reach them.
-pub(super) fn check_members_reachable(spec: &ClusterSpec) -> Vec<Finding> {
+fn check_members_reachable(spec: &ClusterSpec) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (server, reason) in unreachable_members(spec.configuration()) {
         let message = format!("the address {:?} is unreachable: {reason}", server.address);
@@ -170,7 +242,7 @@ pub(super) fn check_members_reachable(spec: &ClusterSpec) -> Vec<Finding> {
 ///
 /// A backup does not count toward the quorum, because the server may have acknowledged entries
 /// since.
-pub(super) fn check_origins_known(
+fn check_origins_known(
     coverage: &Coverage,
     source: &SourceServer<'_>,
     inputs: &[Input],
@@ -188,10 +260,7 @@ pub(super) fn check_origins_known(
 
 /// Refuses a head that only a log of an earlier term has, because a later leader may have replaced
 /// that block (RECOVER-003).
-pub(super) fn check_head_not_stale(
-    chosen: &ChosenHead,
-    source: &SourceServer<'_>,
-) -> Option<Finding> {
+fn check_head_not_stale(chosen: &ChosenHead, source: &SourceServer<'_>) -> Option<Finding> {
     if !chosen.is_from_stale_term {
         return None;
     }
@@ -210,7 +279,7 @@ pub(super) fn check_head_not_stale(
 
 /// Refuses an input that has no member in common with the source server, because it may belong to
 /// another cluster (RECOVER-012).
-pub(super) fn foreign_input_finding(source: &SourceServer<'_>, input: &Input) -> Finding {
+fn foreign_input_finding(source: &SourceServer<'_>, input: &Input) -> Finding {
     let message = format!(
         "this server may belong to another cluster, because it has no member (id and address) in \
          common with {}",
@@ -227,7 +296,7 @@ pub(super) fn foreign_input_finding(source: &SourceServer<'_>, input: &Input) ->
 /// (RECOVER-004).
 ///
 /// The check is skipped for a cluster that has never been used, because nothing was acknowledged.
-pub(super) fn check_not_rolled_back(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Finding> {
+fn check_not_rolled_back(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Finding> {
     let mut findings = Vec::new();
     let is_cluster_used = inputs
         .iter()
@@ -254,7 +323,7 @@ pub(super) fn check_not_rolled_back(source: &SourceServer<'_>, inputs: &[Input])
 /// Refuses a corrupt source server, and warns about other corrupt inputs (RECOVER-005).
 ///
 /// The unreadable part of the state may hold newer blocks.
-pub(super) fn check_inputs_intact(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Finding> {
+fn check_inputs_intact(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Finding> {
     const ID: FindingId = FindingId::RecoverySourceCorrupt;
     let mut findings = Vec::new();
     for input in inputs {
@@ -297,7 +366,7 @@ fn is_salvaged(input: &Input) -> bool {
 }
 
 /// Refuses a stored head whose content does not match its block hash (RECOVER-005).
-pub(super) fn corrupt_head_finding(source: &SourceServer<'_>, error: &EnvelopeError) -> Finding {
+fn corrupt_head_finding(source: &SourceServer<'_>, error: &EnvelopeError) -> Finding {
     Finding::error(
         FindingId::RecoverySourceCorrupt,
         format!("the stored unsafe head is corrupt: {error}"),
@@ -307,7 +376,7 @@ pub(super) fn corrupt_head_finding(source: &SourceServer<'_>, error: &EnvelopeEr
 }
 
 /// Refuses a head that op-conductor cannot decode, because it would exit at startup (RECOVER-006).
-pub(super) fn check_release_decodes_head(head: &Head, release: Option<Release>) -> Option<Finding> {
+fn check_release_decodes_head(head: &Head, release: Option<Release>) -> Option<Finding> {
     let version = head.version;
     let message = match release {
         Some(release) if !release.can_read(version) => {
@@ -330,7 +399,7 @@ pub(super) fn check_release_decodes_head(head: &Head, release: Option<Release>) 
 
 /// Refuses a head unless the execution client is at that block or at its parent, because
 /// op-conductor could not start sequencing otherwise (RECOVER-007).
-pub(super) fn check_execution_client(head: &Head, client: ExecutionClient) -> Option<Finding> {
+fn check_execution_client(head: &Head, client: ExecutionClient) -> Option<Finding> {
     let message = explain_head_mismatch(head, &client.head, "the planned head")?;
     let hint = "stop sequencing, and use the execution client's latest block as the head, by \
                 leaving out --head and --block";
@@ -340,7 +409,7 @@ pub(super) fn check_execution_client(head: &Head, client: ExecutionClient) -> Op
 /// Refuses inputs whose servers are running (RECOVER-008).
 ///
 /// A running server can acknowledge entries after its state was read, and the plan would lack them.
-pub(super) fn check_servers_stopped(inputs: &[Input]) -> Vec<Finding> {
+fn check_servers_stopped(inputs: &[Input]) -> Vec<Finding> {
     let finding = Finding::error(
         FindingId::RecoveryServerRunning,
         "the server is running, so its state can still change",

@@ -36,6 +36,31 @@ struct Preference<'a> {
 }
 
 impl<'a> SourceServer<'a> {
+    /// Chooses the input with the most up-to-date log.
+    ///
+    /// If that input is corrupt, rolled back, or recovered but unused, the best healthy input replaces
+    /// it in two cases:
+    ///
+    /// - The healthy voters are a quorum. The head can still come from the other input.
+    /// - The healthy input has advanced since the other was recovered. That recovery then did not reach
+    ///   all servers, and the cluster continued without it.
+    pub(super) fn choose(
+        inputs: &'a [Input],
+        has_quorum: impl Fn(&SourceServer<'_>) -> bool,
+    ) -> Result<SourceServer<'a>, Error> {
+        let most_up_to_date = SourceServer::find(inputs)?;
+        if is_healthy(most_up_to_date.facts()) {
+            return Ok(most_up_to_date);
+        }
+        let healthy_inputs = inputs.iter().filter(|input| is_healthy(&input.facts));
+        if let Some(healthy) = SourceServer::most_up_to_date(healthy_inputs)
+            && (has_quorum(&healthy) || most_up_to_date.was_overtaken_by(&healthy))
+        {
+            return Ok(healthy);
+        }
+        Ok(most_up_to_date)
+    }
+
     /// Finds the source server. Freshly generated state is a candidate only if no server has been
     /// used.
     ///
@@ -69,20 +94,12 @@ impl<'a> SourceServer<'a> {
         std::ptr::eq(self.input, input)
     }
 
-    /// Returns the most up-to-date healthy input, or `None` if this server is healthy itself.
-    pub(super) fn healthy_alternative(&self, inputs: &'a [Input]) -> Option<SourceServer<'a>> {
-        if is_healthy(self.facts()) {
-            return None;
-        }
-        SourceServer::most_up_to_date(inputs.iter().filter(|input| is_healthy(&input.facts)))
-    }
-
     /// Returns whether this server has unused recovered state, and `other` has advanced since that
     /// recovery was planned.
     ///
     /// A plan places its snapshot above every index and term that it saw, so the snapshot shows how
     /// far the servers were at that time.
-    pub(super) fn was_overtaken_by(&self, other: &SourceServer<'_>) -> bool {
+    fn was_overtaken_by(&self, other: &SourceServer<'_>) -> bool {
         if self.facts().history != History::Recovered {
             return false;
         }
