@@ -5,9 +5,8 @@ use std::fmt;
 use serde_json::json;
 
 use super::ManualCalls;
-use super::initial_state::Side;
+use super::initial_state::{InitialState, Side};
 use super::nodes::{Block, Conductor};
-use super::way_back::WayBack;
 use crate::payload::Hash;
 use crate::raft::Configuration;
 use crate::rpc::{RpcError, StartRejection};
@@ -422,6 +421,43 @@ impl Error {
         }
     }
 
+    /// Returns a next step that is more specific than [`Error::next_step`], if the `initial` state
+    /// allows one.
+    pub(crate) fn specific_hint(
+        &self,
+        initial: &InitialState,
+        calls: ManualCalls<'_>,
+    ) -> Option<String> {
+        match self {
+            Error::BothActive { .. } => Some(stop_hint(&[initial.sequencer_to_stop()?], calls)),
+            Error::NoStart { .. } => Some(start_hint(initial.to.start_rejection()?).to_owned()),
+            Error::NotAll { .. } => {
+                let leader = initial
+                    .cluster(Side::Old)
+                    .into_iter()
+                    .find(|conductor| conductor.is_leader)?;
+                Some(omitted_member_hint(&leader.url, &leader.members, calls))
+            }
+            Error::Silent { url: to, cause } => {
+                let Cause::NotFollowing {
+                    url: from, head, ..
+                } = &**cause
+                else {
+                    return None;
+                };
+                let way_back = WayBack {
+                    from,
+                    head: *head,
+                    to,
+                    old_conductors: initial.conductor_urls(Side::Old),
+                    new_conductors: initial.conductor_urls(Side::New),
+                };
+                Some(way_back.hint(calls))
+            }
+            _ => None,
+        }
+    }
+
     /// Returns the sentence that describes this error.
     fn description(&self) -> String {
         match self {
@@ -682,7 +718,7 @@ impl Error {
                 "restart op-conductor with --execution.rpc set to the URL of its execution client. \
                  Otherwise it can become the leader but cannot start its sequencer"
             }
-            // This variant does not record the kind of obstacle. `InitialState::specific_hint` has
+            // This variant does not record the kind of obstacle. `specific_hint` has
             // the specific fix.
             Error::NoStart { .. } => {
                 "check that the new op-node runs with --sequencer.enabled, that it is in sync with \
@@ -805,7 +841,7 @@ impl Error {
 }
 
 /// Returns the fix for an op-node that rejects `admin_startSequencer`.
-pub(super) fn start_hint(rejection: StartRejection) -> &'static str {
+fn start_hint(rejection: StartRejection) -> &'static str {
     match rejection {
         StartRejection::NotEnabled => {
             "restart the new op-node with --sequencer.enabled and --sequencer.stopped, and run \
@@ -829,7 +865,7 @@ pub(super) fn start_hint(rejection: StartRejection) -> &'static str {
 /// Returns the instructions for stopping one of two active sequencers.
 ///
 /// `candidates` has one URL if it is known which sequencer must stop, and otherwise both.
-pub(super) fn stop_hint(candidates: &[&String], calls: ManualCalls<'_>) -> String {
+fn stop_hint(candidates: &[&String], calls: ManualCalls<'_>) -> String {
     let commands: Vec<String> = candidates
         .iter()
         .map(|url| calls.command(url, "admin_stopSequencer", &json!([])))
@@ -849,7 +885,7 @@ pub(super) fn stop_hint(candidates: &[&String], calls: ManualCalls<'_>) -> Strin
 
 /// Returns the instructions for an old cluster that is not listed completely, with the command that
 /// removes a failed server on the leader at `leader_url`.
-pub(super) fn omitted_member_hint(
+fn omitted_member_hint(
     leader_url: &str,
     members: &Configuration,
     calls: ManualCalls<'_>,
@@ -869,4 +905,49 @@ pub(super) fn omitted_member_hint(
         "{OMITTED_MEMBER_HINT}. Replace SERVER_ID with the id of the failed server (one of {}):\n{remove}",
         ids.join(", ")
     )
+}
+
+/// The servers with which an operator returns sequencing to an old op-node that does not follow the
+/// new sequencer. All URLs are redacted.
+///
+/// Either the old op-node lags, or no node accepts the new sequencer's blocks. The two op-nodes
+/// cannot show which is the case, so the operator decides.
+struct WayBack<'a> {
+    from: &'a str,
+    /// The unsafe head of the old op-node.
+    head: Block,
+    to: &'a str,
+    old_conductors: Vec<&'a str>,
+    new_conductors: Vec<&'a str>,
+}
+
+impl WayBack<'_> {
+    /// Returns the instructions for both cases, with the commands and their condition.
+    fn hint(&self, calls: ManualCalls<'_>) -> String {
+        let no_params = json!([]);
+        let mut commands = Vec::new();
+        for url in &self.new_conductors {
+            commands.push(calls.command(url, "conductor_pause", &no_params));
+        }
+        commands.push(calls.command(self.to, "admin_stopSequencer", &no_params));
+        commands.push(calls.command(self.from, "admin_startSequencer", &json!([self.head.hash])));
+        for url in &self.old_conductors {
+            commands.push(calls.command(url, "conductor_resume", &no_params));
+        }
+
+        let from = one_line(self.from);
+        let to = one_line(self.to);
+        let number = self.head.number;
+        format!(
+            "check the unsafe head of another node of the chain. If that node receives the blocks \
+             of {to}, keep that sequencer. Wait until {from} has caught up, check that --from and \
+             --to are not swapped, and run `handover` again.\n\
+             Go back to {from} only if it is still at block {number}, and no node other than {to} \
+             has a later block. This discards every block that only {to} has. Make sure that no \
+             op-conductor restarts that sequencer, and run each command only if the previous one \
+             has returned no error. Then shut down {to} at once, because it may still publish the \
+             discarded blocks. If the start fails, run `handover` again:\n{}",
+            commands.join("\n")
+        )
+    }
 }

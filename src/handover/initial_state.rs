@@ -165,6 +165,40 @@ impl InitialState {
             .collect()
     }
 
+    pub(super) fn conductor_urls(&self, side: Side) -> Vec<&str> {
+        let cluster = self.cluster(side).into_iter();
+        cluster.map(|conductor| conductor.url.as_str()).collect()
+    }
+
+    /// Returns the URL of the one of two active sequencers that should be stopped, if that is
+    /// known.
+    pub(super) fn sequencer_to_stop(&self) -> Option<&String> {
+        if !self.to.is_active {
+            // The second active sequencer is another member of the new cluster.
+            return Some(&self.from.url);
+        }
+        let is_old_superseded = self.is_superseded(&self.from, &self.to);
+        let is_new_superseded = self.is_superseded(&self.to, &self.from);
+        match (is_old_superseded, is_new_superseded) {
+            (true, false) => Some(&self.from.url),
+            (false, true) => Some(&self.to.url),
+            _ => None,
+        }
+    }
+
+    /// Returns whether `node` should yield to `other`. The network receives the blocks of the
+    /// sequencer whose op-conductor is the leader.
+    fn is_superseded(&self, node: &OpNodeState, other: &OpNodeState) -> bool {
+        let own_conductor_is_follower = node.start_rejection() == Some(StartRejection::NotLeader);
+        let first_conductor_is_leader = self
+            .conductors
+            .first()
+            .is_some_and(|conductor| conductor.is_leader);
+        // If only `other` has an op-conductor, the first listed op-conductor is that one.
+        let only_other_has_conductor = other.has_conductor && !node.has_conductor;
+        own_conductor_is_follower || (only_other_has_conductor && first_conductor_is_leader)
+    }
+
     /// Returns whether the old sequencer has op-conductors.
     pub(crate) fn leaves_cluster(&self) -> bool {
         self.from.has_conductor

@@ -17,7 +17,6 @@ mod manual_calls;
 pub mod nodes;
 mod preconditions;
 mod sequencing_status;
-mod way_back;
 
 use std::time::Duration;
 

@@ -1,10 +1,8 @@
 //! Decides from the initial state whether a handover is safe, and how much of it remains to be
 //! done.
 
-use super::error::{omitted_member_hint, start_hint, stop_hint};
-use super::initial_state::{ConductorState, InitialState, OpNodeState, Side};
-use super::way_back::WayBack;
-use super::{Cause, Error, ManualCalls};
+use super::Error;
+use super::initial_state::{ConductorState, InitialState, Side};
 use crate::raft::Server;
 use crate::rpc::{NodeProgram, StartRejection};
 
@@ -238,73 +236,6 @@ impl InitialState {
     pub(super) fn must_pause_conductors(&self, work: RemainingWork) -> bool {
         work != RemainingWork::Confirm || !self.to.has_conductor
     }
-
-    /// Returns a next step that is more specific than that of `error` itself, if this state has
-    /// one.
-    pub(crate) fn specific_hint(&self, error: &Error, calls: ManualCalls<'_>) -> Option<String> {
-        match error {
-            Error::BothActive { .. } => Some(stop_hint(&[self.sequencer_to_stop()?], calls)),
-            Error::NoStart { .. } => Some(start_hint(self.to.start_rejection()?).to_owned()),
-            Error::NotAll { .. } => {
-                let leader = self
-                    .cluster(Side::Old)
-                    .into_iter()
-                    .find(|conductor| conductor.is_leader)?;
-                Some(omitted_member_hint(&leader.url, &leader.members, calls))
-            }
-            Error::Silent { url: to, cause } => {
-                let Cause::NotFollowing {
-                    url: from, head, ..
-                } = &**cause
-                else {
-                    return None;
-                };
-                let way_back = WayBack {
-                    from,
-                    head: *head,
-                    to,
-                    old_conductors: self.conductor_urls(Side::Old),
-                    new_conductors: self.conductor_urls(Side::New),
-                };
-                Some(way_back.hint(calls))
-            }
-            _ => None,
-        }
-    }
-
-    fn conductor_urls(&self, side: Side) -> Vec<&str> {
-        let cluster = self.cluster(side).into_iter();
-        cluster.map(|conductor| conductor.url.as_str()).collect()
-    }
-
-    /// Returns the URL of the one of two active sequencers that should be stopped, if that is
-    /// known.
-    fn sequencer_to_stop(&self) -> Option<&String> {
-        if !self.to.is_active {
-            // The second active sequencer is another member of the new cluster.
-            return Some(&self.from.url);
-        }
-        let is_old_superseded = self.is_superseded(&self.from, &self.to);
-        let is_new_superseded = self.is_superseded(&self.to, &self.from);
-        match (is_old_superseded, is_new_superseded) {
-            (true, false) => Some(&self.from.url),
-            (false, true) => Some(&self.to.url),
-            _ => None,
-        }
-    }
-
-    /// Returns whether `node` should yield to `other`. The network receives the blocks of the
-    /// sequencer whose op-conductor is the leader.
-    fn is_superseded(&self, node: &OpNodeState, other: &OpNodeState) -> bool {
-        let own_conductor_is_follower = node.start_rejection() == Some(StartRejection::NotLeader);
-        let first_conductor_is_leader = self
-            .conductors
-            .first()
-            .is_some_and(|conductor| conductor.is_leader);
-        // If only `other` has an op-conductor, the first listed op-conductor is that one.
-        let only_other_has_conductor = other.has_conductor && !node.has_conductor;
-        own_conductor_is_follower || (only_other_has_conductor && first_conductor_is_leader)
-    }
 }
 
 /// Rejects a second leader in one cluster, which usually is the first one under another URL.
@@ -437,6 +368,8 @@ mod tests {
     use std::mem::swap;
 
     use super::*;
+    use crate::handover::ManualCalls;
+    use crate::handover::initial_state::OpNodeState;
     use crate::payload::Hash;
     use crate::raft::Suffrage;
     use crate::rpc::{Block, Chain};
@@ -736,8 +669,8 @@ mod tests {
             state.check_preconditions(),
             Err(Error::NotAll { all: 2, given: 1 })
         ));
-        let hint = state
-            .specific_hint(&Error::NotAll { all: 2, given: 1 }, ManualCalls::default())
+        let hint = Error::NotAll { all: 2, given: 1 }
+            .specific_hint(&state, ManualCalls::default())
             .unwrap();
         let command = hint.lines().last().unwrap();
         assert!(

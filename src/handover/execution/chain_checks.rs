@@ -208,16 +208,6 @@ impl Handover<'_> {
         })?;
         Ok(())
     }
-
-    /// Returns whether the old op-node receives no block for two block times.
-    pub(super) fn is_chain_quiet(&self) -> bool {
-        let old_node = self.nodes.from.client();
-        let Ok(head_before) = old_node.unsafe_head() else {
-            return false;
-        };
-        sleep(self.block_time() * 2);
-        old_node.unsafe_head().is_ok_and(|head| head == head_before)
-    }
 }
 
 /// Converts a past Unix time, in seconds, to an instant. Returns the current instant if the time is

@@ -1,5 +1,4 @@
-//! Pauses and resumes the op-conductors during a handover, and uses them to fence the new
-//! sequencer.
+//! Pauses and resumes the op-conductors during a handover, and asks them about their sequencers.
 
 use std::thread::sleep;
 use std::time::Instant;
@@ -12,7 +11,7 @@ use crate::rpc::{NodeProgram, RpcError};
 
 impl<'a> Handover<'a> {
     /// Returns the op-conductors of one side.
-    fn conductors(&self, side: Side) -> Vec<&'a Conductor> {
+    pub(super) fn conductors(&self, side: Side) -> Vec<&'a Conductor> {
         self.nodes
             .conductors
             .iter()
@@ -173,7 +172,7 @@ impl<'a> Handover<'a> {
     }
 
     /// Returns whether the effect of a call that failed with `error` can be observed nevertheless.
-    fn takes_effect(&self, error: &RpcError, is_observed: impl Fn() -> bool) -> bool {
+    pub(super) fn takes_effect(&self, error: &RpcError, is_observed: impl Fn() -> bool) -> bool {
         if error.had_no_effect() {
             return is_observed();
         }
@@ -199,44 +198,4 @@ impl<'a> Handover<'a> {
             sleep(POLL_INTERVAL);
         }
     }
-
-    /// Transfers leadership away from the new sequencer's op-conductor, and returns whether that
-    /// succeeded. op-node publishes no block that its op-conductor does not accept.
-    /// (op-node/rollup/sequencing/sequencer.go `onBuildSealed`)
-    pub(super) fn fence_new_sequencer(&self) -> bool {
-        if self.initial.fencing_obstacle().is_some() {
-            return false;
-        }
-        // The preconditions have checked that the first op-conductor of a cluster is its leader.
-        let conductors = self.conductors(Side::New);
-        let [leader, followers @ ..] = conductors.as_slice() else {
-            return false;
-        };
-
-        let has_successor = match leader.control.transfer_leadership() {
-            Ok(()) => {
-                self.report(leader, "conductor_transferLeader", "leadership transferred");
-                // The leader responds when it has stepped down, which can be before its successor
-                // has won. (hashicorp/raft raft.go leaderLoop)
-                poll_until(self.timeouts.takeover, || has_leader_among(followers))
-            }
-            Err(error) => {
-                self.report(leader, "conductor_transferLeader", &error);
-                self.takes_effect(&error, || has_leader_among(followers))
-            }
-        };
-        if !has_successor || !matches!(leader.client().is_leader(), Ok(false)) {
-            return false;
-        }
-        // After `admin_overrideLeader`, op-node bypasses op-conductor, and only its blocks show
-        // that. The second attempt allows for a block that was committed before the transfer.
-        (0..2).any(|_| self.is_chain_quiet())
-    }
-}
-
-/// Queries the `conductors`, and returns whether one of them reports that it is the leader.
-fn has_leader_among(conductors: &[&Conductor]) -> bool {
-    conductors
-        .iter()
-        .any(|conductor| conductor.client().is_leader().unwrap_or(false))
 }

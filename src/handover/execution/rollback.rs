@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use super::sequencer::{FailedStop, SequencerState, StartError, StartPoint, query_sequencer_state};
 use super::{Handover, poll_until};
 use crate::handover::initial_state::Side;
-use crate::handover::nodes::{Block, OpNode};
+use crate::handover::nodes::{Block, Conductor, OpNode};
 use crate::handover::{Cause, Error, Nodes, POLL_INTERVAL, Step};
 use crate::payload::Hash;
 
@@ -206,6 +206,39 @@ impl Handover<'_> {
         }
     }
 
+    /// Transfers leadership away from the new sequencer's op-conductor, and returns whether that
+    /// succeeded. op-node publishes no block that its op-conductor does not accept.
+    /// (op-node/rollup/sequencing/sequencer.go `onBuildSealed`)
+    fn fence_new_sequencer(&self) -> bool {
+        if self.initial.fencing_obstacle().is_some() {
+            return false;
+        }
+        // The preconditions have checked that the first op-conductor of a cluster is its leader.
+        let conductors = self.conductors(Side::New);
+        let [leader, followers @ ..] = conductors.as_slice() else {
+            return false;
+        };
+
+        let has_successor = match leader.control.transfer_leadership() {
+            Ok(()) => {
+                self.report(leader, "conductor_transferLeader", "leadership transferred");
+                // The leader responds when it has stepped down, which can be before its successor
+                // has won. (hashicorp/raft raft.go leaderLoop)
+                poll_until(self.timeouts.takeover, || has_leader_among(followers))
+            }
+            Err(error) => {
+                self.report(leader, "conductor_transferLeader", &error);
+                self.takes_effect(&error, || has_leader_among(followers))
+            }
+        };
+        if !has_successor || !matches!(leader.client().is_leader(), Ok(false)) {
+            return false;
+        }
+        // After `admin_overrideLeader`, op-node bypasses op-conductor, and only its blocks show
+        // that. The second attempt allows for a block that was committed before the transfer.
+        (0..2).any(|_| self.is_chain_quiet())
+    }
+
     /// Returns whether the new op-node has certainly exited.
     ///
     /// op-node closes its RPC server before it stops sequencing. It must therefore refuse
@@ -223,6 +256,16 @@ impl Handover<'_> {
         }
         let response = self.nodes.to.client().is_sequencer_active();
         response.is_err_and(|error| error.is_connection_refused())
+    }
+
+    /// Returns whether the old op-node receives no block for two block times.
+    fn is_chain_quiet(&self) -> bool {
+        let old_node = self.nodes.from.client();
+        let Ok(head_before) = old_node.unsafe_head() else {
+            return false;
+        };
+        sleep(self.block_time() * 2);
+        old_node.unsafe_head().is_ok_and(|head| head == head_before)
     }
 
     /// Restarts the old sequencer at `start_point`, and reports the `new_blocks` that this
@@ -354,4 +397,11 @@ fn hash_for_manual_start(node: &OpNode, start_point: StartPoint) -> Hash {
         Ok(head) if start_point.admits(head) => head.hash,
         _ => start_point.required_hash(),
     }
+}
+
+/// Queries the `conductors`, and returns whether one of them reports that it is the leader.
+fn has_leader_among(conductors: &[&Conductor]) -> bool {
+    conductors
+        .iter()
+        .any(|conductor| conductor.client().is_leader().unwrap_or(false))
 }

@@ -217,7 +217,7 @@ fn handover_failure(error: &Error, nodes: &Nodes, initial: Option<&InitialState>
     }
     let calls = ManualCalls::new(nodes);
     let hint = initial
-        .and_then(|initial| initial.specific_hint(error, calls))
+        .and_then(|initial| error.specific_hint(initial, calls))
         .unwrap_or_else(|| error.next_step(calls));
     Failure::refused_if(error.is_refusal(), message).hint(Message::from_rendered(&hint))
 }
