@@ -12,6 +12,7 @@ use crate::rpc::{NodeProgram, RpcError};
 impl<'a> Handover<'a> {
     /// Returns the op-conductors of one side.
     pub(super) fn conductors(&self, side: Side) -> Vec<&'a Conductor> {
+        debug_assert_eq!(self.nodes.conductors.len(), self.initial.conductors.len());
         self.nodes
             .conductors
             .iter()

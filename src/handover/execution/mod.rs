@@ -1,7 +1,8 @@
 //! Executes a handover: pauses the op-conductors, switches the sequencer, and resumes them.
 //!
-//! This file has the successful path. The other files add methods to [`Handover`] for watching
-//! the chain, for controlling the op-conductors and one sequencer, and for rolling back.
+//! [`Handover::run`] is the successful path, and `rollback` decides what happens after a failure.
+//! Both use the steps in the other files, which watch the chain, and control the op-conductors and
+//! one sequencer.
 
 mod chain_checks;
 mod conductors;
@@ -13,8 +14,7 @@ use std::fmt::Display;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use rollback::NewBlocks;
-use sequencer::{SequencerState, StartError, StartPoint, WaitError, query_sequencer_state};
+use sequencer::{SequencerState, StartPoint, WaitError, query_sequencer_state};
 
 use super::initial_state::{InitialState, Side};
 use super::nodes::{Block, Conductor, OpNode};
@@ -288,7 +288,9 @@ impl<'a> Handover<'a> {
                 let latest = self
                     .wait_for_fresh_block()
                     .map_err(|cause| self.abort(cause))?;
-                let last_hash = self.stop_old_sequencer(latest.block)?;
+                let last_hash = self
+                    .stop_sequencer(&self.nodes.from)
+                    .map_err(|failure| self.roll_back_failed_stop(failure, latest.block))?;
                 // These queries delay the start, so they are omitted if the trial start has shown
                 // that the old leader's sequencer is the one that was just stopped.
                 if self.initial.from.start_rejection() != Some(StartRejection::AlreadyRunning)
@@ -322,15 +324,6 @@ impl<'a> Handover<'a> {
         })
     }
 
-    /// Stops the old sequencer, and returns the hash of its last block.
-    ///
-    /// If that fails, the handover ends, and the sequencer's state decides how. `latest` is the
-    /// latest block that was observed.
-    fn stop_old_sequencer(&self, latest: Block) -> Result<Hash, Error> {
-        self.stop_sequencer(&self.nodes.from)
-            .map_err(|failure| self.roll_back_failed_stop(failure, latest))
-    }
-
     /// Starts the new sequencer on the block `last_hash`, and returns that block. Rolls back if the
     /// start fails.
     ///
@@ -345,18 +338,7 @@ impl<'a> Handover<'a> {
             // For the same block, the earlier observation gives the more accurate gap.
             Ok(parent) if parent.block == latest.block => Ok(latest),
             Ok(parent) => Ok(parent),
-            Err(StartError::NotStarted(cause)) => {
-                // The number of a block that was never observed is unknown, so only it will do.
-                let start_point = if last_hash == latest.block.hash {
-                    StartPoint::AtLeast(latest.block)
-                } else {
-                    StartPoint::Block(last_hash)
-                };
-                Err(self.restart_old_sequencer(start_point, NewBlocks::None, cause))
-            }
-            Err(StartError::StateUnknown { parent, cause }) => {
-                Err(self.roll_back_without_stopping(*parent, cause, SequencerState::Unknown))
-            }
+            Err(failure) => Err(self.roll_back_failed_start(failure, last_hash, latest.block)),
         }
     }
 

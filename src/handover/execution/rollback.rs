@@ -18,9 +18,23 @@ use crate::handover::nodes::{Block, Conductor, OpNode};
 use crate::handover::{Cause, Error, Nodes, POLL_INTERVAL, Step};
 use crate::payload::Hash;
 
+/// The reason why the new sequencer publishes no blocks. The old one is never restarted without
+/// such a reason, because two sequencers fork the chain.
+#[derive(Debug, Clone, Copy)]
+enum NewSequencer {
+    /// No call to start it has taken effect.
+    NotStarted,
+    /// It was started, and has been stopped again.
+    Stopped(NewBlocks),
+    /// It may be active, but its op-conductor has lost the leadership and accepts no block.
+    Fenced,
+    /// Its op-node has exited.
+    Exited,
+}
+
 /// The blocks of the new sequencer that the old op-node may lack in a rollback.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum NewBlocks {
+enum NewBlocks {
     /// The new sequencer was not started, or the old op-node has all of its blocks.
     None,
     /// The new sequencer has stopped at this block.
@@ -81,7 +95,31 @@ impl Handover<'_> {
             Ok(head) if head.number > latest.number => head,
             _ => latest,
         };
-        self.restart_old_sequencer(StartPoint::AtLeast(lowest), NewBlocks::None, cause)
+        self.restart_old_sequencer(StartPoint::AtLeast(lowest), NewSequencer::NotStarted, cause)
+    }
+
+    /// Ends a handover whose new sequencer did not start on the block `last_hash`. `latest` is the
+    /// latest block that was observed.
+    pub(super) fn roll_back_failed_start(
+        &self,
+        failure: StartError,
+        last_hash: Hash,
+        latest: Block,
+    ) -> Error {
+        match failure {
+            StartError::NotStarted(cause) => {
+                // The number of a block that was never observed is unknown, so only it will do.
+                let start_point = if last_hash == latest.hash {
+                    StartPoint::AtLeast(latest)
+                } else {
+                    StartPoint::Block(last_hash)
+                };
+                self.restart_old_sequencer(start_point, NewSequencer::NotStarted, cause)
+            }
+            StartError::StateUnknown { parent, cause } => {
+                self.roll_back_without_stopping(*parent, cause, SequencerState::Unknown)
+            }
+        }
     }
 
     /// Returns sequencing to the old op-node after the new sequencer was started on
@@ -95,6 +133,7 @@ impl Handover<'_> {
         if self.initial.to.is_active {
             return self.leave_new_sequencer_active(cause);
         }
+        // If the old op-node cannot take over, stopping the new sequencer would halt the chain.
         if !self.wait_for_start_point(Side::Old, start_point) {
             return self.leave_new_sequencer_active(Cause::NoFallback {
                 url: self.nodes.from.to_string(),
@@ -103,6 +142,7 @@ impl Handover<'_> {
             });
         }
 
+        // The old op-node has the last old block, so it does not lag. The new blocks are at fault.
         let cause = match cause {
             Cause::NotFollowing { .. } => Cause::Unpublished {
                 url: self.nodes.to.to_string(),
@@ -123,7 +163,7 @@ impl Handover<'_> {
         } else {
             self.find_new_blocks(last_hash)
         };
-        self.restart_old_sequencer(start_point, new_blocks, cause)
+        self.restart_old_sequencer(start_point, NewSequencer::Stopped(new_blocks), cause)
     }
 
     /// Ends a handover whose new sequencer is neither confirmed nor stopped.
@@ -147,6 +187,10 @@ impl Handover<'_> {
     /// Retries while the sequencer remains active, until the timeout. The error is the state in
     /// which the sequencer was left: active or unknown.
     fn stop_new_sequencer(&self) -> Result<Option<Hash>, SequencerState> {
+        debug_assert!(
+            !self.initial.to.is_active,
+            "only a sequencer that this handover has started may be stopped"
+        );
         let to = &self.nodes.to;
         let deadline = Instant::now() + self.timeouts.takeover;
         loop {
@@ -177,7 +221,7 @@ impl Handover<'_> {
     ///
     /// The old sequencer is restarted only if the new one can be prevented from publishing blocks,
     /// or has exited. Otherwise the error tells the operator what to do.
-    pub(super) fn roll_back_without_stopping(
+    fn roll_back_without_stopping(
         &self,
         last_old_block: Block,
         cause: Cause,
@@ -186,13 +230,10 @@ impl Handover<'_> {
         let start_point = StartPoint::AtLeast(last_old_block);
         if self.wait_for_start_point(Side::Old, start_point) {
             if self.fence_new_sequencer() {
-                let cause = Cause::Fenced {
-                    cause: cause.into(),
-                };
-                return self.restart_old_sequencer(start_point, NewBlocks::Unknown, cause);
+                return self.restart_old_sequencer(start_point, NewSequencer::Fenced, cause);
             }
             if self.has_new_op_node_exited() {
-                return self.restart_old_sequencer(start_point, NewBlocks::Unknown, cause);
+                return self.restart_old_sequencer(start_point, NewSequencer::Exited, cause);
             }
         }
 
@@ -213,7 +254,13 @@ impl Handover<'_> {
         if self.initial.fencing_obstacle().is_some() {
             return false;
         }
-        // The preconditions have checked that the first op-conductor of a cluster is its leader.
+        debug_assert!(
+            self.initial
+                .cluster(Side::New)
+                .first()
+                .is_some_and(|first| first.is_leader),
+            "the preconditions check that the first op-conductor is the leader"
+        );
         let conductors = self.conductors(Side::New);
         let [leader, followers @ ..] = conductors.as_slice() else {
             return false;
@@ -268,14 +315,25 @@ impl Handover<'_> {
         old_node.unsafe_head().is_ok_and(|head| head == head_before)
     }
 
-    /// Restarts the old sequencer at `start_point`, and reports the `new_blocks` that this
-    /// abandons. The caller must know that the new sequencer publishes no blocks.
-    pub(super) fn restart_old_sequencer(
+    /// Restarts the old sequencer at `start_point`, and reports the blocks that this abandons.
+    fn restart_old_sequencer(
         &self,
         start_point: StartPoint,
-        new_blocks: NewBlocks,
+        new_sequencer: NewSequencer,
         mut cause: Cause,
     ) -> Error {
+        let new_blocks = match new_sequencer {
+            NewSequencer::NotStarted => NewBlocks::None,
+            NewSequencer::Stopped(new_blocks) => new_blocks,
+            NewSequencer::Fenced => {
+                cause = Cause::Fenced {
+                    cause: cause.into(),
+                };
+                NewBlocks::Unknown
+            }
+            NewSequencer::Exited => NewBlocks::Unknown,
+        };
+
         let from = &self.nodes.from;
         match self.start_when_synced(Side::Old, start_point) {
             // The rollback has succeeded.
@@ -370,7 +428,7 @@ impl Handover<'_> {
 
     /// Returns the error for a sequencer whose state is unknown. The operator can start the other
     /// one at `start_point`.
-    pub(super) fn unknown_state_error(
+    fn unknown_state_error(
         &self,
         unknown_side: Side,
         start_point: StartPoint,
