@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::ManualCalls;
 use super::initial_state::{InitialState, Side};
-use super::nodes::{Block, Conductor};
+use super::nodes::{Block, Conductor, OpNode};
 use crate::payload::Hash;
 use crate::raft::Configuration;
 use crate::rpc::{RpcError, StartRejection};
@@ -292,6 +292,89 @@ impl From<RpcError> for Error {
     }
 }
 
+/// Constructors for the variants whose released names do not say what has happened.
+impl Error {
+    pub(super) fn same_op_node(url: String) -> Error {
+        Error::OneNode { url }
+    }
+
+    pub(super) fn same_peer_id(from: String, to: String) -> Error {
+        Error::OnePeer { from, to }
+    }
+
+    pub(super) fn duplicate_conductor(url: String) -> Error {
+        Error::OneConductor { url }
+    }
+
+    pub(super) fn both_stopped_in_one_cluster(from: String) -> Error {
+        Error::BothWait { from }
+    }
+
+    pub(super) fn members_omitted(member_count: usize, listed_count: usize) -> Error {
+        Error::NotAll {
+            all: member_count,
+            given: listed_count,
+        }
+    }
+
+    pub(super) fn execution_client_unreachable(cause: String) -> Error {
+        Error::NoClient { cause }
+    }
+
+    pub(super) fn new_node_cannot_start(url: String, cause: String) -> Error {
+        Error::NoStart { url, cause }
+    }
+
+    pub(super) fn aborted(old: &OpNode, cause: Cause) -> Error {
+        Error::Kept {
+            url: old.to_string(),
+            cause: cause.into(),
+        }
+    }
+
+    pub(super) fn rolled_back(old: &OpNode, cause: Cause) -> Error {
+        Error::Returned {
+            url: old.to_string(),
+            cause: cause.into(),
+        }
+    }
+
+    pub(super) fn cannot_stop(new: &OpNode, cause: Cause) -> Error {
+        Error::Stuck {
+            url: new.to_string(),
+            cause: cause.into(),
+        }
+    }
+
+    /// Returns the error for a new sequencer that is neither confirmed nor stopped.
+    pub(super) fn left_active(new: &OpNode, cause: Cause) -> Error {
+        Error::Silent {
+            url: new.to_string(),
+            cause: cause.into(),
+        }
+    }
+
+    /// Returns the error for a failure after the new sequencer has become active. Its op-conductors
+    /// may still be paused.
+    pub(super) fn incomplete(new: &OpNode, cause: Cause) -> Error {
+        Error::Paused {
+            url: new.to_string(),
+            cause: cause.into(),
+        }
+    }
+
+    /// Returns the error for a sequencer that does not report its state. The operator can start
+    /// `other` on `block`.
+    pub(super) fn state_unknown(node: &OpNode, other: &OpNode, block: Hash, cause: Cause) -> Error {
+        Error::Unclear {
+            url: node.to_string(),
+            other: other.to_string(),
+            block,
+            cause: cause.into(),
+        }
+    }
+}
+
 impl Error {
     /// Classifies this error. The result decides the exit status, and which op-conductors may be
     /// resumed.
@@ -370,6 +453,11 @@ impl Error {
             Error::LeftPaused { error, .. } => error.is_interrupted(),
             _ => false,
         }
+    }
+
+    /// Returns whether two of the URLs lead to the same server.
+    pub(crate) fn is_duplicate_server(&self) -> bool {
+        matches!(self, Error::OneNode { .. } | Error::OneConductor { .. })
     }
 
     /// Returns the side whose sequencer is active according to this error of the switch, if any.

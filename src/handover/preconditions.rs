@@ -145,10 +145,10 @@ impl InitialState {
     /// Checks that the trial start of the new sequencer has revealed no obstacle.
     fn check_no_start_obstacle(&self) -> Result<(), Error> {
         match &self.to.start_obstacle {
-            Some(obstacle) => Err(Error::NoStart {
-                url: self.to.url.clone(),
-                cause: obstacle.message.clone(),
-            }),
+            Some(obstacle) => Err(Error::new_node_cannot_start(
+                self.to.url.clone(),
+                obstacle.message.clone(),
+            )),
             None => Ok(()),
         }
     }
@@ -188,7 +188,7 @@ impl InitialState {
                 let have_same_peer_id =
                     self.from.peer_id.is_some() && self.from.peer_id == self.to.peer_id;
                 if have_same_peer_id {
-                    Err(Error::OnePeer { from, to })
+                    Err(Error::same_peer_id(from, to))
                 } else {
                     Err(Error::BothActive { from, to })
                 }
@@ -213,9 +213,7 @@ impl InitialState {
             (true, true) if old_cluster.is_empty() => {
                 let is_neither_sequencing = work == RemainingWork::Start;
                 if is_neither_sequencing {
-                    Err(Error::BothWait {
-                        from: from.url.clone(),
-                    })
+                    Err(Error::both_stopped_in_one_cluster(from.url.clone()))
                 } else {
                     Err(Error::BothHaveConductor)
                 }
@@ -242,9 +240,7 @@ impl InitialState {
 fn check_single_leader(cluster: &[&ConductorState]) -> Result<(), Error> {
     let mut leaders = cluster.iter().filter(|conductor| conductor.is_leader);
     if let Some(second_leader) = leaders.nth(1) {
-        return Err(Error::OneConductor {
-            url: second_leader.url.clone(),
-        });
+        return Err(Error::duplicate_conductor(second_leader.url.clone()));
     }
     Ok(())
 }
@@ -254,9 +250,7 @@ fn check_single_leader(cluster: &[&ConductorState]) -> Result<(), Error> {
 fn check_execution_clients(cluster: &[&ConductorState]) -> Result<(), Error> {
     for conductor in cluster {
         if let Some(cause) = &conductor.execution_client_error {
-            return Err(Error::NoClient {
-                cause: cause.clone(),
-            });
+            return Err(Error::execution_client_unreachable(cause.clone()));
         }
     }
     Ok(())
@@ -270,10 +264,7 @@ fn check_no_member_is_omitted(old_cluster: &[&ConductorState]) -> Result<(), Err
     };
     let member_count = first.members.servers.len();
     if old_cluster.len() < member_count {
-        return Err(Error::NotAll {
-            all: member_count,
-            given: old_cluster.len(),
-        });
+        return Err(Error::members_omitted(member_count, old_cluster.len()));
     }
     Ok(())
 }

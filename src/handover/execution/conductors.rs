@@ -89,7 +89,7 @@ impl<'a> Handover<'a> {
                 return Ok(());
             }
             Err(_) if matches!(leader.client().is_leader(), Ok(false)) => false,
-            Err(error) => return Err(self.incomplete_error(error.into())),
+            Err(error) => return Err(Error::incomplete(&self.nodes.to, error.into())),
         };
         if is_confirmed {
             return Ok(());

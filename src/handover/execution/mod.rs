@@ -87,10 +87,10 @@ pub(super) fn check_without_changes(
         RemainingWork::Start => {
             let last_block = handover.confirm_chain_is_halted()?.block;
             if !handover.wait_for_start_point(Side::New, StartPoint::Block(last_block.hash)) {
-                return Err(Error::NoStart {
-                    url: nodes.to.to_string(),
-                    cause: format!("it has not received block {}", last_block.number),
-                });
+                return Err(Error::new_node_cannot_start(
+                    nodes.to.to_string(),
+                    format!("it has not received block {}", last_block.number),
+                ));
             }
         }
         RemainingWork::Confirm => {
@@ -98,7 +98,7 @@ pub(super) fn check_without_changes(
             handover.switch_sequencer(work)?;
             handover
                 .wait_until_resumable()
-                .map_err(|cause| handover.incomplete_error(cause))?;
+                .map_err(|cause| Error::incomplete(&nodes.to, cause))?;
         }
     }
     Ok(work)
@@ -134,9 +134,9 @@ impl<'a> Handover<'a> {
             self.check_sequencers(Some(Side::New))?;
             // An op-conductor that was restarted in the meantime is no longer paused.
             self.pause_cluster(Side::Old, &mut paused)
-                .map_err(|error| self.incomplete_error(error.into()))?;
+                .map_err(|error| Error::incomplete(&self.nodes.to, error.into()))?;
             self.wait_until_resumable()
-                .map_err(|cause| self.incomplete_error(cause))?;
+                .map_err(|cause| Error::incomplete(&self.nodes.to, cause))?;
             Ok(switch)
         });
 
@@ -153,7 +153,7 @@ impl<'a> Handover<'a> {
         // The cluster is resumed in either case, because only a resumed one can fail over.
         let is_confirmed = self.is_new_sequencer_in_charge();
         self.resume_new_cluster()
-            .map_err(|cause| self.incomplete_error(cause.into()))?;
+            .map_err(|cause| Error::incomplete(&self.nodes.to, cause.into()))?;
         if !is_confirmed {
             return Err(Error::Unconfirmed {
                 url: self.nodes.to.to_string(),
@@ -367,13 +367,13 @@ impl<'a> Handover<'a> {
                 };
                 // Later blocks of the old op-node may or may not be the new sequencer's.
                 if head.number > last_old.block.number {
-                    return Err(self.leave_new_sequencer_active(cause));
+                    return Err(Error::left_active(&self.nodes.to, cause));
                 }
                 Err(self.roll_back(last_old.block, cause))
             }
             Err(WaitError::Interrupted) => Err(self.roll_back(last_old.block, Cause::Interrupted)),
             // A failed query is no evidence against the new sequencer.
-            Err(WaitError::Rpc(error)) => Err(self.incomplete_error(error.into())),
+            Err(WaitError::Rpc(error)) => Err(Error::incomplete(&self.nodes.to, error.into())),
         }
     }
 
@@ -392,15 +392,6 @@ impl<'a> Handover<'a> {
     /// Returns the block time. A rollup configuration cannot express less than a second.
     fn block_time(&self) -> Duration {
         Duration::from_secs(self.initial.to.chain.block_seconds.max(1))
-    }
-
-    /// Returns the error for a failure after the new sequencer has become active. Its op-conductors
-    /// may still be paused.
-    fn incomplete_error(&self, cause: Cause) -> Error {
-        Error::Paused {
-            url: self.nodes.to.to_string(),
-            cause: cause.into(),
-        }
     }
 
     /// Reports a call or an event to the watcher.

@@ -49,10 +49,7 @@ impl Handover<'_> {
     pub(super) fn abort(&self, cause: Cause) -> Error {
         let from = &self.nodes.from;
         match self.wait_for_state(from, SequencerState::Active, Duration::ZERO) {
-            SequencerState::Active => Error::Kept {
-                url: from.to_string(),
-                cause: cause.into(),
-            },
+            SequencerState::Active => Error::aborted(from, cause),
             SequencerState::Stopped => Error::StoppedElsewhere {
                 url: from.to_string(),
             },
@@ -131,15 +128,18 @@ impl Handover<'_> {
     pub(super) fn roll_back(&self, last_old_block: Block, cause: Cause) -> Error {
         let start_point = StartPoint::AtLeast(last_old_block);
         if self.initial.to.is_active {
-            return self.leave_new_sequencer_active(cause);
+            return Error::left_active(&self.nodes.to, cause);
         }
         // If the old op-node cannot take over, stopping the new sequencer would halt the chain.
         if !self.wait_for_start_point(Side::Old, start_point) {
-            return self.leave_new_sequencer_active(Cause::NoFallback {
-                url: self.nodes.from.to_string(),
-                block: last_old_block,
-                cause: cause.into(),
-            });
+            return Error::left_active(
+                &self.nodes.to,
+                Cause::NoFallback {
+                    url: self.nodes.from.to_string(),
+                    block: last_old_block,
+                    cause: cause.into(),
+                },
+            );
         }
 
         // The old op-node has the last old block, so it does not lag. The new blocks are at fault.
@@ -164,14 +164,6 @@ impl Handover<'_> {
             self.find_new_blocks(last_hash)
         };
         self.restart_old_sequencer(start_point, NewSequencer::Stopped(new_blocks), cause)
-    }
-
-    /// Ends a handover whose new sequencer is neither confirmed nor stopped.
-    pub(super) fn leave_new_sequencer_active(&self, cause: Cause) -> Error {
-        Error::Silent {
-            url: self.nodes.to.to_string(),
-            cause: cause.into(),
-        }
     }
 
     /// Waits until an op-node has reached `start_point`, and returns whether it has.
@@ -240,10 +232,7 @@ impl Handover<'_> {
         if new_state == SequencerState::Unknown {
             self.unknown_state_error(Side::New, start_point, cause)
         } else {
-            Error::Stuck {
-                url: self.nodes.to.to_string(),
-                cause: cause.into(),
-            }
+            Error::cannot_stop(&self.nodes.to, cause)
         }
     }
 
@@ -346,10 +335,7 @@ impl Handover<'_> {
                         cause: cause.into(),
                     };
                 }
-                Error::Returned {
-                    url: from.to_string(),
-                    cause: cause.into(),
-                }
+                Error::rolled_back(from, cause)
             }
             Err(StartError::NotStarted(restart_cause)) => Error::Halted {
                 url: from.to_string(),
@@ -439,12 +425,8 @@ impl Handover<'_> {
             Side::Old => (from, to),
             Side::New => (to, from),
         };
-        Error::Unclear {
-            url: unknown.to_string(),
-            other: other.to_string(),
-            block: hash_for_manual_start(other, start_point),
-            cause: cause.into(),
-        }
+        let block = hash_for_manual_start(other, start_point);
+        Error::state_unknown(unknown, other, block, cause)
     }
 }
 

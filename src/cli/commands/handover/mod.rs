@@ -119,8 +119,8 @@ impl Options {
             Err(error) => return self.fail(handover_failure(&error, &nodes, None), &recorder),
         };
 
-        let done = match handover::execute(&nodes, &initial, timeouts, &recorder) {
-            Ok(done) => done,
+        let outcome = match handover::execute(&nodes, &initial, timeouts, &recorder) {
+            Ok(outcome) => outcome,
             Err(error) => {
                 let signal = recorder.received_signal();
                 let mut failure = handover_failure(&error, &nodes, Some(&initial));
@@ -135,8 +135,8 @@ impl Options {
 
         let steps = recorder.steps();
         self.format.print(
-            || text::render_success(&done, &initial),
-            || HandoverOutput::from_success(&steps, &done),
+            || text::render_success(&outcome, &initial),
+            || HandoverOutput::from_success(&steps, &outcome),
         )?;
         Ok(Verdict::Passed)
     }
@@ -211,7 +211,7 @@ impl Options {
 fn handover_failure(error: &Error, nodes: &Nodes, initial: Option<&InitialState>) -> Failure {
     let mut message = Message::from(error.message());
     // A repeated URL is detected before any server is queried.
-    if !matches!(error, Error::OneNode { .. } | Error::OneConductor { .. }) {
+    if !error.is_duplicate_server() {
         let status = text::current_status(&SequencingStatus::query(nodes));
         message = message.followed_by(Message::from_rendered(status.trim_end()));
     }
