@@ -25,6 +25,11 @@ pub enum AppliedState {
     Other(Difference),
 }
 
+impl AppliedState {
+    /// [`AppliedState::GoneOn`], under the name that this crate uses.
+    pub(super) const USED_SINCE_PLAN: AppliedState = AppliedState::GoneOn;
+}
+
 /// Compares one server's state with a plan.
 pub fn applied_state(file: &PlanFile, node: &Node) -> Result<AppliedState, Error> {
     let spec = file.cluster()?;
@@ -161,7 +166,7 @@ impl ExpectedState<'_> {
             return Ok(AppliedState::Other(Difference::Unreadable));
         }
         Ok(match self.check_descent(node, snapshot_kind, &log) {
-            Ok(()) => AppliedState::GoneOn,
+            Ok(()) => AppliedState::USED_SINCE_PLAN,
             Err(difference) => AppliedState::Other(difference),
         })
     }

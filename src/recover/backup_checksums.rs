@@ -72,7 +72,7 @@ pub(super) fn add_checksum_mismatches(facts: &mut ServerFacts, findings: &[Findi
             id: finding.id.to_owned(),
             message: format!("{}: {}", finding.place, finding.message),
         });
-    facts.damage.splice(0..0, mismatches);
+    facts.corruption_mut().splice(0..0, mismatches);
 }
 
 /// Returns whether a finding about a backup affects this server: one of its files is changed or

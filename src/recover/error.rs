@@ -1,6 +1,6 @@
 //! Errors of planning and applying a recovery.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use const_hex::FromHexError;
 
@@ -236,7 +236,39 @@ pub enum Difference {
     Unproven,
 }
 
+/// Constructors for the variants whose released names do not say what has happened.
 impl Error {
+    pub(super) fn near_overflow(id: String, index: Index, term: Term) -> Error {
+        Error::NoRoom { id, index, term }
+    }
+
+    pub(super) fn initial_leader_required(source_id: String) -> Error {
+        Error::NoLeader { base: source_id }
+    }
+
+    pub(super) fn changed_since_plan(id: String, path: PathBuf) -> Error {
+        Error::RanAgain { id, path }
+    }
+
+    pub(super) fn not_an_input(id: String, path: PathBuf) -> Error {
+        Error::Unseen { id, path }
+    }
+
+    pub(super) fn state_lost(id: String, used_id: String) -> Error {
+        Error::Forgotten { id, other: used_id }
+    }
+}
+
+impl Error {
+    /// Returns the id and the directory of a server whose state has changed since the plan was
+    /// created, if that is the error.
+    pub(crate) fn changed_server(&self) -> Option<(&str, &Path)> {
+        match self {
+            Error::RanAgain { id, path } => Some((id, path)),
+            _ => None,
+        }
+    }
+
     /// Returns the next step to suggest to the user, if one is known.
     pub fn hint(&self) -> Option<&'static str> {
         Some(match self {

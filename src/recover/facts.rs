@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::payload::StoredHead;
 use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, Term, Vote};
+use crate::report::FindingId;
 use crate::state::Node;
 use crate::verify::VoteRecord;
 
@@ -104,6 +105,9 @@ impl Position {
 }
 
 impl History {
+    /// [`History::Ran`], under the name that this crate uses.
+    pub(super) const USED: History = History::Ran;
+
     pub(super) fn from_node(node: &Node) -> History {
         if node.log.count == 0 && node.snapshots.listed.is_empty() {
             History::Empty
@@ -134,6 +138,31 @@ impl ServerFacts {
     /// Returns the number of the highest stored block.
     pub(super) fn head_number(&self) -> Option<u64> {
         self.head.as_ref().map(|head| head.number)
+    }
+
+    /// Returns the corruption that was found in the state.
+    pub(super) fn corruption(&self) -> &[Damage] {
+        &self.damage
+    }
+
+    /// Returns the list of corruption, so that checks outside the server's own files can add to it.
+    pub(super) fn corruption_mut(&mut self) -> &mut Vec<Damage> {
+        &mut self.damage
+    }
+
+    /// Returns whether the state has corruption of this kind.
+    pub(super) fn has_corruption(&self, id: FindingId) -> bool {
+        self.damage.iter().any(|damage| damage.id == id.code())
+    }
+
+    /// Returns the evidence that the server once had newer state.
+    pub(super) fn rollback_evidence(&self) -> Option<&str> {
+        self.set_back.as_deref()
+    }
+
+    /// Records `evidence` that the server once had newer state, unless there is some already.
+    pub(super) fn mark_rolled_back(&mut self, evidence: &str) {
+        self.set_back.get_or_insert_with(|| evidence.to_owned());
     }
 
     /// Returns whether no error was found in the state.

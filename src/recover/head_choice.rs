@@ -41,6 +41,11 @@ pub enum HeadChoice {
 }
 
 impl HeadChoice {
+    /// Returns the choice of a block that the inputs have stored. See [`HeadChoice::Base`].
+    pub(crate) fn stored(which: Option<WhichHead>) -> HeadChoice {
+        HeadChoice::Base(which)
+    }
+
     /// Returns the block that the caller provides. Invalid bytes are reported when the head is
     /// chosen.
     pub(super) fn given_block(&self) -> Option<Head> {
@@ -297,7 +302,7 @@ impl<'a> SeenBlocks<'a> {
                     input,
                     block,
                     payload,
-                    is_uncommitted: coverage.covered
+                    is_uncommitted: coverage.has_quorum()
                         && was_overwritten(input, block, &source, &ancestry),
                 });
             }
@@ -309,7 +314,7 @@ impl<'a> SeenBlocks<'a> {
                 .iter()
                 .filter_map(|input| Some((input, input.hidden_tip?)))
                 .collect(),
-            has_quorum: coverage.covered,
+            has_quorum: coverage.has_quorum(),
             clients,
             ancestry,
         }

@@ -169,8 +169,14 @@ impl Input {
         let mut input = Input::read_stores(dir, origin, dir.path())?;
         input.is_salvaged = copy_detection::is_salvaged(dir.path());
         input.facts.running = lock.is_none();
-        input.facts.damage.extend(traces.check_interrupted(dir)?);
-        input.facts.set_back = traces.rollback_evidence(dir, &input.facts, input.last_appended_at);
+        input
+            .facts
+            .corruption_mut()
+            .extend(traces.check_interrupted(dir)?);
+        if let Some(evidence) = traces.rollback_evidence(dir, &input.facts, input.last_appended_at)
+        {
+            input.facts.mark_rolled_back(&evidence);
+        }
         Ok(input)
     }
 

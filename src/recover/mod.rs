@@ -20,7 +20,8 @@
 //!
 //! [`crate::plan::recovered`] explains the state that is written, and why it is safe.
 //!
-//! Some public names are fixed by the stored formats, and differ from the terms used here:
+//! Some public names are fixed by the stored formats, and differ from the terms used here. Outside
+//! their definitions, the code uses accessors with those terms.
 //!
 //! | Name | Meaning |
 //! |---|---|

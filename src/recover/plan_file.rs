@@ -217,6 +217,11 @@ impl PlanFile {
         ClusterSpec::from_members(&members, &self.leader, self.term).map_err(Error::Members)
     }
 
+    /// Returns the source server, on whose log the plan is based.
+    pub(crate) fn source_server(&self) -> &PlannedBase {
+        &self.base
+    }
+
     /// Returns the ids of the planned members.
     pub fn ids(&self) -> Vec<String> {
         self.members

@@ -268,22 +268,30 @@ pub(super) fn exclusion_reason(
         return Some(Exclusion::Corrupt);
     }
     match (facts.history, source.facts().history) {
-        (History::Empty, _) => Some(Exclusion::Empty),
-        (History::Generated, _) => Some(Exclusion::Generated),
-        (History::Recovered, History::Ran) => Some(Exclusion::RecoveredButUnused {
-            source_id: source.id().to_owned(),
-        }),
-        (History::Ran, History::Recovered) => Some(Exclusion::NotRecovered {
-            source_id: source.id().to_owned(),
-        }),
-        _ => match &facts.set_back {
-            Some(evidence) => Some(Exclusion::RolledBack {
-                evidence: evidence.clone(),
-            }),
-            None if is_superseded(input, inputs) => Some(Exclusion::Superseded),
-            None => lost_candidacy(input, inputs),
-        },
+        (History::Empty, _) => return Some(Exclusion::Empty),
+        (History::Generated, _) => return Some(Exclusion::Generated),
+        (History::Recovered, History::USED) => {
+            return Some(Exclusion::RecoveredButUnused {
+                source_id: source.id().to_owned(),
+            });
+        }
+        (History::USED, History::Recovered) => {
+            return Some(Exclusion::NotRecovered {
+                source_id: source.id().to_owned(),
+            });
+        }
+        (History::USED, History::USED | History::Generated | History::Empty)
+        | (History::Recovered, History::Recovered | History::Generated | History::Empty) => {}
     }
+    if let Some(evidence) = facts.rollback_evidence() {
+        return Some(Exclusion::RolledBack {
+            evidence: evidence.to_owned(),
+        });
+    }
+    if is_superseded(input, inputs) {
+        return Some(Exclusion::Superseded);
+    }
+    lost_candidacy(input, inputs)
 }
 
 /// Returns whether another input, even a corrupt one or a backup, shows the same server at a later

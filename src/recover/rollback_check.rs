@@ -19,8 +19,8 @@ struct Rollback {
     evidence: String,
 }
 
-/// Records the evidence in [`ServerFacts::set_back`] for each server that the other inputs show to
-/// be rolled back. A server that already has evidence keeps it.
+/// Records the evidence for each server that the other inputs show to be rolled back. A server that
+/// already has evidence keeps it.
 ///
 /// # Errors
 /// Fails if the directories belong to two clusters.
@@ -39,9 +39,8 @@ pub(super) fn mark_rolled_back(inputs: &mut [Input]) -> Result<(), Error> {
     } in rollbacks
     {
         for input in inputs.iter_mut() {
-            let is_affected = is_restart_state(input) && input.facts.id == server_id;
-            if is_affected && !input.facts.is_rolled_back() {
-                input.facts.set_back = Some(evidence.clone());
+            if is_restart_state(input) && input.facts.id == server_id {
+                input.facts.mark_rolled_back(&evidence);
             }
         }
     }
@@ -63,7 +62,7 @@ fn mark_corrupt_heads(inputs: &mut [Input]) {
             && all_blocks
                 .any(|other| !other.in_snapshot && other.is_same_entry(&tip) && *other != tip)
         {
-            inputs[position].facts.damage.push(Damage {
+            inputs[position].facts.corruption_mut().push(Damage {
                 id: FindingId::BlockHashMismatch.code().to_owned(),
                 message: format!("the block at index {} does not match its hash", tip.index),
             });
@@ -76,11 +75,7 @@ fn mark_corrupt_heads(inputs: &mut [Input]) {
 fn newest_directories(inputs: &[Input]) -> Vec<StateDir> {
     let mut newest_by_id: BTreeMap<&str, &Input> = BTreeMap::new();
     for input in inputs {
-        let has_corrupt_head = input
-            .facts
-            .damage
-            .iter()
-            .any(|damage| damage.id == FindingId::BlockHashMismatch.code());
+        let has_corrupt_head = input.facts.has_corruption(FindingId::BlockHashMismatch);
         if !is_restart_state(input) || input.origin != Origin::Directory || has_corrupt_head {
             continue;
         }

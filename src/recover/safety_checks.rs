@@ -110,7 +110,7 @@ fn check_quorum(
     head: &Head,
     clients: &[ObservedClient],
 ) -> Option<Finding> {
-    if coverage.covered {
+    if coverage.has_quorum() {
         return None;
     }
     let uncounted: Vec<&str> = coverage
@@ -157,7 +157,7 @@ fn check_split_brain(
     inputs: &[Input],
     spec: &ClusterSpec,
 ) -> Option<Finding> {
-    if coverage.covered {
+    if coverage.has_quorum() {
         return None;
     }
     let mut lost = Vec::new();
@@ -327,7 +327,7 @@ fn check_inputs_intact(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Findi
     const ID: FindingId = FindingId::RecoverySourceCorrupt;
     let mut findings = Vec::new();
     for input in inputs {
-        let Some(first) = input.facts.damage.first() else {
+        let Some(first) = input.facts.corruption().first() else {
             continue;
         };
         let cause = format!("{} ({})", first.message, first.id);
@@ -344,9 +344,11 @@ fn check_inputs_intact(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Findi
             )
             .hint("no action is needed if the other inputs are a quorum")
         };
-        if is_salvaged(input)
+        if is_incomplete_salvage(input)
             && !inputs.iter().any(|other| {
-                other.facts.id == input.facts.id && !other.facts.is_intact() && !is_salvaged(other)
+                other.facts.id == input.facts.id
+                    && !other.facts.is_intact()
+                    && !is_incomplete_salvage(other)
             })
         {
             finding = finding.hint(
@@ -360,9 +362,8 @@ fn check_inputs_intact(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Findi
 }
 
 /// Returns whether `salvage` wrote the input, and may have left entries out.
-fn is_salvaged(input: &Input) -> bool {
-    let id = FindingId::SalvagedState.code();
-    input.facts.damage.iter().any(|damage| damage.id == id)
+fn is_incomplete_salvage(input: &Input) -> bool {
+    input.facts.has_corruption(FindingId::SalvagedState)
 }
 
 /// Refuses a stored head whose content does not match its block hash (RECOVER-005).

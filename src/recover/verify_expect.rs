@@ -18,7 +18,7 @@ pub fn compare_with_plan(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>
     for node in nodes {
         let finding = match applied_state(plan, node)? {
             AppliedState::Planned => continue,
-            AppliedState::GoneOn => Finding::note(
+            AppliedState::USED_SINCE_PLAN => Finding::note(
                 FindingId::StateUsedSincePlan,
                 "the server has been used, and its state is consistent with the plan. The planned \
                  head cannot be checked after Raft has compacted the block that follows it",
@@ -42,12 +42,13 @@ pub fn compare_with_plan(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>
 /// Returns whether the server's log is newer than the source's log, and than its own log when the
 /// plan was created.
 fn has_advanced_without_plan(plan: &PlanFile, node: &Node) -> bool {
+    let source = plan.source_server();
     let newest_known = plan
         .inputs
         .iter()
         .filter(|input| input.facts.id == node.id)
         .filter_map(|input| input.facts.last_log_id())
-        .fold((plan.base.term, plan.base.index), Ord::max);
+        .fold((source.term, source.index), Ord::max);
     let (index, term) = node.last();
     let has_advanced = (term, index) > newest_known;
     // State that has reached the plan's term may descend from the plan, with a part of it missing.
@@ -71,11 +72,12 @@ fn matches_any_planned_server(plan: &PlanFile, node: &Node) -> Result<bool, Erro
 }
 
 fn advanced_finding(plan: &PlanFile, node: &Node) -> Finding {
+    let source = plan.source_server();
     let (index, term) = node.last();
     let message = format!(
         "the log has advanced to index {index} in term {term}, but the plan was created from a \
          log that ends at index {} in term {}",
-        plan.base.index, plan.base.term
+        source.index, source.term
     );
     Finding::error(FindingId::ClusterAdvancedAfterPlan, message)
         .hint("do not apply the plan, because that would discard newer blocks")
@@ -90,7 +92,12 @@ fn difference_finding(difference: &Difference) -> Finding {
         ),
         Difference::Server { .. } => Finding::error(FindingId::ServerNotInPlan, message)
             .hint("do not start this server, because it is not a member of the recovered cluster"),
-        _ => Finding::error(FindingId::PlanNotApplied, message).hint(
+        Difference::NoSnapshot { .. }
+        | Difference::Snapshot { .. }
+        | Difference::Term { .. }
+        | Difference::Log { .. }
+        | Difference::OtherPlan
+        | Difference::Unreadable => Finding::error(FindingId::PlanNotApplied, message).hint(
             "stop the server and apply the plan to it. If its state has changed since the plan \
              was created, create a new plan",
         ),

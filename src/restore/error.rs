@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use crate::cluster::NameError;
 use crate::durable::IoError;
-use crate::raft::ConfigurationError;
+use crate::raft::{ConfigurationError, Server};
 use crate::state::{self, dir};
 use crate::{backup, bolt, durable, head};
 
@@ -95,6 +95,25 @@ pub enum Error {
     /// The execution client is neither at the restored unsafe head nor at its parent.
     #[error("{reason} (nothing was changed)")]
     ClientMismatch { reason: String },
+}
+
+/// Constructors for the variants whose released names do not say what has happened.
+impl Error {
+    pub(super) fn backup_would_be_replaced(backup: PathBuf) -> Error {
+        Error::Inside { backup }
+    }
+
+    pub(super) fn partial_rename(missing: Vec<String>) -> Error {
+        Error::RenameAlone { missing }
+    }
+
+    pub(super) fn unreachable_member(member: &Server, reason: String) -> Error {
+        Error::Unreached {
+            id: member.id.clone(),
+            address: member.address.clone(),
+            reason,
+        }
+    }
 }
 
 impl Error {

@@ -127,7 +127,7 @@ fn refuse_partial_rename(nodes: &[NodeEntry], selected_ids: &[String]) -> Result
         return Ok(());
     }
     missing.sort();
-    Err(Error::RenameAlone { missing })
+    Err(Error::partial_rename(missing))
 }
 
 /// Validates the new names against the latest configuration of every server in the backup.
@@ -161,9 +161,7 @@ fn refuse_nested_paths(backup: &Path, destinations: &Destinations) -> Result<(),
         targets.dirs()
     };
     if durable::is_within(backup, moved_dirs.iter().map(StateDir::path)).map_err(inspect_error)? {
-        return Err(Error::Inside {
-            backup: backup.to_owned(),
-        });
+        return Err(Error::backup_would_be_replaced(backup.to_owned()));
     }
     Ok(())
 }

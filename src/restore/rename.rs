@@ -134,11 +134,7 @@ impl Rename {
         if !self.addresses.is_empty()
             && let Some((member, reason)) = unreachable_members(renamed).next()
         {
-            return Err(Error::Unreached {
-                id: member.id.clone(),
-                address: member.address.clone(),
-                reason: reason.to_string(),
-            });
+            return Err(Error::unreachable_member(member, reason.to_string()));
         }
         Ok(())
     }

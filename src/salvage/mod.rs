@@ -87,6 +87,16 @@ pub struct Salvaged {
 }
 
 impl Salvaged {
+    /// Returns the corruption that was found in the databases.
+    pub(crate) fn corruption(&self) -> &[Finding] {
+        &self.damage
+    }
+
+    /// Returns the possible losses of entries, terms or votes.
+    pub(crate) fn possible_losses(&self) -> &[Finding] {
+        &self.doubts
+    }
+
     /// Returns the mark that records this salvage in the new directory.
     fn to_mark(&self) -> SalvageMark {
         let possible_losses = self

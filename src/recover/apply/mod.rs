@@ -83,6 +83,11 @@ pub enum ServerOutcome {
     GoneOn,
 }
 
+impl ServerOutcome {
+    /// [`ServerOutcome::GoneOn`], under the name that this crate uses.
+    pub(crate) const USED_SINCE_PLAN: ServerOutcome = ServerOutcome::GoneOn;
+}
+
 /// The result of applying a plan.
 #[derive(Debug)]
 pub struct ApplyOutcome {
@@ -321,10 +326,7 @@ fn refuse_lost_state(servers: &[TargetServer]) -> Result<(), Error> {
     let used = servers.iter().find(|server| server.was_used_since_plan());
     let empty = servers.iter().find(|server| !server.has_state);
     match (used, empty) {
-        (Some(used), Some(empty)) => Err(Error::Forgotten {
-            id: empty.id.clone(),
-            other: used.id.clone(),
-        }),
+        (Some(used), Some(empty)) => Err(Error::state_lost(empty.id.clone(), used.id.clone())),
         _ => Ok(()),
     }
 }

@@ -100,7 +100,7 @@ pub(super) fn find_difference(
         ..Node::load(dir, CheckLevel::Pages)?
     };
     Ok(match applied_state(file, &node)? {
-        AppliedState::Planned | AppliedState::GoneOn => None,
+        AppliedState::Planned | AppliedState::USED_SINCE_PLAN => None,
         AppliedState::Other(difference) => Some(difference),
     })
 }

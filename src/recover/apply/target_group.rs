@@ -39,7 +39,7 @@ impl TargetServer {
 
     /// Returns whether the server has started from the planned state, and has been used since.
     pub(super) fn was_used_since_plan(&self) -> bool {
-        self.outcome == ServerOutcome::GoneOn
+        self.outcome == ServerOutcome::USED_SINCE_PLAN
     }
 }
 
@@ -204,7 +204,7 @@ impl TargetGroup {
         };
         match applied_state(file, &node)? {
             AppliedState::Planned => return Ok(ServerOutcome::Unchanged),
-            AppliedState::GoneOn => return Ok(ServerOutcome::GoneOn),
+            AppliedState::USED_SINCE_PLAN => return Ok(ServerOutcome::USED_SINCE_PLAN),
             AppliedState::Other(_) => {}
         }
 
@@ -218,19 +218,12 @@ impl TargetGroup {
             .filter(|input| input.facts.id == id)
             .map(|input| &input.facts.sha256)
             .collect();
-        // The plan was created without this server's state.
+        // State that the plan has not seen may hold blocks that it would discard without a word.
         if input_hashes.is_empty() {
-            return Err(Error::Unseen {
-                id: id.to_owned(),
-                path,
-            });
+            return Err(Error::not_an_input(id.to_owned(), path));
         }
-        // The state has changed since the plan read it.
         if !input_hashes.contains(&&current_hash) {
-            return Err(Error::RanAgain {
-                id: id.to_owned(),
-                path,
-            });
+            return Err(Error::changed_since_plan(id.to_owned(), path));
         }
         Ok(ServerOutcome::Written)
     }

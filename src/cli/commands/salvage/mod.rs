@@ -115,7 +115,13 @@ impl Options {
         for recovery in &salvaged.recovered {
             report_interrupted_replacement(recovery);
         }
-        set_quiet_findings(salvaged.damage.iter().chain(&salvaged.doubts), "");
+        set_quiet_findings(
+            salvaged
+                .corruption()
+                .iter()
+                .chain(salvaged.possible_losses()),
+            "",
+        );
         self.format
             .print(
                 || text::render(&salvaged, self.state_dir.path(), mode),

@@ -17,16 +17,16 @@ pub(super) fn render(salvaged: &Salvaged, original: &Path, mode: RunMode) -> Str
         detail_fields(salvaged, mode),
         entry_table(&salvaged.entries),
     ];
-    if !salvaged.damage.is_empty() {
+    if !salvaged.corruption().is_empty() {
         sections.push(findings_section(
             "Problems in the original files",
-            &salvaged.damage,
+            salvaged.corruption(),
         ));
     }
-    if !salvaged.doubts.is_empty() {
+    if !salvaged.possible_losses().is_empty() {
         sections.push(findings_section(
             "Effects on the salvaged state",
-            &salvaged.doubts,
+            salvaged.possible_losses(),
         ));
     }
     if let Some(replaced) = &salvaged.replaced {
@@ -45,7 +45,10 @@ fn outcome_line(salvaged: &Salvaged, mode: RunMode) -> String {
         RunMode::Real => "salvaged",
         RunMode::DryRun => "a run without --dry-run would salvage",
     };
-    if salvaged.nothing_lost && salvaged.damage.is_empty() && salvaged.doubts.is_empty() {
+    if salvaged.nothing_lost
+        && salvaged.corruption().is_empty()
+        && salvaged.possible_losses().is_empty()
+    {
         result_line(
             ResultWord::Ok,
             &format!("{verb} all data of server {id}. No corruption was found."),

@@ -242,6 +242,10 @@ fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
 
 /// Converts an error to a failure, with the details and the next step that the command line adds.
 fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
+    if let Some((id, path)) = error.changed_server() {
+        let hint = changed_state_hint(id, path, directory);
+        return Failure::from(error).hint(hint);
+    }
     match &error {
         recover::Error::Refused {
             refused_by,
@@ -252,10 +256,6 @@ fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
         }
         recover::Error::ExecutionClient { reason } => {
             Failure::new(anyhow!("--execution-rpc: {reason}"))
-        }
-        recover::Error::RanAgain { id, path } => {
-            let hint = changed_state_hint(id, path, directory);
-            Failure::from(error).hint(hint)
         }
         _ => error.into(),
     }

@@ -57,7 +57,7 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
 
     if servers
         .iter()
-        .any(|(_, change)| *change == ServerOutcome::GoneOn)
+        .any(|(_, change)| *change == ServerOutcome::USED_SINCE_PLAN)
     {
         sections.push(paragraph(
             "The planned head cannot be checked after Raft has compacted the block that follows \
@@ -75,7 +75,7 @@ pub(super) fn render(options: &Options, outcome: &ApplyReport<'_>) -> String {
     // If every server has already been started on the recovered state, no steps remain.
     if servers
         .iter()
-        .all(|(_, change)| *change == ServerOutcome::GoneOn)
+        .all(|(_, change)| *change == ServerOutcome::USED_SINCE_PLAN)
     {
         return sections.join("\n");
     }
@@ -97,7 +97,9 @@ fn describe_change(change: ServerOutcome, options: &Options) -> &'static str {
         ServerOutcome::Written if options.dry_run => "would be written",
         ServerOutcome::Written => "written and verified",
         ServerOutcome::Unchanged => "unchanged (already has the planned state)",
-        ServerOutcome::GoneOn => "unchanged (has been used, and is consistent with this plan)",
+        ServerOutcome::USED_SINCE_PLAN => {
+            "unchanged (has been used, and is consistent with this plan)"
+        }
     }
 }
 

@@ -291,14 +291,14 @@ impl Options {
             .fetch_latest()?
             .map(|head| ExecutionClient { head });
         if let Some(block) = self.head {
-            return Ok((HeadChoice::Base(Some(block.into())), client));
+            return Ok((HeadChoice::stored(Some(block.into())), client));
         }
         let choice = match head_options.load()? {
             Some(given) => HeadChoice::Given {
                 bytes: given.bytes,
                 source,
             },
-            None => HeadChoice::Base(None),
+            None => HeadChoice::stored(None),
         };
         Ok((choice, client))
     }

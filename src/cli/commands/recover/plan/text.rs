@@ -75,7 +75,7 @@ fn headline(planned: &PlanOutcome, output: Option<&Path>) -> String {
 /// Names the source server and the missing members, and explains if a more recent log was passed
 /// over.
 fn source_line(file: &PlanFile) -> String {
-    let source = &file.base;
+    let source = file.source_server();
     let mut line = format!(
         "Source: {} (last index {} in term {}).",
         source.id, source.index, source.term
