@@ -22,10 +22,10 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The state of all servers before a handover.
 #[derive(Debug)]
 pub(crate) struct InitialState {
-    pub(super) from: OpNodeState,
-    pub(super) to: OpNodeState,
+    pub(super) from: OpNodeFacts,
+    pub(super) to: OpNodeFacts,
     /// The op-conductors, in the order of [`Nodes::conductors`].
-    pub(super) conductors: Vec<ConductorState>,
+    pub(super) conductors: Vec<ConductorFacts>,
 }
 
 /// One of the two sides of a handover: an op-node, and its cluster of op-conductors if it has one.
@@ -39,7 +39,7 @@ pub(super) enum Side {
 
 /// The state that an op-node reports.
 #[derive(Debug)]
-pub(super) struct OpNodeState {
+pub(super) struct OpNodeFacts {
     pub(super) url: String,
     pub(super) program: NodeProgram,
     /// Whether the op-node is an active sequencer.
@@ -58,7 +58,7 @@ pub(super) struct OpNodeState {
     pub(super) start_obstacle: Option<StartObstacle>,
 }
 
-impl OpNodeState {
+impl OpNodeFacts {
     pub(super) fn start_rejection(&self) -> Option<StartRejection> {
         Some(self.start_obstacle.as_ref()?.rejection)
     }
@@ -74,7 +74,7 @@ pub(super) struct StartObstacle {
 
 /// The state that an op-conductor reports.
 #[derive(Debug)]
-pub(super) struct ConductorState {
+pub(super) struct ConductorFacts {
     pub(super) url: String,
     /// The `host:port` of its URL.
     pub(super) rpc_address: String,
@@ -130,7 +130,7 @@ impl InitialState {
     ///
     /// If both op-nodes have an op-conductor, the new cluster consists of those that report the
     /// same members as the first op-conductor, and were not assigned to the old cluster.
-    pub(super) fn side_of(&self, conductor: &ConductorState) -> Side {
+    pub(super) fn side_of(&self, conductor: &ConductorFacts) -> Side {
         if !self.from.has_conductor {
             return Side::New;
         }
@@ -158,7 +158,7 @@ impl InitialState {
     }
 
     /// Returns the op-conductors of one side.
-    pub(super) fn cluster(&self, side: Side) -> Vec<&ConductorState> {
+    pub(super) fn cluster(&self, side: Side) -> Vec<&ConductorFacts> {
         self.conductors
             .iter()
             .filter(|conductor| self.side_of(conductor) == side)
@@ -188,7 +188,7 @@ impl InitialState {
 
     /// Returns whether `node` should yield to `other`. The network receives the blocks of the
     /// sequencer whose op-conductor is the leader.
-    fn is_superseded(&self, node: &OpNodeState, other: &OpNodeState) -> bool {
+    fn is_superseded(&self, node: &OpNodeFacts, other: &OpNodeFacts) -> bool {
         let own_conductor_is_follower = node.start_rejection() == Some(StartRejection::NotLeader);
         let first_conductor_is_leader = self
             .conductors
@@ -223,7 +223,7 @@ fn check_distinct_servers(nodes: &Nodes) -> Result<(), Error> {
 }
 
 /// Queries an op-node for everything but its start obstacle.
-fn query_op_node(node: &OpNode) -> Result<OpNodeState, Error> {
+fn query_op_node(node: &OpNode) -> Result<OpNodeFacts, Error> {
     let client = node.client();
     // The admin methods come first, because they are the ones that may be disabled.
     let is_active = client
@@ -237,7 +237,7 @@ fn query_op_node(node: &OpNode) -> Result<OpNodeState, Error> {
         .as_ref()
         .is_some_and(|peer| leads_to_own_host(node.endpoint(), peer));
 
-    Ok(OpNodeState {
+    Ok(OpNodeFacts {
         url: node.to_string(),
         program: client.program(),
         is_active,
@@ -269,7 +269,7 @@ fn leads_to_own_host(endpoint: &Endpoint, peer: &PeerInfo) -> bool {
 /// `None` means that no obstacle is known. It does not prove that a real start will succeed.
 fn find_obstacle_by_trial_start(
     node: &OpNode,
-    state: &OpNodeState,
+    state: &OpNodeFacts,
 ) -> Result<Option<StartObstacle>, Error> {
     // Only op-node is tried, because some releases of kona-node start on any hash.
     if state.program != NodeProgram::OpNode {
@@ -303,7 +303,7 @@ fn find_obstacle_by_trial_start(
 }
 
 /// Queries an op-conductor, and through it its op-node and its execution client.
-fn query_conductor(conductor: &Conductor) -> Result<ConductorState, RpcError> {
+fn query_conductor(conductor: &Conductor) -> Result<ConductorFacts, RpcError> {
     let client = conductor.client();
     let is_leader = client.is_leader()?;
     let leader_id = client.leader_id()?.unwrap_or_default();
@@ -313,7 +313,7 @@ fn query_conductor(conductor: &Conductor) -> Result<ConductorState, RpcError> {
     // A follower refuses to proxy calls.
     let proxy = is_leader.then_some(client);
 
-    Ok(ConductorState {
+    Ok(ConductorFacts {
         url: conductor.to_string(),
         rpc_address: conductor.endpoint().host_and_port(),
         is_declared_old: conductor.is_declared_old,

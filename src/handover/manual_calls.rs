@@ -18,7 +18,7 @@ pub(crate) struct ManualCalls<'a> {
 }
 
 /// The server that a command calls.
-struct Target<'a> {
+struct CallTarget<'a> {
     endpoint: Option<&'a Endpoint>,
     /// The shell variable for the URL, if the URL cannot be shown.
     variable: &'static str,
@@ -63,7 +63,7 @@ impl<'a> ManualCalls<'a> {
     }
 
     /// Returns the server that is displayed as `url`.
-    fn find_target(&self, url: &str) -> Target<'a> {
+    fn find_target(&self, url: &str) -> CallTarget<'a> {
         let mut endpoint = None;
         if let Some(nodes) = self.nodes {
             for (node, variable, flag) in [
@@ -71,7 +71,7 @@ impl<'a> ManualCalls<'a> {
                 (&nodes.to, "TO_URL", "--to"),
             ] {
                 if node.to_string() == url {
-                    return Target {
+                    return CallTarget {
                         endpoint: Some(node.endpoint()),
                         variable,
                         description: format!("in {flag}"),
@@ -84,7 +84,7 @@ impl<'a> ManualCalls<'a> {
                 .find(|conductor| conductor.to_string() == url);
             endpoint = conductor.map(Conductor::endpoint);
         }
-        Target {
+        CallTarget {
             endpoint,
             variable: "RPC_URL",
             description: format!("of the server at {}", one_line(url)),

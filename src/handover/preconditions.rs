@@ -2,7 +2,7 @@
 //! done.
 
 use super::Error;
-use super::initial_state::{ConductorState, InitialState, Side};
+use super::initial_state::{ConductorFacts, InitialState, Side};
 use crate::raft::Server;
 use crate::rpc::{NodeProgram, StartRejection};
 
@@ -62,7 +62,7 @@ impl InitialState {
     /// cluster that counted as new would be resumed, and could start a second sequencer.
     fn check_clusters_are_distinguishable(
         &self,
-        new_cluster: &[&ConductorState],
+        new_cluster: &[&ConductorFacts],
     ) -> Result<(), Error> {
         if new_cluster
             .iter()
@@ -114,7 +114,7 @@ impl InitialState {
 
     /// Checks that the new leader reports the state of its sequencer, unless the new node is
     /// op-node. Nothing else shows that the blocks of another program reach Raft.
-    fn check_leader_can_confirm(&self, new_cluster: &[&ConductorState]) -> Result<(), Error> {
+    fn check_leader_can_confirm(&self, new_cluster: &[&ConductorFacts]) -> Result<(), Error> {
         if self.to.program != NodeProgram::OpNode
             && let Some(leader) = new_cluster.first()
             && leader.is_sequencer_active.is_none()
@@ -200,7 +200,7 @@ impl InitialState {
     /// one, they must belong to different clusters.
     fn check_conductors_match_op_nodes(
         &self,
-        old_cluster: &[&ConductorState],
+        old_cluster: &[&ConductorFacts],
         work: RemainingWork,
     ) -> Result<(), Error> {
         let InitialState {
@@ -237,7 +237,7 @@ impl InitialState {
 }
 
 /// Rejects a second leader in one cluster, which usually is the first one under another URL.
-fn check_single_leader(cluster: &[&ConductorState]) -> Result<(), Error> {
+fn check_single_leader(cluster: &[&ConductorFacts]) -> Result<(), Error> {
     let mut leaders = cluster.iter().filter(|conductor| conductor.is_leader);
     if let Some(second_leader) = leaders.nth(1) {
         return Err(Error::duplicate_conductor(second_leader.url.clone()));
@@ -247,7 +247,7 @@ fn check_single_leader(cluster: &[&ConductorState]) -> Result<(), Error> {
 
 /// Checks that each op-conductor can query its execution client. One that cannot could become the
 /// leader, but could not start its sequencer.
-fn check_execution_clients(cluster: &[&ConductorState]) -> Result<(), Error> {
+fn check_execution_clients(cluster: &[&ConductorFacts]) -> Result<(), Error> {
     for conductor in cluster {
         if let Some(cause) = &conductor.execution_client_error {
             return Err(Error::execution_client_unreachable(cause.clone()));
@@ -258,7 +258,7 @@ fn check_execution_clients(cluster: &[&ConductorState]) -> Result<(), Error> {
 
 /// Checks that as many op-conductors of the old cluster are listed as it has members. One that is
 /// left out is not paused, and could start a second sequencer.
-fn check_no_member_is_omitted(old_cluster: &[&ConductorState]) -> Result<(), Error> {
+fn check_no_member_is_omitted(old_cluster: &[&ConductorFacts]) -> Result<(), Error> {
     let Some(first) = old_cluster.first() else {
         return Ok(());
     };
@@ -271,7 +271,7 @@ fn check_no_member_is_omitted(old_cluster: &[&ConductorState]) -> Result<(), Err
 
 /// Checks that the first op-conductor is the leader, that a quorum follows it, and that all report
 /// healthy sequencers. Without such a quorum, op-node cannot commit its blocks.
-fn check_cluster_can_commit(cluster: &[&ConductorState], work: RemainingWork) -> Result<(), Error> {
+fn check_cluster_can_commit(cluster: &[&ConductorFacts], work: RemainingWork) -> Result<(), Error> {
     let [leader, followers @ ..] = cluster else {
         return Ok(());
     };
@@ -307,7 +307,7 @@ fn check_cluster_can_commit(cluster: &[&ConductorState], work: RemainingWork) ->
 ///
 /// A follower does not report its own id. Every nonvoter of the cluster is therefore assumed to be
 /// among the listed op-conductors, unless the hosts in the URLs identify more voters.
-fn count_known_voters(leader: &ConductorState, cluster: &[&ConductorState]) -> usize {
+fn count_known_voters(leader: &ConductorFacts, cluster: &[&ConductorFacts]) -> usize {
     let members = &leader.members;
     let nonvoter_count = members.servers.len() - members.voters().count();
     let identified_count = members
@@ -319,7 +319,7 @@ fn count_known_voters(leader: &ConductorState, cluster: &[&ConductorState]) -> u
 
 /// Returns whether the URL of a follower names the host of `member`, and no other member is on that
 /// host.
-fn is_listed_follower(member: &Server, cluster: &[&ConductorState]) -> bool {
+fn is_listed_follower(member: &Server, cluster: &[&ConductorFacts]) -> bool {
     let host = host_of(&member.address);
     cluster.iter().any(|conductor| {
         let members_on_host = conductor
@@ -339,7 +339,7 @@ fn host_of(address: &str) -> &str {
 }
 
 /// Checks that an op-conductor is the leader. The error names the actual leader, if there is one.
-fn check_is_leader(conductor: &ConductorState) -> Result<(), Error> {
+fn check_is_leader(conductor: &ConductorFacts) -> Result<(), Error> {
     if conductor.is_leader {
         return Ok(());
     }
@@ -360,15 +360,15 @@ mod tests {
 
     use super::*;
     use crate::handover::ManualCalls;
-    use crate::handover::initial_state::OpNodeState;
+    use crate::handover::initial_state::OpNodeFacts;
     use crate::payload::Hash;
     use crate::raft::Suffrage;
     use crate::rpc::{Block, Chain};
 
     /// Returns a stopped op-node without an op-conductor. Its block and chain are arbitrary, but
     /// the same for all op-nodes.
-    fn op_node(url: &str) -> OpNodeState {
-        OpNodeState {
+    fn op_node(url: &str) -> OpNodeFacts {
+        OpNodeFacts {
             url: url.to_owned(),
             program: NodeProgram::OpNode,
             is_active: false,
@@ -388,13 +388,13 @@ mod tests {
     }
 
     /// Returns a paused, healthy op-conductor whose URL is its id.
-    fn conductor(id: &str, leader_id: &str, member_ids: &[&str]) -> ConductorState {
+    fn conductor(id: &str, leader_id: &str, member_ids: &[&str]) -> ConductorFacts {
         let members = member_ids.iter().map(|id| Server {
             suffrage: Suffrage::Voter,
             id: (*id).to_owned(),
             address: format!("{id}:1"),
         });
-        ConductorState {
+        ConductorFacts {
             url: id.to_owned(),
             rpc_address: format!("{id}:8547"),
             is_declared_old: false,
@@ -415,11 +415,11 @@ mod tests {
     fn migration_state() -> InitialState {
         let members = ["a", "b", "c"];
         InitialState {
-            from: OpNodeState {
+            from: OpNodeFacts {
                 is_active: true,
                 ..op_node("old")
             },
-            to: OpNodeState {
+            to: OpNodeFacts {
                 has_conductor: true,
                 ..op_node("new")
             },

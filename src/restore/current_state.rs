@@ -41,12 +41,12 @@ pub(super) struct CurrentServer {
     /// The reason why the state cannot be read completely. Missing state is not unreadable.
     pub(super) unreadable_reason: Option<String>,
     /// The highest block and the last block. They differ after a reorg.
-    pub(super) tips: Vec<Tip>,
+    pub(super) tips: Vec<ChainTip>,
 }
 
 /// A block at which a server's chain ends.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Tip {
+pub(super) struct ChainTip {
     pub(super) block: Head,
     /// The index of its entry, or `None` if the block was found by searching corrupt state.
     pub(super) index: Option<Index>,
@@ -207,7 +207,7 @@ impl CurrentServer {
                 && let Some(block) = block_head(entry)
             {
                 ancestry.insert(&block);
-                last = Some(Tip {
+                last = Some(ChainTip {
                     block,
                     index: Some(entry.index),
                 });
@@ -217,7 +217,7 @@ impl CurrentServer {
             Ok(mut node) => {
                 // The directory that was read may have another name than the server.
                 name.clone_into(&mut node.id);
-                server.tips.extend(node.head.map(|stored| Tip {
+                server.tips.extend(node.head.map(|stored| ChainTip {
                     block: stored.head,
                     index: Some(Index(stored.index)),
                 }));
@@ -253,7 +253,7 @@ impl CurrentServer {
         if let Some(block) = blocks.into_iter().max_by_key(|block| block.number)
             && self.tips.iter().all(|tip| tip.block.number < block.number)
         {
-            self.tips.push(Tip { block, index: None });
+            self.tips.push(ChainTip { block, index: None });
         }
     }
 

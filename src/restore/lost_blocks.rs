@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 
-use super::current_state::{CurrentCluster, CurrentServer, Tip};
+use super::current_state::{ChainTip, CurrentCluster, CurrentServer};
 use crate::payload::{Ancestry, Head, Relation};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId};
@@ -17,7 +17,7 @@ use crate::state::entries::{self, Entries, block_head};
 
 /// The effect of a restore on a block, from the best case to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Fate {
+enum BlockOutcome {
     Kept,
     /// The restored unsafe head is higher, but the blocks in between are in no log.
     Unknown,
@@ -26,7 +26,7 @@ enum Fate {
 
 /// Blocks of one branch that the restore would discard.
 struct LostBranch<'a> {
-    tip: Tip,
+    tip: ChainTip,
     /// The unsafe head that takes their place.
     restored_head: Option<Head>,
     servers: BTreeSet<&'a str>,
@@ -39,7 +39,7 @@ pub(super) fn check_blocks_kept(
     peers: &[CurrentServer],
     restored: &[Node],
 ) -> Vec<Finding> {
-    let mut tips: Vec<(&str, Tip)> = Vec::new();
+    let mut tips: Vec<(&str, ChainTip)> = Vec::new();
     for server in current.servers.iter().chain(peers) {
         tips.extend(server.tips.iter().map(|tip| (server.name.as_str(), *tip)));
     }
@@ -60,10 +60,12 @@ pub(super) fn check_blocks_kept(
     let mut lost: Vec<LostBranch<'_>> = Vec::new();
     let mut unchecked = None;
     for (server, tip) in tips {
-        match fate_in_cluster(server, &tip, restored, &ancestry) {
-            (Fate::Kept, _) => {}
-            (Fate::Unknown, _) => unchecked = unchecked.or(Some((server, tip.block.number))),
-            (Fate::Lost, restored_head) => {
+        match outcome_in_cluster(server, &tip, restored, &ancestry) {
+            (BlockOutcome::Kept, _) => {}
+            (BlockOutcome::Unknown, _) => {
+                unchecked = unchecked.or(Some((server, tip.block.number)));
+            }
+            (BlockOutcome::Lost, restored_head) => {
                 let same_branch = lost.iter_mut().find(|branch| {
                     let relation = ancestry.relation(&tip.block, &branch.tip.block);
                     matches!(relation, Relation::Same | Relation::Ancestor)
@@ -95,16 +97,16 @@ pub(super) fn check_blocks_kept(
     findings
 }
 
-/// Returns the fate of a block of `server`, and the restored unsafe head that decides it.
+/// Returns the outcome of a block of `server`, and the restored unsafe head that decides it.
 ///
 /// Unless the same server keeps the block, a majority of the voters must. The others could
 /// otherwise elect a leader that lacks it.
-fn fate_in_cluster(
+fn outcome_in_cluster(
     server: &str,
-    tip: &Tip,
+    tip: &ChainTip,
     restored: &[Node],
     ancestry: &Ancestry,
-) -> (Fate, Option<Head>) {
+) -> (BlockOutcome, Option<Head>) {
     let newest = restored.iter().max_by_key(|node| {
         let (index, term) = node.last();
         (term, index)
@@ -118,45 +120,45 @@ fn fate_in_cluster(
         .iter()
         .any(|node| voter_ids.contains(node.id.as_str()));
 
-    let mut fates = Vec::new();
+    let mut outcomes = Vec::new();
     for node in restored {
-        let fate = fate_on_server(tip, node, ancestry);
+        let outcome = outcome_on_server(tip, node, ancestry);
         let head = node.head.map(|stored| stored.head);
-        if fate == Fate::Kept && node.id == server {
-            return (fate, head);
+        if outcome == BlockOutcome::Kept && node.id == server {
+            return (outcome, head);
         }
         if !has_voter || voter_ids.contains(node.id.as_str()) {
-            fates.push((fate, head));
+            outcomes.push((outcome, head));
         }
     }
     // A majority does at least as well as the server in the middle.
-    fates.sort_by_key(|(fate, head)| (*fate, Reverse(head.map(|head| head.number))));
-    fates
-        .get(fates.len() / 2)
+    outcomes.sort_by_key(|(outcome, head)| (*outcome, Reverse(head.map(|head| head.number))));
+    outcomes
+        .get(outcomes.len() / 2)
         .copied()
-        .unwrap_or((Fate::Lost, None))
+        .unwrap_or((BlockOutcome::Lost, None))
 }
 
-fn fate_on_server(tip: &Tip, restored: &Node, ancestry: &Ancestry) -> Fate {
+fn outcome_on_server(tip: &ChainTip, restored: &Node, ancestry: &Ancestry) -> BlockOutcome {
     let head = match restored.head {
         Some(stored) if stored.head.number >= tip.block.number => stored.head,
-        _ => return Fate::Lost,
+        _ => return BlockOutcome::Lost,
     };
     match ancestry.relation(&tip.block, &head) {
-        Relation::Same | Relation::Ancestor => Fate::Kept,
+        Relation::Same | Relation::Ancestor => BlockOutcome::Kept,
         // The restored log continues the current one. A reorg in it is not the restore's doing.
-        _ if has_same_entry(restored, tip) => Fate::Kept,
-        Relation::Unknown => Fate::Unknown,
-        Relation::Diverged | Relation::Descendant => Fate::Lost,
+        _ if has_same_entry(restored, tip) => BlockOutcome::Kept,
+        Relation::Unknown => BlockOutcome::Unknown,
+        Relation::Diverged | Relation::Descendant => BlockOutcome::Lost,
     }
 }
 
 /// Returns whether the log of `restored` could show if, or where, its chain leaves that of `tip`.
-fn needs_links(tip: &Tip, restored: &Node, ancestry: &Ancestry) -> bool {
-    match fate_on_server(tip, restored, ancestry) {
-        Fate::Kept => false,
-        Fate::Unknown => true,
-        Fate::Lost => restored.head.is_some_and(|stored| {
+fn needs_links(tip: &ChainTip, restored: &Node, ancestry: &Ancestry) -> bool {
+    match outcome_on_server(tip, restored, ancestry) {
+        BlockOutcome::Kept => false,
+        BlockOutcome::Unknown => true,
+        BlockOutcome::Lost => restored.head.is_some_and(|stored| {
             ancestry.relation(&tip.block, &stored.head) == Relation::Diverged
         }),
     }
@@ -176,7 +178,7 @@ fn add_links(restored: &Node, ancestry: &mut Ancestry) {
     }
 }
 
-fn has_same_entry(restored: &Node, tip: &Tip) -> bool {
+fn has_same_entry(restored: &Node, tip: &ChainTip) -> bool {
     tip.index
         .is_some_and(|index| matches!(log_contains_block(restored, index, &tip.block), Ok(true)))
 }

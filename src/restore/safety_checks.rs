@@ -384,9 +384,9 @@ impl StagedRestore<'_> {
         let mut changed_ids = Vec::new();
         for server in &self.current.servers {
             match undo.status(&server.name) {
-                ServerStatus::Unchanged => {}
-                ServerStatus::Changed => changed_ids.push(server.name.as_str()),
-                ServerStatus::ReplacedAgain | ServerStatus::Unknown => {
+                UndoStatus::Unchanged => {}
+                UndoStatus::Changed => changed_ids.push(server.name.as_str()),
+                UndoStatus::ReplacedAgain | UndoStatus::Unknown => {
                     // No other check compares a term or a vote with the absence of any state.
                     if server.readable().is_some() && self.staged.server(&server.name).is_none() {
                         findings.push(state_removed_finding(&server.name));
@@ -478,14 +478,14 @@ fn find_leader_of_restored_servers(plan: &RestorePlan) -> Option<OtherLeader> {
 #[derive(Debug, Default)]
 pub(super) struct UndoEvidence {
     /// Every server of the replacement by its id, including those that this undo does not restore.
-    pub(super) servers: BTreeMap<String, ServerStatus>,
+    pub(super) servers: BTreeMap<String, UndoStatus>,
     pub(super) defects: Vec<UndoDefect>,
     pub(super) has_record: bool,
 }
 
 /// The relation of a server's current state to the state that the replacement left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ServerStatus {
+pub(super) enum UndoStatus {
     /// The state is the one that the replacement left.
     Unchanged,
     /// Later commands have replaced the state, and their records show that the server has not run.
@@ -507,7 +507,7 @@ impl UndoEvidence {
     /// Returns whether the old state is complete, and no server has changed since the replacement.
     fn is_lossless(&self) -> bool {
         let mut statuses = self.servers.values();
-        self.defects.is_empty() && statuses.all(|status| *status == ServerStatus::Unchanged)
+        self.defects.is_empty() && statuses.all(|status| *status == UndoStatus::Unchanged)
     }
 
     /// Returns whether a record, and not only an estimate, shows that the undo is lossless.
@@ -515,11 +515,8 @@ impl UndoEvidence {
         self.has_record && self.is_lossless()
     }
 
-    pub(super) fn status(&self, id: &str) -> ServerStatus {
-        self.servers
-            .get(id)
-            .copied()
-            .unwrap_or(ServerStatus::Unknown)
+    pub(super) fn status(&self, id: &str) -> UndoStatus {
+        self.servers.get(id).copied().unwrap_or(UndoStatus::Unknown)
     }
 }
 

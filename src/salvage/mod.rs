@@ -45,7 +45,7 @@ use serde::Serialize;
 
 pub use self::entry_ranges::Origin;
 use self::output::SalvageOutput;
-use self::pipeline::StagedState;
+use self::pipeline::StagedSalvage;
 pub(crate) use self::truncate_log::cut_log_in_mode;
 #[doc(hidden)]
 pub use self::truncate_log::{CUT_GUARDS, Cut, cut_log};
@@ -224,7 +224,7 @@ pub(crate) fn salvage_in_mode(
         });
     }
 
-    let StagedState {
+    let StagedSalvage {
         salvaged,
         rebuilt_snapshot_file,
     } = pipeline::stage_salvaged_state(which, &mut output, progress)?;

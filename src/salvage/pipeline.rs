@@ -20,7 +20,7 @@ use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::{SALVAGE_FILE, SalvageMark, StateDir, write_stable_store};
 
 /// The result of staging the databases of a server.
-pub(super) struct StagedState {
+pub(super) struct StagedSalvage {
     pub(super) salvaged: Salvaged,
     /// The repaired file of the newest snapshot. It is not staged yet, because snapshots are
     /// written only when the state is copied to another directory.
@@ -91,7 +91,7 @@ pub(super) fn stage_salvaged_state(
     which: WhichLog,
     output: &mut SalvageOutput,
     progress: &dyn Progress,
-) -> Result<StagedState, Error> {
+) -> Result<StagedSalvage, Error> {
     let snapshot = NewestSnapshot::read(&output.source);
     let snapshot_end = snapshot.as_ref().map(NewestSnapshot::last_entry);
     let snapshot_index = snapshot_end.map_or(Index(0), |end| end.index);
@@ -130,7 +130,7 @@ pub(super) fn stage_salvaged_state(
         doubts: possible_losses,
         ..Salvaged::default()
     };
-    Ok(StagedState {
+    Ok(StagedSalvage {
         salvaged,
         rebuilt_snapshot_file: snapshot_check.rebuilt_file,
     })

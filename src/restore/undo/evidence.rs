@@ -2,7 +2,7 @@
 
 use super::{KeptState, Provenance, legacy};
 use crate::durable::{Root, list_replaced_dirs};
-use crate::restore::safety_checks::{ServerStatus, UndoDefect, UndoEvidence};
+use crate::restore::safety_checks::{UndoDefect, UndoEvidence, UndoStatus};
 use crate::state::fingerprint::StateFingerprint;
 use crate::state::replacement_record::{ReplacementRecord, ServerRecord, is_replaced_by};
 use crate::state::{PathKind, ReplacementTargets};
@@ -57,12 +57,12 @@ fn server_status(
     server: &ServerRecord,
     current: &StateFingerprint,
     all_records: &[ServerRecord],
-) -> ServerStatus {
+) -> UndoStatus {
     if !current.has_database() || !current.is_complete() {
-        return ServerStatus::Unknown;
+        return UndoStatus::Unknown;
     }
     if *current == server.after {
-        return ServerStatus::Unchanged;
+        return UndoStatus::Unchanged;
     }
 
     // Follow the replacements that began exactly where an earlier one ended. The server has not run
@@ -79,9 +79,9 @@ fn server_status(
         unused_states.push(&remaining.swap_remove(position).after);
     }
     if unused_states.contains(&current) {
-        ServerStatus::ReplacedAgain
+        UndoStatus::ReplacedAgain
     } else {
-        ServerStatus::Changed
+        UndoStatus::Changed
     }
 }
 

@@ -16,7 +16,7 @@ use crate::durable::{
 };
 use crate::raft::{Index, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, Term};
 use crate::restore::Error;
-use crate::restore::safety_checks::ServerStatus;
+use crate::restore::safety_checks::UndoStatus;
 use crate::state::entries::Entries;
 use crate::state::fingerprint::STATE_PARTS;
 use crate::state::replacement_record::{Attributes, OldEntry, ReplacedEntry, is_replaced_by};
@@ -169,11 +169,11 @@ fn log_continues(dir: &StateDir, index: Index, term: Term) -> bool {
 
 /// Estimates what has happened to the `current` state since the replacement that left the directory
 /// `kept`.
-pub(super) fn server_status(kept: &Path, current: &StateDir) -> ServerStatus {
+pub(super) fn server_status(kept: &Path, current: &StateDir) -> UndoStatus {
     match has_changed(kept, current) {
-        Some(true) => ServerStatus::Changed,
-        Some(false) => ServerStatus::Unchanged,
-        None => ServerStatus::Unknown,
+        Some(true) => UndoStatus::Changed,
+        Some(false) => UndoStatus::Unchanged,
+        None => UndoStatus::Unknown,
     }
 }
 

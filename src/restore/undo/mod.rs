@@ -24,7 +24,7 @@ use stage::StagePlan;
 use super::current_state::CurrentCluster;
 use super::destination::{Destinations, is_replaced};
 use super::plan::list_file_changes;
-use super::safety_checks::{ServerStatus, StagedRestore, lock_and_check_space};
+use super::safety_checks::{StagedRestore, UndoStatus, lock_and_check_space};
 use super::stage::{StagedState, verify_stage};
 use super::{Error, PreparedRestore, RestoreOptions};
 use crate::backup::NodeEntry;
@@ -223,7 +223,7 @@ impl Undo {
         outdated_ids.retain(|id| {
             matches!(
                 evidence.status(id),
-                ServerStatus::Changed | ServerStatus::Unknown
+                UndoStatus::Changed | UndoStatus::Unknown
             )
         });
         for id in &outdated_ids {

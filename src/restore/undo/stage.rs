@@ -35,7 +35,7 @@ pub(super) struct StagePlan {
     /// Server directories that have gone missing, and of which only single entries were kept.
     missing_directories: Vec<(String, Attributes)>,
     /// The files, directories and links to create, parents before their children.
-    entries: Vec<StagedEntry>,
+    entries: Vec<PlannedEntry>,
     /// Entries that did not exist in the old state.
     removals: Vec<String>,
     /// Parts of the old state that were never replaced. They stay, and are verified together with
@@ -48,7 +48,7 @@ pub(super) struct StagePlan {
 
 /// A file, directory or symbolic link to create in the stage.
 #[derive(Debug)]
-struct StagedEntry {
+struct PlannedEntry {
     path: PathBuf,
     content: EntryContent,
     attributes: Attributes,
@@ -73,7 +73,7 @@ impl StagePlan {
             match entry.old {
                 OldEntry::Absent => plan.removals.push(entry.name.clone()),
                 OldEntry::EmptyDirectory(attributes) => {
-                    plan.entries.push(StagedEntry {
+                    plan.entries.push(PlannedEntry {
                         path,
                         content: EntryContent::Directory,
                         attributes,
@@ -231,7 +231,7 @@ impl StagePlan {
         let attributes = Attributes::from(&metadata);
         if metadata.is_symlink() {
             let target = source.read_link().map_err(&read_error)?;
-            self.entries.push(StagedEntry {
+            self.entries.push(PlannedEntry {
                 path,
                 content: EntryContent::Symlink { target },
                 attributes,
@@ -248,7 +248,7 @@ impl StagePlan {
                 source: source.to_owned(),
                 len: metadata.len(),
             };
-            self.entries.push(StagedEntry {
+            self.entries.push(PlannedEntry {
                 path,
                 content,
                 attributes,
@@ -256,7 +256,7 @@ impl StagePlan {
             return Ok(());
         }
 
-        self.entries.push(StagedEntry {
+        self.entries.push(PlannedEntry {
             path: path.clone(),
             content: EntryContent::Directory,
             attributes,
@@ -296,7 +296,7 @@ impl StagePlan {
     }
 }
 
-impl StagedEntry {
+impl PlannedEntry {
     /// Creates the entry. Its final mode is set later, by [`Self::set_attributes`].
     fn create(&self, stage: &mut Stage, progress: &dyn Progress) -> Result<(), Error> {
         match &self.content {

@@ -125,7 +125,7 @@ pub(crate) struct Options {
         conflicts_with = "unsafe_head",
         help_heading = "Unsafe head"
     )]
-    head: Option<StoredBlock>,
+    head: Option<HeadArgument>,
 
     #[command(flatten)]
     head_options: HeadOptions,
@@ -138,18 +138,18 @@ pub(crate) struct Options {
 
 /// The values of `--head`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum StoredBlock {
+enum HeadArgument {
     /// The block with the highest number, which op-conductor uses by default
     Highest,
     /// The block stored last, which op-conductor uses with reorg recovery
     Last,
 }
 
-impl From<StoredBlock> for WhichHead {
-    fn from(block: StoredBlock) -> WhichHead {
+impl From<HeadArgument> for WhichHead {
+    fn from(block: HeadArgument) -> WhichHead {
         match block {
-            StoredBlock::Highest => WhichHead::Highest,
-            StoredBlock::Last => WhichHead::Last,
+            HeadArgument::Highest => WhichHead::Highest,
+            HeadArgument::Last => WhichHead::Last,
         }
     }
 }
