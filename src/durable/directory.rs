@@ -1,10 +1,11 @@
 //! A handle to an open directory, and operations relative to that handle.
 
 use std::ffi::{OsStr, OsString};
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, fstat, openat, statat, unlinkat};
@@ -25,11 +26,21 @@ const TRAVERSE_FLAGS: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
 const TRAVERSE_FLAGS: OFlags = READ_FLAGS;
 
-/// The device and inode numbers of a directory, which are the same through every path and mount.
+/// The device and inode numbers of a file or directory, which are the same through every path and
+/// mount, and after a rename.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct DirectoryId {
+pub(crate) struct FileId {
     pub(super) device: u64,
     pub(super) inode: u64,
+}
+
+impl From<&Metadata> for FileId {
+    fn from(metadata: &Metadata) -> FileId {
+        FileId {
+            device: metadata.dev(),
+            inode: metadata.ino(),
+        }
+    }
 }
 
 /// An open directory.
@@ -134,9 +145,9 @@ impl Directory {
         clippy::unnecessary_cast,
         reason = "the field types differ between platforms"
     )]
-    pub(crate) fn id(&self) -> io::Result<DirectoryId> {
+    pub(crate) fn id(&self) -> io::Result<FileId> {
         let stat = self.stat()?;
-        Ok(DirectoryId {
+        Ok(FileId {
             device: stat.st_dev as u64,
             inode: stat.st_ino as u64,
         })
@@ -244,7 +255,7 @@ impl Directory {
     }
 
     /// Returns whether the id of this directory, or of one of its ancestors, is among `ids`.
-    pub(crate) fn is_within(&self, ids: &[DirectoryId]) -> io::Result<bool> {
+    pub(crate) fn is_within(&self, ids: &[FileId]) -> io::Result<bool> {
         let mut current = self.try_clone()?;
         let mut previous_id = None;
         loop {

@@ -1,10 +1,9 @@
 //! Relations between paths: the parent directory, and containment.
 
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path};
 
-use super::directory::{Directory, DirectoryId};
+use super::directory::{Directory, FileId};
 
 /// Returns the directory that contains `path`. That is `.` for a bare name, and `/` for `/`.
 pub(crate) fn parent(path: &Path) -> &Path {
@@ -29,10 +28,7 @@ pub(crate) fn is_within<'a>(
     for directory in directories {
         // This needs no permission on the directory itself.
         match directory.metadata() {
-            Ok(metadata) => ids.push(DirectoryId {
-                device: metadata.dev(),
-                inode: metadata.ino(),
-            }),
+            Ok(metadata) => ids.push(FileId::from(&metadata)),
             Err(error)
                 if matches!(
                     error.kind(),
