@@ -118,6 +118,8 @@ fn choose_default_head(seen: &SeenBlocks<'_>) -> Result<ChosenHead, Error> {
             candidates.push(ChosenHead::decode(bytes.clone(), client.to_string())?);
         }
     }
+    // `SeenBlocks` has checked the hashes of these blocks. Any block is higher than a source that
+    // has none, because `None` is less than every number.
     for tip in seen.other_tips.iter().filter(|tip| !tip.is_uncommitted) {
         let facts = &tip.input.facts;
         if let Some(bytes) = &tip.payload
@@ -125,6 +127,7 @@ fn choose_default_head(seen: &SeenBlocks<'_>) -> Result<ChosenHead, Error> {
         {
             let description = format!("the highest block of {}", facts.id);
             candidates.push(ChosenHead {
+                // A later leader may have replaced this block, so a safety check refuses it.
                 is_from_stale_term: facts.last.is_some_and(|last| last.term < source.term),
                 ..ChosenHead::decode(bytes.clone(), description)?
             });
@@ -295,6 +298,8 @@ impl<'a> SeenBlocks<'a> {
                 continue;
             }
             let payload = input.read_valid_head(block);
+            // An entry with the same index and term is the same entry. If this version of it fails
+            // its hash, it is corruption and not a branch.
             let is_corrupt_duplicate =
                 payload.is_none() && source_blocks.iter().any(|own| own.is_same_entry(&block));
             if !is_corrupt_duplicate {

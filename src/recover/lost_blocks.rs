@@ -98,6 +98,8 @@ fn hidden_tip_finding(seen: &SeenBlocks<'_>, block: BlockRef, head: BlockRef) ->
         "the plan discards {} in the corrupt part of this server's log",
         describe_discarded(&seen.ancestry, block, head)
     );
+    // op-node builds a block only after its parent is committed. If the source lacks two blocks, the
+    // first of them was committed, whatever the quorum shows.
     let is_single_proposal = seen.source.input.tip().is_some_and(|stored| {
         let chain = seen.ancestry.chain(block).take(2);
         chain
@@ -173,6 +175,10 @@ fn check_source_head(seen: &SeenBlocks<'_>, head: BlockRef) -> Option<Finding> {
 
 /// Names the blocks up to `tip` that `head` discards, as in "blocks 105 to 110 (0x...)".
 pub(super) fn describe_discarded(ancestry: &Ancestry, tip: BlockRef, head: BlockRef) -> String {
+    debug_assert!(matches!(
+        fate(ancestry, tip, head),
+        Fate::Above | Fate::OtherBranch
+    ));
     let kept: HashMap<u64, Hash> = ancestry
         .chain(head)
         .map(|block| (block.number, block.hash))

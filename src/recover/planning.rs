@@ -120,6 +120,7 @@ pub(crate) fn assess(
         finding.severity == Severity::Error
     });
 
+    // A quorum proves only that the source has every committed entry. The head can still drop one.
     let head = (&draft.chosen_head.head).into();
     if !keeps_all_blocks(&draft.seen, head) {
         draft.coverage.withdraw_promise();
@@ -164,6 +165,10 @@ fn draft_plan<'a>(
     clients: &'a [ObservedClient],
     options: &PlanOptions<'a>,
 ) -> Result<DraftPlan<'a>, Error> {
+    debug_assert!(
+        inputs.is_sorted_by_key(|input| Reverse(input.facts.last_log_id())),
+        "ties are broken by the order of the inputs"
+    );
     let source = SourceServer::choose(inputs, |candidate| {
         Coverage::new(candidate, inputs).has_quorum()
     })?;

@@ -255,6 +255,8 @@ pub(super) fn exclusion_reason(
     inputs: &[Input],
 ) -> Option<Exclusion> {
     let facts = &input.facts;
+    // The order decides which reason is reported, and so whether the input counts as rolled back. A
+    // copy or a running server may be behind for harmless reasons.
     if input.is_copy() {
         return Some(Exclusion::Copy);
     }

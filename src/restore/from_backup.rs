@@ -42,6 +42,7 @@ pub(super) fn prepare(
     )?;
     check_directories_replaceable(&replacement, &destinations)?;
     let mut plan = lock_and_check_space(&mut replacement, options, total_len(&files))?;
+    // Staging would be wasted beside a running server, and could fill the disk.
     if !plan.refused_by.is_empty() {
         return Ok(PreparedRestore::refused_before_staging(plan));
     }
@@ -61,6 +62,7 @@ pub(super) fn prepare(
     plan.left_out = foreign_files(&backup, &destinations);
     plan.files = list_file_changes(files, &destinations.targets, &staged.stage);
 
+    // The current state is read only now, under the locks, so that it cannot change until the commit.
     let current = CurrentCluster::read(&destinations.targets, &staged, options.peer_states)?;
     plan.nodes = current.describe_changes(&destinations, &staged);
     let restore = StagedRestore {

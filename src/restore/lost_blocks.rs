@@ -127,6 +127,7 @@ fn outcome_in_cluster(
         if outcome == BlockOutcome::Kept && node.id == server {
             return (outcome, head);
         }
+        // If the members are unknown, or none of their voters is restored, every server counts.
         if !has_voter || voter_ids.contains(node.id.as_str()) {
             outcomes.push((outcome, head));
         }

@@ -150,6 +150,7 @@ impl PreparedRestore {
     }
 
     fn refused_before_staging(plan: RestorePlan) -> PreparedRestore {
+        debug_assert!(!plan.refused_by.is_empty());
         PreparedRestore {
             plan,
             client_mismatch: None,

@@ -172,6 +172,7 @@ pub(super) fn apply_with_mount_points(
         .flat_map(|locked| &locked.servers)
         .cloned()
         .collect();
+    // This check spans all groups, because the used server may be on another volume.
     refuse_lost_state(&servers)?;
 
     // Every group is staged and verified before the first one is committed.

@@ -226,6 +226,7 @@ impl Undo {
                 UndoStatus::Changed | UndoStatus::Unknown
             )
         });
+        // Its old copy mark is left out, because it gets a new one below.
         for id in &outdated_ids {
             stage_plan.omit(&destinations.targets.entry_name(id, COPY_MARK_FILE));
         }
