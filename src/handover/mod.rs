@@ -147,6 +147,43 @@ pub struct HandoverOutcome {
 pub type PlannedCalls = Vec<(String, &'static str)>;
 
 /// Hands sequencing over, or completes a handover that was interrupted.
+///
+/// # Example
+/// This moves sequencing between two op-nodes that have no op-conductor.
+///
+/// ```no_run
+/// use std::time::Duration;
+///
+/// use op_conductor_init::handover::nodes::OpNode;
+/// use op_conductor_init::handover::{Nodes, Step, Timeouts, Watcher, hand_over};
+/// use op_conductor_init::head::Endpoint;
+///
+/// struct PrintSteps;
+///
+/// impl Watcher for PrintSteps {
+///     fn step(&self, step: &Step) {
+///         println!("{}: {}: {}", step.url, step.what, step.result);
+///     }
+///
+///     fn is_interrupted(&self) -> bool {
+///         false
+///     }
+/// }
+///
+/// let timeout = Duration::from_secs(5);
+/// let nodes = Nodes {
+///     from: OpNode::new(Endpoint::new("http://old.example:9545", [])?, timeout),
+///     to: OpNode::new(Endpoint::new("http://new.example:9545", [])?, timeout),
+///     conductors: Vec::new(),
+/// };
+/// let timeouts = Timeouts {
+///     takeover: timeout,
+///     health: Duration::from_secs(60),
+/// };
+/// let outcome = hand_over(&nodes, timeouts, &PrintSteps)?;
+/// println!("the new sequencer has produced block {}", outcome.block.number);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub fn hand_over(
     nodes: &Nodes,
     timeouts: Timeouts,

@@ -91,6 +91,41 @@ pub(crate) struct Assessment {
 /// # Errors
 /// Fails if no plan is possible. A failed safety check is not an error, and is reported in
 /// [`PlanOutcome::findings`].
+///
+/// # Example
+/// This recovers the state in `state_dir` without the member `n3`.
+///
+/// ```
+/// use op_conductor_init::recover::{
+///     self, ApplyOptions, Destination, HeadChoice, MemberChanges, Members, PlanOptions,
+/// };
+/// # use std::time::Duration;
+/// # use op_conductor_init::cluster::{ClusterSpec, SpecText};
+/// # use op_conductor_init::{durable::Root, generate, plan::Plan};
+/// # let temp = tempfile::tempdir()?;
+/// # let state_dir = temp.path().join("raft-state");
+/// # let spec = ClusterSpec::parse(&SpecText::new("n1:50050,n2:50050,n3:50050", "n1,n2,n3", "n1"))?;
+/// # let root = Root::open(&state_dir, None, Duration::ZERO)?;
+/// # let block = include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz"));
+/// # generate::write(&Plan::new(&spec).with_payload(block), root, &Default::default())?;
+///
+/// let mut changes = MemberChanges::default();
+/// changes.remove.push("n3".to_owned());
+/// let members = Members::Changed(changes);
+/// let mut options = PlanOptions::new(&members, &HeadChoice::Base(None));
+/// // These servers have never run, so they cannot prove that no block is lost.
+/// let allow = ["RECOVER-001".to_owned()];
+/// options.allow = &allow;
+///
+/// let planned = recover::plan(recover::read_inputs(&[&state_dir])?.list, &options)?;
+/// // `apply` does not know whether the plan was refused.
+/// assert!(planned.refused_by.is_empty());
+///
+/// let destination = Destination::InPlace(&state_dir);
+/// let applied = recover::apply(&planned.file, destination, &ApplyOptions::default())?;
+/// assert_eq!(applied.servers.len(), 2);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub fn plan(inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<PlanOutcome, Error> {
     Ok(assess(inputs, options)?.planned)
 }

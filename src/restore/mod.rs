@@ -190,6 +190,33 @@ impl Request for RestoreOptions<'_> {
 /// Stages and verifies a backup, and runs the safety checks. The current state is not changed.
 ///
 /// The cluster and the execution client are queried only if the options ask for that.
+///
+/// # Example
+/// This restores a backup to a new directory.
+///
+/// ```
+/// use op_conductor_init::restore::{self, RestoreOptions};
+/// # use op_conductor_init::backup::{BackupFormat, backup};
+/// # use std::time::Duration;
+/// # use op_conductor_init::cluster::{ClusterSpec, SpecText};
+/// # use op_conductor_init::{durable::Root, generate, plan::Plan};
+/// # let temp = tempfile::tempdir()?;
+/// # let state_dir = temp.path().join("raft-state");
+/// # let spec = ClusterSpec::parse(&SpecText::new("n1:50050,n2:50050,n3:50050", "n1,n2,n3", "n1"))?;
+/// # let root = Root::open(&state_dir, None, Duration::ZERO)?;
+/// # generate::write(&Plan::new(&spec), root, &Default::default())?;
+/// # let backups = temp.path().join("backups");
+/// # let backup = backup(&state_dir, &backups, BackupFormat::Directory, Duration::ZERO, &())?.path;
+/// # let destination = temp.path().join("restored");
+///
+/// let prepared = restore::prepare(&RestoreOptions::new(&backup, &destination), &())?;
+/// assert!(prepared.plan.refused_by.is_empty());
+///
+/// let (plan, committed) = prepared.commit();
+/// assert!(committed?.is_some());
+/// assert_eq!(plan.nodes.len(), 3);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub fn prepare<R: Request>(options: &R, progress: &dyn Progress) -> Result<R::Prepared, Error> {
     options.prepare(progress)
 }

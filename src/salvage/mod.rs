@@ -189,6 +189,32 @@ impl Error {
 ///
 /// With [`Destination::InPlace`], the databases are replaced only if nothing was lost. The newest
 /// term and vote are used regardless of `which`.
+///
+/// # Example
+/// This salvages the server `n1` to another directory.
+///
+/// ```
+/// use op_conductor_init::salvage::{Destination, WhichLog, salvage};
+/// # use std::time::Duration;
+/// # use op_conductor_init::cluster::{ClusterSpec, SpecText};
+/// # use op_conductor_init::{durable::Root, generate, plan::Plan};
+/// # let temp = tempfile::tempdir()?;
+/// # let state_dir = temp.path().join("raft-state");
+/// # let spec = ClusterSpec::parse(&SpecText::new("n1:50050,n2:50050,n3:50050", "n1,n2,n3", "n1"))?;
+/// # let root = Root::open(&state_dir, None, Duration::ZERO)?;
+/// # generate::write(&Plan::new(&spec), root, &Default::default())?;
+/// # let output_dir = temp.path().join("salvaged");
+///
+/// let salvaged = salvage(
+///     &state_dir.join("n1"),
+///     WhichLog::Newest,
+///     Destination::Directory(&output_dir),
+///     Duration::from_secs(1),
+///     &(),
+/// )?;
+/// assert!(salvaged.nothing_lost);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub fn salvage(
     state_dir: &Path,
     which: WhichLog,

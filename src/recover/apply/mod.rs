@@ -124,7 +124,8 @@ pub struct ApplyDetails {
 /// each volume are replaced in turn. If that is interrupted, repeating the call completes it.
 ///
 /// The cluster and its clients are queried only if `options` ask for that. Use
-/// [`apply_with_details`] to learn what those checks could not confirm.
+/// [`apply_with_details`] to learn what those checks could not confirm. [`super::plan()`] has an
+/// example.
 ///
 /// # Errors
 /// Fails, among other reasons, if a server has state that was not an input of the plan. State may

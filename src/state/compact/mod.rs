@@ -54,6 +54,26 @@ pub struct Compacted {
 
 /// Compacts the server whose directory is `state_dir`, or all servers in it. Either all servers are
 /// compacted or none.
+///
+/// # Example
+/// This compacts the databases of three stopped servers.
+///
+/// ```
+/// use op_conductor_init::state::compact::{Destination, compact};
+/// # use std::time::Duration;
+/// # use op_conductor_init::cluster::{ClusterSpec, SpecText};
+/// # use op_conductor_init::{durable::Root, generate, plan::Plan};
+/// # let temp = tempfile::tempdir()?;
+/// # let state_dir = temp.path().join("raft-state");
+/// # let spec = ClusterSpec::parse(&SpecText::new("n1:50050,n2:50050,n3:50050", "n1,n2,n3", "n1"))?;
+/// # let root = Root::open(&state_dir, None, Duration::ZERO)?;
+/// # generate::write(&Plan::new(&spec), root, &Default::default())?;
+///
+/// let compacted = compact(&state_dir, Destination::InPlace, Duration::from_secs(1), &())?;
+/// assert_eq!(compacted.files.len(), 6);
+/// assert!(compacted.files.iter().all(|file| file.after <= file.before));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub fn compact(
     state_dir: &Path,
     destination: Destination<'_>,
