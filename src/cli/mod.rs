@@ -165,7 +165,18 @@ impl Subcommand {
             | Subcommand::Salvage(_) => true,
             Subcommand::Log(options) => options.writes_state(),
             Subcommand::Undo(options) => options.writes_state(),
-            _ => false,
+            Subcommand::Info(_)
+            | Subcommand::Verify(_)
+            | Subcommand::Status(_)
+            | Subcommand::Explain(_)
+            | Subcommand::Pages(_)
+            | Subcommand::Snapshot(_)
+            | Subcommand::Backup(_)
+            | Subcommand::Backups(_)
+            | Subcommand::Handover(_)
+            | Subcommand::Completions(_)
+            | Subcommand::Man(_)
+            | Subcommand::Gate { .. } => false,
         }
     }
 }

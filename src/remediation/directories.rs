@@ -84,8 +84,14 @@ pub(super) fn plan_layout_fix(
         plan_move_nested_state_up(servers, context)
     } else if code == FindingId::ServerIdMismatch.code() {
         plan_correct_server_ids(servers, context)
-    } else {
+    } else if code == FindingId::SnapshotsOfEarlierCluster.code() {
         plan_move_stale_snapshots(servers, context)
+    } else {
+        // A finding without a fix here must not get one that moves files.
+        RepairPlan::new(
+            Situation::NoKnownFix,
+            vec![RepairStep::new(Inspection::VerifyAgain)],
+        )
     }
 }
 

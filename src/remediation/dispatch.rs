@@ -46,16 +46,42 @@ impl Diagnosis {
 
 /// Returns whether following the advice takes state away from a server.
 fn discards_state(advice: &Advice) -> bool {
-    matches!(
-        advice,
-        Advice::AddAgain { .. }
-            | Advice::AddAgainElsewhere { .. }
-            | Advice::AddAgainWith { .. }
-            | Advice::AddOrSave { .. }
-            | Advice::FinishRecovery { .. }
-            | Advice::MoveAway { .. }
-            | Advice::Recover { .. }
-    )
+    match advice {
+        Advice::MoveAway { .. }
+        | Advice::AddAgain { .. }
+        | Advice::AddAgainElsewhere { .. }
+        | Advice::AddAgainWith { .. }
+        | Advice::FinishRecovery { .. }
+        | Advice::AddOrSave { .. }
+        | Advice::Recover { .. } => true,
+        Advice::Nothing { .. }
+        | Advice::ReadWarnings { .. }
+        | Advice::Settle { .. }
+        | Advice::Open { .. }
+        | Advice::Mount { .. }
+        | Advice::Elsewhere { .. }
+        | Advice::Shorten { .. }
+        | Advice::Mend { .. }
+        | Advice::Exchange { .. }
+        | Advice::LookAtOthers { .. }
+        | Advice::Alone { .. }
+        | Advice::GiveAddresses { .. }
+        | Advice::GiveHead { .. }
+        | Advice::Generate { .. }
+        | Advice::RestoreAll { .. }
+        | Advice::BackUpAgain
+        | Advice::NameById { .. }
+        | Advice::Separate { .. }
+        | Advice::ApplyPlan { .. }
+        | Advice::DropPlan { .. }
+        | Advice::Prepare
+        | Advice::MakeRoom
+        | Advice::OtherRelease { .. }
+        | Advice::Compare
+        | Advice::ResolveMembershipChange { .. }
+        | Advice::CheckRunningCluster { .. }
+        | Advice::Salvage { .. } => false,
+    }
 }
 
 /// Plans all steps for a report: first the checks for harmless causes, then the repairs outside the

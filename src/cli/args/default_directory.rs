@@ -13,9 +13,9 @@ use crate::cli::render::text::shell_quote_path;
 use crate::host::{Discovery, VisibilityGap};
 use crate::state::{CheckLevel, Node, ServerDirs};
 
-const READ_ONLY_SUBCOMMANDS: [&str; 5] = ["info", "verify", "status", "log", "snapshot"];
-/// The subcommands of `log` that modify state.
-const WRITING_LOG_SUBCOMMANDS: [&str; 2] = ["import", "cut"];
+const READ_ONLY_SUBCOMMANDS: [&str; 4] = ["info", "verify", "status", "snapshot"];
+/// `log` itself, and those of its subcommands that do not modify state.
+const READ_ONLY_LOG_COMMANDS: [&str; 5] = ["log", "search", "diff", "stats", "export"];
 
 /// A state directory that was chosen automatically.
 pub(crate) struct DefaultDirectory {
@@ -77,9 +77,11 @@ fn check_services_were_inspected(gaps: &[VisibilityGap]) -> Result<(), Failure> 
 }
 
 fn is_read_only(argv: &Argv<'_>) -> bool {
-    argv.subcommand_name()
-        .is_some_and(|name| READ_ONLY_SUBCOMMANDS.contains(&name))
-        && !WRITING_LOG_SUBCOMMANDS.contains(&argv.invoked_command().get_name())
+    match argv.subcommand_name() {
+        Some("log") => READ_ONLY_LOG_COMMANDS.contains(&argv.invoked_command().get_name()),
+        Some(name) => READ_ONLY_SUBCOMMANDS.contains(&name),
+        None => false,
+    }
 }
 
 /// Returns whether the flags ask for something that state files cannot provide.

@@ -78,10 +78,16 @@ impl Options {
 
     /// Returns whether the subcommand writes a server's directory.
     pub(crate) fn writes_state(&self) -> bool {
-        matches!(
-            self.command,
-            Some(LogCommand::Import(_) | LogCommand::Cut(_))
-        )
+        match self.command {
+            Some(LogCommand::Import(_) | LogCommand::Cut(_)) => true,
+            None
+            | Some(
+                LogCommand::Search(_)
+                | LogCommand::Diff(_)
+                | LogCommand::Stats(_)
+                | LogCommand::Export(_),
+            ) => false,
+        }
     }
 }
 
