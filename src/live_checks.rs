@@ -35,13 +35,13 @@ impl OtherLeader {
         } = self;
 
         let message = format!(
-            "the cluster is running with {leader} as its leader. If the state of {id} were replaced, \
-         {id} would lose votes and log entries but still take part in elections"
+            "the cluster is running with {leader} as its leader. If the state of {id} were \
+             replaced, {id} would lose votes and log entries but still take part in elections"
         );
         let hint = format!(
-            "start {id} with its existing state. If that state is lost or corrupt, keep {id} stopped, \
-         call conductor_removeServer at {rpc}, start {id} with an empty directory, and call \
-         conductor_addServerAsVoter"
+            "start {id} with its existing state. If that state is lost or corrupt, keep {id} \
+             stopped, call conductor_removeServer at {rpc}, start {id} with an empty directory, \
+             and call conductor_addServerAsVoter"
         );
         Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint)
     }

@@ -98,8 +98,8 @@ fn hidden_tip_finding(seen: &SeenBlocks<'_>, block: BlockRef, head: BlockRef) ->
         "the plan discards {} in the corrupt part of this server's log",
         describe_discarded(&seen.ancestry, block, head)
     );
-    // op-node builds a block only after its parent is committed. If the source lacks two blocks, the
-    // first of them was committed, whatever the quorum shows.
+    // op-node builds a block only after its parent is committed. If the source lacks two blocks,
+    // the first of them was committed, whatever the quorum shows.
     let is_single_proposal = seen.source.input.tip().is_some_and(|stored| {
         let chain = seen.ancestry.chain(block).take(2);
         chain

@@ -38,12 +38,12 @@ struct Preference<'a> {
 impl<'a> SourceServer<'a> {
     /// Chooses the input with the most up-to-date log.
     ///
-    /// If that input is corrupt, rolled back, or recovered but unused, the best healthy input replaces
-    /// it in two cases:
+    /// If that input is corrupt, rolled back, or recovered but unused, the best healthy input
+    /// replaces it in two cases:
     ///
     /// - The healthy voters are a quorum. The head can still come from the other input.
-    /// - The healthy input has advanced since the other was recovered. That recovery then did not reach
-    ///   all servers, and the cluster continued without it.
+    /// - The healthy input has advanced since the other was recovered. That recovery then did not
+    ///   reach all servers, and the cluster continued without it.
     pub(super) fn choose(
         inputs: &'a [Input],
         has_quorum: impl Fn(&SourceServer<'_>) -> bool,

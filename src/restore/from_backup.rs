@@ -62,7 +62,7 @@ pub(super) fn prepare(
     plan.left_out = foreign_files(&backup, &destinations);
     plan.files = list_file_changes(files, &destinations.targets, &staged.stage);
 
-    // The current state is read only now, under the locks, so that it cannot change until the commit.
+    // The current state is read under the locks, so that it cannot change until the commit.
     let current = CurrentCluster::read(&destinations.targets, &staged, options.peer_states)?;
     plan.nodes = current.describe_changes(&destinations, &staged);
     let restore = StagedRestore {

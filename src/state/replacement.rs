@@ -266,7 +266,7 @@ impl Replacement {
     /// Completes or rolls back all interrupted replacements, and returns whether there were any.
     ///
     /// # Errors
-    /// A dry run fails if there are any, because the caller would go on to check half-replaced state.
+    /// A dry run fails if there are any, because the caller would then check half-replaced state.
     pub(crate) fn recover_interrupted(&mut self) -> Result<bool, dir::Error> {
         if self.mode == RunMode::DryRun && self.root.is_interrupted() {
             return Err(dir::Error::DryRunAfterInterruption {

@@ -142,7 +142,7 @@ impl Handover<'_> {
             );
         }
 
-        // The old op-node has the last old block, so it does not lag. The new blocks are at fault.
+        // The old op-node has the last old block, so the new ones were probably never published.
         let cause = match cause {
             Cause::NotFollowing { .. } => Cause::Unpublished {
                 url: self.nodes.to.to_string(),

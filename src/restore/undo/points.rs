@@ -32,7 +32,7 @@ pub(crate) struct UndoPoint {
     pub only_server: Option<String>,
 }
 
-/// What an [`UndoPoint`] would bring back.
+/// The state that an [`UndoPoint`] would bring back.
 #[derive(Debug, Default)]
 pub(crate) struct PointContent {
     /// The subcommand that replaced the state. Releases up to 0.5.0 did not record it.
