@@ -5,7 +5,7 @@ use super::{
     Condition, RepairContext, RepairPlan, RepairStep, SequencingAction, Situation, StopReason,
     only_if,
 };
-use crate::verify::RecoveryHead;
+use crate::verify::{RecoveryHead, blocks_for_clients};
 
 /// Plans a recovery that gives a cluster without an unsafe head that of an execution client.
 pub(super) fn plan_missing_head(unchecked: &[String], context: &RepairContext<'_>) -> RepairPlan {
@@ -32,10 +32,8 @@ pub(super) fn plan_lagging_clients(
     unchecked: &[String],
     context: &RepairContext<'_>,
 ) -> RepairPlan {
-    let first_missing_block = context
-        .report
-        .blocks_for_clients()
-        .map(|(_, first_block)| first_block);
+    let first_missing_block =
+        blocks_for_clients(context.report).map(|(_, first_block)| first_block);
     // If the log has the missing blocks, the clients are known to be on the same chain.
     let recovery_condition = if first_missing_block.is_some() {
         Condition::RollbackWanted
@@ -65,7 +63,7 @@ pub(super) fn plan_lagging_clients(
 /// Returns the step that brings lagging execution clients to block `head`: a replay if a log has
 /// the missing blocks, and otherwise a wait.
 pub(super) fn catch_up_clients(head: u64, context: &RepairContext<'_>) -> RepairStep {
-    let Some((node, first_block)) = context.report.blocks_for_clients() else {
+    let Some((node, first_block)) = blocks_for_clients(context.report) else {
         return RepairStep::new(SequencingAction::WaitForClients { head });
     };
     let replay = SequencingAction::ReplayBlocks {

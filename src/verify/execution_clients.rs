@@ -3,132 +3,120 @@
 use super::Report;
 use super::advice::faulty_servers;
 use super::forecast::sequencing::{client_ahead_note, has_diverged};
-use super::forecast::{ClientHead, Lead, Sequence};
+use super::forecast::{ClientHead, Sequence};
 use super::log_reread::relation_in_log;
 use super::node_queries::{find_node, is_voter, members_of, most_up_to_date, unsafe_head};
 use crate::payload::{Head, Relation};
 use crate::raft::Configuration;
-use crate::report::FindingId;
+use crate::report::Finding;
 use crate::state::Node;
 
-impl Report {
-    /// Compares the unsafe head with the latest blocks of `clients`, and updates the findings and
-    /// the forecast.
-    pub fn compare_clients(&mut self, clients: &[ClientHead]) {
-        let members = members_of(self.cluster_nodes());
-        let sees_part_of_cluster =
-            self.forecast().is_single_server() && members.voters().count() > 1;
+/// The result of comparing the unsafe head with the execution clients.
+pub(super) struct ClientComparison {
+    /// The clients whose position decides whether their server can sequence.
+    pub clients: Vec<ClientHead>,
+    /// Whether the leader produces blocks, given those clients.
+    pub sequencing: Sequence,
+    pub findings: Vec<Finding>,
+}
 
-        let mut findings = Vec::new();
-        let mut compared = Vec::new();
-        for client in clients {
-            // The unchecked servers may have committed more blocks while this one was down.
-            if sees_part_of_cluster
-                && let Some(head) = self.outlook.sequence.head()
-                && client.latest.number > head.number
-            {
-                findings.push(client_ahead_note(&head, client));
-            } else {
-                compared.push(self.align_client_with_cluster_head(client, &members));
-            }
-        }
+/// Compares the unsafe head of `report` with the latest blocks of `clients`.
+pub(super) fn compare(report: &Report, clients: &[ClientHead]) -> ClientComparison {
+    let forecast = report.forecast();
+    let members = members_of(report.cluster_nodes());
+    let sees_part_of_cluster = forecast.is_single_server() && members.voters().count() > 1;
 
-        self.outlook.sequence = self
-            .outlook
-            .sequence
-            .clone()
-            .with_clients(&compared, |client| {
-                client
-                    .server
-                    .as_ref()
-                    .is_none_or(|id| self.can_be_elected(id, &members))
-            });
-        self.outlook.set_clients(&compared);
-        self.update_reorg_findings(&compared);
-
-        findings.extend(
-            self.outlook
-                .sequence
-                .client_findings(&compared, &self.nodes),
-        );
-        self.add(findings);
-    }
-
-    /// Returns whether a client that moved from block `from` to block `to` can have been at `head`
-    /// or its parent on the way.
-    pub(crate) fn has_client_passed(&self, head: &Head, from: &Head, to: &Head) -> bool {
-        from != to
-            && (from.number..=to.number.saturating_add(1)).contains(&head.number)
-            && !has_diverged(from, head, &self.nodes)
-            && !has_diverged(to, head, &self.nodes)
-    }
-
-    /// Returns whether the server is a forecast winner or, if the winners are unknown, a voter.
-    fn can_be_elected(&self, id: &String, members: &Configuration) -> bool {
-        match self.forecast().election() {
-            // The checked servers elect a leader on their own, so the winners are known.
-            Lead::One(winners) => winners.contains(id),
-            _ => is_voter(members, id),
-        }
-    }
-
-    /// Returns `client`, treated as being at the cluster's unsafe head if it matches the unsafe
-    /// head of its own server and that server can be elected. That server would then sequence.
-    fn align_client_with_cluster_head(
-        &self,
-        client: &ClientHead,
-        members: &Configuration,
-    ) -> ClientHead {
-        if let Some(id) = &client.server
-            && self.can_be_elected(id, members)
-            && let Some(own_head) = find_node(&self.nodes, id).and_then(unsafe_head)
-            && let Some(cluster_head) = self.outlook.sequence.head()
-            && own_head.sequences_on(&client.latest)
+    let mut findings = Vec::new();
+    let mut compared = Vec::new();
+    for client in clients {
+        // The unchecked servers may have committed more blocks while this one was down.
+        if sees_part_of_cluster
+            && let Some(head) = forecast.sequence.head()
+            && client.latest.number > head.number
         {
-            return ClientHead {
-                latest: cluster_head,
-                ..client.clone()
-            };
-        }
-        client.clone()
-    }
-
-    /// Drops the findings about a reorg if the clients have disproved it. Otherwise drops their
-    /// hint, which is to query the clients.
-    fn update_reorg_findings(&mut self, clients: &[ClientHead]) {
-        let is_still_reorged = self.outlook.sequence.is_reorged();
-        if !is_still_reorged {
-            self.findings
-                .retain(|finding| !finding.is(FindingId::ChainReorged));
-        }
-        if clients.is_empty() {
-            return;
-        }
-        for finding in &mut self.findings {
-            if finding.is(FindingId::ChainReorged) {
-                finding.hint = None;
-            }
+            findings.push(client_ahead_note(&head, client));
+        } else {
+            compared.push(align_with_cluster_head(report, client, &members));
         }
     }
 
-    /// Returns a server whose log has the blocks that the execution clients lack, and the number of
-    /// the first missing block. The log of a server with an error is not used.
-    pub(crate) fn blocks_for_clients(&self) -> Option<(&Node, u64)> {
-        // Blocks are needed only if no client of a possible leader matches the unsafe head.
-        let Sequence::Apart { clients, .. } = &self.outlook.sequence else {
-            return None;
+    // A client whose server is unknown may be that of the leader.
+    let sequencing = forecast.sequence.clone().with_clients(&compared, |client| {
+        client
+            .server
+            .as_ref()
+            .is_none_or(|id| can_be_elected(report, id, &members))
+    });
+    findings.extend(sequencing.client_findings(&compared, &report.nodes));
+    ClientComparison {
+        clients: compared,
+        sequencing,
+        findings,
+    }
+}
+
+/// Returns whether the server is a forecast winner or, if the winners are unknown, a voter.
+fn can_be_elected(report: &Report, id: &String, members: &Configuration) -> bool {
+    let election = report.forecast().election();
+    if election.elects_checked_server() {
+        election.candidates().contains(id)
+    } else {
+        is_voter(members, id)
+    }
+}
+
+/// Returns `client`, treated as being at the cluster's unsafe head if it matches the unsafe head of
+/// its own server and that server can be elected. That server would then sequence.
+fn align_with_cluster_head(
+    report: &Report,
+    client: &ClientHead,
+    members: &Configuration,
+) -> ClientHead {
+    if let Some(id) = &client.server
+        && can_be_elected(report, id, members)
+        && let Some(own_head) = find_node(&report.nodes, id).and_then(unsafe_head)
+        && let Some(cluster_head) = report.forecast().sequence.head()
+        && own_head.sequences_on(&client.latest)
+    {
+        return ClientHead {
+            latest: cluster_head,
+            ..client.clone()
         };
-        let lowest = clients
-            .iter()
-            .map(|client| client.latest)
-            .min_by_key(|latest| latest.number)?;
-        let faulty = faulty_servers(self);
-        let source = most_up_to_date(self.nodes.iter().filter(|node| !faulty.contains(&node.id)))?;
-        if relation_in_log(Some(source), &lowest, &unsafe_head(source)?) != Relation::Ancestor {
-            return None;
-        }
-        Some((source, lowest.number.saturating_add(1)))
     }
+    client.clone()
+}
+
+/// Returns whether a client that moved from block `from` to block `to` can have been at `head` or
+/// its parent on the way, according to the logs of `nodes`.
+pub(crate) fn has_client_passed(nodes: &[Node], head: &Head, from: &Head, to: &Head) -> bool {
+    from != to
+        && (from.number..=to.number.saturating_add(1)).contains(&head.number)
+        && !has_diverged(from, head, nodes)
+        && !has_diverged(to, head, nodes)
+}
+
+/// Returns a server whose log has the blocks that the execution clients lack, and the number of the
+/// first missing block. The log of a server with an error is not used.
+pub(crate) fn blocks_for_clients(report: &Report) -> Option<(&Node, u64)> {
+    let lowest = report
+        .forecast()
+        .sequence
+        .mismatched_clients()?
+        .iter()
+        .map(|client| client.latest)
+        .min_by_key(|latest| latest.number)?;
+    let faulty = faulty_servers(report);
+    let source = most_up_to_date(
+        report
+            .nodes
+            .iter()
+            .filter(|node| !faulty.contains(&node.id)),
+    )?;
+    // Replaying blocks cannot move a client from another branch.
+    if relation_in_log(Some(source), &lowest, &unsafe_head(source)?) != Relation::Ancestor {
+        return None;
+    }
+    Some((source, lowest.number.saturating_add(1)))
 }
 
 #[cfg(test)]
@@ -148,10 +136,24 @@ mod tests {
 
     #[test]
     fn client_that_advances_on_another_branch_has_not_passed_the_head() {
-        let report = Report::from_findings(Vec::new());
         let head = block(10, 10, 9);
-        assert!(report.has_client_passed(&head, &block(8, 8, 7), &block(11, 11, 10)));
-        assert!(!report.has_client_passed(&head, &block(8, 8, 7), &block(11, 111, 110)));
-        assert!(!report.has_client_passed(&head, &block(9, 109, 8), &block(12, 112, 111)));
+        assert!(has_client_passed(
+            &[],
+            &head,
+            &block(8, 8, 7),
+            &block(11, 11, 10)
+        ));
+        assert!(!has_client_passed(
+            &[],
+            &head,
+            &block(8, 8, 7),
+            &block(11, 111, 110)
+        ));
+        assert!(!has_client_passed(
+            &[],
+            &head,
+            &block(9, 109, 8),
+            &block(12, 112, 111)
+        ));
     }
 }

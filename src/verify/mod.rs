@@ -7,7 +7,8 @@
 //! - `checks` tests the invariants that hold between the servers of a healthy cluster.
 //! - `forecast` predicts what happens when op-conductor starts on this state.
 //! - `pipeline` runs these three in order.
-//! - `preflight` and `execution_clients` add facts about the host and the chain to a report.
+//! - `preflight` and `execution_clients` check the host and the chain, and `report` adds their
+//!   results.
 //! - `benign_causes` and `advice` explain the findings and choose the repair that loses least.
 //!
 //! A *server* is a Raft server, whether or not its directory was found. A *node* is the state that
@@ -49,6 +50,7 @@ pub use compat::Expected;
 pub use compat::{
     Client, Course, Needed, Newest, OneLost, OnlyOn, Outlook, Site, Start, Unreached, Unseen,
 };
+pub(crate) use execution_clients::{blocks_for_clients, has_client_passed};
 pub(crate) use forecast::VolumeFault;
 pub use forecast::{
     ClientHead, FaultTolerance, Lead, Sequence, ServerStart, StartupForecast,
@@ -56,8 +58,9 @@ pub use forecast::{
 };
 pub use history::TermSpan;
 pub(crate) use node_queries::{latest_head, members_of};
-pub(crate) use preflight::HostProblem;
+pub(crate) use preflight::{HostCheck, HostProblem};
 pub use preflight::{HostEnvironment, VolumeForecast};
+pub(crate) use report::ExternalFacts;
 pub use report::{Counts, Report};
 pub use term_history::TermHistory;
 pub(crate) use untrusted_servers::find_untrusted_servers;

@@ -11,6 +11,7 @@ use super::checks::{
 use super::forecast::{Lead, PendingChange, StartupForecast, reachability, sequencing};
 use super::history::ServerLogs;
 use super::node_queries::{foreign_ids, has_own_finding, members_of, without_foreign};
+use super::report::possible_winners;
 use super::scan::{ClusterScan, StateOrigin, scan_with_retry};
 use super::term_history::term_histories;
 use crate::durable;
@@ -82,7 +83,8 @@ fn build_report(
     // The first forecast rests on the Raft state alone. The checks of the election use that one, so
     // that a server which merely cannot start yet is not reported a second time.
     let cluster_findings = check_cluster(&scan, comparison_findings, inputs, &members);
-    let mut forecast = StartupForecast::new(&cluster_nodes, scan.logs(), &cluster_findings);
+    let mut forecast =
+        StartupForecast::new(&cluster_nodes, scan.logs(), &cluster_findings, release);
     let winners_by_state = possible_winners(nodes, &forecast);
 
     let mut findings = scan.permission_findings.clone();
@@ -95,7 +97,6 @@ fn build_report(
     findings.extend(cluster_findings);
     findings.extend(heads::check_payloads(nodes, release));
     findings.extend(sequencing::check_snapshot_crash(nodes));
-    forecast.set_release(release);
     findings.extend(forecast.sequence.reorg_finding());
     for node in nodes {
         findings.extend(database_files::check(node));
@@ -111,32 +112,18 @@ fn build_report(
     deduplicate(&mut findings);
 
     // The final forecast leaves out the servers that these findings keep from starting.
-    for finding in &findings {
-        if heads::is_undecodable_snapshot(finding) || database_files::is_unmappable_file(finding) {
-            forecast.block_start(finding.place.node.as_slice(), finding);
-        }
-    }
-    forecast.update_election(nodes);
+    let obstacles = findings
+        .iter()
+        .filter(|finding| {
+            heads::is_undecodable_snapshot(finding) || database_files::is_unmappable_file(finding)
+        })
+        .map(|finding| (finding.place.node.as_slice(), finding));
+    forecast.exclude_servers(nodes, obstacles);
 
-    let mut report = Report {
-        winners: possible_winners(nodes, &forecast),
-        courses: term_histories(scan.logs(), &cluster_nodes),
-        nodes: scan.nodes,
-        findings: Vec::new(),
-        release,
-        outlook: forecast,
-    };
-    report.add(findings);
-    Ok(report)
-}
-
-/// Returns the checked servers that can win the next election, for [`Report::winners`]. Returns
-/// `None` unless several servers were checked.
-fn possible_winners(nodes: &[Node], forecast: &StartupForecast) -> Option<Vec<String>> {
-    if nodes.len() < 2 {
-        return None;
-    }
-    Some(forecast.election().candidates())
+    let histories = term_histories(scan.logs(), &cluster_nodes);
+    Ok(Report::new(
+        scan.nodes, findings, forecast, histories, release,
+    ))
 }
 
 /// Returns the directories of all servers, sorted by id.

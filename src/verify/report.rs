@@ -4,9 +4,12 @@ use serde::Serialize;
 
 use super::advice::{self, Advice, Continuation, Recommendation, RecoveryHead};
 use super::benign_causes::{self, Cause};
-use super::forecast::StartupForecast;
+use super::checks::permissions::User;
+use super::execution_clients;
+use super::forecast::{ClientHead, StartupForecast};
 use super::history::ServerLogs;
 use super::node_queries::{current_configuration, without_foreign};
+use super::preflight::{HostCheck, HostEnvironment, HostProblem};
 use super::term_history::TermHistory;
 use crate::payload::Release;
 use crate::raft::ConfigurationAt;
@@ -41,10 +44,41 @@ pub struct Counts {
     pub notes: usize,
 }
 
+/// The facts from outside the state files that a report can take into account.
+pub(crate) struct ExternalFacts {
+    /// The differences between the state and what the operator expects.
+    pub unmet_expectations: Vec<Finding>,
+    /// The problems of the host, unless it was not checked.
+    pub host: Option<HostCheck>,
+    /// The latest blocks of the execution clients.
+    pub clients: Vec<ClientHead>,
+}
+
 impl Report {
+    /// Creates a report. `term_histories` has one element for each of `nodes`.
+    pub(super) fn new(
+        nodes: Vec<Node>,
+        findings: Vec<Finding>,
+        forecast: StartupForecast,
+        term_histories: Vec<TermHistory>,
+        release: Option<Release>,
+    ) -> Report {
+        debug_assert_eq!(term_histories.len(), nodes.len());
+        let mut report = Report {
+            winners: possible_winners(&nodes, &forecast),
+            nodes,
+            findings: Vec::new(),
+            courses: term_histories,
+            release,
+            outlook: forecast,
+        };
+        report.add(findings);
+        report
+    }
+
     /// Returns a report that has `findings` but no checked server.
     pub(crate) fn from_findings(findings: Vec<Finding>) -> Report {
-        let forecast = StartupForecast::new(&[], ServerLogs::default(), &findings);
+        let forecast = StartupForecast::new(&[], ServerLogs::default(), &findings, None);
         Report {
             nodes: Vec::new(),
             findings,
@@ -53,6 +87,65 @@ impl Report {
             release: None,
             outlook: forecast,
         }
+    }
+
+    /// Returns the report that follows from this report of the state files and from `facts`.
+    #[must_use]
+    pub(crate) fn with_facts(mut self, facts: ExternalFacts) -> Report {
+        self.add(facts.unmet_expectations);
+        // The host decides which servers can be elected, and only their clients matter.
+        if let Some(host) = facts.host {
+            self.add_host_check(host);
+        }
+        self.compare_clients(&facts.clients);
+        self
+    }
+
+    /// Adds findings about the problems that the servers would have when they start on `host`.
+    pub fn preflight(&mut self, host: &HostEnvironment) {
+        self.add_host_check(HostCheck::preflight(host, &self.nodes, None));
+    }
+
+    /// Adds the errors that [`HostCheck::local_errors`] finds.
+    pub(crate) fn check_start(
+        &mut self,
+        user: Option<User>,
+        applies: impl Fn(&HostProblem) -> bool,
+    ) {
+        if let Some(host) = HostCheck::local_errors(&self.nodes, user, applies) {
+            self.add_host_check(host);
+        }
+    }
+
+    fn add_host_check(&mut self, host: HostCheck) {
+        self.outlook.exclude_servers(&self.nodes, host.obstacles());
+        self.outlook.volume_faults.extend(host.volume_faults());
+        if let Some(winners) = &mut self.winners {
+            *winners = self.outlook.election().candidates();
+        }
+        self.findings.retain(|finding| !host.replaces(finding));
+        self.add(host.into_findings());
+    }
+
+    /// Compares the unsafe head with the latest blocks of `clients`, and updates the findings and
+    /// the forecast.
+    pub fn compare_clients(&mut self, clients: &[ClientHead]) {
+        let comparison = execution_clients::compare(self, clients);
+        if !comparison.sequencing.is_reorged() {
+            // A client that has the unsafe head disproves the reorg.
+            self.findings
+                .retain(|finding| !finding.is(FindingId::ChainReorged));
+        } else if !comparison.clients.is_empty() {
+            // The hint is to query the clients, which has now been done.
+            for finding in &mut self.findings {
+                if finding.is(FindingId::ChainReorged) {
+                    finding.hint = None;
+                }
+            }
+        }
+        self.outlook
+            .set_clients(comparison.sequencing, &comparison.clients);
+        self.add(comparison.findings);
     }
 
     /// Returns the predicted behavior of op-conductor when it starts on this state.
@@ -128,14 +221,6 @@ impl Report {
         advice::has_local_quorum(self)
     }
 
-    /// Forecasts the election again, after servers turned out to be unable to start.
-    pub(super) fn update_election(&mut self) {
-        self.outlook.update_election(&self.nodes);
-        if let Some(winners) = &mut self.winners {
-            *winners = self.outlook.lead.candidates();
-        }
-    }
-
     /// Returns whether the operator must act soon, which is possible even without an error.
     pub fn is_urgent(&self) -> bool {
         if !self.nodes.is_empty() && !self.outlook.is_good() {
@@ -172,4 +257,13 @@ impl Report {
     pub(super) fn has_finding(&self, id: FindingId) -> bool {
         self.findings.iter().any(|finding| finding.is(id))
     }
+}
+
+/// Returns the checked servers that can win the next election, for [`Report::winners`]. Returns
+/// `None` unless several servers were checked.
+pub(super) fn possible_winners(nodes: &[Node], forecast: &StartupForecast) -> Option<Vec<String>> {
+    if nodes.len() < 2 {
+        return None;
+    }
+    Some(forecast.election().candidates())
 }

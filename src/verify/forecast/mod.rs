@@ -99,10 +99,12 @@ impl StartupForecast {
     /// Returns the forecast for `cluster_nodes`, the servers of one cluster.
     ///
     /// `logs` also has the servers of other clusters, because they take part in elections.
+    /// `release` is the op-conductor release that will run, if it is known.
     pub(super) fn new(
         cluster_nodes: &[&Node],
         logs: ServerLogs<'_>,
         findings: &[Finding],
+        release: Option<Release>,
     ) -> StartupForecast {
         let all_nodes = logs.nodes();
         let members = members_of(cluster_nodes.iter().copied());
@@ -145,7 +147,7 @@ impl StartupForecast {
             start: all_nodes.iter().map(ServerStart::new).collect(),
             one_lost: tolerance,
             lead: election,
-            sequence: Sequence::forecast(&leaders),
+            sequence: Sequence::forecast(&leaders, release),
             lowest: lowest_head,
             reach: unreachable,
             has_errors: findings
@@ -186,36 +188,38 @@ impl StartupForecast {
         self.one_lost.spare
     }
 
-    /// Records the op-conductor release, which produces no blocks if it cannot decode the unsafe
-    /// head.
-    pub(super) fn set_release(&mut self, release: Option<Release>) {
-        if let Some(head) = self.sequence.head()
-            && release.is_some_and(|release| !release.can_read(head.version))
-        {
-            self.sequence = Sequence::Unread { head };
-        }
-    }
-
-    /// Records that the servers `ids` cannot start for a reason outside their state.
-    pub(super) fn block_start(&mut self, ids: &[String], reason: &Finding) {
-        for server in &mut self.start {
-            if ids.contains(&server.id) {
-                server
-                    .obstacle
-                    .get_or_insert_with(|| describe_obstacle(reason));
-                self.capabilities.block_start(&server.id);
+    /// Excludes the servers that cannot start for a reason outside their Raft state, and forecasts
+    /// the election and the fault tolerance without them.
+    ///
+    /// Each obstacle has the ids of the affected servers, and the error that reports it.
+    pub(super) fn exclude_servers<'a>(
+        &mut self,
+        nodes: &[Node],
+        obstacles: impl IntoIterator<Item = (&'a [String], &'a Finding)>,
+    ) {
+        for (ids, reason) in obstacles {
+            for server in &mut self.start {
+                if ids.contains(&server.id) {
+                    server
+                        .obstacle
+                        .get_or_insert_with(|| describe_obstacle(reason));
+                    self.capabilities.block_start(&server.id);
+                }
             }
         }
+        self.lead = forecast_election(nodes, &self.reach, &self.inferred_logs, &self.capabilities);
         self.update_fault_tolerance();
     }
 
-    /// Forecasts the election again, after [`StartupForecast::block_start`] has excluded servers.
-    pub(super) fn update_election(&mut self, nodes: &[Node]) {
-        self.lead = forecast_election(nodes, &self.reach, &self.inferred_logs, &self.capabilities);
-    }
-
-    /// Records which execution clients are at the unsafe head or its parent.
-    pub(super) fn set_clients(&mut self, clients: &[ClientHead]) {
+    /// Takes the `sequencing` that follows from the execution `clients`, and lowers the fault
+    /// tolerance for each client that is at neither the unsafe head nor its parent.
+    pub(super) fn set_clients(&mut self, sequencing: Sequence, clients: &[ClientHead]) {
+        debug_assert_eq!(
+            sequencing.head(),
+            self.sequence.head(),
+            "clients cannot change the stored unsafe head"
+        );
+        self.sequence = sequencing;
         let Some(head) = self.sequence.head() else {
             return;
         };

@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 use std::fs;
 
-use crate::payload::{Head, Relation};
+use crate::payload::{Head, Relation, Release};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
@@ -63,8 +63,19 @@ pub struct ClientHead {
 }
 
 impl Sequence {
-    /// Returns the forecast for the possible `leaders`, from their stored state alone.
-    pub(super) fn forecast(leaders: &[&Node]) -> Sequence {
+    /// Returns the forecast for the possible `leaders` when they run `release`.
+    pub(super) fn forecast(leaders: &[&Node], release: Option<Release>) -> Sequence {
+        let sequencing = Sequence::from_state(leaders);
+        // This also hides a reorg, because such a release never compares the head with a client.
+        if let Some(head) = sequencing.head()
+            && release.is_some_and(|release| !release.can_read(head.version))
+        {
+            return Sequence::Unread { head };
+        }
+        sequencing
+    }
+
+    fn from_state(leaders: &[&Node]) -> Sequence {
         let newest = most_up_to_date(leaders.iter().copied());
         if let Some(reorg) = newest.and_then(detect_reorg) {
             return reorg;
@@ -93,6 +104,14 @@ impl Sequence {
     /// Returns whether the chain was rolled back below the stored unsafe head.
     pub(crate) fn is_reorged(&self) -> bool {
         matches!(self, Sequence::WentBack { .. })
+    }
+
+    /// Returns the execution clients of the possible leaders, if none matches the unsafe head.
+    pub(crate) fn mismatched_clients(&self) -> Option<&[ClientHead]> {
+        match self {
+            Sequence::Apart { clients, .. } => Some(clients),
+            _ => None,
+        }
     }
 
     /// Returns the stored unsafe head, if there is one.

@@ -5,10 +5,10 @@ mod free_space;
 
 use std::collections::BTreeMap;
 
-use super::Report;
 use super::checks::permissions::{self, User};
 use super::forecast::VolumeFault;
 use crate::durable::{IoError, Volume};
+use crate::host::StoreUser;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::{Growth, Node};
 
@@ -165,65 +165,98 @@ impl HostEnvironment {
     }
 }
 
-impl Report {
-    /// Adds findings about the problems that the servers would have when they start on `host`.
-    pub fn preflight(&mut self, host: &HostEnvironment) {
-        // The scan assumed the directories' owners. Permissions are now checked for the real user.
-        self.findings
-            .retain(|finding| !finding.is(FindingId::FilesNotAccessible));
-        self.add_host_problems(host.find_problems(&self.nodes));
+/// The problems that the servers would have when they start on a host.
+pub(crate) struct HostCheck {
+    problems: Vec<HostProblem>,
+    /// Whether `problems` has the warnings too, and not only the errors.
+    is_complete: bool,
+}
+
+impl HostCheck {
+    /// Finds all problems that `nodes` would have on `host`. `lock_holder` is a process that has
+    /// their databases open.
+    pub(crate) fn preflight(
+        host: &HostEnvironment,
+        nodes: &[Node],
+        lock_holder: Option<&StoreUser>,
+    ) -> HostCheck {
+        let mut problems = host.find_problems(nodes);
+        if let Some(holder) = lock_holder {
+            problems.push(HostProblem::new(&[], databases_in_use(holder), None));
+        }
+        HostCheck {
+            problems,
+            is_complete: true,
+        }
     }
 
-    /// Adds the errors that keep op-conductor from starting on the local host.
+    /// Finds the errors that keep op-conductor from starting on the local host. Returns `None` if
+    /// the volumes cannot be inspected.
     ///
     /// A problem for which `applies` is false, as for a copy, becomes a note if it is about a
     /// volume, and is dropped otherwise.
-    pub(crate) fn check_start(
-        &mut self,
+    pub(crate) fn local_errors(
+        nodes: &[Node],
         user: Option<User>,
         applies: impl Fn(&HostProblem) -> bool,
-    ) {
-        let Ok(host) = HostEnvironment::local(&self.nodes, user) else {
-            return;
-        };
-        let mut kept = Vec::new();
-        for mut problem in host.find_problems(&self.nodes) {
+    ) -> Option<HostCheck> {
+        let host = HostEnvironment::local(nodes, user).ok()?;
+        let mut problems = Vec::new();
+        for mut problem in host.find_problems(nodes) {
             if problem.finding.severity != Severity::Error {
                 continue;
             }
             if applies(&problem) {
-                // The error replaces the scan's warning about the same file.
-                let place = &problem.finding.place;
-                self.findings.retain(|finding| {
-                    !(finding.is(FindingId::FilesNotAccessible) && finding.place == *place)
-                });
-                kept.push(problem);
+                problems.push(problem);
             } else if problem.volume_fault.is_some() {
                 problem.finding.id = FindingId::CopyNotWritable.code();
                 problem.finding.severity = Severity::Note;
-                kept.push(problem);
+                problems.push(problem);
             }
         }
-        self.add_host_problems(kept);
+        Some(HostCheck {
+            problems,
+            is_complete: false,
+        })
     }
 
-    /// Adds the findings, and updates the forecast for the servers that an error keeps from
-    /// starting.
-    fn add_host_problems(&mut self, problems: Vec<HostProblem>) {
-        for HostProblem {
-            servers,
-            finding,
-            volume_fault,
-        } in &problems
-        {
-            if finding.severity == Severity::Error {
-                self.outlook.block_start(servers, finding);
-            }
-            self.outlook
-                .volume_faults
-                .extend(finding.kind().zip(*volume_fault));
-        }
-        self.update_election();
-        self.add(problems.into_iter().map(|problem| problem.finding));
+    /// Returns whether this check replaces a finding of the scan.
+    ///
+    /// The scan checks permissions for the owner of each directory, which is only a guess at the
+    /// user that op-conductor runs as.
+    pub(super) fn replaces(&self, finding: &Finding) -> bool {
+        let has_error_at_same_place = self
+            .obstacles()
+            .any(|(_, error)| error.place == finding.place);
+        finding.is(FindingId::FilesNotAccessible) && (self.is_complete || has_error_at_same_place)
     }
+
+    /// Returns each error, with the ids of the servers that it keeps from starting.
+    pub(super) fn obstacles(&self) -> impl Iterator<Item = (&[String], &Finding)> {
+        self.problems
+            .iter()
+            .filter(|problem| problem.finding.severity == Severity::Error)
+            .map(|problem| (problem.servers.as_slice(), &problem.finding))
+    }
+
+    /// Returns why volumes cannot be written to, each with the id of the finding that reports it.
+    pub(super) fn volume_faults(&self) -> impl Iterator<Item = (FindingId, VolumeFault)> {
+        self.problems
+            .iter()
+            .filter_map(|problem| problem.finding.kind().zip(problem.volume_fault))
+    }
+
+    pub(super) fn into_findings(self) -> impl Iterator<Item = Finding> {
+        self.problems.into_iter().map(|problem| problem.finding)
+    }
+}
+
+/// Returns the preflight warning that another process holds the locks of the databases.
+fn databases_in_use(holder: &StoreUser) -> Finding {
+    let message = format!(
+        "{holder} has the databases open, so a second op-conductor would wait for them without \
+         logging anything"
+    );
+    Finding::warning(FindingId::DatabasesInUse, message)
+        .hint("if that process should not be running, stop it")
 }

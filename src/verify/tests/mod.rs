@@ -141,6 +141,7 @@ fn report_with(nodes: Vec<Node>, findings: Vec<Finding>) -> Report {
         &without_foreign(&nodes, &findings),
         super::history::ServerLogs::new(&nodes, &histories),
         &findings,
+        None,
     );
     Report {
         nodes,

@@ -3,7 +3,7 @@
 use crate::cli::args::unsafe_head::ClientListOptions;
 use crate::cli::failure::Failure;
 use crate::cli::render::text::name_list;
-use crate::verify::{ClientHead, Report};
+use crate::verify::{ClientHead, Report, has_client_passed};
 
 /// Queries the latest block of each execution client.
 pub(super) fn query_clients(options: &ClientListOptions) -> Result<Vec<ClientHead>, Failure> {
@@ -36,7 +36,7 @@ pub(super) fn clients_at_read_time(
 
     let mut clients = query_clients(options)?;
     for (client, earlier) in clients.iter_mut().zip(&before) {
-        if report.has_client_passed(&head, &earlier.latest, &client.latest) {
+        if has_client_passed(&report.nodes, &head, &earlier.latest, &client.latest) {
             client.latest = head;
         }
     }

@@ -1,4 +1,4 @@
-//! Checks state files: reads them, adds the checks that the flags request, and plans the repair.
+//! Checks state files: gathers the facts that the flags request, and plans the repair.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,8 +20,12 @@ use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::verbosity::Verbosity;
 use crate::host::{ConductorProcess, Processes, StoreUser, Supervisor};
 use crate::remediation::{Diagnosis, Invocation, plan_repair};
-use crate::report::{Finding, FindingId, Severity};
-use crate::verify::{HostEnvironment, HostProblem, Report, User, VolumeForecast, verify_all};
+use crate::report::{FindingId, Severity};
+use crate::state::Node;
+use crate::verify::{
+    ExternalFacts, HostCheck, HostEnvironment, HostProblem, Report, User, VolumeForecast,
+    verify_all,
+};
 
 /// The results of all checks of the state files, before any running cluster is queried.
 struct CheckedState {
@@ -30,6 +34,28 @@ struct CheckedState {
     host: HostFacts,
     /// Whether the unsafe head was compared with execution clients.
     has_clients: bool,
+}
+
+impl CheckedState {
+    /// Diagnoses the complete `report`, and gives its servers the paths that the operator knows.
+    fn new(
+        mut report: Report,
+        sources: &[StateSource],
+        host: HostFacts,
+        has_clients: bool,
+    ) -> CheckedState {
+        // The diagnosis reads the directories, and a path inside an archive cannot be read.
+        let diagnosis = Diagnosis::new(&report);
+        for source in sources {
+            source.replace_temp_paths_in_nodes(&mut report.nodes);
+        }
+        CheckedState {
+            report,
+            diagnosis,
+            host,
+            has_clients,
+        }
+    }
 }
 
 /// The facts about the checked directories that come from this host.
@@ -58,32 +84,30 @@ pub(super) fn check(
     // An unpacked backup is deleted when its source is dropped, so the sources live until the end.
     let sources = open_sources(options, dirs)?;
 
-    let mut report = read_state(options, format, &sources, &conductors, processes)?;
-    if let Some(expected) = &expected {
-        report.add(expected.compare(&report)?);
-    }
-    let host = check_host(options, &mut report, &sources, &conductors, processes)?;
-    let clients = clients_at_read_time(&options.clients, clients_before, &report)?;
-    refuse_unknown_servers(&clients, &report)?;
-    report.compare_clients(&clients);
+    // Gather the facts. The other queries need to know which servers the files belong to.
+    let files = read_state(options, format, &sources, &conductors, processes)?;
+    let unmet_expectations = match &expected {
+        Some(expected) => expected.compare(&files)?,
+        None => Vec::new(),
+    };
+    let (host, host_check) = inspect_host(options, &files.nodes, &sources, &conductors, processes)?;
+    let clients = clients_at_read_time(&options.clients, clients_before, &files)?;
+    refuse_unknown_servers(&clients, &files)?;
 
-    // The diagnosis reads the directories, so it must come before they get their names in a backup.
-    let diagnosis = Diagnosis::new(&report);
-    for source in &sources {
-        source.replace_temp_paths_in_nodes(&mut report.nodes);
-    }
+    // Derive the findings, the forecast and the repair from them.
+    let has_clients = !clients.is_empty();
+    let report = files.with_facts(ExternalFacts {
+        unmet_expectations,
+        host: host_check,
+        clients,
+    });
+    let state = CheckedState::new(report, &sources, host, has_clients);
 
     // The peers of a stopped server are queried only to improve a repair. A preflight check never
     // queries them, because the start of op-conductor waits for it.
-    if report.counts().errors == 0 || options.preflight {
+    if state.report.counts().errors == 0 || options.preflight {
         conductors.retain(|conductor| conductor.pid.is_some());
     }
-    let state = CheckedState {
-        report,
-        diagnosis,
-        host,
-        has_clients: !clients.is_empty(),
-    };
     let outcome = conclude(options, state, &sources, &conductors, processes);
     write_outcome(options, format, &outcome)?;
     Ok(outcome.verdict)
@@ -140,46 +164,45 @@ fn read_state(
     }
 }
 
-/// Adds the findings about whether op-conductor can start on this host.
+/// Inspects this host, and checks whether op-conductor can start on `nodes` here.
 ///
 /// Without `--preflight`, an obstacle is an error only if it affects one of the `conductors`,
 /// because the directories may be copies.
-fn check_host(
+fn inspect_host(
     options: &CheckOptions,
-    report: &mut Report,
+    nodes: &[Node],
     sources: &[StateSource],
     conductors: &[ConductorProcess],
     processes: &Processes,
-) -> Result<HostFacts, Failure> {
-    let site = if options.preflight {
-        Some(HostEnvironment::local(&report.nodes, options.user.clone()).map_err(Failure::new)?)
-    } else {
-        None
-    };
-    let lock_holder =
-        processes.find_lock_holder(report.nodes.iter().map(|node| node.path.as_path()));
+) -> Result<(HostFacts, Option<HostCheck>), Failure> {
+    let lock_holder = processes.find_lock_holder(nodes.iter().map(|node| node.path.as_path()));
     let user = options
         .user
         .clone()
         .or_else(|| conductors.iter().find_map(conductor_user));
 
-    if let Some(site) = &site {
-        report.preflight(site);
-        report.add(lock_holder.iter().map(databases_in_use));
-    } else if !sources.iter().any(StateSource::is_unpacked) {
-        report.check_start(user.clone(), |objection| {
+    let mut volumes = None;
+    let check = if options.preflight {
+        let host = HostEnvironment::local(nodes, options.user.clone()).map_err(Failure::new)?;
+        volumes = Some(host.forecast(nodes));
+        Some(HostCheck::preflight(&host, nodes, lock_holder.as_ref()))
+    } else if sources.iter().any(StateSource::is_unpacked) {
+        // No server will start on the temporary directory of an unpacked backup.
+        None
+    } else {
+        HostCheck::local_errors(nodes, user.clone(), |problem| {
             conductors
                 .iter()
-                .any(|conductor| is_affected(conductor, objection))
-        });
-    }
-    let volumes = site.map(|site| site.forecast(&report.nodes));
-    Ok(HostFacts {
+                .any(|conductor| is_affected(conductor, problem))
+        })
+    };
+    let facts = HostFacts {
         user,
         lock_holder,
         services: services_by_server(conductors),
         volumes,
-    })
+    };
+    Ok((facts, check))
 }
 
 /// Returns the known systemd services of the `conductors`, by server id.
@@ -200,20 +223,10 @@ fn conductor_user(conductor: &ConductorProcess) -> Option<User> {
     values::parse_user(conductor.user.as_ref()?).ok()
 }
 
-/// Returns the preflight warning that another process holds the locks of the databases.
-fn databases_in_use(holder: &StoreUser) -> Finding {
-    let message = format!(
-        "{holder} has the databases open, so a second op-conductor would wait for them without \
-         logging anything"
-    );
-    Finding::warning(FindingId::DatabasesInUse, message)
-        .hint("if that process should not be running, stop it")
-}
-
 /// Returns whether an obstacle that this process found also applies to `conductor`.
-fn is_affected(conductor: &ConductorProcess, objection: &HostProblem) -> bool {
+fn is_affected(conductor: &ConductorProcess, problem: &HostProblem) -> bool {
     // Beside a running op-conductor, this process may have a read-only mount of its own.
-    conductor.service.is_some() || (conductor.pid.is_some() && !objection.is_read_only())
+    conductor.service.is_some() || (conductor.pid.is_some() && !problem.is_read_only())
 }
 
 /// Queries the clusters of the `conductors`, plans the repair, and decides the verdict.
