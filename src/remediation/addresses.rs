@@ -15,7 +15,9 @@ pub(super) fn plan_addresses_by_running_leader(context: &RepairContext<'_>) -> O
     let members = context.report.forecast().unreachable_members();
     // Raft refuses an address that another member has, so a leader cannot swap two addresses.
     // (hashicorp/raft configuration.go checkConfiguration)
-    let are_swapped = members.iter().any(|member| member.is_taken);
+    let are_swapped = members
+        .iter()
+        .any(|member| member.is_used_by_other_member());
     if !context.has_leader() || members.is_empty() || are_swapped {
         return None;
     }
@@ -66,7 +68,10 @@ pub(super) fn plan_addresses_by_recovery(
     let recovery = recover_with_new_addresses(members, unchecked, context);
 
     let mut steps = identify_shared_addresses(members);
-    if members.iter().any(|member| member.is_taken) {
+    if members
+        .iter()
+        .any(|member| member.is_used_by_other_member())
+    {
         steps.push(RepairStep::new(HostAction::RestoreAddresses));
         steps.extend(only_if(&Condition::OldAddressesUnavailable, recovery));
     } else {

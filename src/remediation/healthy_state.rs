@@ -10,7 +10,7 @@ use super::{
 };
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
-use crate::verify::{Lead, NewestEntry, Sequence, StartupForecast, UncheckedMembers};
+use crate::verify::{NewestEntry, Sequence, StartupForecast, UncheckedMembers};
 
 /// Size up to which compacting a log frees too little space to be worth a step.
 const MIN_COMPACTABLE_LEN: u64 = 1 << 20;
@@ -60,9 +60,7 @@ fn plan_for_unused_state(unchecked: &UncheckedMembers, context: &RepairContext<'
 
 /// Returns the initial leader, if several servers were checked and none of them can be elected.
 fn unchecked_initial_leader(forecast: &StartupForecast) -> Option<&str> {
-    let Lead::Elsewhere(unchecked_candidates) = forecast.election() else {
-        return None;
-    };
+    let unchecked_candidates = forecast.election().unchecked_candidates()?;
     if forecast.is_single_server() {
         return None;
     }
@@ -131,8 +129,8 @@ pub(super) fn plan_for_warnings(
     steps.extend(restore_fault_tolerance(context));
     steps.extend(fix_storage_warnings(context));
     steps.extend(start_in_order(warnings, context));
-    let lacks_unsafe_head =
-        !context.report.nodes.is_empty() && context.report.forecast().sequence == Sequence::NoHead;
+    let lacks_unsafe_head = !context.report.nodes.is_empty()
+        && *context.report.forecast().sequencing() == Sequence::NoHead;
     if lacks_unsafe_head {
         steps.push(RepairStep::new(SequencingAction::BeginSequencing));
     }

@@ -31,7 +31,7 @@ pub(super) fn compare(report: &Report, clients: &[ClientHead]) -> ClientComparis
     for client in clients {
         // The unchecked servers may have committed more blocks while this one was down.
         if sees_part_of_cluster
-            && let Some(head) = forecast.sequence.head()
+            && let Some(head) = forecast.sequencing().head()
             && client.latest.number > head.number
         {
             findings.push(client_ahead_note(&head, client));
@@ -41,12 +41,15 @@ pub(super) fn compare(report: &Report, clients: &[ClientHead]) -> ClientComparis
     }
 
     // A client whose server is unknown may be that of the leader.
-    let sequencing = forecast.sequence.clone().with_clients(&compared, |client| {
-        client
-            .server
-            .as_ref()
-            .is_none_or(|id| can_be_elected(report, id, &members))
-    });
+    let sequencing = forecast
+        .sequencing()
+        .clone()
+        .with_clients(&compared, |client| {
+            client
+                .server
+                .as_ref()
+                .is_none_or(|id| can_be_elected(report, id, &members))
+        });
     findings.extend(sequencing.client_findings(&compared, &report.nodes));
     ClientComparison {
         clients: compared,
@@ -75,7 +78,7 @@ fn align_with_cluster_head(
     if let Some(id) = &client.server
         && can_be_elected(report, id, members)
         && let Some(own_head) = find_node(&report.nodes, id).and_then(unsafe_head)
-        && let Some(cluster_head) = report.forecast().sequence.head()
+        && let Some(cluster_head) = report.forecast().sequencing().head()
         && own_head.sequences_on(&client.latest)
     {
         return ClientHead {
@@ -100,7 +103,7 @@ pub(crate) fn has_client_passed(nodes: &[Node], head: &Head, from: &Head, to: &H
 pub(crate) fn blocks_for_clients(report: &Report) -> Option<(&Node, u64)> {
     let lowest = report
         .forecast()
-        .sequence
+        .sequencing()
         .mismatched_clients()?
         .iter()
         .map(|client| client.latest)

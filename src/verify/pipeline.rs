@@ -97,7 +97,7 @@ fn build_report(
     findings.extend(cluster_findings);
     findings.extend(heads::check_payloads(nodes, release));
     findings.extend(sequencing::check_snapshot_crash(nodes));
-    findings.extend(forecast.sequence.reorg_finding());
+    findings.extend(forecast.sequencing().reorg_finding());
     for node in nodes {
         findings.extend(database_files::check(node));
         findings.extend(peers_file::check(node));
@@ -197,7 +197,7 @@ fn check_electable(nodes: &[Node], outcome: &Lead) -> Option<Finding> {
     let has_unknown_log = nodes
         .iter()
         .any(|node| has_own_finding(node, FindingId::UnsupportedStore));
-    if nodes.len() < 2 || *outcome != Lead::Nobody || has_unknown_log {
+    if nodes.len() < 2 || !outcome.is_impossible() || has_unknown_log {
         return None;
     }
     let message = "the cluster cannot elect a leader and commit entries. It needs a voter with an \

@@ -153,6 +153,11 @@ impl Report {
         &self.outlook
     }
 
+    /// Returns the terms in each server's log, in the order of `nodes`.
+    pub(crate) fn term_histories(&self) -> &[TermHistory] {
+        &self.courses
+    }
+
     /// Adds findings, and keeps the list sorted by severity.
     pub fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
         self.findings.extend(findings);
@@ -223,7 +228,7 @@ impl Report {
 
     /// Returns whether the operator must act soon, which is possible even without an error.
     pub fn is_urgent(&self) -> bool {
-        if !self.nodes.is_empty() && !self.outlook.is_good() {
+        if !self.nodes.is_empty() && !self.forecast().is_good() {
             return true;
         }
         self.findings.iter().any(|finding| {

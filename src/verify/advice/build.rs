@@ -76,7 +76,7 @@ impl ClusterModel<'_> {
     fn unsafe_head_number(&self) -> Option<u64> {
         self.report
             .forecast()
-            .sequence
+            .sequencing()
             .head()
             .map(|head| head.number)
     }

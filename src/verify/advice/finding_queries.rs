@@ -75,7 +75,7 @@ pub(super) enum HeadProblem {
 /// Returns why no leader would sequence, if the unsafe head or the execution clients are the
 /// reason.
 pub(super) fn head_problem(report: &Report) -> Option<HeadProblem> {
-    match &report.forecast().sequence {
+    match report.forecast().sequencing() {
         // No execution client of a possible leader is at the unsafe head or its parent.
         Sequence::Apart { head, clients } => {
             let all_can_catch_up = clients

@@ -41,7 +41,7 @@ impl ClusterModel<'_> {
         {
             prerequisites.push(Prerequisite::ChangeRelease { readers });
         }
-        if let Some(head) = self.report.forecast().sequence.head()
+        if let Some(head) = self.report.forecast().sequencing().head()
             && self.head_problem == Some(HeadProblem::ClientsLag)
             && !matches!(advice, Advice::GiveHead { .. })
         {

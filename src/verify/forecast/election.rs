@@ -61,6 +61,24 @@ impl Lead {
         matches!(self, Lead::Votes(_) | Lead::Elsewhere(_))
     }
 
+    /// Returns whether no server can win, even with the votes of unchecked servers.
+    pub(crate) fn is_impossible(&self) -> bool {
+        *self == Lead::Nobody
+    }
+
+    /// Returns whether no leader is elected, or every leader steps down again.
+    pub(crate) fn lacks_stable_leader(&self) -> bool {
+        matches!(self, Lead::Nobody | Lead::Turns(_))
+    }
+
+    /// Returns the unchecked voters that may win, if no checked server can.
+    pub(crate) fn unchecked_candidates(&self) -> Option<&[String]> {
+        match self {
+            Lead::Elsewhere(ids) => Some(ids),
+            _ => None,
+        }
+    }
+
     /// Returns the id of the winner, if the checked servers elect a leader and only one can win.
     pub(super) fn sole_winner(&self) -> Option<&str> {
         match self {

@@ -178,6 +178,36 @@ impl StartupForecast {
         &self.lead
     }
 
+    /// Returns for each checked server whether it can start.
+    pub(crate) fn server_starts(&self) -> &[ServerStart] {
+        &self.start
+    }
+
+    /// Returns whether the elected leader produces blocks, and on which unsafe head.
+    pub(crate) fn sequencing(&self) -> &Sequence {
+        &self.sequence
+    }
+
+    /// Returns the lowest unsafe head of the possible leaders, if their block numbers differ.
+    pub(crate) fn lowest_head(&self) -> Option<Head> {
+        self.lowest
+    }
+
+    /// Returns the number of votes that a leader needs, including its own.
+    pub(crate) fn quorum(&self) -> usize {
+        self.one_lost.quorum
+    }
+
+    /// Returns the number of voters, which is 0 if no configuration could be read.
+    pub(crate) fn voter_count(&self) -> usize {
+        self.one_lost.voters
+    }
+
+    /// Returns the entries that are lost if one particular server fails.
+    pub(crate) fn under_replicated_entries(&self) -> Option<&UnderReplicatedEntries> {
+        self.one_lost.only_on.as_ref()
+    }
+
     /// Returns the id of the server that must win the first election, because no other server can.
     pub(crate) fn required_first_leader(&self) -> Option<&str> {
         self.one_lost.first.as_deref()
@@ -273,7 +303,7 @@ impl StartupForecast {
         let all_servers_work = self.start.iter().all(|server| {
             server.obstacle.is_none() && !self.capabilities.cannot_append(&server.id)
         });
-        let has_entries_on_one_disk = self.one_lost.only_on.is_some();
+        let has_entries_on_one_disk = self.under_replicated_entries().is_some();
         self.expects_leader()
             && all_servers_work
             && !self.is_limited_by_clients()

@@ -51,6 +51,11 @@ impl UnreachableMember {
         self.twin.as_ref()
     }
 
+    /// Returns whether the votes of the last election show that another member used this address.
+    pub(crate) fn is_used_by_other_member(&self) -> bool {
+        self.is_taken
+    }
+
     /// Returns the address that was probably intended.
     pub(crate) fn intended_address(&self) -> Option<&str> {
         self.meant.as_deref()

@@ -97,7 +97,7 @@ impl Sequence {
     }
 
     /// Returns whether the leader is expected to produce blocks on the stored unsafe head.
-    pub(super) fn produces_blocks(&self) -> bool {
+    pub(crate) fn produces_blocks(&self) -> bool {
         matches!(self, Sequence::On { .. })
     }
 

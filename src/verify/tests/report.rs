@@ -106,7 +106,10 @@ fn election_winners(findings_of_b: Vec<Finding>, voters_of_b: &[&str]) -> Vec<St
     nodes[0].log.latest_configuration = Some(first_entry(voters(&["a", "b"])));
     nodes[1].log.latest_configuration = Some(first_entry(voters(voters_of_b)));
     nodes[1].findings = findings_of_b;
-    report_with(nodes, vec![]).outlook.lead.candidates()
+    report_with(nodes, vec![])
+        .forecast()
+        .election()
+        .candidates()
 }
 
 #[test]
@@ -140,8 +143,8 @@ fn newest_server_without_a_configuration_does_not_hide_the_members() {
         report.members().unwrap().configuration.servers,
         voters(&["a", "b", "c"]).servers
     );
-    assert_eq!(report.outlook.one_lost.voters, 3);
-    assert_eq!(report.outlook.one_lost.quorum, 2);
+    assert_eq!(report.forecast().voter_count(), 3);
+    assert_eq!(report.forecast().quorum(), 2);
     assert!(
         matches!(report.advice(), Advice::AddAgain { servers, .. } if servers == voters(&["c"]).servers)
     );

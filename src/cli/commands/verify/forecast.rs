@@ -3,9 +3,7 @@
 use crate::cli::render::server_lists::join_with_or;
 use crate::cli::render::text::{name_list, pluralize, wrap};
 use crate::text::truncate_with_ellipsis;
-use crate::verify::{
-    FaultTolerance, Lead, Sequence, StartupForecast, UnderReplicatedEntries, VotesNeeded,
-};
+use crate::verify::{Lead, Sequence, StartupForecast, UnderReplicatedEntries, VotesNeeded};
 
 /// Maximum number of servers that one line names. The others are counted.
 const MAX_NAMED_SERVERS: usize = 3;
@@ -64,7 +62,7 @@ fn describe_startup(forecast: &StartupForecast) -> String {
     let capabilities = &forecast.capabilities;
     let mut failing = Vec::new();
     let mut unsafe_to_start = Vec::new();
-    for server in &forecast.start {
+    for server in forecast.server_starts() {
         let id = &server.id;
         if let Some(obstacle) = &server.obstacle {
             failing.push(format!("{id} ({obstacle})"));
@@ -91,7 +89,7 @@ fn describe_startup(forecast: &StartupForecast) -> String {
     if problems.is_empty() {
         return format!(
             "{} can start",
-            pluralize(forecast.start.len() as u64, "server", "servers")
+            pluralize(forecast.server_starts().len() as u64, "server", "servers")
         );
     }
     problems.join(", and ")
@@ -99,15 +97,15 @@ fn describe_startup(forecast: &StartupForecast) -> String {
 
 /// Names the members that the other servers cannot reach.
 fn describe_addresses(forecast: &StartupForecast) -> String {
-    match forecast.reach.as_slice() {
-        [] if forecast.one_lost.voters == 0 => {
+    match forecast.unreachable_members() {
+        [] if forecast.voter_count() == 0 => {
             "unknown, because no list of members could be read".to_owned()
         }
         [] => "all addresses are well-formed (no connection was attempted)".to_owned(),
         [member] => {
             let address = truncate_with_ellipsis(&member.address, MAX_ADDRESS_LEN);
             let id = &member.id;
-            match &member.twin {
+            match member.shares_address_with() {
                 Some(other_id) => {
                     format!("{other_id} and {id} share {address}, so only one of them is reachable")
                 }
@@ -126,8 +124,8 @@ fn describe_addresses(forecast: &StartupForecast) -> String {
 
 /// Names the servers that can win the next election.
 fn describe_election(forecast: &StartupForecast) -> String {
-    match &forecast.lead {
-        Lead::Nobody if forecast.one_lost.voters == 0 => "unknown".to_owned(),
+    match forecast.election() {
+        Lead::Nobody if forecast.voter_count() == 0 => "unknown".to_owned(),
         Lead::One(ids) => match ids.as_slice() {
             [only] => format!("only {only} can win the next election"),
             ids => format!("{} can win the next election", list_alternatives(ids)),
@@ -168,8 +166,8 @@ fn describe_needed_votes(needed: &[VotesNeeded]) -> String {
 
 /// Describes whether the next leader starts sequencing, and from which block.
 fn describe_sequencing(forecast: &StartupForecast) -> String {
-    match &forecast.sequence {
-        Sequence::On { head } if let Some(lowest) = forecast.lowest => {
+    match forecast.sequencing() {
+        Sequence::On { head } if let Some(lowest) = forecast.lowest_head() => {
             format!(
                 "continues from block {} or block {}, depending on the leader",
                 head.number, lowest.number
@@ -210,7 +208,7 @@ fn describe_sequencing(forecast: &StartupForecast) -> String {
 /// Describes which servers can sequence, when the execution clients leave at most one.
 fn describe_available_sequencers(forecast: &StartupForecast) -> String {
     let able: Vec<_> = forecast
-        .start
+        .server_starts()
         .iter()
         .filter(|server| forecast.capabilities.can_sequence(&server.id))
         .collect();
@@ -222,19 +220,16 @@ fn describe_available_sequencers(forecast: &StartupForecast) -> String {
 
 /// Describes what happens if one more server fails.
 fn describe_failover(forecast: &StartupForecast) -> String {
-    let FaultTolerance {
-        spare,
-        quorum,
-        voters,
-        ..
-    } = forecast.one_lost;
-    if let Some(entries) = &forecast.one_lost.only_on {
+    let tolerance = forecast.fault_tolerance();
+    let quorum = forecast.quorum();
+    let voters = forecast.voter_count();
+    if let Some(entries) = forecast.under_replicated_entries() {
         return describe_unreplicated_entries(entries);
     }
-    if voters > 1 && matches!(forecast.lead, Lead::Nobody | Lead::Turns(_)) {
+    if voters > 1 && forecast.election().lacks_stable_leader() {
         return "not possible, because the cluster cannot keep a leader".to_owned();
     }
-    if spare == 0 && forecast.is_limited_by_clients() {
+    if tolerance == 0 && forecast.is_limited_by_clients() {
         return format!(
             "not possible, because {}",
             describe_available_sequencers(forecast)
@@ -242,8 +237,8 @@ fn describe_failover(forecast: &StartupForecast) -> String {
     }
     // Without a spare voter, the loss of any other server is just as bad as that of the initial
     // leader. If that leader was not checked, it may be the spare voter.
-    if let Some(initial_leader) = &forecast.one_lost.first
-        && (spare > 0 || matches!(forecast.lead, Lead::Elsewhere(_)))
+    if let Some(initial_leader) = forecast.required_first_leader()
+        && (tolerance > 0 || forecast.election().unchecked_candidates().is_some())
     {
         return format!("not possible until {initial_leader} has won an election");
     }
@@ -255,10 +250,10 @@ fn describe_failover(forecast: &StartupForecast) -> String {
         1 => "not possible with one voter. If op-node loses its only peer, op-conductor stops \
               sequencing permanently, so run op-node without op-conductor instead"
             .to_owned(),
-        _ if forecast.is_of_one => {
+        _ if forecast.is_single_server() => {
             format!("not checked (a new leader requires {quorum} of {voters} voters)")
         }
-        _ if spare == 0 => {
+        _ if tolerance == 0 => {
             format!("not possible, because a new leader requires {quorum} of {voters} voters")
         }
         _ => "if one server fails, the others continue".to_owned(),

@@ -120,7 +120,7 @@ fn newest_index(report: &Report) -> u64 {
     let cluster_logs = report
         .nodes
         .iter()
-        .zip(&report.courses)
+        .zip(report.term_histories())
         .filter(|(_, history)| history.shared.is_some());
     let newest = cluster_logs
         .filter_map(|(node, _)| node.known_last())
@@ -141,7 +141,7 @@ fn row_cells(row: &ServerRow<'_>, report: &Report, newest_index: u64) -> [String
     if let Some((node, history)) = report
         .nodes
         .iter()
-        .zip(&report.courses)
+        .zip(report.term_histories())
         .find(|(node, _)| node.id == row.id)
     {
         let state = LogState::new(node, history, newest_index);
@@ -169,12 +169,12 @@ fn address_text(row: &ServerRow<'_>, report: &Report) -> String {
         .as_ref()
         .map_or("not a member", |member| &member.address);
     let unreachable = report
-        .outlook
-        .reach
+        .forecast()
+        .unreachable_members()
         .iter()
         .find(|member| member.ids().any(|id| id == row.id));
     let remark = match unreachable {
-        Some(member) if member.twin.is_some() => " (shared with another member)",
+        Some(member) if member.shares_address_with().is_some() => " (shared with another member)",
         Some(_) => " (unreachable)",
         None => "",
     };

@@ -231,7 +231,7 @@ impl Headline {
 
 /// Returns the main reason for the result WARNING.
 fn warning_summary(report: &Report) -> &'static str {
-    if !report.nodes.is_empty() && report.outlook.sequence == Sequence::NoHead {
+    if !report.nodes.is_empty() && *report.forecast().sequencing() == Sequence::NoHead {
         "No unsafe head is stored."
     } else if has_problems(report) {
         "There are warnings, but no errors."
@@ -297,13 +297,13 @@ fn error_summary(rows: &[ServerRow<'_>], checked: &str) -> String {
 
 /// Renders the quorum and the fault tolerance.
 pub(super) fn quorum_text(report: &Report, advice: &Advice) -> String {
-    let forecast = &report.outlook;
+    let forecast = report.forecast();
     let members = report
         .members()
         .map(|members| members.configuration)
         .unwrap_or_default();
-    let required = forecast.one_lost.quorum;
-    let voters = forecast.one_lost.voters;
+    let required = forecast.quorum();
+    let voters = forecast.voter_count();
     if voters == 0 {
         return paragraph("Quorum: unknown, because no list of voters could be read");
     }
@@ -312,7 +312,7 @@ pub(super) fn quorum_text(report: &Report, advice: &Advice) -> String {
         .voters()
         .filter(|voter| !checked.contains(voter.id.as_str()))
         .count();
-    if forecast.is_of_one && unchecked > 0 {
+    if forecast.is_single_server() && unchecked > 0 {
         let quorum = format!("Quorum: not checked ({required} of {voters} voters required)");
         return paragraph(&quorum) + &unused_state_text(report);
     }
@@ -325,13 +325,13 @@ pub(super) fn quorum_text(report: &Report, advice: &Advice) -> String {
         ));
     }
     if unchecked > 0 {
-        let spare = forecast.one_lost.spare;
+        let tolerance = forecast.fault_tolerance();
         let quorum = format!(
             "Quorum: {usable} of {voters} voters usable, {unchecked} not checked, {required} \
              required."
         );
-        let tolerance = format!("Fault tolerance: {spare}, counting only the checked servers");
-        return paragraph(&quorum) + &paragraph(&tolerance);
+        let remark = format!("Fault tolerance: {tolerance}, counting only the checked servers");
+        return paragraph(&quorum) + &paragraph(&remark);
     }
     let quorum = format!("Quorum: {usable} of {voters} voters usable, {required} required.");
     with_fault_tolerance(&quorum, report)
@@ -340,20 +340,20 @@ pub(super) fn quorum_text(report: &Report, advice: &Advice) -> String {
 /// Renders the `quorum` sentence and the fault tolerance of a cluster whose voters were all
 /// checked.
 fn with_fault_tolerance(quorum: &str, report: &Report) -> String {
-    let spare = report.outlook.one_lost.spare;
-    match &report.outlook.one_lost.first {
-        Some(required_leader) if spare > 0 => {
+    let tolerance = report.forecast().fault_tolerance();
+    match report.forecast().required_first_leader() {
+        Some(required_leader) if tolerance > 0 => {
             let election = if report.nodes.iter().all(Node::is_planned) {
                 "first"
             } else {
                 "next"
             };
-            let tolerance = format!("Fault tolerance: {spare} after the {election} election");
+            let remark = format!("Fault tolerance: {tolerance} after the {election} election");
             let requirement =
                 format!("Server {required_leader} must be running for that election.");
-            paragraph(quorum) + &paragraph(&tolerance) + &paragraph(&requirement)
+            paragraph(quorum) + &paragraph(&remark) + &paragraph(&requirement)
         }
-        _ => paragraph(&format!("{quorum} Fault tolerance: {spare}")),
+        _ => paragraph(&format!("{quorum} Fault tolerance: {tolerance}")),
     }
 }
 
@@ -367,7 +367,7 @@ fn unused_state_text(report: &Report) -> String {
         "This state has not been used yet. Start it only with servers that began from the same \
          {origin}."
     );
-    if let Some(first) = &report.outlook.one_lost.first {
+    if let Some(first) = report.forecast().required_first_leader() {
         text += &format!(" The first election requires server {}.", one_line(first));
     }
     paragraph(&text)

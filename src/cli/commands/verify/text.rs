@@ -60,7 +60,7 @@ impl TextReport<'_> {
                 sections.push(server_details(row, &members));
             }
             sections.push(configuration_source(report));
-            sections.push(forecast_text(&report.outlook));
+            sections.push(forecast_text(report.forecast()));
         }
         sections.push(self.environment_section());
         if has_servers {

@@ -62,7 +62,7 @@ pub(crate) fn verify_output<'a, Steps: Serialize, Status: Serialize>(
         configuration: report.members().as_ref().map(ConfigurationJson::new),
         nodes: report.nodes.iter().map(VerifiedServer::new).collect(),
         volumes: volumes.map(|volumes| volumes.iter().map(VolumeJson::new).collect()),
-        outlook: ForecastJson::new(&report.outlook),
+        outlook: ForecastJson::new(report.forecast()),
         findings: &report.findings,
         what_to_do,
         live,
