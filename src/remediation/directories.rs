@@ -1,6 +1,6 @@
 //! Plans repairs for directories and files that have the wrong name, place or size.
 
-use super::host_problems::follow_hints;
+use super::host_problems::{follow_hints, plan_start_fixes};
 use super::membership::add_server;
 use super::{
     AddPurpose, Condition, DirectoryAction, Inspection, MemberAddress, MoveReason, RepairContext,
@@ -35,7 +35,7 @@ pub(super) fn plan_move_non_members(servers: &[String], context: &RepairContext<
 }
 
 /// Plans to compact databases that are too large to be memory-mapped.
-pub(super) fn plan_compaction(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
+fn plan_compaction(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
     let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::Compact { dir });
     RepairPlan::new(
         Situation::TooLargeToMap {
@@ -59,7 +59,7 @@ pub(super) fn plan_salvage(servers: &[String], context: &RepairContext<'_>) -> R
 }
 
 /// Plans to swap the names of two databases that have each other's content.
-pub(super) fn plan_swap_databases(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
+fn plan_swap_databases(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
     let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::SwapDatabases {
         dir,
     });
@@ -71,27 +71,20 @@ pub(super) fn plan_swap_databases(servers: &[String], context: &RepairContext<'_
     )
 }
 
-/// Plans the lossless fix for the layout finding with this `code`, which the `servers` have.
-///
-/// `verify` gives this advice for exactly three findings: a nested directory, a mismatched server
-/// id, and snapshots of an earlier cluster.
-pub(super) fn plan_layout_fix(
-    code: &str,
+/// Plans the lossless fix for a kind of `finding` that the `servers` have.
+pub(super) fn plan_file_fix(
+    finding: FindingId,
     servers: &[String],
     context: &RepairContext<'_>,
 ) -> RepairPlan {
-    if code == FindingId::NestedDirectory.code() {
-        plan_move_nested_state_up(servers, context)
-    } else if code == FindingId::ServerIdMismatch.code() {
-        plan_correct_server_ids(servers, context)
-    } else if code == FindingId::SnapshotsOfEarlierCluster.code() {
-        plan_move_stale_snapshots(servers, context)
-    } else {
-        // A finding without a fix here must not get one that moves files.
-        RepairPlan::new(
-            Situation::NoKnownFix,
-            vec![RepairStep::new(Inspection::VerifyAgain)],
-        )
+    match finding {
+        FindingId::FileTooLong => plan_compaction(servers, context),
+        FindingId::DatabasesSwapped => plan_swap_databases(servers, context),
+        FindingId::NestedDirectory => plan_move_nested_state_up(servers, context),
+        FindingId::ServerIdMismatch => plan_correct_server_ids(servers, context),
+        FindingId::SnapshotsOfEarlierCluster => plan_move_stale_snapshots(servers, context),
+        // The steps for another finding could do harm, so this one gets only its own hint.
+        _ => plan_start_fixes(follow_hints(finding, context)),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The entry point, which dispatches each kind of [`Advice`] to the function that plans its steps.
+//! The entry point, which dispatches each kind of [`Repair`] to the function that plans its steps.
 
 use super::addresses::{Revert, UncommittedChange};
 use super::healthy_state::ClusterWarnings;
@@ -11,7 +11,7 @@ use super::{
     unsafe_head,
 };
 use crate::report::FindingId;
-use crate::verify::{Advice, Cause, Prerequisite, Recommendation, Report, VolumeFault};
+use crate::verify::{Cause, Prerequisite, Recommendation, Repair, Report, VolumeFault};
 
 /// The repair that `verify` advises, and the harmless explanations to rule out before it.
 pub(crate) struct Diagnosis {
@@ -27,8 +27,8 @@ impl Diagnosis {
         let last_resort = recommendation
             .fallback
             .as_ref()
-            .unwrap_or(&recommendation.advice);
-        let causes = if discards_state(last_resort) {
+            .unwrap_or(&recommendation.repair);
+        let causes = if last_resort.discards_state() {
             report.causes()
         } else {
             Vec::new()
@@ -39,48 +39,8 @@ impl Diagnosis {
         }
     }
 
-    pub(crate) fn advice(&self) -> &Advice {
-        &self.recommendation.advice
-    }
-}
-
-/// Returns whether following the advice takes state away from a server.
-fn discards_state(advice: &Advice) -> bool {
-    match advice {
-        Advice::MoveAway { .. }
-        | Advice::AddAgain { .. }
-        | Advice::AddAgainElsewhere { .. }
-        | Advice::AddAgainWith { .. }
-        | Advice::FinishRecovery { .. }
-        | Advice::AddOrSave { .. }
-        | Advice::Recover { .. } => true,
-        Advice::Nothing { .. }
-        | Advice::ReadWarnings { .. }
-        | Advice::Settle { .. }
-        | Advice::Open { .. }
-        | Advice::Mount { .. }
-        | Advice::Elsewhere { .. }
-        | Advice::Shorten { .. }
-        | Advice::Mend { .. }
-        | Advice::Exchange { .. }
-        | Advice::LookAtOthers { .. }
-        | Advice::Alone { .. }
-        | Advice::GiveAddresses { .. }
-        | Advice::GiveHead { .. }
-        | Advice::Generate { .. }
-        | Advice::RestoreAll { .. }
-        | Advice::BackUpAgain
-        | Advice::NameById { .. }
-        | Advice::Separate { .. }
-        | Advice::ApplyPlan { .. }
-        | Advice::DropPlan { .. }
-        | Advice::Prepare
-        | Advice::MakeRoom
-        | Advice::OtherRelease { .. }
-        | Advice::Compare
-        | Advice::ResolveMembershipChange { .. }
-        | Advice::CheckRunningCluster { .. }
-        | Advice::Salvage { .. } => false,
+    pub(crate) fn repair(&self) -> &Repair {
+        &self.recommendation.repair
     }
 }
 
@@ -103,7 +63,7 @@ pub(crate) fn plan_repair(
         members: &members,
     };
     let recommendation = &diagnosis.recommendation;
-    let state_repair = plan_state_repair(&recommendation.advice, &context);
+    let state_repair = plan_state_repair(&recommendation.repair, &context);
 
     let mut steps = Vec::new();
     let is_volume_full = report
@@ -163,51 +123,51 @@ fn prerequisite_steps(prerequisite: &Prerequisite, context: &RepairContext<'_>) 
     }
 }
 
-/// Plans the steps that carry out `advice`, without its prerequisites.
-fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan {
-    // The advice predicts from the files that no leader can be kept. A leader that has responded
+/// Plans the steps that carry out `repair`, without its prerequisites.
+fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan {
+    // These repairs assume from the files that no leader can be kept. A leader that has responded
     // disproves that, and can correct the addresses without a halt.
     if matches!(
-        advice,
-        Advice::GiveAddresses { .. } | Advice::Recover { .. }
+        repair,
+        Repair::ChangeAddresses { .. } | Repair::Recover { .. }
     ) && let Some(plan) = addresses::plan_addresses_by_running_leader(context)
     {
         return plan;
     }
 
-    match advice {
+    match repair {
         // The state has no errors.
-        Advice::Nothing { newest, unseen } => {
-            healthy_state::plan_without_findings(newest.as_ref(), unseen, context)
+        Repair::NotNeeded { newest, unchecked } => {
+            healthy_state::plan_without_findings(newest.as_ref(), unchecked, context)
         }
-        Advice::ReadWarnings {
-            first,
-            rest,
+        Repair::ReadWarnings {
+            start_first,
+            start_later,
             removed,
-            strangers,
+            non_members,
             copied,
-            unseen,
+            unchecked,
         } => {
             let warnings = ClusterWarnings {
-                start_first: first,
-                start_later: rest,
+                start_first,
+                start_later,
                 removed,
-                non_members: strangers,
+                non_members,
                 copied,
-                unchecked: unseen,
+                unchecked,
             };
             healthy_state::plan_for_warnings(&warnings, context)
         }
-        Advice::Alone {
+        Repair::NotNeededOnThisHost {
             server,
             others,
             has_warnings,
         } => healthy_state::plan_for_single_server(server, others, *has_warnings, context),
-        Advice::LookAtOthers { absent } => {
-            healthy_state::plan_check_remaining_servers(absent, context)
+        Repair::VerifyOtherServers { unchecked } => {
+            healthy_state::plan_check_remaining_servers(unchecked, context)
         }
-        Advice::Compare => healthy_state::plan_match_expected(context),
-        Advice::CheckRunningCluster { server, leftovers } => single_step_plan(
+        Repair::MatchExpected => healthy_state::plan_match_expected(context),
+        Repair::CheckRunningCluster { server, leftovers } => single_step_plan(
             Situation::PossibleLeftovers {
                 server: server.clone(),
                 leftovers: leftovers.clone(),
@@ -216,18 +176,20 @@ fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan
         ),
 
         // The problem is outside the state.
-        Advice::Open { servers } => host_problems::plan_unreadable_files(servers),
-        Advice::Mount { servers } => host_problems::plan_mount_volumes(servers, context),
-        Advice::Prepare => host_problems::plan_start_fixes(host_problems::fix_permissions(context)),
-        Advice::MakeRoom => host_problems::plan_start_fixes(host_problems::fix_volumes(context)),
-        Advice::BackUpAgain => host_problems::plan_new_backup(context),
-        Advice::OtherRelease { readers } => single_step_plan(
+        Repair::VerifyWithReadAccess { servers } => host_problems::plan_unreadable_files(servers),
+        Repair::MountVolumes { servers } => host_problems::plan_mount_volumes(servers, context),
+        Repair::FixPermissions => {
+            host_problems::plan_start_fixes(host_problems::fix_permissions(context))
+        }
+        Repair::FixVolume => host_problems::plan_start_fixes(host_problems::fix_volumes(context)),
+        Repair::ReplaceBackup => host_problems::plan_new_backup(context),
+        Repair::ChangeRelease { readers } => single_step_plan(
             Situation::UnsupportedPayload,
             HostAction::RunRelease {
                 releases: readers.clone(),
             },
         ),
-        Advice::Elsewhere { servers } => single_step_plan(
+        Repair::KeepUnsupportedStore { servers } => single_step_plan(
             Situation::UnsupportedStore {
                 servers: servers.clone(),
             },
@@ -235,64 +197,50 @@ fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan
         ),
 
         // Files must be moved, renamed or rewritten.
-        // `by_any` is whether any command that writes state can finish the replacement.
-        Advice::Settle { by_any: true } => {
-            directories::plan_finish_replacement(DirectoryAction::FinishReplacement {
-                state_dir: context.writable_state_dir(),
-            })
+        Repair::FinishReplacement {
+            any_command_completes_it: true,
+        } => directories::plan_finish_replacement(DirectoryAction::FinishReplacement {
+            state_dir: context.writable_state_dir(),
+        }),
+        Repair::FinishReplacement {
+            any_command_completes_it: false,
+        } => directories::plan_finish_replacement(DirectoryAction::RepeatInterruptedCommand),
+        Repair::MoveNonMembersAside { servers } => {
+            directories::plan_move_non_members(servers, context)
         }
-        Advice::Settle { by_any: false } => {
-            directories::plan_finish_replacement(DirectoryAction::RepeatInterruptedCommand)
+        Repair::Salvage { servers } => directories::plan_salvage(servers, context),
+        Repair::FixFiles { finding, servers } => {
+            directories::plan_file_fix(*finding, servers, context)
         }
-        Advice::MoveAway { servers } => directories::plan_move_non_members(servers, context),
-        Advice::Salvage { servers } => directories::plan_salvage(servers, context),
-        Advice::Shorten { servers } => directories::plan_compaction(servers, context),
-        Advice::Exchange { servers } => directories::plan_swap_databases(servers, context),
-        Advice::Mend { finding, servers } => {
-            directories::plan_layout_fix(finding, servers, context)
-        }
-        Advice::NameById {
+        Repair::RenameCopies {
             directories: copies,
             members,
         } => directories::plan_rename_copies(copies, members, context),
 
         // Some servers must be removed and re-added.
-        Advice::AddAgain {
+        Repair::Rejoin {
             servers,
-            sound: intact,
+            intact,
             shared,
             ..
         } => rejoin::plan_rejoin(servers, intact, shared, context),
-        Advice::AddAgainElsewhere {
+        Repair::RejoinWithUnchecked {
             servers,
-            absent,
-            damaged,
+            unchecked,
+            intact,
+            corrupt,
         } => {
             let cluster = PartlyCheckedCluster {
                 broken: servers,
-                unchecked: absent,
-                intact: &[],
-                corrupt: damaged,
-            };
-            rejoin::plan_rejoin_with_unchecked(&cluster, context)
-        }
-        Advice::AddAgainWith {
-            servers,
-            absent,
-            sound: intact,
-            damaged,
-        } => {
-            let cluster = PartlyCheckedCluster {
-                broken: servers,
-                unchecked: absent,
+                unchecked,
                 intact,
-                corrupt: damaged,
+                corrupt,
             };
             rejoin::plan_rejoin_with_unchecked(&cluster, context)
         }
-        Advice::AddOrSave {
+        Repair::RejoinOrSalvage {
             servers,
-            damaged,
+            corrupt,
             may_be_new,
         } => {
             let situation = if *may_be_new {
@@ -306,24 +254,26 @@ fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan
             };
             RepairPlan::new(
                 situation,
-                rejoin::rejoin_unknown_cluster(servers, damaged, context),
+                rejoin::rejoin_unknown_cluster(servers, corrupt, context),
             )
         }
-        Advice::Separate { strangers, .. } => {
-            mixed_clusters::plan_separate_clusters(strangers, context)
+        Repair::SeparateClusters { foreign, .. } => {
+            mixed_clusters::plan_separate_clusters(foreign, context)
         }
 
         // The addresses or the unsafe head are wrong.
-        Advice::GiveAddresses {
-            members,
-            by_leader: true,
-            absent,
+        Repair::ChangeAddresses {
+            unreachable,
+            leader_can_commit: true,
+            unchecked,
             ..
-        } => addresses::plan_addresses_by_leader(members, absent, context),
-        Advice::GiveAddresses {
-            members, absent, ..
-        } => addresses::plan_addresses_by_recovery(members, absent, context),
-        Advice::ResolveMembershipChange {
+        } => addresses::plan_addresses_by_leader(unreachable, unchecked, context),
+        Repair::ChangeAddresses {
+            unreachable,
+            unchecked,
+            ..
+        } => addresses::plan_addresses_by_recovery(unreachable, unchecked, context),
+        Repair::ResolveMembershipChange {
             index,
             server,
             awaited,
@@ -344,18 +294,20 @@ fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan
             };
             addresses::plan_uncommitted_change(&change, context)
         }
-        Advice::GiveHead {
+        Repair::AlignHead {
             stored,
-            may_catch_up,
-            absent,
+            clients_can_catch_up,
+            unchecked,
         } => match *stored {
-            None => unsafe_head::plan_missing_head(absent, context),
-            Some(head) if *may_catch_up => unsafe_head::plan_lagging_clients(head, absent, context),
-            Some(head) => unsafe_head::plan_abandoned_head(head, absent, context),
+            None => unsafe_head::plan_missing_head(unchecked, context),
+            Some(head) if *clients_can_catch_up => {
+                unsafe_head::plan_lagging_clients(head, unchecked, context)
+            }
+            Some(head) => unsafe_head::plan_abandoned_head(head, unchecked, context),
         },
 
         // All servers need new state.
-        Advice::Generate {
+        Repair::Regenerate {
             servers,
             leader,
             has_head,
@@ -368,36 +320,37 @@ fn plan_state_repair(advice: &Advice, context: &RepairContext<'_>) -> RepairPlan
                 target: recovery::generate_target(context),
             },
         ),
-        Advice::RestoreAll { some, others } => {
-            mixed_clusters::plan_restore_all(some, others, context)
+        Repair::RestoreAll { unchanged, renamed } => {
+            mixed_clusters::plan_restore_all(unchanged, renamed, context)
         }
-        Advice::FinishRecovery { recovered, others } => {
+        Repair::FinishRecovery { recovered, others } => {
             unfinished_recovery::plan_finish_recovery(recovered, others, context)
         }
-        Advice::ApplyPlan { servers, outside } => {
-            unfinished_recovery::plan_expected_recovery(servers, outside, context)
-        }
-        Advice::DropPlan { servers } => single_step_plan(
+        Repair::ApplyPlan {
+            servers,
+            not_in_plan,
+        } => unfinished_recovery::plan_expected_recovery(servers, not_in_plan, context),
+        Repair::DiscardPlan { servers } => single_step_plan(
             Situation::PlanOutdated {
                 servers: servers.clone(),
             },
             RecoveryAction::DiscardPlan,
         ),
-        Advice::Recover {
+        Repair::Recover {
             readable,
             broken,
-            absent,
+            unchecked,
             newest,
             may_run_elsewhere,
-            damaged,
+            corrupt,
             rolled_back,
         } => {
             let loss = QuorumLoss {
                 readable,
                 broken,
-                corrupt: damaged,
+                corrupt,
                 rolled_back,
-                unchecked: absent,
+                unchecked,
                 newest: newest.as_deref(),
                 may_run_elsewhere: *may_run_elsewhere,
             };

@@ -33,8 +33,6 @@ pub(crate) enum Situation {
 
     /// The state is intact, but permissions or the volume keep op-conductor from starting.
     CannotStart,
-    /// The directory layout has an error for which there is no repair plan.
-    NoKnownFix,
     /// Some files could not be read.
     UnreadableFiles,
     /// The directories of these members contain no state.

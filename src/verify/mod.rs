@@ -36,7 +36,9 @@ mod vote_records;
 use std::path::Path;
 
 pub use advice::{Advice, NewestEntry, UncheckedMembers};
-pub(crate) use advice::{Continuation, Prerequisite, Recommendation, RecoveryHead, is_named_after};
+pub(crate) use advice::{
+    Continuation, Prerequisite, Recommendation, RecoveryHead, Repair, is_named_after,
+};
 pub use benign_causes::Cause;
 #[doc(hidden)]
 pub use checks::expected_members::compare_members;

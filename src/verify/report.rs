@@ -203,10 +203,10 @@ impl Report {
 
     /// Returns the operator's next step, given all findings and servers together.
     pub fn advice(&self) -> Advice {
-        self.recommendation().advice
+        self.recommendation().repair.into()
     }
 
-    /// Returns the advice, with the repairs that it depends on and the errors that it leaves.
+    /// Returns the repair, with the repairs that it depends on and the errors that it leaves.
     pub(crate) fn recommendation(&self) -> Recommendation {
         advice::recommend(self)
     }

@@ -1,4 +1,4 @@
-//! Turns the chosen remedy into an [`Advice`], with the details that the operator needs.
+//! Turns the chosen remedy into a [`Repair`], with the details that the operator needs.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use super::cluster_model::ClusterModel;
 use super::finding_queries::{HeadProblem, has_severity, servers_with_finding};
 use super::recovery::salvageable_servers;
 use super::search::{Remedy, Unchecked};
-use super::{Advice, NewestEntry, UncheckedMembers};
+use super::{NewestEntry, Repair, UncheckedMembers};
 use crate::raft::Server;
 use crate::report::{FindingId, Severity};
 use crate::state::Node;
@@ -25,22 +25,22 @@ struct StartOrder {
 }
 
 impl ClusterModel<'_> {
-    /// Returns the advice that tells the operator how to carry out `remedy`.
-    pub(super) fn build_advice(&self, remedy: Remedy) -> Advice {
+    /// Returns the repair that tells the operator how to carry out `remedy`.
+    pub(super) fn build_repair(&self, remedy: Remedy) -> Repair {
         match remedy {
-            Remedy::Start => self.start_advice(),
-            Remedy::Regenerate => self.regenerate_advice(),
-            Remedy::ChangeAddresses => self.change_addresses_advice(),
-            Remedy::AlignHead => self.align_head_advice(),
-            Remedy::Rejoin => self.rejoin_advice(),
-            Remedy::Recover => self.recovery_advice(),
+            Remedy::Start => self.advise_start(),
+            Remedy::Regenerate => self.advise_regeneration(),
+            Remedy::ChangeAddresses => self.advise_address_change(),
+            Remedy::AlignHead => self.advise_head_alignment(),
+            Remedy::Rejoin => self.advise_rejoin(),
+            Remedy::Recover => self.advise_recovery(),
         }
     }
 
-    /// Returns the advice to generate the state of the same members again, with reachable
+    /// Returns the repair that generates the state of the same members again, with reachable
     /// addresses.
-    fn regenerate_advice(&self) -> Advice {
-        Advice::Generate {
+    fn advise_regeneration(&self) -> Repair {
+        Repair::Regenerate {
             servers: self
                 .members
                 .servers
@@ -52,23 +52,22 @@ impl ClusterModel<'_> {
         }
     }
 
-    /// Returns the advice to give the unreachable members other addresses.
-    fn change_addresses_advice(&self) -> Advice {
-        let leader_can_commit_change = self.can_commit(Unchecked::Running);
-        Advice::GiveAddresses {
-            members: self.report.forecast().unreachable_members().to_vec(),
-            servers: self.members.servers.clone(),
-            by_leader: leader_can_commit_change,
-            absent: self.unchecked_voter_ids(),
+    /// Returns the repair that gives the unreachable members other addresses.
+    fn advise_address_change(&self) -> Repair {
+        Repair::ChangeAddresses {
+            unreachable: self.report.forecast().unreachable_members().to_vec(),
+            members: self.members.servers.clone(),
+            leader_can_commit: self.can_commit(Unchecked::Running),
+            unchecked: self.unchecked_voter_ids(),
         }
     }
 
-    /// Returns the advice to make the unsafe head and the execution clients agree.
-    fn align_head_advice(&self) -> Advice {
-        Advice::GiveHead {
+    /// Returns the repair that makes the unsafe head and the execution clients agree.
+    fn advise_head_alignment(&self) -> Repair {
+        Repair::AlignHead {
             stored: self.unsafe_head_number(),
-            may_catch_up: self.head_problem == Some(HeadProblem::ClientsLag),
-            absent: self.unchecked_voter_ids(),
+            clients_can_catch_up: self.head_problem == Some(HeadProblem::ClientsLag),
+            unchecked: self.unchecked_voter_ids(),
         }
     }
 
@@ -81,30 +80,30 @@ impl ClusterModel<'_> {
             .map(|head| head.number)
     }
 
-    /// Returns the advice for Raft state that needs no repair.
-    fn start_advice(&self) -> Advice {
+    /// Returns the next step for Raft state that has no error of its own.
+    fn advise_start(&self) -> Repair {
         // Any remaining error is about the requested release or about an expectation.
         if has_severity(self.report, Severity::Error) {
             return match self.releases_that_read_heads() {
-                Some(readers) => Advice::OtherRelease { readers },
+                Some(readers) => Repair::ChangeRelease { readers },
                 // The operator must reconcile the state with what it was expected to be.
-                None => Advice::Compare,
+                None => Repair::MatchExpected,
             };
         }
         let leftovers = servers_with_finding(self.report, FindingId::LeftoverCopy);
         if let Some(newest) = most_up_to_date(&self.report.nodes)
             && !leftovers.is_empty()
         {
-            return Advice::CheckRunningCluster {
+            return Repair::CheckRunningCluster {
                 server: newest.id.clone(),
                 leftovers,
             };
         }
-        if let Some(advice) = self
-            .unknown_members_advice()
-            .or_else(|| self.partial_cluster_advice())
+        if let Some(repair) = self
+            .advise_on_unknown_members()
+            .or_else(|| self.advise_on_partial_cluster())
         {
-            return advice;
+            return repair;
         }
 
         // A member of a cluster that has never run cannot have lost anything.
@@ -118,30 +117,30 @@ impl ClusterModel<'_> {
             others: self.healthy.clone(),
         };
         if has_severity(self.report, Severity::Warning) {
-            self.warnings_advice(unchecked)
+            self.advise_on_warnings(unchecked)
         } else {
-            Advice::Nothing {
+            Repair::NotNeeded {
                 newest: self.newest_entry(),
-                unseen: unchecked,
+                unchecked,
             }
         }
     }
 
-    /// Returns the advice for healthy servers that are too few to show the state of the cluster.
-    fn partial_cluster_advice(&self) -> Option<Advice> {
+    /// Returns the repair for healthy servers that are too few to show the state of the cluster.
+    fn advise_on_partial_cluster(&self) -> Option<Repair> {
         let lacks_quorum = self.report.has_finding(FindingId::QuorumNotPresent);
         if lacks_quorum
             && let [node] = self.report.nodes.as_slice()
             && has_logged_own_removal(node)
         {
             // The only checked server was removed, so it is not expected to have a quorum.
-            return Some(Advice::ReadWarnings {
-                first: Vec::new(),
-                rest: Vec::new(),
+            return Some(Repair::ReadWarnings {
+                start_first: Vec::new(),
+                start_later: Vec::new(),
                 removed: vec![node.id.clone()],
-                strangers: Vec::new(),
+                non_members: Vec::new(),
                 copied: Vec::new(),
-                unseen: UncheckedMembers {
+                unchecked: UncheckedMembers {
                     servers: Vec::new(),
                     others: self.healthy.clone(),
                 },
@@ -149,7 +148,7 @@ impl ClusterModel<'_> {
         }
         if lacks_quorum && self.report.forecast().is_single_server() {
             // One server was checked on its own host, where the others cannot be seen.
-            return Some(Advice::Alone {
+            return Some(Repair::NotNeededOnThisHost {
                 server: self
                     .report
                     .nodes
@@ -161,8 +160,8 @@ impl ClusterModel<'_> {
             });
         }
         if lacks_quorum || (!self.is_unused && self.election_needs_unchecked_voters()) {
-            return Some(Advice::LookAtOthers {
-                absent: self.unchecked_member_ids(),
+            return Some(Repair::VerifyOtherServers {
+                unchecked: self.unchecked_member_ids(),
             });
         }
         None
@@ -187,8 +186,8 @@ impl ClusterModel<'_> {
         })
     }
 
-    /// Returns the advice for a cluster that works, but has warnings.
-    fn warnings_advice(&self, unchecked: UncheckedMembers) -> Advice {
+    /// Returns the repair for a cluster that works, but has warnings.
+    fn advise_on_warnings(&self, unchecked: UncheckedMembers) -> Repair {
         // A server that was only demoted needs no action, because the leader will contact it.
         let mut removed = servers_with_finding(self.report, FindingId::MembershipOutdated);
         removed.retain(|id| !self.is_member(id));
@@ -205,14 +204,14 @@ impl ClusterModel<'_> {
             !self.is_member(id) && !removed.contains(id) && !self.is_removal_uncommitted(id)
         });
 
-        let StartOrder { first, rest } = self.start_order();
-        Advice::ReadWarnings {
-            first,
-            rest,
+        let order = self.start_order();
+        Repair::ReadWarnings {
+            start_first: order.first,
+            start_later: order.rest,
             removed,
-            strangers: non_members,
+            non_members,
             copied,
-            unseen: unchecked,
+            unchecked,
         }
     }
 
@@ -317,8 +316,8 @@ impl ClusterModel<'_> {
         })
     }
 
-    /// Returns the advice to re-add the faulty members. Its variant says whose quorum that takes.
-    fn rejoin_advice(&self) -> Advice {
+    /// Returns the repair that re-adds the faulty members. Its variant says whose quorum that takes.
+    fn advise_rejoin(&self) -> Repair {
         let servers: Vec<Arc<Server>> = self
             .members
             .servers
@@ -328,36 +327,24 @@ impl ClusterModel<'_> {
             .collect();
         if servers.is_empty() {
             // No faulty directory belongs to a member, so there is nothing to re-add.
-            return Advice::MoveAway {
+            return Repair::MoveNonMembersAside {
                 servers: self.faulty.clone(),
             };
         }
         if self.has_healthy_quorum() {
-            return Advice::AddAgain {
+            return Repair::Rejoin {
                 servers,
-                sound: self.healthy.clone(),
+                intact: self.healthy.clone(),
                 quorum: self.members.quorum(),
                 shared: servers_with_finding(self.report, FindingId::DirectoryOfOtherServer),
             };
         }
 
-        let unchecked_voters = self.unchecked_voter_ids();
-        let salvageable = salvageable_servers(&self.report.nodes);
-        if self.healthy.is_empty() {
-            // The unchecked voters must have a leader on their own.
-            Advice::AddAgainElsewhere {
-                servers,
-                absent: unchecked_voters,
-                damaged: salvageable,
-            }
-        } else {
-            // The healthy and the unchecked voters must have a leader together.
-            Advice::AddAgainWith {
-                servers,
-                absent: unchecked_voters,
-                sound: self.healthy.clone(),
-                damaged: salvageable,
-            }
+        Repair::RejoinWithUnchecked {
+            servers,
+            unchecked: self.unchecked_voter_ids(),
+            intact: self.healthy.clone(),
+            corrupt: salvageable_servers(&self.report.nodes),
         }
     }
 
@@ -394,19 +381,19 @@ impl ClusterModel<'_> {
         Some(newest.id.clone())
     }
 
-    /// Returns the advice to recover the cluster, with the servers that the recovery can draw on.
-    fn recovery_advice(&self) -> Advice {
+    /// Returns the repair that recovers the cluster, with the servers that the recovery can draw on.
+    fn advise_recovery(&self) -> Repair {
         let nodes = &self.report.nodes;
         let unchecked_are_quorum = self.unchecked_voter_ids().len() >= self.members.quorum();
         let lacks_only_unchecked_votes =
             self.election_needs_unchecked_voters() && self.faulty.is_empty();
-        Advice::Recover {
+        Repair::Recover {
             readable: node_ids(nodes.iter().filter(|node| has_known_stores(node))),
             broken: self.faulty.clone(),
-            absent: self.unchecked_member_ids(),
+            unchecked: self.unchecked_member_ids(),
             newest: self.newest_readable_server_id(),
             may_run_elsewhere: unchecked_are_quorum || lacks_only_unchecked_votes,
-            damaged: salvageable_servers(nodes),
+            corrupt: salvageable_servers(nodes),
             rolled_back: self.rolled_back_or_wiped_ids(),
         }
     }

@@ -1,6 +1,6 @@
 //! Repairs that cannot lose data. They come first, because other findings may disappear after them.
 
-use super::Advice;
+use super::Repair;
 use super::finding_queries::{faulty_servers, has_error, is_state_error, servers_with_finding};
 use crate::durable::parent;
 use crate::report::{Category, FindingId, Severity};
@@ -9,8 +9,15 @@ use crate::state::{Node, is_corruption};
 use crate::verify::Report;
 use crate::verify::node_queries::{has_complete_log, is_about_server, node_ids};
 
+/// The errors that have a lossless repair whatever else is wrong, in the order of their repairs.
+const LOSSLESS_FILE_FINDINGS: [FindingId; 3] = [
+    FindingId::FileTooLong,
+    FindingId::DatabasesSwapped,
+    FindingId::ServerIdMismatch,
+];
+
 /// Returns the first lossless repair that the findings call for.
-pub(super) fn find_lossless_repair(report: &Report) -> Option<Advice> {
+pub(super) fn find_lossless_repair(report: &Report) -> Option<Repair> {
     finish_interrupted_command(report)
         .or_else(|| move_nested_state(report))
         .or_else(|| repair_files(report))
@@ -34,8 +41,8 @@ pub(super) fn servers_to_salvage_in_place(report: &Report) -> Vec<String> {
     servers
 }
 
-/// Returns the advice to run a command again that was interrupted while it replaced the state.
-fn finish_interrupted_command(report: &Report) -> Option<Advice> {
+/// Returns the repair to run a command again that was interrupted while it replaced the state.
+fn finish_interrupted_command(report: &Report) -> Option<Repair> {
     if !has_error(report, FindingId::ReplacementInterrupted) {
         return None;
     }
@@ -44,13 +51,13 @@ fn finish_interrupted_command(report: &Report) -> Option<Advice> {
         !servers_with_finding(report, FindingId::ReplacementInterrupted).is_empty();
     let any_command_completes_it =
         !report.nodes.is_empty() && report.nodes.iter().all(Node::is_readable) && !is_inside_server;
-    Some(Advice::Settle {
-        by_any: any_command_completes_it,
+    Some(Repair::FinishReplacement {
+        any_command_completes_it,
     })
 }
 
-/// Returns the advice for nested directories whose outer directory has no entries to overwrite.
-fn move_nested_state(report: &Report) -> Option<Advice> {
+/// Returns the repair for nested directories whose outer directory has no entries to overwrite.
+fn move_nested_state(report: &Report) -> Option<Repair> {
     let mut servers = servers_with_finding(report, FindingId::NestedDirectory);
     servers.retain(|id| {
         report
@@ -61,49 +68,37 @@ fn move_nested_state(report: &Report) -> Option<Advice> {
     if servers.is_empty() {
         return None;
     }
-    Some(Advice::Mend {
-        finding: FindingId::NestedDirectory.code(),
+    Some(Repair::FixFiles {
+        finding: FindingId::NestedDirectory,
         servers,
     })
 }
 
-/// Returns the advice for files that may be intact, but are inaccessible, oversized or misplaced.
-fn repair_files(report: &Report) -> Option<Advice> {
+/// Returns the repair for files that may be intact, but are inaccessible, oversized or misplaced.
+fn repair_files(report: &Report) -> Option<Repair> {
     if let Some(servers) = affected_servers(report, &[FindingId::FileUnreadable]) {
-        // Verify again as a user who can read the files.
-        return Some(Advice::Open { servers });
+        return Some(Repair::VerifyWithReadAccess { servers });
     }
     if let Some(servers) = affected_servers(
         report,
         &[FindingId::MemberDirectoryEmpty, FindingId::DanglingSymlink],
     ) {
-        return Some(Advice::Mount { servers });
+        return Some(Repair::MountVolumes { servers });
     }
     if let Some(servers) = affected_servers(report, &[FindingId::UnsupportedStore]) {
-        // Change nothing, because the log is in a store that this tool cannot read.
-        return Some(Advice::Elsewhere { servers });
+        return Some(Repair::KeepUnsupportedStore { servers });
     }
-    if let Some(servers) = affected_servers(report, &[FindingId::FileTooLong]) {
-        // Compact the oversized files.
-        return Some(Advice::Shorten { servers });
-    }
-    if let Some(servers) = affected_servers(report, &[FindingId::DatabasesSwapped]) {
-        // Swap the names of the two databases.
-        return Some(Advice::Exchange { servers });
-    }
-    if let Some(servers) = affected_servers(report, &[FindingId::ServerIdMismatch]) {
-        // Restart op-conductor with the right id.
-        return Some(Advice::Mend {
-            finding: FindingId::ServerIdMismatch.code(),
-            servers,
-        });
+    for finding in LOSSLESS_FILE_FINDINGS {
+        if let Some(servers) = affected_servers(report, &[finding]) {
+            return Some(Repair::FixFiles { finding, servers });
+        }
     }
     move_leftover_snapshots(report)
 }
 
-/// Returns the advice to move the snapshots of an earlier cluster aside. It leaves out a server
+/// Returns the repair to move the snapshots of an earlier cluster aside. It leaves out a server
 /// whose log continues such a snapshot, because Raft could then no longer start.
-fn move_leftover_snapshots(report: &Report) -> Option<Advice> {
+fn move_leftover_snapshots(report: &Report) -> Option<Repair> {
     let id = FindingId::SnapshotsOfEarlierCluster;
     let servers = node_ids(report.nodes.iter().filter(|node| {
         has_complete_log(node)
@@ -116,8 +111,8 @@ fn move_leftover_snapshots(report: &Report) -> Option<Advice> {
     if servers.is_empty() {
         return None;
     }
-    Some(Advice::Mend {
-        finding: id.code(),
+    Some(Repair::FixFiles {
+        finding: id,
         servers,
     })
 }
@@ -134,36 +129,36 @@ fn affected_servers(report: &Report, ids: &[FindingId]) -> Option<Vec<String>> {
     )
 }
 
-/// Returns the advice for state that differs from the recovery plan that the operator expects.
+/// Returns the repair for state that differs from the recovery plan that the operator expects.
 ///
 /// The operator has already chosen that plan. Without this step, the old state of the remaining
 /// servers would be treated as a fault.
-fn follow_expected_plan(report: &Report) -> Option<Advice> {
+fn follow_expected_plan(report: &Report) -> Option<Repair> {
     if let Some(servers) = affected_servers(report, &[FindingId::ClusterAdvancedAfterPlan]) {
-        return Some(Advice::DropPlan { servers });
+        return Some(Repair::DiscardPlan { servers });
     }
     if !has_error(report, FindingId::PlanNotApplied)
         && !has_error(report, FindingId::ServerNotInPlan)
     {
         return None;
     }
-    Some(Advice::ApplyPlan {
+    Some(Repair::ApplyPlan {
         servers: servers_with_finding(report, FindingId::PlanNotApplied),
-        outside: servers_with_finding(report, FindingId::ServerNotInPlan),
+        not_in_plan: servers_with_finding(report, FindingId::ServerNotInPlan),
     })
 }
 
-/// Returns the advice to take another backup, if a corrupt directory is part of a backup.
-fn replace_corrupt_backup(report: &Report) -> Option<Advice> {
+/// Returns the repair to take another backup, if a corrupt directory is part of a backup.
+fn replace_corrupt_backup(report: &Report) -> Option<Repair> {
     let is_corrupt_backup = report.nodes.iter().any(|node| {
         let is_in_backup = is_backup(&node.path) || is_backup(parent(&node.path));
         is_in_backup && node.findings.iter().any(is_corruption)
     });
-    is_corrupt_backup.then_some(Advice::BackUpAgain)
+    is_corrupt_backup.then_some(Repair::ReplaceBackup)
 }
 
-/// Returns the advice for errors of the host, if the Raft state itself has none.
-fn repair_host(report: &Report) -> Option<Advice> {
+/// Returns the repair for errors of the host, if the Raft state itself has none.
+fn repair_host(report: &Report) -> Option<Repair> {
     let has_host_error = report
         .findings
         .iter()
@@ -172,9 +167,9 @@ fn repair_host(report: &Report) -> Option<Advice> {
         return None;
     }
     if has_error(report, FindingId::VolumeFullOrReadOnly) {
-        Some(Advice::MakeRoom)
+        Some(Repair::FixVolume)
     } else {
         // The remaining errors of the host are about file owners and modes.
-        Some(Advice::Prepare)
+        Some(Repair::FixPermissions)
     }
 }

@@ -1,11 +1,11 @@
-//! Finds the repairs that an advice depends on, and the errors that it leaves unresolved.
+//! Finds the prerequisites of a repair, and the errors that it leaves unresolved.
 //!
-//! An [`Advice`] repairs the Raft state, and assumes that the hosts, the release and the execution
+//! A [`Repair`] changes the Raft state, and assumes that the hosts, the release and the execution
 //! clients are in order. The prerequisites make that true.
 
 use std::collections::BTreeSet;
 
-use super::Advice;
+use super::Repair;
 use super::cluster_model::ClusterModel;
 use super::finding_queries::{HeadProblem, has_error};
 use crate::report::{Category, Finding, FindingId, Severity};
@@ -27,8 +27,8 @@ pub(crate) enum Prerequisite {
 }
 
 impl ClusterModel<'_> {
-    /// Returns the repairs outside the Raft state that `advice` depends on.
-    pub(super) fn prerequisites(&self, advice: &Advice) -> Vec<Prerequisite> {
+    /// Returns the repairs outside the Raft state that `repair` depends on.
+    pub(super) fn prerequisites(&self, repair: &Repair) -> Vec<Prerequisite> {
         let mut prerequisites = Vec::new();
         if has_error(self.report, FindingId::VolumeFullOrReadOnly) {
             prerequisites.push(Prerequisite::FixVolume);
@@ -37,13 +37,13 @@ impl ClusterModel<'_> {
             prerequisites.push(Prerequisite::FixPermissions);
         }
         if let Some(readers) = self.releases_that_read_heads()
-            && !matches!(advice, Advice::OtherRelease { .. })
+            && !matches!(repair, Repair::ChangeRelease { .. })
         {
             prerequisites.push(Prerequisite::ChangeRelease { readers });
         }
         if let Some(head) = self.report.forecast().sequencing().head()
             && self.head_problem == Some(HeadProblem::ClientsLag)
-            && !matches!(advice, Advice::GiveHead { .. })
+            && !matches!(repair, Repair::AlignHead { .. })
         {
             prerequisites.push(Prerequisite::CatchUpClients { head: head.number });
         }
@@ -54,7 +54,7 @@ impl ClusterModel<'_> {
             .cloned()
             .collect();
         // Only a healthy quorum proves who the members are.
-        if matches!(advice, Advice::AddAgain { .. }) && !non_members.is_empty() {
+        if matches!(repair, Repair::Rejoin { .. }) && !non_members.is_empty() {
             prerequisites.push(Prerequisite::MoveAway {
                 servers: non_members,
             });
@@ -62,13 +62,11 @@ impl ClusterModel<'_> {
         prerequisites
     }
 
-    /// Returns the sorted codes of the errors that remain if `advice` re-adds the faulty servers.
-    pub(super) fn unresolved_errors(&self, advice: &Advice) -> Vec<&'static str> {
+    /// Returns the sorted codes of the errors that remain if `repair` re-adds the faulty servers.
+    pub(super) fn unresolved_errors(&self, repair: &Repair) -> Vec<&'static str> {
         let is_rejoin = matches!(
-            advice,
-            Advice::AddAgain { .. }
-                | Advice::AddAgainElsewhere { .. }
-                | Advice::AddAgainWith { .. }
+            repair,
+            Repair::Rejoin { .. } | Repair::RejoinWithUnchecked { .. }
         );
         if !is_rejoin {
             return Vec::new();

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use super::{NewestEntry, UncheckedMembers};
+use super::{NewestEntry, Repair, UncheckedMembers};
 use crate::raft::{Index, Server};
+use crate::report::FindingId;
 use crate::verify::forecast::UnreachableMember;
 
 /// The operator's next step.
@@ -273,4 +274,190 @@ pub enum Advice {
         /// Ids of the corrupt servers.
         servers: Vec<String>,
     },
+}
+
+impl From<Repair> for Advice {
+    fn from(repair: Repair) -> Advice {
+        match repair {
+            Repair::NotNeeded { newest, unchecked } => Advice::Nothing {
+                newest,
+                unseen: unchecked,
+            },
+            Repair::ReadWarnings {
+                start_first,
+                start_later,
+                removed,
+                non_members,
+                copied,
+                unchecked,
+            } => Advice::ReadWarnings {
+                first: start_first,
+                rest: start_later,
+                removed,
+                strangers: non_members,
+                copied,
+                unseen: unchecked,
+            },
+            Repair::FinishReplacement {
+                any_command_completes_it,
+            } => Advice::Settle {
+                by_any: any_command_completes_it,
+            },
+            Repair::MoveNonMembersAside { servers } => Advice::MoveAway { servers },
+            Repair::VerifyWithReadAccess { servers } => Advice::Open { servers },
+            Repair::MountVolumes { servers } => Advice::Mount { servers },
+            Repair::KeepUnsupportedStore { servers } => Advice::Elsewhere { servers },
+            Repair::FixFiles { finding, servers } => match finding {
+                FindingId::FileTooLong => Advice::Shorten { servers },
+                FindingId::DatabasesSwapped => Advice::Exchange { servers },
+                _ => Advice::Mend {
+                    finding: finding.code(),
+                    servers,
+                },
+            },
+            Repair::VerifyOtherServers { unchecked } => Advice::LookAtOthers { absent: unchecked },
+            Repair::NotNeededOnThisHost {
+                server,
+                others,
+                has_warnings,
+            } => Advice::Alone {
+                server,
+                others,
+                has_warnings,
+            },
+            Repair::ChangeAddresses {
+                unreachable,
+                members,
+                leader_can_commit,
+                unchecked,
+            } => Advice::GiveAddresses {
+                members: unreachable,
+                servers: members,
+                by_leader: leader_can_commit,
+                absent: unchecked,
+            },
+            Repair::AlignHead {
+                stored,
+                clients_can_catch_up,
+                unchecked,
+            } => Advice::GiveHead {
+                stored,
+                may_catch_up: clients_can_catch_up,
+                absent: unchecked,
+            },
+            Repair::Regenerate {
+                servers,
+                leader,
+                has_head,
+            } => Advice::Generate {
+                servers,
+                leader,
+                has_head,
+            },
+            Repair::Rejoin {
+                servers,
+                intact,
+                quorum,
+                shared,
+            } => Advice::AddAgain {
+                servers,
+                sound: intact,
+                quorum,
+                shared,
+            },
+            Repair::RejoinWithUnchecked {
+                servers,
+                unchecked,
+                intact,
+                corrupt,
+            } if intact.is_empty() => Advice::AddAgainElsewhere {
+                servers,
+                absent: unchecked,
+                damaged: corrupt,
+            },
+            Repair::RejoinWithUnchecked {
+                servers,
+                unchecked,
+                intact,
+                corrupt,
+            } => Advice::AddAgainWith {
+                servers,
+                absent: unchecked,
+                sound: intact,
+                damaged: corrupt,
+            },
+            Repair::RestoreAll { unchanged, renamed } => Advice::RestoreAll {
+                some: unchanged,
+                others: renamed,
+            },
+            Repair::ReplaceBackup => Advice::BackUpAgain,
+            Repair::RenameCopies {
+                directories,
+                members,
+            } => Advice::NameById {
+                directories,
+                members,
+            },
+            Repair::SeparateClusters { foreign, others } => Advice::Separate {
+                strangers: foreign,
+                others,
+            },
+            Repair::FinishRecovery { recovered, others } => {
+                Advice::FinishRecovery { recovered, others }
+            }
+            Repair::ApplyPlan {
+                servers,
+                not_in_plan,
+            } => Advice::ApplyPlan {
+                servers,
+                outside: not_in_plan,
+            },
+            Repair::DiscardPlan { servers } => Advice::DropPlan { servers },
+            Repair::RejoinOrSalvage {
+                servers,
+                corrupt,
+                may_be_new,
+            } => Advice::AddOrSave {
+                servers,
+                damaged: corrupt,
+                may_be_new,
+            },
+            Repair::Recover {
+                readable,
+                broken,
+                unchecked,
+                newest,
+                may_run_elsewhere,
+                corrupt,
+                rolled_back,
+            } => Advice::Recover {
+                readable,
+                broken,
+                absent: unchecked,
+                newest,
+                may_run_elsewhere,
+                damaged: corrupt,
+                rolled_back,
+            },
+            Repair::FixPermissions => Advice::Prepare,
+            Repair::FixVolume => Advice::MakeRoom,
+            Repair::ChangeRelease { readers } => Advice::OtherRelease { readers },
+            Repair::MatchExpected => Advice::Compare,
+            Repair::ResolveMembershipChange {
+                index,
+                server,
+                awaited,
+                cut_from,
+            } => Advice::ResolveMembershipChange {
+                index,
+                server,
+                awaited,
+                cut_from,
+            },
+            Repair::CheckRunningCluster { server, leftovers } => {
+                Advice::CheckRunningCluster { server, leftovers }
+            }
+            Repair::Salvage { servers } => Advice::Salvage { servers },
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Situations that the search does not model, and in which its remedy would be wrong or premature.
 
-use super::Advice;
+use super::Repair;
 use super::cluster_model::ClusterModel;
 use super::finding_queries::{has_error, has_severity, servers_with_finding};
 use super::recovery::salvageable_servers;
@@ -15,16 +15,16 @@ use crate::verify::node_queries::{
 };
 
 impl ClusterModel<'_> {
-    /// Returns the advice that takes precedence over `remedy`, if any.
-    pub(super) fn special_case_advice(&self, remedy: Remedy) -> Option<Advice> {
+    /// Returns the repair that takes precedence over `remedy`, if any.
+    pub(super) fn advise_on_special_case(&self, remedy: Remedy) -> Option<Repair> {
         self.replace_go_tool_state()
             .or_else(|| self.rename_copied_directories())
             .or_else(|| self.clarify_before_discarding_state(remedy))
             .or_else(|| self.resolve_pending_change(remedy))
     }
 
-    /// Returns the advice for servers that all have state of the early Go tool, or no state.
-    fn replace_go_tool_state(&self) -> Option<Advice> {
+    /// Returns the repair for servers that all have state of the early Go tool, or no state.
+    fn replace_go_tool_state(&self) -> Option<Repair> {
         let affected = servers_with_finding(self.report, FindingId::EarlyGoToolState);
         let nodes = &self.report.nodes;
         let all_affected_or_empty = nodes
@@ -40,16 +40,16 @@ impl ClusterModel<'_> {
             .filter_map(|node| node.known_stable()?.vote())
             .find_map(|(_, id)| members.voters().find(|voter| voter.id == id));
         let leader = voted_for.or_else(|| members.voters().next())?;
-        Some(Advice::Generate {
+        Some(Repair::Regenerate {
             servers: members.servers.clone(),
             leader: leader.id.clone(),
             has_head: false,
         })
     }
 
-    /// Returns the advice for directories that are not named after any past or present member,
+    /// Returns the repair for directories that are not named after any past or present member,
     /// while members are missing for a quorum. Such directories are probably renamed copies.
-    fn rename_copied_directories(&self) -> Option<Advice> {
+    fn rename_copied_directories(&self) -> Option<Repair> {
         if self.unchecked.is_empty() || self.has_healthy_quorum() {
             return None;
         }
@@ -73,7 +73,7 @@ impl ClusterModel<'_> {
         if copies.is_empty() {
             return None;
         }
-        Some(Advice::NameById {
+        Some(Repair::RenameCopies {
             directories: node_ids(copies),
             members: self.unchecked_member_ids(),
         })
@@ -88,9 +88,9 @@ impl ClusterModel<'_> {
             == 1
     }
 
-    /// Returns advice that must come before a remedy that discards a server's state. It applies if
+    /// Returns a repair that must come before a remedy that discards any state. It applies if
     /// a recovery or restore is incomplete, or if it is unclear which cluster the state belongs to.
-    fn clarify_before_discarding_state(&self, remedy: Remedy) -> Option<Advice> {
+    fn clarify_before_discarding_state(&self, remedy: Remedy) -> Option<Repair> {
         let discards_state = matches!(remedy, Remedy::Rejoin | Remedy::Recover);
         if !discards_state {
             return None;
@@ -99,7 +99,7 @@ impl ClusterModel<'_> {
         if self.report.has_finding(FindingId::RecoveryPlansDiffer)
             && !self.report.nodes.iter().any(is_known_to_have_run)
         {
-            return Some(self.build_advice(Remedy::Recover));
+            return Some(self.build_repair(Remedy::Recover));
         }
         // Recovered servers wait for their initial leader, and have committed nothing yet.
         let recovered = self
@@ -108,25 +108,25 @@ impl ClusterModel<'_> {
             .iter()
             .filter(|node| node.is_recovered() && !self.faulty.contains(&node.id));
         if recovered.count() >= self.members.quorum() && !self.faulty.is_empty() {
-            return Some(Advice::ApplyPlan {
+            return Some(Repair::ApplyPlan {
                 servers: self.faulty.clone(),
-                outside: Vec::new(),
+                not_in_plan: Vec::new(),
             });
         }
 
         let foreign = servers_with_finding(self.report, FindingId::ConfigurationsDiffer);
         if !foreign.is_empty()
-            && let Some(advice) = self.finish_partial_restore()
+            && let Some(repair) = self.finish_partial_restore()
         {
-            return Some(advice);
+            return Some(repair);
         }
-        self.unknown_members_advice()
+        self.advise_on_unknown_members()
             .or_else(|| self.separate_clusters(foreign))
             .or_else(|| self.finish_partial_recovery())
     }
 
-    /// Returns the advice for a restore that renamed the members on only some servers.
-    fn finish_partial_restore(&self) -> Option<Advice> {
+    /// Returns the repair for a restore that renamed the members on only some servers.
+    fn finish_partial_restore(&self) -> Option<Repair> {
         let renamed_ids = renamed_servers(&self.report.nodes);
         let (renamed, unchanged): (Vec<&Node>, Vec<&Node>) = self
             .report
@@ -138,14 +138,14 @@ impl ClusterModel<'_> {
         if unchanged.iter().copied().map(last_log_id).max() != Some(renamed_end) {
             return None;
         }
-        Some(Advice::RestoreAll {
-            some: node_ids(unchanged),
-            others: renamed_ids,
+        Some(Repair::RestoreAll {
+            unchanged: node_ids(unchanged),
+            renamed: renamed_ids,
         })
     }
 
-    /// Returns the advice for state that does not show who the cluster's members are.
-    pub(super) fn unknown_members_advice(&self) -> Option<Advice> {
+    /// Returns the repair for state that does not show who the cluster's members are.
+    pub(super) fn advise_on_unknown_members(&self) -> Option<Repair> {
         let nodes = &self.report.nodes;
         let has_wrong_members = nodes.len() == 1
             && !servers_with_finding(self.report, FindingId::BootstrappedAlone).is_empty();
@@ -153,18 +153,18 @@ impl ClusterModel<'_> {
         if nodes.is_empty() || !are_members_unknown {
             return None;
         }
-        Some(Advice::AddOrSave {
+        Some(Repair::RejoinOrSalvage {
             servers: node_ids(nodes),
-            damaged: salvageable_servers(nodes),
+            corrupt: salvageable_servers(nodes),
             may_be_new: self.faulty.is_empty(),
         })
     }
 
-    /// Returns the advice to choose between several clusters.
+    /// Returns the repair to choose between several clusters.
     ///
     /// There is nothing to choose if the majority has a healthy quorum and the latest block, and no
     /// `foreign` server has run as a voter elsewhere.
-    fn separate_clusters(&self, foreign: Vec<String>) -> Option<Advice> {
+    fn separate_clusters(&self, foreign: Vec<String>) -> Option<Repair> {
         if foreign.is_empty() {
             return None;
         }
@@ -183,8 +183,8 @@ impl ClusterModel<'_> {
         if self.has_healthy_quorum() && majority_has_latest_block && !foreign_ran_on_its_own {
             return None;
         }
-        Some(Advice::Separate {
-            strangers: foreign,
+        Some(Repair::SeparateClusters {
+            foreign,
             others: node_ids(self.report.cluster_nodes()),
         })
     }
@@ -198,9 +198,9 @@ impl ClusterModel<'_> {
                 .is_some_and(|entry| is_voter(&entry.configuration, &node.id))
     }
 
-    /// Returns the advice for recovered servers beside servers that still have their old state,
+    /// Returns the repair for recovered servers beside servers that still have their old state,
     /// unless the latter have run since the recovery was planned.
-    fn finish_partial_recovery(&self) -> Option<Advice> {
+    fn finish_partial_recovery(&self) -> Option<Repair> {
         let mut nodes = self.report.cluster_nodes();
         nodes.retain(|node| node.is_recovered() || node.has_been_used());
         let (recovered, used): (Vec<&Node>, Vec<&Node>) =
@@ -228,20 +228,20 @@ impl ClusterModel<'_> {
         });
         if kept.is_empty() {
             // The plan is fully applied. Only servers that it removes still have old state.
-            Some(Advice::ApplyPlan {
+            Some(Repair::ApplyPlan {
                 servers: Vec::new(),
-                outside: node_ids(removed),
+                not_in_plan: node_ids(removed),
             })
         } else {
-            Some(Advice::FinishRecovery {
+            Some(Repair::FinishRecovery {
                 recovered: node_ids(recovered),
                 others: node_ids(kept),
             })
         }
     }
 
-    /// Returns the advice for a membership change that cost the quorum, if nothing else is wrong.
-    fn resolve_pending_change(&self, remedy: Remedy) -> Option<Advice> {
+    /// Returns the repair for a membership change that cost the quorum, if nothing else is wrong.
+    fn resolve_pending_change(&self, remedy: Remedy) -> Option<Repair> {
         let forecast = self.report.forecast();
         let change = forecast.pending_change.as_ref()?;
         let changed_id = &change.server.id;
@@ -272,7 +272,7 @@ impl ClusterModel<'_> {
         } else {
             Vec::new()
         };
-        Some(Advice::ResolveMembershipChange {
+        Some(Repair::ResolveMembershipChange {
             index: change.index,
             server: change.server.clone(),
             awaited,

@@ -76,7 +76,7 @@ impl StateCheckOutcome {
             path: &self.displayed_path(),
             lock_holder: self.lock_holder.as_ref(),
             report: &self.report,
-            advice: self.diagnosis.advice(),
+            repair: self.diagnosis.repair(),
             volumes: self.volumes.as_deref().unwrap_or_default(),
             ignored_count: self.ignored_count,
         };
@@ -114,7 +114,7 @@ pub(super) fn write_outcome(
 
     let headline = Headline::new(
         report,
-        outcome.diagnosis.advice(),
+        outcome.diagnosis.repair(),
         outcome.verdict,
         outcome.live_state(),
     );

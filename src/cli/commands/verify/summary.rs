@@ -13,7 +13,7 @@ use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus, State};
 use crate::text::one_line;
-use crate::verify::{Advice, Report, Sequence};
+use crate::verify::{Repair, Report, Sequence};
 
 /// The state of the cluster, as reported by the op-conductors that use the checked directories. A
 /// later variant is worse than an earlier one.
@@ -192,7 +192,7 @@ impl Headline {
     /// Summarizes a report. If the files pass, a problem of the running cluster takes precedence.
     pub(super) fn new(
         report: &Report,
-        advice: &Advice,
+        repair: &Repair,
         verdict: Verdict,
         live: LiveState,
     ) -> Headline {
@@ -222,7 +222,7 @@ impl Headline {
                 format!("{checked}, warnings found (--fail-on warning)")
             }
             ResultWord::Failed | ResultWord::Refused => {
-                error_summary(&rows, &checked) + quorum_suffix(advice)
+                error_summary(&rows, &checked) + quorum_suffix(repair)
             }
         };
         Headline { word, summary }
@@ -241,10 +241,10 @@ fn warning_summary(report: &Report) -> &'static str {
 }
 
 /// Returns whether the cluster has lost its quorum, and cannot be running elsewhere.
-fn needs_recovery(advice: &Advice) -> bool {
+fn needs_recovery(repair: &Repair) -> bool {
     matches!(
-        advice,
-        Advice::Recover {
+        repair,
+        Repair::Recover {
             may_run_elsewhere: false,
             ..
         }
@@ -252,10 +252,10 @@ fn needs_recovery(advice: &Advice) -> bool {
 }
 
 /// Returns a sentence on the quorum with a leading space, or an empty string if it is unknown.
-fn quorum_suffix(advice: &Advice) -> &'static str {
-    if matches!(advice, Advice::AddAgain { .. }) {
+fn quorum_suffix(repair: &Repair) -> &'static str {
+    if matches!(repair, Repair::Rejoin { .. }) {
         " The quorum is intact."
-    } else if needs_recovery(advice) {
+    } else if needs_recovery(repair) {
         " The cluster needs a recovery."
     } else {
         ""
@@ -296,7 +296,7 @@ fn error_summary(rows: &[ServerRow<'_>], checked: &str) -> String {
 }
 
 /// Renders the quorum and the fault tolerance.
-pub(super) fn quorum_text(report: &Report, advice: &Advice) -> String {
+pub(super) fn quorum_text(report: &Report, repair: &Repair) -> String {
     let forecast = report.forecast();
     let members = report
         .members()
@@ -318,7 +318,7 @@ pub(super) fn quorum_text(report: &Report, advice: &Advice) -> String {
     }
 
     let usable = forecast.capabilities.voting_count(&members);
-    if usable >= required && needs_recovery(advice) {
+    if usable >= required && needs_recovery(repair) {
         return paragraph(&format!(
             "Quorum: {usable} of {voters} voters can start, {required} required, but starting \
              them can lose committed entries"
@@ -399,7 +399,7 @@ mod tests {
             };
             let headline = Headline::new(
                 &report,
-                diagnosis.advice(),
+                diagnosis.repair(),
                 Verdict::Passed,
                 LiveState::from_status(&status),
             );

@@ -18,7 +18,7 @@ use crate::raft::{Configuration, StableState};
 use crate::report::{Category, Finding, FindingId, Severity};
 use crate::state::{Growth, Node, is_corruption};
 use crate::text::one_line;
-use crate::verify::{Advice, Report, VolumeForecast};
+use crate::verify::{Repair, Report, VolumeForecast};
 
 /// Maximum number of findings with one id that are shown without `--verbose`.
 const MAX_FINDINGS_PER_ID: usize = 3;
@@ -33,7 +33,7 @@ pub(super) struct TextReport<'a> {
     /// The process that has the databases open.
     pub lock_holder: Option<&'a StoreUser>,
     pub report: &'a Report,
-    pub advice: &'a Advice,
+    pub repair: &'a Repair,
     pub volumes: &'a [VolumeForecast],
     /// Number of findings that `--ignore` removed.
     pub ignored_count: usize,
@@ -64,7 +64,7 @@ impl TextReport<'_> {
         }
         sections.push(self.environment_section());
         if has_servers {
-            sections.push(quorum_text(report, self.advice));
+            sections.push(quorum_text(report, self.repair));
         }
         join_sections(sections)
     }

@@ -44,7 +44,6 @@ pub(super) fn describe(situation: &Situation) -> String {
             one_line(server)
         ),
 
-        Situation::NoKnownFix => "Correct the errors above manually.".to_owned(),
         Situation::CannotStart => {
             "The state is intact, but op-conductor cannot start on this host.".to_owned()
         }
