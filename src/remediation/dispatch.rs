@@ -5,8 +5,8 @@ use super::healthy_state::ClusterWarnings;
 use super::recovery::QuorumLoss;
 use super::rejoin::PartlyCheckedCluster;
 use super::{
-    Action, Condition, DirectoryAction, HostAction, Inspection, Invocation, MoveReason,
-    RecoveryAction, RepairContext, RepairPlan, RepairStep, Situation, addresses, directories,
+    Condition, DirectoryAction, HostAction, Inspection, Invocation, MoveReason, RecoveryAction,
+    RepairAction, RepairContext, RepairPlan, RepairStep, Situation, addresses, directories,
     healthy_state, host_problems, mixed_clusters, recovery, rejoin, unfinished_recovery,
     unsafe_head,
 };
@@ -359,7 +359,7 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
     }
 }
 
-fn single_step_plan(situation: Situation, action: impl Into<Action>) -> RepairPlan {
+fn single_step_plan(situation: Situation, action: impl Into<RepairAction>) -> RepairPlan {
     RepairPlan::new(situation, vec![RepairStep::new(action)])
 }
 
@@ -391,7 +391,8 @@ mod tests {
         let [change, verify] = plan.steps.as_slice() else {
             panic!("{plan:#?}");
         };
-        let Action::Membership(MembershipAction::Add { id, leader, .. }) = &change.action else {
+        let RepairAction::Membership(MembershipAction::Add { id, leader, .. }) = &change.action
+        else {
             panic!("{plan:#?}");
         };
         assert_eq!(id, "a");

@@ -31,10 +31,10 @@ mod unfinished_recovery;
 mod unsafe_head;
 
 pub(crate) use action::{
-    Action, AddPurpose, ApplyScope, DirectoryAction, GenerateTarget, HostAction, Inspection,
-    LeaderRpc, MemberAddress, MembershipAction, MoveReason, PlanClients, PlanFlags, PlanMembers,
-    ProcessAction, RecoveryAction, RecoveryProposal, RenamedFields, SequencingAction, ServerDir,
-    StateOrigin, StopReason,
+    AddPurpose, ApplyScope, DirectoryAction, GenerateTarget, HostAction, Inspection, LeaderRpc,
+    MemberAddress, MembershipAction, MoveReason, PlanClients, PlanFlags, PlanMembers,
+    ProcessAction, RecoveryAction, RecoveryProposal, RenamedFields, RepairAction, SequencingAction,
+    ServerDir, StateOrigin, StopReason,
 };
 pub(crate) use condition::Condition;
 use context::RepairContext;

@@ -1,6 +1,6 @@
 //! The result of this module: a situation, and the steps that resolve it.
 
-use super::{Action, Condition, Situation};
+use super::{Condition, RepairAction, Situation};
 
 /// The state of a cluster, and the steps that an operator should take.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,7 +25,7 @@ impl RepairPlan {
 /// An action, and the circumstances in which to take it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RepairStep {
-    pub action: Action,
+    pub action: RepairAction,
     /// The conditions that must all be true, from the most general to the most specific.
     pub conditions: Vec<Condition>,
     /// Whether the step is only a precaution, or addresses a failure of which there is no sign.
@@ -34,7 +34,7 @@ pub(crate) struct RepairStep {
 
 impl RepairStep {
     /// Creates a required step without conditions.
-    pub(super) fn new(action: impl Into<Action>) -> RepairStep {
+    pub(super) fn new(action: impl Into<RepairAction>) -> RepairStep {
         RepairStep {
             action: action.into(),
             conditions: Vec::new(),

@@ -70,7 +70,7 @@ pub(crate) use vote_records::{VoteRecord, VoteTally};
 
 use self::checks::{bootstrap, missing_servers};
 use self::pipeline::{InputPath, verify_inputs};
-use self::scan::StateOrigin;
+use self::scan::StateLocation;
 #[doc(hidden)]
 pub use crate::cluster::MembersError;
 use crate::payload::Release;
@@ -103,7 +103,7 @@ pub fn verify_all(
     let mut report = verify_inputs(
         &inputs,
         CheckLevel::Structure,
-        StateOrigin::InPlace,
+        StateLocation::InPlace,
         release,
         progress,
     )?;
@@ -129,5 +129,5 @@ pub(crate) fn verify_copies(
     progress: &dyn Progress,
 ) -> Result<Report, Error> {
     let input = InputPath::find_servers(path)?;
-    verify_inputs(&[input], depth, StateOrigin::Copied, release, progress)
+    verify_inputs(&[input], depth, StateLocation::Copied, release, progress)
 }

@@ -12,7 +12,7 @@ use super::forecast::{Lead, PendingChange, StartupForecast, reachability, sequen
 use super::history::ServerLogs;
 use super::node_queries::{foreign_ids, has_own_finding, members_of, without_foreign};
 use super::report::possible_winners;
-use super::scan::{ClusterScan, StateOrigin, scan_with_retry};
+use super::scan::{ClusterScan, StateLocation, scan_with_retry};
 use super::term_history::term_histories;
 use crate::durable;
 use crate::payload::Release;
@@ -42,7 +42,7 @@ impl InputPath {
 pub(super) fn verify_inputs(
     inputs: &[InputPath],
     depth: CheckLevel,
-    origin: StateOrigin,
+    location: StateLocation,
     release: Option<Release>,
     progress: &dyn Progress,
 ) -> Result<Report, Error> {
@@ -57,12 +57,12 @@ pub(super) fn verify_inputs(
     let is_in_backup = dirs
         .iter()
         .any(|dir| is_backup(durable::parent(dir.path())));
-    let origin = if is_in_backup {
-        StateOrigin::Copied
+    let location = if is_in_backup {
+        StateLocation::Copied
     } else {
-        origin
+        location
     };
-    let (scan, comparison_findings) = scan_with_retry(&dirs, depth, origin, progress)?;
+    let (scan, comparison_findings) = scan_with_retry(&dirs, depth, location, progress)?;
     build_report(scan, comparison_findings, inputs, release)
 }
 
@@ -90,7 +90,7 @@ fn build_report(
     let mut findings = scan.permission_findings.clone();
     findings.extend(nodes.iter().flat_map(|node| node.findings.iter().cloned()));
     findings.extend(check_members(&members, nodes, &cluster_nodes));
-    if scan.origin == StateOrigin::InPlace {
+    if scan.location == StateLocation::InPlace {
         findings.extend(check_start_in_place(scan.logs(), &forecast));
     }
     findings.extend(check_electable(nodes, forecast.election()));

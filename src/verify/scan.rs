@@ -17,7 +17,7 @@ use crate::state::{CheckLevel, Error, Node, StateDir, Store, is_not_regular_file
 
 /// Whether the directories are the ones that the servers run on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum StateOrigin {
+pub(super) enum StateLocation {
     /// The servers are started on these directories.
     InPlace,
     /// The directories are copies, as in a backup. Each may have been taken at a different time.
@@ -31,7 +31,7 @@ pub(super) struct ClusterScan {
     /// A digest is empty if there is no second server to compare with.
     digests: Vec<LogDigest>,
     pub permission_findings: Vec<Finding>,
-    pub origin: StateOrigin,
+    pub location: StateLocation,
 }
 
 /// Summarizes one log while it is being read.
@@ -67,17 +67,17 @@ impl LogCollector {
 pub(super) fn scan_with_retry(
     dirs: &[StateDir],
     depth: CheckLevel,
-    origin: StateOrigin,
+    location: StateLocation,
     progress: &dyn Progress,
 ) -> Result<(ClusterScan, Vec<Finding>), Error> {
-    let first_scan = ClusterScan::read(dirs, depth, origin, progress)?;
+    let first_scan = ClusterScan::read(dirs, depth, location, progress)?;
     let first_findings = first_scan.compare_servers()?;
     if first_findings.iter().all(is_note) || !first_scan.has_changed_on_disk() {
         return Ok((first_scan, first_findings));
     }
     drop(first_scan);
 
-    let scan = ClusterScan::read(dirs, depth, origin, &())?;
+    let scan = ClusterScan::read(dirs, depth, location, &())?;
     let mut findings = scan.compare_servers()?;
     findings.retain(|finding| {
         // In a running cluster, the leader's last entry is normally still being replicated.
@@ -93,13 +93,13 @@ fn is_note(finding: &Finding) -> bool {
 }
 
 impl ClusterScan {
-    fn empty(origin: StateOrigin) -> ClusterScan {
+    fn empty(location: StateLocation) -> ClusterScan {
         ClusterScan {
             nodes: Vec::new(),
             histories: Vec::new(),
             digests: Vec::new(),
             permission_findings: Vec::new(),
-            origin,
+            location,
         }
     }
 
@@ -108,10 +108,10 @@ impl ClusterScan {
     pub(super) fn read(
         dirs: &[StateDir],
         depth: CheckLevel,
-        origin: StateOrigin,
+        location: StateLocation,
         progress: &dyn Progress,
     ) -> Result<ClusterScan, Error> {
-        let mut scan = ClusterScan::empty(origin);
+        let mut scan = ClusterScan::empty(location);
         let mut unreadable = Vec::new();
         for dir in dirs {
             let mut collector = LogCollector {
@@ -175,7 +175,7 @@ impl ClusterScan {
     pub(super) fn rollback_check(&self) -> RollbackCheck<'_> {
         RollbackCheck {
             logs: self.logs(),
-            are_copies: self.origin == StateOrigin::Copied,
+            are_copies: self.location == StateLocation::Copied,
         }
     }
 
@@ -260,7 +260,7 @@ impl ClusterScan {
         if ids.is_empty() {
             return None;
         }
-        let mut rest = ClusterScan::empty(self.origin);
+        let mut rest = ClusterScan::empty(self.location);
         for (position, node) in self.nodes.iter().enumerate() {
             if !ids.contains(node.id.as_str()) {
                 rest.push(

@@ -5,7 +5,7 @@
 
 use super::checks::{identity, log_matching};
 use super::node_queries::{is_about_server, lagging_servers};
-use super::scan::{ClusterScan, StateOrigin};
+use super::scan::{ClusterScan, StateLocation};
 use crate::state::{CheckLevel, Error, Node, StateDir};
 
 /// A server that cannot be trusted, and the evidence against it.
@@ -39,7 +39,7 @@ impl UntrustedServers {
 
 /// Compares the servers in `dirs`, and returns those that the others show to be unreliable.
 pub(crate) fn find_untrusted_servers(dirs: &[StateDir]) -> Result<UntrustedServers, Error> {
-    let scan = ClusterScan::read(dirs, CheckLevel::Content, StateOrigin::InPlace, &())?;
+    let scan = ClusterScan::read(dirs, CheckLevel::Content, StateLocation::InPlace, &())?;
     let mut untrusted = UntrustedServers::default();
     if let Some(finding) = scan.check_foreign_servers()?.into_iter().next() {
         untrusted.foreign = finding.place.node.map(|id| Suspect {

@@ -8,23 +8,23 @@ use super::node_queries::{
 use crate::raft::{Configuration, Term};
 use crate::state::Node;
 
-/// A server's last vote.
+/// A server's last vote. Unlike [`crate::raft::Vote`], it names the candidate by id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Vote {
+pub(crate) struct ResolvedVote {
     /// The id of the server that received the vote.
     pub candidate: String,
     pub term: Term,
 }
 
-impl Vote {
+impl ResolvedVote {
     /// Resolves a stored vote, which names the candidate by address. Returns `None` if no member
     /// has that address.
-    fn resolve(term: Term, address: &str, members: &Configuration) -> Option<Vote> {
+    fn resolve(term: Term, address: &str, members: &Configuration) -> Option<ResolvedVote> {
         let candidate = members
             .servers
             .iter()
             .find(|server| server.address == address)?;
-        Some(Vote {
+        Some(ResolvedVote {
             candidate: candidate.id.clone(),
             term,
         })
@@ -32,16 +32,16 @@ impl Vote {
 }
 
 /// Returns the vote in the server's stable store, even if a plan wrote it.
-pub(super) fn stored_vote(voter: &Node) -> Option<Vote> {
+pub(super) fn stored_vote(voter: &Node) -> Option<ResolvedVote> {
     let (term, address) = voter.known_stable()?.vote()?;
-    Vote::resolve(term, &address, &voter.latest_configuration()?.configuration)
+    ResolvedVote::resolve(term, &address, &voter.latest_configuration()?.configuration)
 }
 
 /// Returns the vote that the server cast in an election.
 ///
 /// A vote that a plan wrote was never cast, and only the log tells the two apart. A vote therefore
 /// counts only if the readable part of the state shows that the server has run.
-pub(super) fn cast_vote(voter: &Node) -> Option<Vote> {
+pub(super) fn cast_vote(voter: &Node) -> Option<ResolvedVote> {
     if is_known_to_have_run(voter) {
         stored_vote(voter)
     } else {
@@ -59,13 +59,13 @@ pub(super) struct PastLeader<'a> {
 
 /// Returns the leaders of the terms in which a checked log ends, sorted by id and then by term.
 pub(super) fn past_leaders(nodes: &[Node]) -> Vec<PastLeader<'_>> {
-    let mut vote_counts: BTreeMap<Vote, usize> = BTreeMap::new();
+    let mut vote_counts: BTreeMap<ResolvedVote, usize> = BTreeMap::new();
     for vote in nodes.iter().filter_map(cast_vote) {
         *vote_counts.entry(vote).or_default() += 1;
     }
 
     let mut leaders = Vec::new();
-    for (Vote { candidate, term }, count) in vote_counts {
+    for (ResolvedVote { candidate, term }, count) in vote_counts {
         let Some(newest_holder) =
             most_up_to_date(nodes.iter().filter(|node| last_term(node) == term))
         else {
@@ -99,7 +99,7 @@ pub(crate) struct VoteRecord<'a> {
     /// has lowered `CurrentTerm` since.
     pub term: Term,
     /// The last vote that the server cast.
-    vote: Option<Vote>,
+    vote: Option<ResolvedVote>,
 }
 
 impl<'a> VoteRecord<'a> {
@@ -120,7 +120,7 @@ impl<'a> VoteRecord<'a> {
             };
         };
         let vote = match members {
-            Some(members) if !is_planned => Vote::resolve(vote_term, address, members),
+            Some(members) if !is_planned => ResolvedVote::resolve(vote_term, address, members),
             _ => None,
         };
         VoteRecord {
@@ -175,7 +175,7 @@ pub(crate) struct VoteTally<'a> {
     received: HashMap<String, Vec<ReceivedVote<'a>>>,
     /// Votes of the latest term for members that did not stand for election. Another server must
     /// have used such a member's address.
-    pub(super) misattributed: Vec<Vote>,
+    pub(super) misattributed: Vec<ResolvedVote>,
 }
 
 impl<'a> VoteTally<'a> {
@@ -228,14 +228,18 @@ impl<'a> VoteTally<'a> {
 
     /// Returns one vote for each server that received votes in `term` although its own record shows
     /// that it was no candidate. The result is sorted by id.
-    fn votes_for_non_candidates(&self, records: &[VoteRecord<'_>], term: Term) -> Vec<Vote> {
+    fn votes_for_non_candidates(
+        &self,
+        records: &[VoteRecord<'_>],
+        term: Term,
+    ) -> Vec<ResolvedVote> {
         let mut found = Vec::new();
         for (id, votes) in &self.received {
             let record = records.iter().find(|record| record.id == id);
             let received_votes = votes.iter().any(|vote| vote.term == term);
             let was_no_candidate = record.is_some_and(|record| !record.voted_for_itself_in(term));
             if received_votes && was_no_candidate {
-                found.push(Vote {
+                found.push(ResolvedVote {
                     candidate: id.clone(),
                     term,
                 });

@@ -23,7 +23,7 @@ pub(crate) use sequencing::SequencingAction;
 
 /// One thing for the operator to do, with all the values that its command needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Action {
+pub(crate) enum RepairAction {
     Inspect(Inspection),
     Host(HostAction),
     Directory(DirectoryAction),
@@ -33,11 +33,11 @@ pub(crate) enum Action {
     Sequencing(SequencingAction),
 }
 
-impl Action {
+impl RepairAction {
     /// Returns the ids of the servers on which op-conductor is running after the action.
     pub(crate) fn started_servers(&self) -> &[String] {
         match self {
-            Action::Process(action) => action.started_servers(),
+            RepairAction::Process(action) => action.started_servers(),
             _ => &[],
         }
     }
@@ -52,44 +52,44 @@ pub(crate) struct ServerDir {
     pub service: Option<String>,
 }
 
-impl From<Inspection> for Action {
-    fn from(action: Inspection) -> Action {
-        Action::Inspect(action)
+impl From<Inspection> for RepairAction {
+    fn from(action: Inspection) -> RepairAction {
+        RepairAction::Inspect(action)
     }
 }
 
-impl From<HostAction> for Action {
-    fn from(action: HostAction) -> Action {
-        Action::Host(action)
+impl From<HostAction> for RepairAction {
+    fn from(action: HostAction) -> RepairAction {
+        RepairAction::Host(action)
     }
 }
 
-impl From<DirectoryAction> for Action {
-    fn from(action: DirectoryAction) -> Action {
-        Action::Directory(action)
+impl From<DirectoryAction> for RepairAction {
+    fn from(action: DirectoryAction) -> RepairAction {
+        RepairAction::Directory(action)
     }
 }
 
-impl From<ProcessAction> for Action {
-    fn from(action: ProcessAction) -> Action {
-        Action::Process(action)
+impl From<ProcessAction> for RepairAction {
+    fn from(action: ProcessAction) -> RepairAction {
+        RepairAction::Process(action)
     }
 }
 
-impl From<MembershipAction> for Action {
-    fn from(action: MembershipAction) -> Action {
-        Action::Membership(action)
+impl From<MembershipAction> for RepairAction {
+    fn from(action: MembershipAction) -> RepairAction {
+        RepairAction::Membership(action)
     }
 }
 
-impl From<RecoveryAction> for Action {
-    fn from(action: RecoveryAction) -> Action {
-        Action::Recovery(action)
+impl From<RecoveryAction> for RepairAction {
+    fn from(action: RecoveryAction) -> RepairAction {
+        RepairAction::Recovery(action)
     }
 }
 
-impl From<SequencingAction> for Action {
-    fn from(action: SequencingAction) -> Action {
-        Action::Sequencing(action)
+impl From<SequencingAction> for RepairAction {
+    fn from(action: SequencingAction) -> RepairAction {
+        RepairAction::Sequencing(action)
     }
 }

@@ -6,8 +6,8 @@
 use serde::Serialize;
 
 use crate::remediation::{
-    Action, AddPurpose, Condition, DirectoryAction, HostAction, Inspection, MembershipAction,
-    ProcessAction, RecoveryAction, SequencingAction,
+    AddPurpose, Condition, DirectoryAction, HostAction, Inspection, MembershipAction,
+    ProcessAction, RecoveryAction, RepairAction, SequencingAction,
 };
 
 /// The `action` key of a step. Some values are used only for running clusters.
@@ -137,15 +137,15 @@ pub(crate) enum ConditionId {
 }
 
 /// Returns the identifier of an action.
-pub(super) fn action_id(action: &Action) -> ActionId {
+pub(super) fn action_id(action: &RepairAction) -> ActionId {
     match action {
-        Action::Inspect(action) => inspection_id(action),
-        Action::Host(action) => host_id(action),
-        Action::Directory(action) => directory_id(action),
-        Action::Process(action) => process_id(action),
-        Action::Membership(action) => membership_id(action),
-        Action::Recovery(action) => recovery_id(action),
-        Action::Sequencing(action) => sequencing_id(action),
+        RepairAction::Inspect(action) => inspection_id(action),
+        RepairAction::Host(action) => host_id(action),
+        RepairAction::Directory(action) => directory_id(action),
+        RepairAction::Process(action) => process_id(action),
+        RepairAction::Membership(action) => membership_id(action),
+        RepairAction::Recovery(action) => recovery_id(action),
+        RepairAction::Sequencing(action) => sequencing_id(action),
     }
 }
 

@@ -25,7 +25,7 @@ use step::{RpcCall, condition_prefix};
 
 use super::text::{paragraph, wrap};
 use crate::cli::render::verbosity::Verbosity;
-use crate::remediation::{Action, Condition, Inspection, RepairPlan, RepairStep};
+use crate::remediation::{Condition, Inspection, RepairAction, RepairPlan, RepairStep};
 
 /// Indentation of the continuation lines of a numbered step.
 const STEP_INDENT: usize = 5;
@@ -126,7 +126,10 @@ fn render_step(step: &RepairStep, verify_command: &VerifyCommand<'_>) -> Rendere
     let mut rendered = RenderedStep::new(ids::action_id(&step.action), instruction);
     rendered.is_optional = step.is_optional;
     // A harmless cause makes the whole repair unnecessary, so its check is always printed.
-    if !matches!(step.action, Action::Inspect(Inspection::RuleOutCause(_))) {
+    if !matches!(
+        step.action,
+        RepairAction::Inspect(Inspection::RuleOutCause(_))
+    ) {
         rendered.fallback_line = fallback_line(&step.conditions);
     }
 
@@ -157,15 +160,15 @@ fn fallback_line(conditions: &[Condition]) -> Option<String> {
     None
 }
 
-fn render_action(action: &Action, verify_command: &VerifyCommand<'_>) -> Instruction {
+fn render_action(action: &RepairAction, verify_command: &VerifyCommand<'_>) -> Instruction {
     match action {
-        Action::Inspect(action) => inspection::render(action, verify_command),
-        Action::Host(action) => host::render(action),
-        Action::Directory(action) => directory::render(action),
-        Action::Process(action) => process::render(action),
-        Action::Membership(action) => membership::render(action),
-        Action::Recovery(action) => recovery::render(action, verify_command),
-        Action::Sequencing(action) => sequencing::render(action),
+        RepairAction::Inspect(action) => inspection::render(action, verify_command),
+        RepairAction::Host(action) => host::render(action),
+        RepairAction::Directory(action) => directory::render(action),
+        RepairAction::Process(action) => process::render(action),
+        RepairAction::Membership(action) => membership::render(action),
+        RepairAction::Recovery(action) => recovery::render(action, verify_command),
+        RepairAction::Sequencing(action) => sequencing::render(action),
     }
 }
 
@@ -178,7 +181,7 @@ mod tests {
     use crate::verify::Cause;
 
     /// Renders a plan in which each action is conditional on the loss of each of `lost_servers`.
-    fn render_if_lost(lost_servers: &[&str], actions: Vec<Action>) -> RenderedPlan {
+    fn render_if_lost(lost_servers: &[&str], actions: Vec<RepairAction>) -> RenderedPlan {
         let conditions: Vec<Condition> = lost_servers
             .iter()
             .map(|id| Condition::ServersLost {
