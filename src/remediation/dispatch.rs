@@ -51,10 +51,7 @@ pub(crate) fn plan_repair(
     diagnosis: &Diagnosis,
     invocation: &Invocation<'_>,
 ) -> RepairPlan {
-    let members = report
-        .members()
-        .map(|members| members.configuration)
-        .unwrap_or_default();
+    let members = report.configuration();
     let context = RepairContext {
         report,
         invocation,

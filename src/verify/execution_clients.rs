@@ -5,7 +5,7 @@ use super::advice::faulty_servers;
 use super::forecast::sequencing::{client_ahead_note, has_diverged};
 use super::forecast::{ClientHead, Sequence};
 use super::log_reread::relation_in_log;
-use super::node_queries::{find_node, is_voter, members_of, most_up_to_date, unsafe_head};
+use super::node_queries::{find_node, is_voter, most_up_to_date, unsafe_head};
 use crate::payload::{Head, Relation};
 use crate::raft::Configuration;
 use crate::report::Finding;
@@ -23,7 +23,7 @@ pub(super) struct ClientComparison {
 /// Compares the unsafe head of `report` with the latest blocks of `clients`.
 pub(super) fn compare(report: &Report, clients: &[ClientHead]) -> ClientComparison {
     let forecast = report.forecast();
-    let members = members_of(report.cluster_nodes());
+    let members = report.configuration();
     let sees_part_of_cluster = forecast.is_single_server() && members.voters().count() > 1;
 
     let mut findings = Vec::new();

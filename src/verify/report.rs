@@ -1,5 +1,7 @@
 //! The result of a verification.
 
+use std::sync::Arc;
+
 use serde::Serialize;
 
 use super::advice::{self, Advice, Continuation, Recommendation, RecoveryHead};
@@ -8,11 +10,11 @@ use super::checks::permissions::User;
 use super::execution_clients;
 use super::forecast::{ClientHead, StartupForecast};
 use super::history::ServerLogs;
-use super::node_queries::{current_configuration, without_foreign};
+use super::node_queries::{current_configuration, members_of, without_foreign};
 use super::preflight::{HostCheck, HostEnvironment, HostProblem};
 use super::term_history::TermHistory;
 use crate::payload::Release;
-use crate::raft::ConfigurationAt;
+use crate::raft::{Configuration, ConfigurationAt};
 use crate::report::{Finding, FindingId, Severity, sort_by_severity};
 use crate::state::Node;
 
@@ -168,6 +170,11 @@ impl Report {
     /// Returns the cluster's configuration, as known to the most up-to-date server that has one.
     pub fn members(&self) -> Option<ConfigurationAt> {
         current_configuration(self.cluster_nodes())
+    }
+
+    /// Returns the configuration of [`Report::members`], which is empty if none could be read.
+    pub(crate) fn configuration(&self) -> Arc<Configuration> {
+        members_of(self.cluster_nodes())
     }
 
     /// Returns the checked servers, except those that belong to another cluster.

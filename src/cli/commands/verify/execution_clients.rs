@@ -48,10 +48,7 @@ pub(super) fn refuse_unknown_servers(
     clients: &[ClientHead],
     report: &Report,
 ) -> Result<(), Failure> {
-    let members = report
-        .members()
-        .map(|members| members.configuration)
-        .unwrap_or_default();
+    let members = report.configuration();
     if members.servers.is_empty() {
         return Ok(());
     }

@@ -112,10 +112,7 @@ pub(super) fn refuse_duplicate_servers(report: &Report) -> Result<(), Failure> {
 /// If no member has that name, the directories are probably copies from different hosts that are
 /// all called something like `raft`.
 fn duplicate_server_hint(first: &Node, second: &Node, report: &Report) -> String {
-    let members = report
-        .members()
-        .map(|members| members.configuration)
-        .unwrap_or_default();
+    let members = report.configuration();
     let ids: Vec<&str> = members
         .servers
         .iter()

@@ -121,10 +121,7 @@ pub(super) fn server_rows(report: &Report) -> Vec<ServerRow<'_>> {
             *status = ServerStatus::from_finding(finding).max(*status);
         }
     }
-    let members = report
-        .members()
-        .map(|members| members.configuration)
-        .unwrap_or_default();
+    let members = report.configuration();
     let mut rows = Vec::new();
     for node in &report.nodes {
         let status = statuses
@@ -298,10 +295,7 @@ fn error_summary(rows: &[ServerRow<'_>], checked: &str) -> String {
 /// Renders the quorum and the fault tolerance.
 pub(super) fn quorum_text(report: &Report, repair: &Repair) -> String {
     let forecast = report.forecast();
-    let members = report
-        .members()
-        .map(|members| members.configuration)
-        .unwrap_or_default();
+    let members = report.configuration();
     let required = forecast.quorum();
     let voters = forecast.voter_count();
     if voters == 0 {

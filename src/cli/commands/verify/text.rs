@@ -52,10 +52,7 @@ impl TextReport<'_> {
             self.findings_section(verbosity),
         ];
         if verbosity == Verbosity::Verbose && has_servers {
-            let members = report
-                .members()
-                .map(|members| members.configuration)
-                .unwrap_or_default();
+            let members = report.configuration();
             for row in rows.iter().take(MAX_ROWS) {
                 sections.push(server_details(row, &members));
             }
