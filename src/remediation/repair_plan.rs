@@ -42,7 +42,6 @@ impl RepairStep {
         }
     }
 
-    /// Marks the step as optional.
     pub(super) fn optional(mut self) -> RepairStep {
         self.is_optional = true;
         self

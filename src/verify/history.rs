@@ -197,6 +197,7 @@ pub(crate) struct ServerLogs<'a> {
 impl<'a> ServerLogs<'a> {
     /// Pairs each of `nodes` with the history at the same position.
     pub(super) fn new(nodes: &'a [Node], histories: &'a [LogHistory]) -> ServerLogs<'a> {
+        debug_assert_eq!(nodes.len(), histories.len());
         ServerLogs { nodes, histories }
     }
 

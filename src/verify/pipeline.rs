@@ -57,6 +57,7 @@ pub(super) fn verify_inputs(
     let is_in_backup = dirs
         .iter()
         .any(|dir| is_backup(durable::parent(dir.path())));
+    // No server is started inside a backup, even if the caller took it for a state directory.
     let location = if is_in_backup {
         StateLocation::Copied
     } else {

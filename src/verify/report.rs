@@ -163,6 +163,7 @@ impl Report {
     /// Adds findings, and keeps the list sorted by severity.
     pub fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
         self.findings.extend(findings);
+        // The forecast keeps an error that a caller has removed from the list, as `--ignore` does.
         self.outlook.has_errors |= self.count_with_severity(Severity::Error) > 0;
         sort_by_severity(&mut self.findings);
     }
@@ -235,6 +236,7 @@ impl Report {
 
     /// Returns whether the operator must act soon, which is possible even without an error.
     pub fn is_urgent(&self) -> bool {
+        // Without a checked server, the forecast is always that no leader is elected.
         if !self.nodes.is_empty() && !self.forecast().is_good() {
             return true;
         }

@@ -234,6 +234,7 @@ impl ClusterModel<'_> {
             .collect();
         // Healthy voters come first, and among them those with the most up-to-date logs.
         others.sort_by_key(|node| (!self.healthy.contains(&node.id), Reverse(last_log_id(node))));
+        // The holder itself has the remaining vote of the quorum.
         let needed_count = self.members.quorum().saturating_sub(1).min(others.len());
         let rest = others.split_off(needed_count);
 
@@ -332,6 +333,10 @@ impl ClusterModel<'_> {
             };
         }
         if self.has_healthy_quorum() {
+            debug_assert!(
+                self.healthy.iter().all(|id| !self.faulty.contains(id)),
+                "the quorum must not depend on a server whose state is discarded"
+            );
             return Repair::Rejoin {
                 servers,
                 intact: self.healthy.clone(),

@@ -34,6 +34,7 @@ pub(super) fn servers_to_salvage_in_place(report: &Report) -> Vec<String> {
         let outlasts_salvage = is_state_error(finding)
             && !finding.is_in(Category::BoltAllocation)
             && !finding.is_in(Category::Availability);
+        // Even a warning about a page's content means that entries may be missing.
         if outlasts_salvage || finding.is_in(Category::BoltContent) {
             servers.retain(|id| !is_about_server(finding, id));
         }

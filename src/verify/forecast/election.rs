@@ -113,6 +113,7 @@ fn participants<'a>(
     configurations: &'a [Option<ConfigurationAt>],
     capabilities: &Capabilities,
 ) -> Vec<Participant<'a>> {
+    debug_assert_eq!(nodes.len(), configurations.len());
     let mut participants = Vec::new();
     for (node, configuration) in nodes.iter().zip(configurations) {
         let voters = configuration

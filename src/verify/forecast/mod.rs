@@ -230,6 +230,7 @@ impl StartupForecast {
         for (ids, reason) in obstacles {
             for server in &mut self.start {
                 if ids.contains(&server.id) {
+                    // An obstacle in the state remains after the host is repaired, so it is kept.
                     server
                         .obstacle
                         .get_or_insert_with(|| describe_obstacle(reason));

@@ -27,7 +27,10 @@ fn ids_and_severities(findings: &[Finding]) -> Vec<(&'static str, Severity)> {
 /// Runs the checks for unused state, lost candidacies and unchecked members.
 fn check_for_lost_state(nodes: &[Node]) -> Vec<Finding> {
     let mut findings = unused_state::check(nodes);
-    findings.extend(votes::check_lost_candidacies(ServerLogs::new(nodes, &[])));
+    let histories = vec![LogHistory::default(); nodes.len()];
+    findings.extend(votes::check_lost_candidacies(ServerLogs::new(
+        nodes, &histories,
+    )));
     findings.extend(missing_servers::check_unchecked_members(
         nodes,
         &HashSet::from(["a", "b", "c"]),
