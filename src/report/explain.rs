@@ -78,6 +78,17 @@ pub(crate) fn titled(words: &str) -> Vec<&'static Explanation> {
 }
 
 /// Returns the entry with this id, ignoring case.
+///
+/// # Examples
+///
+/// ```
+/// use op_conductor_init::report::explain;
+///
+/// let explanation = explain::find("bolt-006").unwrap();
+/// assert_eq!(explanation.id, "BOLT-006");
+/// assert!(explanation.allows("error"));
+/// assert_eq!(explain::find("BOLT-999"), None);
+/// ```
 pub fn find(id: &str) -> Option<&'static Explanation> {
     all()
         .iter()

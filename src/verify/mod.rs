@@ -80,6 +80,31 @@ use crate::state::{CheckLevel, Error};
 /// Verifies `path`, which is one server's directory or a directory of servers' directories.
 ///
 /// If `release` is given, also checks that this op-conductor release can decode the payloads.
+///
+/// A problem in the state is a finding of the report. An error means that nothing could be checked.
+///
+/// # Examples
+///
+/// ```
+/// use op_conductor_init::verify::verify;
+/// # use op_conductor_init::cluster::{ClusterSpec, SpecText};
+/// # use op_conductor_init::{durable::Root, generate, plan::Plan};
+/// # let temp = tempfile::tempdir()?;
+/// # let state = temp.path();
+/// # let spec = ClusterSpec::parse(&SpecText::new("a:50050,b:50050,c:50050", "a,b,c", "b"))?;
+/// # let root = Root::open(state, None, std::time::Duration::from_secs(1))?;
+/// # generate::write(&Plan::new(&spec), root, &generate::WriteOptions::default())?;
+///
+/// // `state` has the directories of the servers a, b and c.
+/// assert_eq!(verify(state, None, &())?.counts().errors, 0);
+///
+/// std::fs::write(state.join("c/raft-log.db"), "not a database")?;
+/// let report = verify(state, None, &())?;
+/// let worst = &report.findings[0];
+/// assert_eq!(worst.id, "BOLT-002");
+/// assert_eq!(worst.place.node.as_deref(), Some("c"));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub fn verify(
     path: &Path,
     release: Option<Release>,
@@ -91,6 +116,25 @@ pub fn verify(
 /// Verifies the servers in all `paths` as one cluster, such as copies taken from each host.
 ///
 /// No two of the servers may have the same id.
+///
+/// # Examples
+///
+/// ```
+/// use op_conductor_init::verify::verify_all;
+/// # use op_conductor_init::cluster::{ClusterSpec, SpecText};
+/// # use op_conductor_init::{durable::Root, generate, plan::Plan};
+/// # let temp = tempfile::tempdir()?;
+/// # let state = temp.path();
+/// # let spec = ClusterSpec::parse(&SpecText::new("a:50050,b:50050,c:50050", "a,b,c", "b"))?;
+/// # let root = Root::open(state, None, std::time::Duration::from_secs(1))?;
+/// # generate::write(&Plan::new(&spec), root, &generate::WriteOptions::default())?;
+///
+/// let dirs = ["a", "b", "c"].map(|id| state.join(id));
+/// let report = verify_all(&dirs, None, &())?;
+/// // The state was generated with b as the initial leader.
+/// assert_eq!(report.winners, Some(vec!["b".to_owned()]));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub fn verify_all(
     paths: &[impl AsRef<Path>],
     release: Option<Release>,
