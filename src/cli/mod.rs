@@ -4,6 +4,7 @@
 //!
 //! - `failure`: how a command ends, and its exit status.
 //! - `render`: output in every format.
+//! - `repair`: the steps that `verify` prints.
 //! - `args`: the command line, environment variables and config files.
 //! - `commands`: the options, help and `run` function of each subcommand.
 //!
@@ -21,6 +22,7 @@ mod failure_report_files;
 #[cfg(test)]
 mod reference;
 mod render;
+mod repair;
 mod resource_limits;
 mod suggestions;
 mod usage_error;

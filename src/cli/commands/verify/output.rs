@@ -14,8 +14,8 @@ use crate::cli::render::output::{print, print_json, print_workflow_commands};
 use crate::cli::render::output_file::write_report;
 use crate::cli::render::verbosity::Verbosity;
 use crate::cli::render::{json, junit};
+use crate::cli::repair::Diagnosis;
 use crate::host::StoreUser;
-use crate::remediation::Diagnosis;
 use crate::verify::{Report, VolumeForecast};
 
 /// Everything that a check of state files has found and concluded.

@@ -18,8 +18,8 @@ use crate::cli::render::output::print;
 use crate::cli::render::output_file::check_distinct_reports;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::verbosity::Verbosity;
+use crate::cli::repair::{Diagnosis, Invocation, plan_repair, render_plan};
 use crate::host::{ConductorProcess, Processes, StoreUser, Supervisor};
-use crate::remediation::{Diagnosis, Invocation, plan_repair};
 use crate::report::{FindingId, Severity};
 use crate::state::Node;
 use crate::verify::{
@@ -311,7 +311,7 @@ fn plan_state_repair(
         services: state.host.services.clone(),
     };
     let plan = plan_repair(&state.report, &state.diagnosis, &invocation);
-    RenderedPlan::new(&plan, &options.repeat_command(state_dirs))
+    render_plan(&plan, &options.repeat_command(state_dirs))
 }
 
 /// Returns the RPC address of the leader of `cluster`, unless `report` has an error for that

@@ -4,11 +4,10 @@
 use std::collections::{HashMap, HashSet};
 
 use crate::cli::failure::Verdict;
-use crate::cli::render::actions::origin_name;
 use crate::cli::render::server_lists::ids_with_verb;
 use crate::cli::render::text::{ResultWord, paragraph, pluralize};
+use crate::cli::repair::{StateOrigin, origin_name};
 use crate::raft::Server;
-use crate::remediation::StateOrigin;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus, State};
@@ -370,7 +369,7 @@ fn unused_state_text(report: &Report) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::remediation::Diagnosis;
+    use crate::cli::repair::Diagnosis;
 
     #[test]
     fn intact_files_are_ok_only_above_a_healthy_cluster() {

@@ -35,7 +35,7 @@ impl Instruction {
     }
 
     /// Creates an instruction that an RPC call to the leader carries out.
-    pub(super) fn with_rpc(text: String, call: RpcCall) -> Instruction {
+    pub(crate) fn with_rpc(text: String, call: RpcCall) -> Instruction {
         Instruction {
             text,
             operation: Operation {
@@ -46,7 +46,7 @@ impl Instruction {
     }
 
     /// Records the servers on which the instruction starts op-conductor.
-    pub(super) fn with_started_servers(mut self, ids: &[String]) -> Instruction {
+    pub(crate) fn with_started_servers(mut self, ids: &[String]) -> Instruction {
         self.operation.start = ids.to_vec();
         self
     }
@@ -67,7 +67,7 @@ struct Operation {
 
 /// A call to the op-conductor of the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(super) struct RpcCall {
+pub(crate) struct RpcCall {
     pub method: &'static str,
     pub params: Vec<Value>,
     /// The addresses at which the leader may be. The other servers refuse the call.
@@ -89,10 +89,10 @@ pub(crate) struct RenderedStep {
     only_if: Option<ConditionalOperation>,
     /// Whether only `--verbose` and the JSON output show the step.
     #[serde(skip)]
-    pub(super) is_optional: bool,
+    pub(crate) is_optional: bool,
     /// The line that the text has in place of this step's branch, unless `--verbose` is given.
     #[serde(skip)]
-    pub(super) fallback_line: Option<String>,
+    pub(crate) fallback_line: Option<String>,
 }
 
 /// An operation that is safe only if its condition is true.
@@ -177,13 +177,13 @@ impl RenderedStep {
         }
     }
 
-    pub(super) fn text_without_condition(&self) -> &str {
+    pub(crate) fn text_without_condition(&self) -> &str {
         self.only_if
             .as_ref()
             .map_or(&self.text, |only_if| &only_if.text)
     }
 
-    pub(super) fn condition(&self) -> Option<&str> {
+    pub(crate) fn condition(&self) -> Option<&str> {
         self.only_if
             .as_ref()
             .map(|only_if| only_if.condition.as_str())
@@ -191,6 +191,6 @@ impl RenderedStep {
 }
 
 /// Returns the words that introduce steps with this condition.
-pub(super) fn condition_prefix(condition: &str) -> String {
+pub(crate) fn condition_prefix(condition: &str) -> String {
     format!("Only if {condition}: ")
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::arguments::address_or_placeholder;
 use super::{Instruction, RpcCall};
 use crate::cli::render::server_lists::ids_with_noun;
-use crate::remediation::{
+use crate::cli::repair::{
     AddPurpose, DEFAULT_RPC_PORT, LeaderRpc, MemberAddress, MembershipAction,
 };
 use crate::text::one_line;

@@ -3,7 +3,7 @@
 use super::Instruction;
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::shell_quote_path;
-use crate::remediation::{HostAction, ServerDir};
+use crate::cli::repair::{HostAction, ServerDir};
 use crate::text::one_line;
 use crate::verify::User;
 

@@ -3,13 +3,14 @@
 use std::path::Path;
 
 use super::Instruction;
-use super::arguments::{dir_or_placeholder, move_server_aside_command, systemctl_command};
+use super::arguments::{dir_or_placeholder, move_server_aside_command};
+use crate::cli::render::actions::systemctl_command;
 use crate::cli::render::replacement_notices::undo_command;
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::shell;
 use crate::cli::render::text::{format_bytes, shell_quote, shell_quote_path};
+use crate::cli::repair::{DirectoryAction, MoveReason, ServerDir};
 use crate::raft::Index;
-use crate::remediation::{DirectoryAction, MoveReason, ServerDir};
 use crate::report::FindingId;
 use crate::text::one_line;
 

@@ -1,7 +1,7 @@
 //! The wording of the conditions under which a step is safe.
 
 use crate::cli::render::server_lists::{ids_with_verb, join_with_or};
-use crate::remediation::Condition;
+use crate::cli::repair::Condition;
 use crate::text::one_line;
 
 /// Returns the condition as a clause that can follow "Only if".

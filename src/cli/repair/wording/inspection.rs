@@ -6,7 +6,7 @@ use super::arguments::{dir_or_placeholder, salvage_output_dir};
 use super::{Instruction, VerifyCommand};
 use crate::cli::render::server_lists::{ids_with_noun, join_with_and};
 use crate::cli::render::text::shell_quote_path;
-use crate::remediation::{DEFAULT_RPC_PORT, Inspection};
+use crate::cli::repair::{DEFAULT_RPC_PORT, Inspection};
 use crate::text::one_line;
 use crate::verify::Cause;
 

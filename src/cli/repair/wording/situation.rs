@@ -2,7 +2,7 @@
 
 use crate::cli::render::server_lists::{ids_with_noun, ids_with_verb, join_with_and, join_with_or};
 use crate::cli::render::text::name_list;
-use crate::remediation::{KeptCluster, NewestLogs, RenamedFields, Situation};
+use crate::cli::repair::{KeptCluster, NewestLogs, RenamedFields, Situation};
 use crate::text::one_line;
 use crate::verify::NewestEntry;
 

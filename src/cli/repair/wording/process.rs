@@ -4,10 +4,10 @@
 //! service of its server is known.
 
 use super::Instruction;
-use super::arguments::systemctl_command;
+use crate::cli::render::actions::systemctl_command;
 use crate::cli::render::server_lists::{ids_with_noun, ids_with_verb, join_with_and, join_with_or};
 use crate::cli::render::text::shell_quote;
-use crate::remediation::{ProcessAction, StateOrigin, StopReason};
+use crate::cli::repair::{ProcessAction, StateOrigin, StopReason};
 use crate::text::one_line;
 
 /// Renders a start or a stop.

@@ -3,7 +3,7 @@
 use super::Instruction;
 use crate::cli::render::shell::replay_blocks_command;
 use crate::cli::render::text::shell_quote_path;
-use crate::remediation::SequencingAction;
+use crate::cli::repair::SequencingAction;
 
 /// Renders an action on the sequencers or their execution clients.
 pub(super) fn render(action: &SequencingAction) -> Instruction {

@@ -11,11 +11,11 @@ use crate::cli::render::output_file::unused_plan_name;
 use crate::cli::render::server_lists::{ids_with_noun, join_with_and};
 use crate::cli::render::shell;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
-use crate::raft::{Server, Suffrage};
-use crate::remediation::{
+use crate::cli::repair::{
     ApplyScope, GenerateTarget, PlanClients, PlanFlags, PlanMembers, RecoveryAction,
     RecoveryProposal, RenamedFields, ServerDir,
 };
+use crate::raft::{Server, Suffrage};
 use crate::report::FindingId;
 use crate::text::{flag_with_value, one_line};
 

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use crate::cli::render::output_file::unused_name;
 use crate::cli::render::shell;
-use crate::cli::render::text::{shell_quote, shell_quote_path};
+use crate::cli::render::text::shell_quote_path;
+use crate::cli::repair::{MemberAddress, ServerDir};
 use crate::payload::Release;
-use crate::remediation::{MemberAddress, ServerDir};
 use crate::verify::User;
 
 /// The arguments of the current `verify` command that a repeated check must keep.
@@ -75,9 +75,4 @@ pub(super) fn salvage_output_dir() -> String {
 /// Returns the command that moves a server's directory aside.
 pub(super) fn move_server_aside_command(dir: &ServerDir) -> String {
     shell::move_aside_command(&dir.path, &dir.id)
-}
-
-/// Returns the command that applies `subcommand`, such as `stop`, to a systemd service.
-pub(crate) fn systemctl_command(subcommand: &str, service: &str) -> String {
-    format!("systemctl {subcommand} {}", shell_quote(service))
 }

@@ -363,7 +363,7 @@ fn single_step_plan(situation: Situation, action: impl Into<RepairAction>) -> Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::remediation::{LeaderRpc, MembershipAction};
+    use crate::cli::repair::{LeaderRpc, MembershipAction};
     use crate::verify::UnreachableMember;
 
     #[test]
