@@ -3,8 +3,8 @@
 use super::membership::{change_address, ensure_running};
 use super::recovery::{recover_healthy_servers, recovery_steps};
 use super::{
-    Condition, DirectoryAction, HostAction, Inspection, ProcessAction, RecoveryAction,
-    RepairContext, RepairPlan, RepairStep, Situation, StopReason, only_if,
+    Condition, HostAction, Inspection, ProcessAction, RecoveryAction, RepairContext, RepairPlan,
+    RepairStep, Situation, StopReason, directory_steps, only_if,
 };
 use crate::raft::{Index, Server};
 use crate::verify::UnreachableMember;
@@ -192,10 +192,7 @@ fn revert_membership_change(revert: &Revert<'_>, context: &RepairContext<'_>) ->
     match *revert {
         Revert::CutLogs { index, holders } => {
             for id in holders {
-                steps.push(RepairStep::new(DirectoryAction::CutLog {
-                    dir: context.server_dir(id),
-                    index,
-                }));
+                steps.push(directory_steps::cut_log(&context.server_dir(id), index));
             }
             steps.push(RepairStep::new(ProcessAction::StartAfterCut {
                 servers: context.checked_ids(),

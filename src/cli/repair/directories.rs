@@ -3,72 +3,35 @@
 use super::host_problems::{follow_hints, plan_start_fixes};
 use super::membership::add_server;
 use super::{
-    AddPurpose, Condition, DirectoryAction, Inspection, MemberAddress, MoveReason, RepairContext,
-    RepairPlan, RepairStep, ServerDir, Situation,
+    AddPurpose, Condition, Inspection, MemberAddress, MoveReason, RepairContext, RepairPlan,
+    RepairStep, ServerDir, directory_steps,
 };
 use crate::raft::{Index, Server, Term};
 use crate::report::FindingId;
 use crate::state::Node;
 use crate::verify::{UncheckedMembers, is_named_after};
 
-/// Plans to complete a replacement of state that was interrupted, with the `finish` action.
-pub(super) fn plan_finish_replacement(finish: DirectoryAction) -> RepairPlan {
-    let steps = vec![
-        RepairStep::new(finish),
-        RepairStep::new(Inspection::VerifyAgain),
-    ];
-    RepairPlan::new(Situation::InterruptedReplacement, steps)
+/// Plans to complete a replacement of state that was interrupted, with the `finish` step.
+pub(super) fn plan_finish_replacement(finish: RepairStep) -> RepairPlan {
+    let steps = vec![finish, RepairStep::new(Inspection::VerifyAgain)];
+    RepairPlan::new(directory_steps::replacement_was_interrupted(), steps)
 }
 
 /// Plans to move away directories that belong to no member, and are the only ones with errors.
 pub(super) fn plan_move_non_members(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
-    let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::MoveAside {
-        dir,
-        reason: MoveReason::Unusable,
+    let steps = fix_each_and_verify(servers, context, |dir| {
+        directory_steps::move_aside(dir, MoveReason::Unusable)
     });
     RepairPlan::new(
-        Situation::ErrorsOnlyInNonMembers {
-            servers: servers.to_vec(),
-        },
-        steps,
-    )
-}
-
-/// Plans to compact databases that are too large to be memory-mapped.
-fn plan_compaction(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
-    let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::Compact { dir });
-    RepairPlan::new(
-        Situation::TooLargeToMap {
-            servers: servers.to_vec(),
-        },
+        directory_steps::errors_are_only_in_non_members(servers),
         steps,
     )
 }
 
 /// Plans to rebuild corrupt databases whose content is intact.
 pub(super) fn plan_salvage(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
-    let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::SalvageInPlace {
-        dir,
-    });
-    RepairPlan::new(
-        Situation::CorruptWithoutLoss {
-            servers: servers.to_vec(),
-        },
-        steps,
-    )
-}
-
-/// Plans to swap the names of two databases that have each other's content.
-fn plan_swap_databases(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
-    let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::SwapDatabases {
-        dir,
-    });
-    RepairPlan::new(
-        Situation::SwappedDatabases {
-            servers: servers.to_vec(),
-        },
-        steps,
-    )
+    let steps = fix_each_and_verify(servers, context, directory_steps::salvage_in_place);
+    RepairPlan::new(directory_steps::corrupt_without_loss(servers), steps)
 }
 
 /// Plans the lossless fix for a kind of `finding` that the `servers` have.
@@ -78,25 +41,26 @@ pub(super) fn plan_file_fix(
     context: &RepairContext<'_>,
 ) -> RepairPlan {
     match finding {
-        FindingId::FileTooLong => plan_compaction(servers, context),
-        FindingId::DatabasesSwapped => plan_swap_databases(servers, context),
-        FindingId::NestedDirectory => plan_move_nested_state_up(servers, context),
+        FindingId::FileTooLong => RepairPlan::new(
+            directory_steps::too_large_to_map(servers),
+            fix_each_and_verify(servers, context, directory_steps::compact),
+        ),
+        FindingId::DatabasesSwapped => RepairPlan::new(
+            directory_steps::databases_are_swapped(servers),
+            fix_each_and_verify(servers, context, directory_steps::swap_databases),
+        ),
+        FindingId::NestedDirectory => RepairPlan::new(
+            directory_steps::state_is_nested(servers),
+            fix_each_and_verify(servers, context, directory_steps::move_state_up),
+        ),
+        FindingId::SnapshotsOfEarlierCluster => RepairPlan::new(
+            directory_steps::snapshots_are_stale(servers),
+            fix_each_and_verify(servers, context, directory_steps::move_snapshots_aside),
+        ),
         FindingId::ServerIdMismatch => plan_correct_server_ids(servers, context),
-        FindingId::SnapshotsOfEarlierCluster => plan_move_stale_snapshots(servers, context),
         // The steps for another finding could do harm, so this one gets only its own hint.
         _ => plan_start_fixes(follow_hints(finding, context)),
     }
-}
-
-/// Plans to move up state that is one directory level too deep.
-fn plan_move_nested_state_up(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
-    let steps = fix_each_and_verify(servers, context, |dir| DirectoryAction::MoveStateUp { dir });
-    RepairPlan::new(
-        Situation::NestedState {
-            servers: servers.to_vec(),
-        },
-        steps,
-    )
 }
 
 /// Plans to correct the ids with which op-conductor was started, and to move aside the directories
@@ -104,41 +68,20 @@ fn plan_move_nested_state_up(servers: &[String], context: &RepairContext<'_>) ->
 fn plan_correct_server_ids(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
     let mut steps = follow_hints(FindingId::ServerIdMismatch, context);
     steps.extend(fix_each_and_verify(servers, context, |dir| {
-        DirectoryAction::MoveAside {
-            dir,
-            reason: MoveReason::WrongServerId,
-        }
+        directory_steps::move_aside(dir, MoveReason::WrongServerId)
     }));
-    RepairPlan::new(
-        Situation::ServerIdMismatch {
-            servers: servers.to_vec(),
-        },
-        steps,
-    )
-}
-
-/// Plans to move aside snapshots that belong to an earlier cluster.
-fn plan_move_stale_snapshots(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
-    let steps = fix_each_and_verify(servers, context, |dir| {
-        DirectoryAction::MoveSnapshotsAside { dir }
-    });
-    RepairPlan::new(
-        Situation::StaleSnapshots {
-            servers: servers.to_vec(),
-        },
-        steps,
-    )
+    RepairPlan::new(directory_steps::server_id_is_wrong(servers), steps)
 }
 
 /// Returns a step that applies `fix` for each of the `servers`, and a final one to verify again.
 fn fix_each_and_verify(
     servers: &[String],
     context: &RepairContext<'_>,
-    fix: impl Fn(ServerDir) -> DirectoryAction,
+    fix: impl Fn(&ServerDir) -> RepairStep,
 ) -> Vec<RepairStep> {
     let mut steps: Vec<RepairStep> = servers
         .iter()
-        .map(|id| RepairStep::new(fix(context.server_dir(id))))
+        .map(|id| fix(&context.server_dir(id)))
         .collect();
     steps.push(RepairStep::new(Inspection::VerifyAgain));
     steps
@@ -146,10 +89,7 @@ fn fix_each_and_verify(
 
 /// Returns the step that moves the directory of server `id` aside.
 pub(super) fn move_aside(id: &str, reason: MoveReason, context: &RepairContext<'_>) -> RepairStep {
-    RepairStep::new(DirectoryAction::MoveAside {
-        dir: context.server_dir(id),
-        reason,
-    })
+    directory_steps::move_aside(&context.server_dir(id), reason)
 }
 
 /// Plans to rename `directories` that may be copies of the `members` that have no directory.
@@ -172,10 +112,7 @@ pub(super) fn plan_rename_copies(
         steps.push(RepairStep::new(Inspection::VerifyAgain));
     }
 
-    let situation = Situation::MisnamedDirectories {
-        directories: directories.to_vec(),
-        members: members.to_vec(),
-    };
+    let situation = directory_steps::directories_are_misnamed(directories, members);
     RepairPlan::new(situation, steps)
 }
 
@@ -193,17 +130,12 @@ fn rename_or_ignore_copy(
         is_copy_of_same_member && recency(other, context) > recency(directory, context)
     });
     if let Some(newer_copy) = newer_copy {
-        return RepairStep::new(DirectoryAction::IgnoreOlderCopy {
-            directory: directory.to_owned(),
-            newer_copy: newer_copy.clone(),
-        });
+        return directory_steps::ignore_older_copy(directory, newer_copy);
     }
 
-    let rename = DirectoryAction::RenameCopy {
-        dir: context.server_dir(directory),
-        member: member.cloned(),
-    };
-    RepairStep::new(rename).only_if(Condition::DirectoryIsCopy {
+    let rename =
+        directory_steps::rename_copy(&context.server_dir(directory), member.map(String::as_str));
+    rename.only_if(Condition::DirectoryIsCopy {
         directory: directory.to_owned(),
         member: member.cloned(),
     })
@@ -270,7 +202,7 @@ fn add_or_move_aside(id: &str, context: &RepairContext<'_>) -> Vec<RepairStep> {
         context,
     );
     vec![
-        RepairStep::new(DirectoryAction::MoveAsideUnlessJoining { id: id.to_owned() }),
+        directory_steps::move_aside_unless_joining(id),
         add.only_if(Condition::AddingServer { id: id.to_owned() }),
     ]
 }
@@ -290,19 +222,16 @@ fn identify_and_rename(
         member: member.to_owned(),
         has_unused_state: unused_dir.is_some(),
     };
-    let rename = DirectoryAction::RenameAndRestart {
-        dir: context.server_dir(directory),
-        member: member.to_owned(),
-        unused_dir,
-    };
+    let rename = directory_steps::rename_and_restart(
+        &context.server_dir(directory),
+        member,
+        unused_dir.as_ref(),
+    );
     let belongs_to_member = Condition::DirectoryBelongsToMember {
         directory: directory.to_owned(),
         member: member.to_owned(),
     };
-    vec![
-        RepairStep::new(identify),
-        RepairStep::new(rename).only_if(belongs_to_member),
-    ]
+    vec![RepairStep::new(identify), rename.only_if(belongs_to_member)]
 }
 
 /// Returns the unchecked member to which a directory with another name may belong: the only

@@ -5,8 +5,8 @@ use super::healthy_state::ClusterWarnings;
 use super::recovery::QuorumLoss;
 use super::rejoin::PartlyCheckedCluster;
 use super::{
-    Condition, DirectoryAction, HostAction, Inspection, Invocation, MoveReason, RecoveryAction,
-    RepairAction, RepairContext, RepairPlan, RepairStep, Situation, addresses, directories,
+    Condition, HostAction, Inspection, Invocation, MoveReason, RecoveryAction, RepairAction,
+    RepairContext, RepairPlan, RepairStep, Situation, addresses, directories, directory_steps,
     healthy_state, host_problems, mixed_clusters, recovery, rejoin, unfinished_recovery,
     unsafe_head,
 };
@@ -186,22 +186,22 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
                 releases: readers.clone(),
             },
         ),
-        Repair::KeepUnsupportedStore { servers } => single_step_plan(
+        Repair::KeepUnsupportedStore { servers } => RepairPlan::new(
             Situation::UnsupportedStore {
                 servers: servers.clone(),
             },
-            DirectoryAction::KeepUnsupportedStore,
+            vec![directory_steps::keep_unsupported_store()],
         ),
 
         // Files must be moved, renamed or rewritten.
         Repair::FinishReplacement {
             any_command_completes_it: true,
-        } => directories::plan_finish_replacement(DirectoryAction::FinishReplacement {
-            state_dir: context.writable_state_dir(),
-        }),
+        } => directories::plan_finish_replacement(directory_steps::finish_replacement(
+            context.writable_state_dir().as_deref(),
+        )),
         Repair::FinishReplacement {
             any_command_completes_it: false,
-        } => directories::plan_finish_replacement(DirectoryAction::RepeatInterruptedCommand),
+        } => directories::plan_finish_replacement(directory_steps::repeat_interrupted_command()),
         Repair::MoveNonMembersAside { servers } => {
             directories::plan_move_non_members(servers, context)
         }

@@ -4,9 +4,9 @@ use super::directories::{handle_non_member, likely_unchecked_owner, move_aside};
 use super::recovery::{propose_recovery_if_lost, recovery_steps};
 use super::rejoin::rejoin_if_disk_lost;
 use super::{
-    Condition, DirectoryAction, Inspection, MembershipAction, MoveReason, ProcessAction,
-    RecoveryAction, RepairContext, RepairPlan, RepairStep, SequencingAction, Situation,
-    StateOrigin,
+    Condition, Inspection, MembershipAction, MoveReason, ProcessAction, RecoveryAction,
+    RepairContext, RepairPlan, RepairStep, SequencingAction, Situation, StateOrigin,
+    directory_steps,
 };
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
@@ -319,11 +319,8 @@ fn fix_storage_warnings(context: &RepairContext<'_>) -> Vec<RepairStep> {
         }
     }
     for (replaced_dir, servers) in context.newer_replaced_state() {
-        let restore = DirectoryAction::RestoreReplacedState {
-            servers,
-            replaced_dir,
-        };
-        steps.push(RepairStep::new(restore).only_if(Condition::ReplacedByMistake));
+        let restore = directory_steps::restore_replaced_state(&servers, &replaced_dir);
+        steps.push(restore.only_if(Condition::ReplacedByMistake));
     }
     steps
 }
@@ -339,11 +336,11 @@ fn compact_sparse_log(node: &Node, context: &RepairContext<'_>) -> Option<Repair
     if !is_mostly_free || file_len <= MIN_COMPACTABLE_LEN {
         return None;
     }
-    Some(RepairStep::new(DirectoryAction::CompactViaOtherVolume {
-        dir: context.server_dir(&node.id),
+    Some(directory_steps::compact_via_other_volume(
+        &context.server_dir(&node.id),
         used_len,
         file_len,
-    }))
+    ))
 }
 
 /// Returns the steps for servers that start, but cannot append entries or cannot sequence.

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::{
-    Condition, DirectoryAction, HostAction, Inspection, MoveReason, RecoveryAction, RepairContext,
-    RepairPlan, RepairStep, Situation,
+    Condition, HostAction, Inspection, MoveReason, RecoveryAction, RepairContext, RepairPlan,
+    RepairStep, Situation, directory_steps,
 };
 use crate::durable::parent;
 use crate::report::{FindingId, Severity};
@@ -97,14 +97,9 @@ pub(super) fn plan_mount_volumes(servers: &[String], context: &RepairContext<'_>
                 id: id.clone(),
             }));
         } else {
-            let move_aside = DirectoryAction::MoveAside {
-                dir: context.server_dir(id),
-                reason: MoveReason::VolumeElsewhere,
-            };
-            steps.push(
-                RepairStep::new(move_aside)
-                    .only_if(Condition::ServerRemoteOrLost { id: id.clone() }),
-            );
+            let move_aside =
+                directory_steps::move_aside(&context.server_dir(id), MoveReason::VolumeElsewhere);
+            steps.push(move_aside.only_if(Condition::ServerRemoteOrLost { id: id.clone() }));
         }
     }
     steps.push(RepairStep::new(Inspection::VerifyAgain));

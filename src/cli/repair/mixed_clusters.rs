@@ -9,8 +9,8 @@ use super::host_problems::follow_hints;
 use super::membership::{ensure_running, remove_server, start_and_add};
 use super::recovery::{recovery_steps, stop_all};
 use super::{
-    Condition, DirectoryAction, Inspection, KeptCluster, MoveReason, ProcessAction, RecoveryAction,
-    RenamedFields, RepairContext, RepairPlan, RepairStep, Situation, StopReason, only_if,
+    Condition, Inspection, KeptCluster, MoveReason, ProcessAction, RecoveryAction, RenamedFields,
+    RepairContext, RepairPlan, RepairStep, Situation, StopReason, directory_steps, only_if,
 };
 use crate::raft::Server;
 use crate::report::FindingId;
@@ -50,7 +50,7 @@ pub(super) fn plan_separate_clusters(
             RepairStep::new(ProcessAction::StartWithId {
                 id: node.id.clone(),
             }),
-            RepairStep::new(DirectoryAction::IgnoreFormerIds),
+            directory_steps::ignore_former_ids(),
         ];
         return RepairPlan::new(
             Situation::ServerChangedId {

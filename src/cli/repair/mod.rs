@@ -2,7 +2,8 @@
 //!
 //! `verify` decides which kind of repair loses the least. This module decides which steps carry
 //! out that repair, on which servers, in which order, and under which conditions. It changes
-//! nothing, and its planners contain neither prose nor shell syntax, which are in `wording`.
+//! nothing, and its planners contain neither prose nor shell syntax, which are in `wording`
+//! and, for the repairs of directories, in `directory_steps`.
 //!
 //! Start at [`plan_repair`], which returns a [`RepairPlan`]. Each `plan_*` function returns such a
 //! list of steps. A *recovery plan* is something else: the file that `recover plan` writes.
@@ -16,6 +17,7 @@ mod cluster_file;
 mod condition;
 mod context;
 mod directories;
+mod directory_steps;
 mod dispatch;
 mod healthy_state;
 mod host_problems;
@@ -31,14 +33,15 @@ mod unsafe_head;
 mod wording;
 
 pub(crate) use action::{
-    AddPurpose, ApplyScope, DirectoryAction, GenerateTarget, HostAction, Inspection, LeaderRpc,
-    MemberAddress, MembershipAction, MoveReason, PlanClients, PlanFlags, PlanMembers,
-    ProcessAction, RecoveryAction, RecoveryProposal, RenamedFields, RepairAction, SequencingAction,
-    ServerDir, StateOrigin, StopReason,
+    AddPurpose, ApplyScope, GenerateTarget, HostAction, Inspection, LeaderRpc, MemberAddress,
+    MembershipAction, PlanClients, PlanFlags, PlanMembers, ProcessAction, RecoveryAction,
+    RecoveryProposal, RenamedFields, RepairAction, SequencingAction, ServerDir, StateOrigin,
+    StopReason,
 };
 pub(crate) use condition::Condition;
 use context::RepairContext;
 pub(crate) use context::{DEFAULT_RPC_PORT, Invocation};
+use directory_steps::MoveReason;
 pub(crate) use dispatch::{Diagnosis, plan_repair};
 pub(crate) use rejoin::plan_for_empty_directory;
 use repair_plan::only_if;

@@ -9,9 +9,9 @@ use super::recovery_dry_run::{
     members_to_remove,
 };
 use super::{
-    ApplyScope, DirectoryAction, GenerateTarget, Inspection, MoveReason, NewestLogs, PlanClients,
-    PlanFlags, ProcessAction, RecoveryAction, RecoveryProposal, RepairContext, RepairPlan,
-    RepairStep, Situation, StopReason,
+    ApplyScope, GenerateTarget, Inspection, MoveReason, NewestLogs, PlanClients, PlanFlags,
+    ProcessAction, RecoveryAction, RecoveryProposal, RepairContext, RepairPlan, RepairStep,
+    Situation, StopReason, directory_steps,
 };
 use crate::backup;
 use crate::durable::parent;
@@ -318,10 +318,10 @@ fn is_electable_with_head_in_log(node: &Node) -> bool {
 pub(super) fn generate_from_client(context: &RepairContext<'_>) -> Vec<RepairStep> {
     let mut steps = vec![stop_all(StopReason::ReplaceState)];
     for node in context.nodes {
-        steps.push(RepairStep::new(DirectoryAction::MoveAside {
-            dir: context.server_dir(&node.id),
-            reason: MoveReason::Unusable,
-        }));
+        steps.push(directory_steps::move_aside(
+            &context.server_dir(&node.id),
+            MoveReason::Unusable,
+        ));
     }
     steps.push(RepairStep::new(RecoveryAction::GenerateFromClient {
         members_file: find_cluster_file(context.input_dirs).map(|file| file.path),

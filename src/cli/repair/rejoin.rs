@@ -7,8 +7,8 @@ use super::cluster_file::{LocatedClusterFile, find_cluster_file};
 use super::membership::{change_address, ensure_running, leader_rpc, remove_server, start_and_add};
 use super::recovery::{generate_from_client, recovery_steps, stop_all};
 use super::{
-    Condition, DirectoryAction, Inspection, Invocation, MembershipAction, ProcessAction,
-    RecoveryAction, RepairContext, RepairPlan, RepairStep, Situation, StopReason, only_if,
+    Condition, Inspection, Invocation, MembershipAction, ProcessAction, RecoveryAction,
+    RepairContext, RepairPlan, RepairStep, Situation, StopReason, directory_steps, only_if,
 };
 use crate::raft::{Configuration, Server};
 use crate::state::{StateDir, is_member_of_sibling};
@@ -203,10 +203,11 @@ fn rejoin_steps(
         steps.push(remove_server(server.id, context));
     }
     for server in servers {
-        steps.push(RepairStep::new(DirectoryAction::ClearForRejoin {
-            dir: context.server_dir(server.id),
-            is_shared: server.is_shared,
-        }));
+        steps.push(if server.is_shared {
+            directory_steps::replace_shared_directory(server.id)
+        } else {
+            directory_steps::clear_for_rejoin(&context.server_dir(server.id))
+        });
         steps.extend(start_and_add(server.id, server.recorded_address, context));
     }
     steps.extend(change_remaining_addresses(servers, context));

@@ -1,6 +1,7 @@
 //! The result of this module: a situation, and the steps that resolve it.
 
 use super::{Condition, RepairAction, Situation};
+use crate::cli::render::actions::{ActionId, Instruction};
 
 /// The state of a cluster, and the steps that an operator should take.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +41,20 @@ impl RepairStep {
             conditions: Vec::new(),
             is_optional: false,
         }
+    }
+
+    /// Creates a required step from its wording. `started_servers` are the ids of the servers on
+    /// which the step starts op-conductor.
+    pub(super) fn worded(
+        id: ActionId,
+        started_servers: &[String],
+        instruction: Instruction,
+    ) -> RepairStep {
+        RepairStep::new(RepairAction::Worded {
+            id,
+            started_servers: started_servers.to_vec(),
+            instruction,
+        })
     }
 
     pub(super) fn optional(mut self) -> RepairStep {

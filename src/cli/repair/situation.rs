@@ -48,27 +48,8 @@ pub(crate) enum Situation {
     /// The checked backup is corrupt.
     CorruptBackup,
 
-    /// A command was interrupted while it was replacing the state.
-    InterruptedReplacement,
-    /// All errors are in these directories, which belong to no member.
-    ErrorsOnlyInNonMembers { servers: Vec<String> },
-    /// The databases of these servers are corrupt, but their content appears to be intact.
-    CorruptWithoutLoss { servers: Vec<String> },
-    /// The databases of these servers are too large to be memory-mapped.
-    TooLargeToMap { servers: Vec<String> },
-    /// The two databases of these servers have each other's file names.
-    SwappedDatabases { servers: Vec<String> },
-    /// The state of these servers is one directory level too deep.
-    NestedState { servers: Vec<String> },
-    /// op-conductor was started with these ids, which do not match its state.
-    ServerIdMismatch { servers: Vec<String> },
-    /// The snapshots of these servers belong to an earlier cluster.
-    StaleSnapshots { servers: Vec<String> },
-    /// No directory is named after these `members`, and the `directories` may be copies of theirs.
-    MisnamedDirectories {
-        directories: Vec<String>,
-        members: Vec<String>,
-    },
+    /// A situation that a function of `directory_steps` has already worded.
+    Worded(String),
 
     /// No quorum has run on the state, so replacing it loses nothing.
     NeverCommitted,

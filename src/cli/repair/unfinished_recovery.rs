@@ -4,8 +4,8 @@ use std::path::Path;
 
 use super::recovery_dry_run::find_flags_by_dry_run;
 use super::{
-    Condition, DirectoryAction, MoveReason, RecoveryAction, RepairContext, RepairPlan, RepairStep,
-    Situation,
+    Condition, MoveReason, RecoveryAction, RepairContext, RepairPlan, RepairStep, Situation,
+    directory_steps,
 };
 use crate::report::Severity;
 use crate::state::Node;
@@ -60,10 +60,10 @@ pub(super) fn plan_expected_recovery(
         steps.push(RepairStep::new(RecoveryAction::ReplacePlanIfRefused));
     }
     for id in excluded {
-        steps.push(RepairStep::new(DirectoryAction::MoveAside {
-            dir: context.server_dir(id),
-            reason: MoveReason::NotInPlan,
-        }));
+        steps.push(directory_steps::move_aside(
+            &context.server_dir(id),
+            MoveReason::NotInPlan,
+        ));
     }
 
     let situation = if pending.is_empty() {

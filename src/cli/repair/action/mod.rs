@@ -1,6 +1,5 @@
 //! The actions that an operator can be asked to take, grouped by what they affect.
 
-mod directory;
 mod host;
 mod inspection;
 mod membership;
@@ -10,7 +9,6 @@ mod sequencing;
 
 use std::path::PathBuf;
 
-pub(crate) use directory::{DirectoryAction, MoveReason};
 pub(crate) use host::HostAction;
 pub(crate) use inspection::Inspection;
 pub(crate) use membership::{AddPurpose, LeaderRpc, MemberAddress, MembershipAction};
@@ -21,16 +19,23 @@ pub(crate) use recovery::{
 };
 pub(crate) use sequencing::SequencingAction;
 
+use crate::cli::render::actions::{ActionId, Instruction};
+
 /// One thing for the operator to do, with all the values that its command needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RepairAction {
     Inspect(Inspection),
     Host(HostAction),
-    Directory(DirectoryAction),
     Process(ProcessAction),
     Membership(MembershipAction),
     Recovery(RecoveryAction),
     Sequencing(SequencingAction),
+    /// An action that a function of `directory_steps` has already worded.
+    Worded {
+        id: ActionId,
+        started_servers: Vec<String>,
+        instruction: Instruction,
+    },
 }
 
 impl RepairAction {
@@ -38,7 +43,14 @@ impl RepairAction {
     pub(crate) fn started_servers(&self) -> &[String] {
         match self {
             RepairAction::Process(action) => action.started_servers(),
-            _ => &[],
+            RepairAction::Worded {
+                started_servers, ..
+            } => started_servers,
+            RepairAction::Inspect(_)
+            | RepairAction::Host(_)
+            | RepairAction::Membership(_)
+            | RepairAction::Recovery(_)
+            | RepairAction::Sequencing(_) => &[],
         }
     }
 }
@@ -61,12 +73,6 @@ impl From<Inspection> for RepairAction {
 impl From<HostAction> for RepairAction {
     fn from(action: HostAction) -> RepairAction {
         RepairAction::Host(action)
-    }
-}
-
-impl From<DirectoryAction> for RepairAction {
-    fn from(action: DirectoryAction) -> RepairAction {
-        RepairAction::Directory(action)
     }
 }
 

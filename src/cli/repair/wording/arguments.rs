@@ -54,7 +54,7 @@ impl VerifyCommand<'_> {
 }
 
 /// Returns a quoted directory, or a placeholder if the operator must choose it.
-pub(super) fn dir_or_placeholder(dir: Option<&Path>) -> String {
+pub(crate) fn dir_or_placeholder(dir: Option<&Path>) -> String {
     dir.map_or_else(|| "DIR".to_owned(), shell_quote_path)
 }
 
@@ -73,6 +73,6 @@ pub(super) fn salvage_output_dir() -> String {
 }
 
 /// Returns the command that moves a server's directory aside.
-pub(super) fn move_server_aside_command(dir: &ServerDir) -> String {
+pub(crate) fn move_server_aside_command(dir: &ServerDir) -> String {
     shell::move_aside_command(&dir.path, &dir.id)
 }

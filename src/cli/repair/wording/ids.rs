@@ -2,8 +2,8 @@
 
 use crate::cli::render::actions::{ActionId, ConditionId};
 use crate::cli::repair::{
-    AddPurpose, Condition, DirectoryAction, HostAction, Inspection, MembershipAction,
-    ProcessAction, RecoveryAction, RepairAction, SequencingAction,
+    AddPurpose, Condition, HostAction, Inspection, MembershipAction, ProcessAction, RecoveryAction,
+    RepairAction, SequencingAction,
 };
 
 /// Returns the identifier of an action.
@@ -11,11 +11,11 @@ pub(super) fn action_id(action: &RepairAction) -> ActionId {
     match action {
         RepairAction::Inspect(action) => inspection_id(action),
         RepairAction::Host(action) => host_id(action),
-        RepairAction::Directory(action) => directory_id(action),
         RepairAction::Process(action) => process_id(action),
         RepairAction::Membership(action) => membership_id(action),
         RepairAction::Recovery(action) => recovery_id(action),
         RepairAction::Sequencing(action) => sequencing_id(action),
+        RepairAction::Worded { id, .. } => *id,
     }
 }
 
@@ -54,32 +54,6 @@ fn host_id(action: &HostAction) -> ActionId {
         HostAction::RestoreAddresses => ActionId::RestoreHostAddresses,
         HostAction::SwitchRelease { .. } | HostAction::RunRelease { .. } => ActionId::ChangeRelease,
         HostAction::ApplyAllFixes | HostAction::FollowHint { .. } => ActionId::FollowHint,
-    }
-}
-
-fn directory_id(action: &DirectoryAction) -> ActionId {
-    match action {
-        DirectoryAction::MoveAside { .. } => ActionId::MoveDirectoryAside,
-        DirectoryAction::MoveAsideUnlessJoining { .. } => ActionId::MoveDirectoryUnlessJoining,
-        DirectoryAction::ClearForRejoin { .. } => ActionId::ClearForRejoin,
-        DirectoryAction::RenameCopy { .. } | DirectoryAction::RenameAndRestart { .. } => {
-            ActionId::RenameDirectory
-        }
-        DirectoryAction::IgnoreOlderCopy { .. }
-        | DirectoryAction::IgnoreFormerIds
-        | DirectoryAction::KeepUnsupportedStore => ActionId::LeaveDirectoryUnchanged,
-        DirectoryAction::FinishReplacement { .. } | DirectoryAction::RepeatInterruptedCommand => {
-            ActionId::FinishInterruptedCommand
-        }
-        DirectoryAction::Compact { .. } | DirectoryAction::CompactViaOtherVolume { .. } => {
-            ActionId::Compact
-        }
-        DirectoryAction::SalvageInPlace { .. } => ActionId::SalvageInPlace,
-        DirectoryAction::SwapDatabases { .. } => ActionId::SwapDatabases,
-        DirectoryAction::MoveStateUp { .. } => ActionId::MoveStateUp,
-        DirectoryAction::MoveSnapshotsAside { .. } => ActionId::MoveSnapshotsAside,
-        DirectoryAction::RestoreReplacedState { .. } => ActionId::RestoreReplacedState,
-        DirectoryAction::CutLog { .. } => ActionId::CutLog,
     }
 }
 

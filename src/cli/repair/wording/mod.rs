@@ -3,9 +3,8 @@
 //! Each group of actions has a file with its wording and its commands. A value that only the
 //! operator knows appears in a command as an upper-case placeholder, such as `URL`.
 
-mod arguments;
+pub(super) mod arguments;
 mod condition;
-mod directory;
 mod host;
 mod ids;
 mod inspection;
@@ -82,11 +81,11 @@ fn render_action(action: &RepairAction, verify_command: &VerifyCommand<'_>) -> I
     match action {
         RepairAction::Inspect(action) => inspection::render(action, verify_command),
         RepairAction::Host(action) => host::render(action),
-        RepairAction::Directory(action) => directory::render(action),
         RepairAction::Process(action) => process::render(action),
         RepairAction::Membership(action) => membership::render(action),
         RepairAction::Recovery(action) => recovery::render(action, verify_command),
         RepairAction::Sequencing(action) => sequencing::render(action),
+        RepairAction::Worded { instruction, .. } => instruction.clone(),
     }
 }
 

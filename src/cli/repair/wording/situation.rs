@@ -70,47 +70,7 @@ pub(super) fn describe(situation: &Situation) -> String {
             "This backup is corrupt. The servers that it was taken from may be healthy.".to_owned()
         }
 
-        Situation::InterruptedReplacement => {
-            "A command was interrupted while it was replacing the state.".to_owned()
-        }
-        Situation::ErrorsOnlyInNonMembers { servers } => format!(
-            "The only errors are in directories that belong to no member: {}.",
-            join_with_and(servers)
-        ),
-        Situation::CorruptWithoutLoss { servers } => format!(
-            "The data of {} appears to be intact, so `salvage` can repair the corruption. If \
-             `salvage` reports possible data loss, it changes nothing.",
-            ids_with_noun(servers)
-        ),
-        Situation::TooLargeToMap { servers } => format!(
-            "The database files of {} are too large to be memory-mapped, but their content is \
-             intact.",
-            join_with_and(servers)
-        ),
-        Situation::SwappedDatabases { servers } => format!(
-            "The files raft-log.db and raft-stable.db of {} are swapped.",
-            join_with_and(servers)
-        ),
-        Situation::NestedState { servers } => format!(
-            "The state of {} is one directory level too deep.",
-            join_with_and(servers)
-        ),
-        Situation::ServerIdMismatch { servers } => format!(
-            "op-conductor was started with a server id that does not match its state: {}.",
-            join_with_and(servers)
-        ),
-        Situation::StaleSnapshots { servers } => format!(
-            "The snapshots of {} belong to an earlier cluster.",
-            join_with_and(servers)
-        ),
-        Situation::MisnamedDirectories {
-            directories,
-            members,
-        } => format!(
-            "No directory is named after {}. {} under another name.",
-            join_with_and(members),
-            ids_with_verb(directories, "may be a copy", "may be copies")
-        ),
+        Situation::Worded(text) => text.clone(),
 
         Situation::NeverCommitted => "No quorum has ever run on this state, so it can be replaced \
                                       without losing data."
