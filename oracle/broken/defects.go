@@ -139,13 +139,9 @@ var defects = map[string]func(*release){
 		r.interceptOpNode("admin_stopSequencer", func(call) reply { return success("0x" + strings.Repeat("0", 64)) })
 	},
 	"starts-on-any-head": func(r *release) {
-		conductor := "http://127.0.0.1:" + r.flag("rpc.port")
-		r.interceptOpNode("optimism_syncStatus", func(c call) reply {
-			toConductor := c
-			toConductor.upstream = conductor
-			if toConductor.send("conductor_leader").Result == true {
-				startOnOwnHead(c)
-			}
+		// op-conductor reads the latest block only when it is about to start its sequencer.
+		r.interceptExecutionClient("eth_getBlockByNumber", func(c call) reply {
+			startOnOwnHead(c)
 			return c.forward()
 		})
 	},

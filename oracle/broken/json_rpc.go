@@ -12,8 +12,8 @@ import (
 const (
 	// hiddenAPIPort is op-conductor's RPC port while the wrapper listens on the real one.
 	hiddenAPIPort = "8546"
-	// opNodeProxyAddress is where op-conductor finds its op-node while the wrapper is in between.
-	opNodeProxyAddress = "127.0.0.1:8547"
+	// sequencerProxyAddress is where op-conductor finds its op-node or execution client while the wrapper is in between.
+	sequencerProxyAddress = "127.0.0.1:8547"
 )
 
 // call is an intercepted request.
@@ -76,8 +76,14 @@ func (r *release) interceptAPI(method string, handle func(call) reply) {
 
 // interceptOpNode lets handle answer op-conductor's calls of one of op-node's methods, or of all if method is empty.
 func (r *release) interceptOpNode(method string, handle func(call) reply) {
-	serveCalls(opNodeProxyAddress, r.flag("node.rpc"), method, handle)
-	r.setFlag("node.rpc", "http://"+opNodeProxyAddress)
+	serveCalls(sequencerProxyAddress, r.flag("node.rpc"), method, handle)
+	r.setFlag("node.rpc", "http://"+sequencerProxyAddress)
+}
+
+// interceptExecutionClient lets handle answer op-conductor's calls of one of the execution client's methods.
+func (r *release) interceptExecutionClient(method string, handle func(call) reply) {
+	serveCalls(sequencerProxyAddress, r.flag("execution.rpc"), method, handle)
+	r.setFlag("execution.rpc", "http://"+sequencerProxyAddress)
 }
 
 // serveCalls serves address in the background, and forwards the calls of other methods to upstream.
