@@ -5,6 +5,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log"
@@ -13,6 +14,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -26,7 +28,19 @@ const (
 	commitMethod    = "conductor_commitUnsafePayload"
 )
 
-var transactionList = regexp.MustCompile(`"transactions":\[[^]]*\]`)
+var (
+	transactionList = regexp.MustCompile(`"transactions":\[[^]]*\]`)
+	blockNumber     = regexp.MustCompile(`"blockNumber":"\w+"`)
+)
+
+// helpDefects change the output of --help, and nothing else.
+var helpDefects = map[string]func(*release){
+	"renames-proxy-flag": func(r *release) {
+		var help strings.Builder
+		r.stdout = &help
+		r.afterExit = func() { fmt.Print(strings.ReplaceAll(help.String(), "rpc.enable-proxy", "rpc.proxy")) }
+	},
+}
 
 var defects = map[string]func(*release){
 	// These releases work, but they are unusual.
@@ -138,6 +152,24 @@ var defects = map[string]func(*release){
 	"never-stops-sequencer": func(r *release) {
 		r.interceptOpNode("admin_stopSequencer", func(call) reply { return success("0x" + strings.Repeat("0", 64)) })
 	},
+	"stops-sequencer-slowly": func(r *release) {
+		r.interceptOpNode("admin_stopSequencer", func(c call) reply {
+			time.Sleep(25 * time.Second)
+			return c.forward()
+		})
+	},
+	"starts-sequencer-as-follower": func(r *release) {
+		startOnOwnHead(call{Version: "2.0", ID: json.RawMessage("1"), upstream: r.flag("node.rpc")})
+	},
+	"never-retries-start": func(r *release) {
+		// op-conductor reads the latest block for each attempt. The first answer makes all attempts fail alike.
+		var first atomic.Pointer[reply]
+		r.interceptExecutionClient("eth_getBlockByNumber", func(c call) reply {
+			response := c.forward()
+			first.CompareAndSwap(nil, &response)
+			return *first.Load()
+		})
+	},
 	"starts-on-any-head": func(r *release) {
 		// op-conductor reads the latest block only when it is about to start its sequencer.
 		r.interceptExecutionClient("eth_getBlockByNumber", func(c call) reply {
@@ -179,6 +211,32 @@ var defects = map[string]func(*release){
 	"ignores-pause":                func(r *release) { r.ignoreCalls("conductor_pause") },
 	"ignores-promotion":            func(r *release) { r.ignoreCalls("conductor_addServerAsVoter") },
 	"ignores-transfer-to-a-server": func(r *release) { r.ignoreCalls("conductor_transferLeaderToServer") },
+	"hangs-without-quorum": func(r *release) {
+		r.interceptAPI(commitMethod, func(c call) reply {
+			response := c.forward()
+			if response.Error != nil && strings.Contains(response.Error.Message, "leadership lost") {
+				time.Sleep(time.Hour)
+			}
+			return response
+		})
+	},
+	"takes-late-block-as-head": func(r *release) {
+		// The state machine compares only numbers, so a repeated block gets the highest one.
+		var seen sync.Map
+		r.interceptAPI(commitMethod, func(c call) reply {
+			if _, isRepeated := seen.LoadOrStore(string(c.Params), true); isRepeated {
+				c.Params = blockNumber.ReplaceAll(c.Params, []byte(`"blockNumber":"0xffffffff"`))
+			}
+			return c.forward()
+		})
+	},
+	"ignores-configuration-version": func(r *release) {
+		r.interceptAPI("conductor_removeServer", func(c call) reply {
+			var params []any
+			exitOnError(json.Unmarshal(c.Params, &params))
+			return c.send(c.Method, params[0], 0)
+		})
+	},
 	"proxies-as-follower": func(r *release) {
 		opNode := r.flag("node.rpc")
 		r.interceptAPI("optimism_syncStatus", func(c call) reply {

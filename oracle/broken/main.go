@@ -30,11 +30,14 @@ func main() {
 		log.Fatal("usage: broken DEFECT [op-conductor flags]")
 	}
 	addDefect, isKnown := defects[os.Args[1]]
-	if !isKnown {
+	addHelpDefect, changesHelp := helpDefects[os.Args[1]]
+	if changesHelp {
+		addDefect = addHelpDefect
+	} else if !isKnown {
 		log.Fatalf("unknown defect %q", os.Args[1])
 	}
 	r := &release{args: os.Args[2:], stdout: os.Stdout, stderr: os.Stderr, afterExit: func() {}}
-	if !slices.Contains(r.args, "--help") {
+	if slices.Contains(r.args, "--help") == changesHelp {
 		addDefect(r)
 	}
 	r.run()

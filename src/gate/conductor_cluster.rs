@@ -300,7 +300,7 @@ impl ConductorCluster {
         Ok(leaders)
     }
 
-    async fn claims_leadership(&self, id: &str) -> Result<bool, Error> {
+    pub(super) async fn claims_leadership(&self, id: &str) -> Result<bool, Error> {
         if self.is_raft_only() {
             let stats = self.cluster.call(id, "GET", "/stats", "").await?;
             return Ok(stats["state"] == "Leader");
@@ -335,6 +335,20 @@ impl ConductorCluster {
     /// Calls a JSON-RPC method of the op-conductor of node `id`, and returns the result.
     pub async fn call(&self, id: &str, method: &str, params: &Value) -> Result<Value, Error> {
         self.container(id)?.rpc(id, method, params).await
+    }
+
+    /// Calls a method like [`ConductorCluster::call`], and waits for at most `timeout`. A call that
+    /// is not repeated needs this, because a busy host can exceed any fixed time.
+    pub(super) async fn call_with_timeout(
+        &self,
+        id: &str,
+        method: &str,
+        params: &Value,
+        timeout: Duration,
+    ) -> Result<Value, Error> {
+        self.container(id)?
+            .rpc_at(id, "/", method, params, timeout)
+            .await
     }
 
     /// Returns whether the op-conductor of node `id` reports that its sequencer is healthy.

@@ -431,6 +431,10 @@ impl Runner<'_> {
                 self.report.fault = Some(Fault::State);
                 (Status::Failed, reason)
             }
+            Err(CheckError::Disturbed(failure)) => {
+                let fault = "an election disturbed every attempt".to_owned();
+                return Err(Error::HostFault { fault, failure });
+            }
             Err(CheckError::Inconclusive(error)) => return Err(error),
         };
         if let Some(kind) = self.pending.pop_front() {

@@ -144,6 +144,29 @@ fn checks_that_need_more_voters_are_skipped_and_listed_as_not_tested() {
 }
 
 #[test]
+fn a_failover_without_a_sequencer_is_listed_as_not_tested() {
+    let workspace = Workspace::generate(&["a", "b", "c"], &[]);
+    let report = workspace.run_gate_json(&["--checks=failover"], 0);
+    assert_eq!(
+        checks_with_outcome(&report, "skipped"),
+        ["sequencing", "failover"],
+        "{report:#}"
+    );
+    assert!(verdict(&report).contains("failover"), "{report:#}");
+}
+
+#[test]
+fn an_upgrade_that_removes_the_flag_of_a_check_warns() {
+    let release = BrokenRelease::build("renames-proxy-flag");
+    let upgrade = format!("--upgrade=v0.9.4..{}", release.image);
+    let args = [upgrade.as_str(), "--no-rollback", "--checks=proxy"];
+    let report = Workspace::new(&["a"]).run_gate_json(&args, 0);
+    assert_eq!(checks_with_outcome(&report, "skipped"), ["proxy"]);
+    let warning = report["targets"][0]["warnings"][0].as_str().unwrap();
+    assert!(warning.contains("--rpc.enable-proxy"), "{report:#}");
+}
+
+#[test]
 fn the_limit_of_raft_1_6_skips_only_the_election_that_it_prevents() {
     let args = [
         "--upgrade",

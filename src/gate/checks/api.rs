@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::block::BlockSize;
 use super::convergence::refusal_message;
-use super::{CheckContext, CheckResult, SETTLE_TIME, fail, skip};
+use super::{CheckContext, CheckResult, Direction, SETTLE_TIME, fail, repeat, skip};
 use crate::report::with_sources;
 
 const PROXY_FLAG: &str = "rpc.enable-proxy";
@@ -40,10 +40,8 @@ impl CheckContext<'_> {
 
     /// Checks that only the leader forwards the requests of op-batcher and op-proposer, which find
     /// the active sequencer in this way.
-    pub(super) async fn check_proxy(&self) -> CheckResult {
-        if !self.new_program.flags.contains(PROXY_FLAG) {
-            return skip(format!("the release has no flag --{PROXY_FLAG}"));
-        }
+    pub(super) async fn check_proxy(&mut self) -> CheckResult {
+        self.require_flag(Direction::Upgrade, &format!("--{PROXY_FLAG}"))?;
         if is_switched_off(&self.new_program.user_arguments, PROXY_FLAG) {
             return skip(format!("--{PROXY_FLAG} is false"));
         }
@@ -91,20 +89,32 @@ impl CheckContext<'_> {
         let leader = self.wait_for_leader().await?;
         let id = self.other_voter(&leader)?;
         self.call_server(&id, "conductor_pause").await?;
-        let was_active = self.cluster.sequencer(&id)?.is_active().await?;
-        self.move_leadership_to(&id).await?;
-        sleep(SETTLE_TIME).await;
-        if !was_active && self.cluster.sequencer(&id)?.is_active().await? {
-            return fail(format!("{id} started its sequencer while it was paused"));
+        // A server that was elected before the pause has started its sequencer rightly.
+        let mut has_led = false;
+        if !self.cluster.sequencer(&id)?.is_active().await? {
+            has_led = self.lead_until_settled(&id).await?;
+            if self.cluster.sequencer(&id)?.is_active().await? {
+                return fail(format!("{id} started its sequencer while it was paused"));
+            }
         }
         self.call_server(&id, "conductor_resume").await?;
-        self.expect_recovery(&format!("{id} was paused, elected and resumed"))
-            .await
+        let detail = self
+            .expect_recovery(&format!("{id} was paused, elected and resumed"))
+            .await?;
+        if !has_led {
+            return repeat(format!("{id} did not lead while it was paused"));
+        }
+        Ok(detail)
     }
 
     /// Calls a method without parameters that server `id` must serve.
     async fn call_server(&self, id: &str, method: &str) -> CheckResult<Value> {
-        match self.cluster.call(id, method, &json!([])).await {
+        let timeout = self.options.timeout;
+        match self
+            .cluster
+            .call_with_timeout(id, method, &json!([]), timeout)
+            .await
+        {
             Ok(result) => Ok(result),
             Err(error) => Err(self.call_error(error).await),
         }

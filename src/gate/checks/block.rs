@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::convergence::{is_leader_change, refusal_message};
 use super::{CheckContext, CheckResult, fail};
 use crate::gate::timeline::TimelineEventKind;
 use crate::payload::{Envelope, Head};
@@ -111,6 +112,25 @@ impl CheckContext<'_> {
             self.cluster.gossip_except(id, &block).await?;
         }
         Ok(block)
+    }
+
+    /// Submits an old block again, as if its first request had been delayed. The leader may accept
+    /// or refuse it, but the unsafe head must stay. (op-conductor/consensus/raft_fsm.go Apply)
+    pub(super) async fn commit_late(&self, block: &Envelope) -> CheckResult<()> {
+        self.call_leader(|leader| async move {
+            match self
+                .cluster
+                .commit(&leader, block, self.options.timeout)
+                .await
+            {
+                Err(error) if refusal_message(&error).is_none() || is_leader_change(&error) => {
+                    Err(error)
+                }
+                Ok(_) | Err(_) => Ok(()),
+            }
+        })
+        .await?;
+        Ok(())
     }
 
     /// Builds the next block and commits it, as op-node would.

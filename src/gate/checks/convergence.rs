@@ -7,26 +7,40 @@
 //! A busy host can cause an election at any time, so nothing here assumes that a leader stays.
 
 use std::path::Path;
+use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::block::{BlockSize, Commit};
-use super::{CheckContext, CheckError, CheckResult, fail};
+use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, fail};
 use crate::gate::state_copy::describe_finding;
 use crate::gate::temp_dirs::create_temp_dir;
 use crate::gate::{Cause, Error, POLL_INTERVAL};
-use crate::report::{Severity, with_sources};
+use crate::report::{Finding, FindingId, Severity, with_sources};
 use crate::state::{CheckLevel, Node, StateDir};
 
+/// The text of Raft's error for a request that reached a follower.
+/// (hashicorp/raft api.go `ErrNotLeader`)
+pub(super) const NOT_LEADER_ERROR: &str = "node is not the leader";
+
 /// The texts of Raft's errors for a request that met a change of leader.
-/// (hashicorp/raft api.go `ErrNotLeader`, `ErrLeadershipLost`, `ErrLeadershipTransferInProgress`)
+/// (hashicorp/raft api.go `ErrLeadershipLost`, `ErrLeadershipTransferInProgress`)
 const LEADER_CHANGE_ERRORS: [&str; 3] = [
-    "node is not the leader",
+    NOT_LEADER_ERROR,
     "leadership lost",
     "leadership transfer in progress",
 ];
+
+/// How often in a row a server may report that it is a follower while its sequencer is active.
+///
+/// Responses are counted instead of seconds, so that a busy host extends the limit. op-conductor
+/// stops the sequencer at once, or after a backoff of at most 2 s.
+/// (op-conductor/conductor/service.go action)
+const MAX_ACTIVE_FOLLOWER_RESPONSES: usize = 20;
+/// The time between two of those responses.
+const ACTIVE_FOLLOWER_INTERVAL: Duration = Duration::from_millis(500);
 
 impl CheckContext<'_> {
     /// Waits until the cluster has converged after `event`, and describes both.
@@ -67,10 +81,37 @@ impl CheckContext<'_> {
         let Some(leader) = self.raft_leader().await? else {
             return Ok(None);
         };
-        if self.expects_sequencer() && self.controlled_sequencers().await? != [leader.as_str()] {
-            return Ok(None);
+        if !self.expects_sequencer() {
+            return Ok(Some(leader));
         }
-        Ok(Some(leader))
+        let active_ids = self.controlled_sequencers().await?;
+        if active_ids == [leader.as_str()] {
+            return Ok(Some(leader));
+        }
+        // A real op-node can itself delay its stop, which is not op-conductor's fault.
+        if !self.cluster.has_real_stack() {
+            for id in active_ids {
+                self.wait_while_active_follower(id).await?;
+            }
+        }
+        Ok(None)
+    }
+
+    /// Waits while server `id` reports that it is a follower and its sequencer is active. Fails
+    /// after [`MAX_ACTIVE_FOLLOWER_RESPONSES`].
+    async fn wait_while_active_follower(&self, id: &str) -> CheckResult<()> {
+        let start = Instant::now();
+        for _ in 0..MAX_ACTIVE_FOLLOWER_RESPONSES {
+            let is_follower = matches!(self.cluster.claims_leadership(id).await, Ok(false));
+            if !is_follower || !self.cluster.sequencer(id)?.is_active().await? {
+                return Ok(());
+            }
+            sleep(ACTIVE_FOLLOWER_INTERVAL).await;
+        }
+        fail(format!(
+            "{id} has been a follower for {} s, and has not stopped its sequencer",
+            start.elapsed().as_secs()
+        ))
     }
 
     /// Returns the running servers whose sequencer is active. The sequencer of a stopped server
@@ -151,6 +192,14 @@ impl CheckContext<'_> {
             .await
             .map_err(|error| error.after(&format!("a transfer to {id} was requested")))?;
         Ok(())
+    }
+
+    /// Transfers leadership to the voter `id`, and gives it time to start its sequencer. Returns
+    /// whether it still leads, because a stopped sequencer proves nothing otherwise.
+    pub(super) async fn lead_until_settled(&self, id: &str) -> CheckResult<bool> {
+        self.move_leadership_to(id).await?;
+        sleep(SETTLE_TIME).await;
+        Ok(self.raft_leader().await?.as_deref() == Some(id))
     }
 
     /// Makes `id` transfer leadership to any other voter if it leads, and returns the new leader.
@@ -265,17 +314,22 @@ impl CheckContext<'_> {
         if condition(&node) {
             return Ok(node);
         }
+        if let Some(finding) = self.find_undecodable_entry(&node) {
+            let reason = format!(
+                "{id} stored an entry in an unknown format: {}",
+                describe_finding(finding)
+            );
+            return Err(Error::UndecodableHead { reason }.into());
+        }
         let mut reason = format!(
             "{id} {failure} within {} s; it logged: {}",
             self.timeout_secs(),
             self.cluster.most_relevant_log_line(id).await?
         );
-        // For example, the server may have stored the block in a format that this program cannot
-        // decode.
         if let Some(finding) = node
             .findings
             .iter()
-            .find(|finding| finding.severity != Severity::Note)
+            .find(|finding| finding.severity == Severity::Error)
         {
             reason += &format!("; its files have the finding {}", describe_finding(finding));
         }
@@ -284,6 +338,16 @@ impl CheckContext<'_> {
             reason += &format!("; the leader {leader} logged: {log_line}");
         }
         fail(reason)
+    }
+
+    /// Returns the finding about a new entry that may be the last block in another encoding.
+    fn find_undecodable_entry<'n>(&self, node: &'n Node) -> Option<&'n Finding> {
+        let ids = [FindingId::CommandNotAPayload];
+        let was_in_state = self.state.warnings.iter().any(|old| old.is_any(&ids));
+        if was_in_state || self.has_last_block(node) {
+            return None;
+        }
+        node.findings.iter().find(|finding| finding.is_any(&ids))
     }
 
     /// Reads a copy of the files of server `id`.
@@ -330,7 +394,8 @@ pub(super) fn refusal_message(error: &Error) -> Option<&str> {
     }
 }
 
-fn is_leader_change(error: &Error) -> bool {
+/// Returns whether a server refused a request because it is not, or is no longer, the leader.
+pub(super) fn is_leader_change(error: &Error) -> bool {
     refusal_message(error).is_some_and(|message| {
         LEADER_CHANGE_ERRORS
             .iter()

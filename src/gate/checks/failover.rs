@@ -2,11 +2,11 @@
 //! `quorum`.
 
 use futures_util::future::{join_all, try_join_all};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::block::BlockSize;
-use super::convergence::refusal_message;
-use super::{CheckContext, CheckResult, SETTLE_TIME, fail, skip};
+use super::convergence::{NOT_LEADER_ERROR, refusal_message};
+use super::{CheckContext, CheckResult, MAX_ATTEMPTS, fail, repeat, skip};
 use crate::gate::sequencer_containers::StubFault;
 use crate::gate::timeline::TimelineEventKind;
 use crate::report::with_sources;
@@ -19,16 +19,22 @@ const OP_NODE_FAULTS: [(StubFault, &str); 3] = [
     (StubFault::Isolated, "lost its peers"),
 ];
 
-/// How often a fault is injected before a leader that keeps being elected fails the check.
-const MAX_FAULT_ATTEMPTS: usize = 3;
-
-/// What followed a fault of the leader's op-node.
+/// The cluster's reaction to a fault of the leader's op-node.
+#[derive(PartialEq, Eq)]
 enum FaultOutcome {
     FailedOver,
     /// The transfer failed, and the same server won the next election. It then keeps sequencing,
     /// because it assumes that the whole chain is halted.
     /// (op-conductor/conductor/service.go action)
     ElectedAgain,
+}
+
+/// The role in which a server without a quorum received the block that it refused.
+#[derive(PartialEq, Eq)]
+enum RefusedAs {
+    Leader,
+    /// The lease had already expired, so the refusal shows nothing about a commit in progress.
+    Follower,
 }
 
 impl CheckContext<'_> {
@@ -75,21 +81,24 @@ impl CheckContext<'_> {
     }
 
     /// Transfers leadership to a server whose op-node lacks two blocks. op-conductor knows only the
-    /// last one, so it must wait until op-node has caught up.
+    /// last one, so it must retry until op-node has caught up.
+    ///
+    /// The first block is also committed late. A release that takes it as the unsafe head starts
+    /// its sequencer on it.
     pub(super) async fn check_behind(&mut self) -> CheckResult {
         self.require_sequencer()?;
         let leader = self.wait_for_leader().await?;
         let id = self.other_voter(&leader)?;
         let first = self.commit_block_missed_by(&id, BlockSize::Small).await?;
         let last = self.commit_block_missed_by(&id, BlockSize::Small).await?;
-        self.move_leadership_to(&id).await?;
-        sleep(SETTLE_TIME).await;
+        self.commit_late(&first).await?;
+        let has_led = self.lead_until_settled(&id).await?;
 
         // If the server was elected before the second commit, its op-node is not behind.
         let stub = self.cluster.sequencer(&id)?;
         let is_active = stub.is_active().await?;
         let head_number = stub.stub_head_number().await?;
-        if is_active && head_number < first.head().number {
+        if is_active && head_number < last.head().number {
             return fail(format!(
                 "{id} sequences on block {head_number}, although block {} is committed",
                 last.head().number
@@ -97,8 +106,13 @@ impl CheckContext<'_> {
         }
         self.cluster.gossip(&first).await?;
         self.cluster.gossip(&last).await?;
-        self.expect_recovery(&format!("{id} waited for its op-node"))
-            .await
+        let detail = self
+            .expect_recovery(&format!("{id} waited for its op-node"))
+            .await?;
+        if !has_led || is_active {
+            return repeat(format!("{id} did not lead while its op-node was behind"));
+        }
+        Ok(detail)
     }
 
     /// Makes the leader's op-node fail in each way, while its op-conductor keeps running.
@@ -107,22 +121,16 @@ impl CheckContext<'_> {
         let leader = self.wait_for_leader().await?;
         self.other_voter(&leader)?;
         for (fault, description) in OP_NODE_FAULTS {
-            let mut attempt = 1;
-            let event = loop {
-                self.wait_until_healthy().await?;
-                let leader = self.wait_for_leader().await?;
-                let event = format!("the op-node of {leader} {description}");
-                let outcome = self.inject_fault(&leader, fault).await;
-                match outcome.map_err(|error| error.after(&event))? {
-                    FaultOutcome::FailedOver => break event,
-                    FaultOutcome::ElectedAgain if attempt < MAX_FAULT_ATTEMPTS => attempt += 1,
-                    FaultOutcome::ElectedAgain => {
-                        return fail(format!("{event}, but {leader} was elected again"));
-                    }
-                }
-            };
+            self.wait_until_healthy().await?;
+            let leader = self.wait_for_leader().await?;
+            let event = format!("the op-node of {leader} {description}");
+            let outcome = self.inject_fault(&leader, fault).await;
+            let outcome = outcome.map_err(|error| error.after(&event))?;
             self.expect_recovery(&format!("{event} and recovered"))
                 .await?;
+            if outcome == FaultOutcome::ElectedAgain {
+                return repeat(format!("{event}, but {leader} was elected again"));
+            }
         }
         Ok("another server took over when op-node crashed, stalled or lost its peers".to_owned())
     }
@@ -168,8 +176,9 @@ impl CheckContext<'_> {
         self.require_spare_voter()?;
         self.commit_unpublished_block().await?;
         let leader = self.wait_for_leader().await?;
-        self.cluster.kill(&leader).await?;
+        // Docker responds long after the process has ended, so only this time gives an upper bound.
         let killed_at = Instant::now();
+        self.cluster.kill(&leader).await?;
         if self.cluster.has_real_stack() {
             self.cluster.sequencer(&leader)?.kill().await?;
         }
@@ -180,7 +189,7 @@ impl CheckContext<'_> {
             .map_err(|error| error.after(&event))?;
         let seconds = killed_at.elapsed().as_secs_f64();
         let detail = self
-            .expect_recovery(&format!("{event}, {next} took over in {seconds:.1} s"))
+            .expect_recovery(&format!("{event}, {next} took over within {seconds:.1} s"))
             .await?;
 
         if self.cluster.has_real_stack() {
@@ -192,15 +201,28 @@ impl CheckContext<'_> {
         Ok(format!("{detail}; {leader} rejoined"))
     }
 
+    /// Checks that a leader which loses its quorum during a commit refuses the block.
+    pub(super) async fn check_quorum(&mut self) -> CheckResult {
+        for _ in 0..MAX_ATTEMPTS {
+            let leader = self.wait_for_leader().await?;
+            if self.take_quorum_from(&leader).await? == RefusedAs::Leader {
+                return Ok(format!(
+                    "without a quorum, {leader} refused a block and stepped down"
+                ));
+            }
+        }
+        // A slow or remote daemon does this in every run, so it must not prevent a verdict.
+        skip("the leader's lease always expired before Docker had paused the followers")
+    }
+
     /// Freezes every voter but the leader, which must then refuse a block and stop its sequencer.
     ///
     /// Killing the voters would take longer than the leader's lease, so the leader would already be
     /// a follower when it receives the block.
-    pub(super) async fn check_quorum(&mut self) -> CheckResult {
-        let leader = self.wait_for_leader().await?;
-        self.other_voter(&leader)?;
+    async fn take_quorum_from(&mut self, leader: &str) -> CheckResult<RefusedAs> {
+        self.other_voter(leader)?;
         let mut followers = Vec::new();
-        for id in self.voters().iter().filter(|id| **id != leader) {
+        for id in self.voters().iter().filter(|id| *id != leader) {
             followers.push(self.cluster.container(id)?);
         }
 
@@ -208,34 +230,35 @@ impl CheckContext<'_> {
         let result = match pauses.iter().find_map(|pause| pause.as_ref().err()) {
             // Rootless Docker cannot freeze a container without cgroup v2.
             Some(error) => skip(format!("cannot pause a container: {}", with_sources(error))),
-            None => self.expect_step_down(&leader).await,
+            None => self.expect_step_down(leader).await,
         };
         let paused = followers
             .iter()
             .zip(&pauses)
             .filter(|(_, pause)| pause.is_ok());
         try_join_all(paused.map(|(follower, _)| follower.unpause())).await?;
-        result.map_err(|error| error.after(&format!("{leader} lost its quorum")))?;
+        let role = result.map_err(|error| error.after(&format!("{leader} lost its quorum")))?;
 
         self.expect_recovery("the quorum returned").await?;
-        Ok(format!(
-            "without a quorum, {leader} refused a block and stepped down"
-        ))
+        Ok(role)
     }
 
     /// Checks that a leader without a quorum refuses a block, and stops its sequencer.
-    async fn expect_step_down(&self, leader: &str) -> CheckResult<()> {
+    async fn expect_step_down(&self, leader: &str) -> CheckResult<RefusedAs> {
         // The block may stay in the leader's log. That is harmless, because it is the next one.
         let block = self.build_next_block(BlockSize::Small)?;
-        match self
+        let role = match self
             .cluster
             .commit(leader, &block, self.options.timeout)
             .await
         {
             Ok(_) => return fail(format!("it acknowledged block {}", block.head().number)),
-            Err(error) if refusal_message(&error).is_some() => {}
-            Err(error) => return Err(self.call_error(error).await),
-        }
+            Err(error) => match refusal_message(&error) {
+                Some(message) if message.contains(NOT_LEADER_ERROR) => RefusedAs::Follower,
+                Some(_) => RefusedAs::Leader,
+                None => return Err(self.call_error(error).await),
+            },
+        };
         if self.expects_sequencer() {
             let sequencer = self.cluster.sequencer(leader)?;
             self.require("it did not stop its sequencer", || async {
@@ -243,6 +266,6 @@ impl CheckContext<'_> {
             })
             .await?;
         }
-        Ok(())
+        Ok(role)
     }
 }

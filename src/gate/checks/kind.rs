@@ -127,6 +127,20 @@ impl CheckKind {
         )
     }
 
+    /// Returns whether the check tests both Raft and the control of the sequencer.
+    pub(super) fn observes_sequencer(self) -> bool {
+        matches!(
+            self,
+            CheckKind::Transfer
+                | CheckKind::Failover
+                | CheckKind::Quorum
+                | CheckKind::Crash
+                | CheckKind::OwnSnapshot
+                | CheckKind::CatchUp
+                | CheckKind::MixedSync(_)
+        )
+    }
+
     /// Returns whether the check applies only to op-conductor. Raft alone has no sequencer and no
     /// JSON-RPC API, and the oracle's snapshots are not op-conductor's.
     fn needs_conductor(self) -> bool {

@@ -4,7 +4,8 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::{CheckContext, CheckResult, skip};
+use super::convergence::{is_leader_change, refusal_message};
+use super::{CheckContext, CheckResult, fail, skip};
 use crate::durable::IoError;
 use crate::gate::Error;
 use crate::gate::reported_member::Member;
@@ -12,6 +13,8 @@ use crate::gate::temp_dirs::create_temp_dir;
 
 /// The configuration version that makes a change unconditional. (hashicorp/raft api.go `AddVoter`)
 const ANY_VERSION: u64 = 0;
+/// A configuration version that is out of date after any change, because it is the first index.
+const STALE_VERSION: u64 = 1;
 
 impl CheckContext<'_> {
     /// Removes a follower, starts it on an empty directory, adds it as a nonvoter, and gives it its
@@ -53,11 +56,22 @@ impl CheckContext<'_> {
             .await?;
         members.insert(Member {
             suffrage: 1,
-            ..member
+            ..member.clone()
         });
         self.wait_for_members(&members)
             .await
             .map_err(|error| error.after(&format!("{id} was added as a nonvoter")))?;
+
+        self.expect_stale_change_refused("conductor_removeServer", &json!([id, STALE_VERSION]))
+            .await?;
+        let stale_params = json!([id, member.address, STALE_VERSION]);
+        for method in [
+            "conductor_addServerAsNonvoter",
+            "conductor_addServerAsVoter",
+        ] {
+            self.expect_stale_change_refused(method, &stale_params)
+                .await?;
+        }
 
         if self.is_voter(&id) {
             self.change_members("conductor_addServerAsVoter", &params)
@@ -68,8 +82,42 @@ impl CheckContext<'_> {
     }
 
     async fn change_members(&self, method: &str, params: &Value) -> CheckResult<()> {
-        self.call_leader(|leader| async move { self.cluster.call(&leader, method, params).await })
+        let timeout = self.options.timeout;
+        self.call_leader(|leader| async move {
+            self.cluster
+                .call_with_timeout(&leader, method, params, timeout)
+                .await
+        })
+        .await?;
+        Ok(())
+    }
+
+    /// Fails if the leader accepts a change whose `params` have [`STALE_VERSION`]. The version
+    /// keeps two operators from overwriting each other's changes.
+    async fn expect_stale_change_refused(&self, method: &str, params: &Value) -> CheckResult<()> {
+        let timeout = self.options.timeout;
+        let (leader, is_accepted) = self
+            .call_leader(|leader| async move {
+                match self
+                    .cluster
+                    .call_with_timeout(&leader, method, params, timeout)
+                    .await
+                {
+                    Ok(_) => Ok(true),
+                    Err(error)
+                        if refusal_message(&error).is_some() && !is_leader_change(&error) =>
+                    {
+                        Ok(false)
+                    }
+                    Err(error) => Err(error),
+                }
+            })
             .await?;
+        if is_accepted {
+            return fail(format!(
+                "{leader} accepted {method} with a stale configuration version"
+            ));
+        }
         Ok(())
     }
 }

@@ -43,6 +43,9 @@ use crate::report::with_sources;
 /// entries.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 
+/// How often a check runs before the gate gives up on the situation that the check must observe.
+const MAX_ATTEMPTS: usize = 5;
+
 /// The ways in which a check does not pass.
 #[derive(Debug)]
 pub(super) enum CheckError {
@@ -52,6 +55,9 @@ pub(super) enum CheckError {
     InvalidState(String),
     /// The check cannot run on this cluster. Later checks still run.
     Skipped(String),
+    /// An election ended the situation that the check must observe. The cluster has recovered, so
+    /// the check can run again.
+    Disturbed(String),
     /// The result is unknown, for example because Docker failed.
     Inconclusive(Error),
 }
@@ -67,9 +73,10 @@ impl CheckError {
     fn after(self, step: &str) -> CheckError {
         match self {
             CheckError::Failed(reason) => CheckError::Failed(format!("{step}, but {reason}")),
-            CheckError::InvalidState(_) | CheckError::Skipped(_) | CheckError::Inconclusive(_) => {
-                self
-            }
+            CheckError::InvalidState(_)
+            | CheckError::Skipped(_)
+            | CheckError::Disturbed(_)
+            | CheckError::Inconclusive(_) => self,
         }
     }
 }
@@ -85,6 +92,11 @@ fn fail<T>(reason: impl Into<String>) -> CheckResult<T> {
 /// Returns a [`CheckError::Skipped`].
 fn skip<T>(reason: impl Into<String>) -> CheckResult<T> {
     Err(CheckError::Skipped(reason.into()))
+}
+
+/// Returns a [`CheckError::Disturbed`].
+fn repeat<T>(reason: String) -> CheckResult<T> {
+    Err(CheckError::Disturbed(reason))
 }
 
 /// A copy of the state that a stopped server left.
@@ -165,6 +177,23 @@ impl<'a> CheckContext<'a> {
     /// Runs one check of the [`Plan`]. No earlier check may have failed.
     pub(super) async fn run(&mut self, check: CheckKind) -> CheckResult {
         self.prepare_cluster(check).await?;
+        let mut attempt = 1;
+        let detail = loop {
+            match self.run_once(check).await {
+                Err(CheckError::Disturbed(_)) if attempt < MAX_ATTEMPTS => attempt += 1,
+                result => break result?,
+            }
+        };
+
+        // The check can still fail without a sequencer, but its success proves only a part.
+        let is_paused = self.job.initial_target().has_conductor() && !self.expects_sequencer();
+        if is_paused && check.observes_sequencer() {
+            return skip("the state has no unsafe head, so only Raft was tested");
+        }
+        Ok(detail)
+    }
+
+    async fn run_once(&mut self, check: CheckKind) -> CheckResult {
         match check {
             CheckKind::State => check_state(self.state, self.job),
             CheckKind::Boot => self.check_boot().await,
@@ -292,6 +321,25 @@ impl<'a> CheckContext<'a> {
         } else {
             skip("the state has no unsafe head")
         }
+    }
+
+    /// Skips the check unless the release of `direction` has the flag that `argument` sets. If an
+    /// upgrade removes the flag, it also warns, because the release has switched off its own test.
+    fn require_flag(&mut self, direction: Direction, argument: &str) -> CheckResult<()> {
+        if self.program(direction).supports(argument) {
+            return Ok(());
+        }
+        let flag = argument.split('=').next().unwrap_or(argument);
+        if self.old_program.supports(argument) {
+            let warning = format!(
+                "the new release no longer has the flag {flag}, so the checks that need it were \
+                 skipped"
+            );
+            if !self.warnings.contains(&warning) {
+                self.warnings.push(warning);
+            }
+        }
+        skip(format!("{} has no flag {flag}", self.target(direction)))
     }
 
     /// Polls until `probe` returns a value. On timeout, the check fails with `failure` as the

@@ -63,11 +63,8 @@ impl CheckContext<'_> {
     /// Restarts the servers with [`SNAPSHOT_FLAGS`], or skips the check if a release lacks one.
     pub(super) async fn use_frequent_snapshots(&mut self) -> CheckResult<()> {
         for id in &self.state.nodes {
-            let release = self.release_of(id);
-            let program = self.program(release);
-            if !SNAPSHOT_FLAGS.iter().all(|flag| program.supports(flag)) {
-                let target = self.target(release);
-                return skip(format!("{target} has no flags to request a snapshot"));
+            for flag in SNAPSHOT_FLAGS {
+                self.require_flag(self.release_of(id), flag)?;
             }
         }
         self.use_raft_settings(RaftSettings::FrequentSnapshots)

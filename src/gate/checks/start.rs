@@ -156,20 +156,25 @@ impl CheckContext<'_> {
         // A second sequencer would start at its next health check.
         sleep_until(self.elected_at + SETTLE_TIME).await;
         let starts = self.cluster.sequencer_starts().await?;
-        if let Some(other) = starts.iter().find(|start| start.node != leader) {
-            return fail(format!(
-                "{} started its sequencer, but {leader} is the leader",
-                other.node
-            ));
+        // A busy host can cause another election, so every winner may have started its sequencer.
+        let elections = self.cluster.won_elections().await?;
+        for start in &starts {
+            if !elections.iter().any(|election| election.node == start.node) {
+                return fail(format!(
+                    "{} started its sequencer, but has never been the leader",
+                    start.node
+                ));
+            }
+            if start.hash != head.hash.to_string() {
+                let expected = format!("block {} {}", head.number, head.hash);
+                return fail(format!(
+                    "the sequencer started on {}, expected {expected}",
+                    start.hash
+                ));
+            }
         }
-        if first_start.hash != head.hash.to_string() {
-            let expected = format!("block {} {}", head.number, head.hash);
-            return fail(format!(
-                "the sequencer started on {}, expected {expected}",
-                first_start.hash
-            ));
-        }
-        Ok(format!("{leader}, from block {}", head.number))
+        self.wait_for_leader().await?;
+        Ok(format!("{}, from block {}", first_start.node, head.number))
     }
 
     /// Fails if a paused op-conductor starts its sequencer. Otherwise, the `sequencing` check
