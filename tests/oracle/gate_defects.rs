@@ -66,7 +66,7 @@ const DEFECTS: &[Defect] = &[
     defect("ignores-transfer-to-a-server", Target, "transfer", "was requested"),
     defect("never-stops-sequencer", Target, "transfer", "has not stopped its sequencer"),
     defect("stops-sequencer-slowly", Target, "transfer", "has been a follower for"),
-    defect("starts-on-any-head", Target, "behind", "is committed"),
+    defect("starts-on-any-head", Target, "behind", "is committed").with(&["--checks=behind"]),
     defect("never-retries-start", Target, "behind", "has not started its sequencer").with(&["--checks=behind"]),
     defect("takes-late-block-as-head", Target, "behind", "has not started its sequencer").with(&["--checks=behind"]),
     defect("ignores-pause", Target, "pause", "while it was paused"),
