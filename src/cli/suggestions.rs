@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use clap::Command;
+
 use super::args::aliases::is_alias;
 use super::args::argv::Argv;
 
@@ -23,6 +25,21 @@ pub(super) fn subcommand_for(typed: &str, argv: &Argv<'_>) -> Option<&'static st
         .find(|(_, synonyms)| synonyms.contains(&typed))?;
     argv.invoked_command().find_subcommand(name)?;
     Some(name)
+}
+
+/// Returns the subcommands of a command such as `recover`, which was used without one of them.
+pub(super) fn nested_subcommands_tip(argv: &Argv<'_>) -> Option<String> {
+    let parent = argv.subcommand_name()?;
+    let names: Vec<&str> = argv
+        .invoked_command()
+        .get_subcommands()
+        .filter(|command| !command.is_hide_set() && command.get_name() != "help")
+        .map(Command::get_name)
+        .collect();
+    Some(format!(
+        "{parent} needs one of these commands: {}",
+        names.join(", ")
+    ))
 }
 
 /// Returns a tip if the flag that clap has rejected is an alias that cannot be used in this way.

@@ -69,6 +69,9 @@ fn improve_suggestions(error: &mut clap::Error, argv: &Argv<'_>) {
     {
         tip = tip.or_else(|| suggestions::alias_tip(flag, argv));
     }
+    if error.kind() == ErrorKind::InvalidSubcommand {
+        tip = tip.or_else(|| suggestions::nested_subcommands_tip(argv));
+    }
     if let Some(tip) = tip {
         error.remove(ContextKind::SuggestedArg);
         error.insert(

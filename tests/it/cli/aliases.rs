@@ -224,6 +224,7 @@ fn unknown_subcommand_suggests_the_one_with_that_job() {
         ("create", "'generate'"),
         ("repair", "'salvage'"),
         ("rollback", "'undo'"),
+        ("recover raft-state", "plan, apply"),
     ] {
         let output = run_line(dir.path(), typed);
         assert_eq!(output.status.code(), Some(2), "{typed}");
