@@ -273,7 +273,8 @@ fn not_checked(view: &ClusterView<'_>) -> Vec<NotChecked> {
     let mut assumed = Vec::new();
     let mut without_l1_head = Vec::new();
     for server in view.voters() {
-        if is_conductor_unchecked(view, server) {
+        // An unreachable voter counts as failed, but it may be running and paused.
+        if is_conductor_unchecked(view, server) || view.conductor_state(server).is_up().is_none() {
             unchecked_conductors.push(server.id.clone());
         }
         if server.identity == Identity::Assumed {
