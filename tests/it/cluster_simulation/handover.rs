@@ -7,7 +7,7 @@ use super::faults::{generate_world, inject_faults};
 use super::harm::{Harm, find_harm};
 use super::run::{Run, Violation, elements, label, run_program};
 use crate::common::simulated_cluster::{
-    Call, Failure, Interference, Layout, Process, SimulatedCluster, World,
+    Call, Failure, Interference, Layout, Liveness, Process, SimulatedCluster, World,
 };
 
 /// The kind of a handover.
@@ -325,10 +325,23 @@ impl Outcome {
         Ok(())
     }
 
+    /// Returns whether the crashes during the run add a sequencer also without a handover. kona-node
+    /// goes on publishing when its op-conductor dies and another one takes over.
+    fn do_crashes_add_sequencer(&self) -> bool {
+        let mut crashed = self.before.clone();
+        for process in self.before.indexes().map(Process::Conductor) {
+            if self.after.liveness(process) == Liveness::Down {
+                crashed.crash(process);
+            }
+        }
+        find_harm(&self.before, &crashed, &[]).contains(&Harm::AddsSequencer)
+    }
+
     fn check_harm(&self, arguments: &Arguments) -> Result<(), Violation> {
         for harm in find_harm(&self.before, &self.after, &[arguments.from, arguments.to]) {
             let violation = Violation::safety("harmful handover", format!("{harm:?}"));
             match harm {
+                Harm::AddsSequencer if self.do_crashes_add_sequencer() => {}
                 Harm::AddsSequencer => return Err(violation),
                 Harm::Discards(block) => {
                     // A rollback may abandon blocks that only the new node has, if it names them.

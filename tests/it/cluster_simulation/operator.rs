@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::faults::{SETTLE_MS, repair_server};
 use super::run::{Violation, elements};
-use super::truth::names_server;
+use super::truth::{is_forked, names_server};
 use crate::common::program::launcher;
 use crate::common::simulated_cluster::{Call, Process, SimulatedCluster, World};
 
@@ -22,11 +22,12 @@ pub(super) enum Change {
 }
 
 /// Returns the changes that `step` asks for. A conditional command is included if its condition is
-/// true in `world`.
+/// true in `world`. `is_seen_in_full` says whether `status` could query every process.
 pub(super) fn read_changes(
     step: &Value,
     world: &World,
     cluster: &SimulatedCluster,
+    is_seen_in_full: bool,
 ) -> Result<Vec<Change>, Violation> {
     let text = step["text"].as_str().unwrap_or_default().to_lowercase();
     let is_return_to_raft = text.contains("halt to return to raft");
@@ -54,6 +55,11 @@ pub(super) fn read_changes(
             }
         }
         command = &only_if["command"];
+    }
+    // The procedure compares all heads, and finds a fork that `status` could not see. It then leads
+    // to the runbook that resolves the fork, which is not simulated.
+    if is_return_to_raft && is_forked(world) && !is_seen_in_full {
+        return Ok(Vec::new());
     }
     if is_return_to_raft {
         return Ok(vec![Change::ReturnToRaft]);

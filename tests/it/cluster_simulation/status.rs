@@ -120,8 +120,11 @@ fn observe<'a>(
         after,
         report,
     };
-    observation.check_health()?;
-    observation.check_coverage(&cluster.state().calls)?;
+    let calls = cluster.state().calls.clone();
+    if !observation.is_about_other_cluster(&calls) {
+        observation.check_health()?;
+        observation.check_coverage(&calls)?;
+    }
     observation.check_fault_tolerance()?;
     observation.check_alarm()?;
     Ok(observation)
@@ -145,7 +148,7 @@ fn follow_steps(
         // The runbook that resolves a fork is not simulated.
         let must_end_halt =
             access.is_complete() && !is_forked(world) && !produces_steadily(&mut world.clone());
-        let mut changes = read_changes(step, world, cluster)?;
+        let mut changes = read_changes(step, world, cluster, access.is_complete())?;
         // If a transfer has not ended the halt, its step refers to the leader's host instead.
         if must_end_halt && step["action"] == "transfer_leadership" {
             if has_transferred && step["text"].to_string().contains("`status`") {
@@ -186,6 +189,16 @@ fn follow_steps(
 }
 
 impl Observation<'_> {
+    /// Returns whether the only URL leads to a server that has formed a cluster of its own. Nothing
+    /// that this server reports points to the first cluster.
+    fn is_about_other_cluster(&self, calls: &[Call]) -> bool {
+        let has_left = |server: usize| self.after.servers[server].conductor.cluster != Some(0);
+        self.access.view == View::OneUrl
+            && calls.iter().all(|call| match call.process {
+                Process::Conductor(server) | Process::Node(server) => has_left(server),
+            })
+    }
+
     /// Checks that `HEALTHY` is true of all that was visible.
     fn check_health(&self) -> Result<(), Violation> {
         if self.report["state"] != "healthy" {
