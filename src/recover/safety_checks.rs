@@ -183,13 +183,13 @@ fn check_split_brain(
         return None;
     }
     let message = format!(
-        "the old state of the lost servers ({}) can form a second cluster, or overwrite the \
-         recovered log at {}",
+        "the original state of {} is not among the inputs. If it still exists, it can form a \
+         second cluster, or overwrite the recovered log at {}",
         lost.join(", "),
         kept_addresses.join(", ")
     );
-    let hint = "wipe or isolate the lost servers, or give every member a new address that the \
-                lost servers cannot reach";
+    let hint = "wipe or isolate that state, but keep the inputs of this plan, or give every member \
+                a new address that the lost servers cannot reach";
     Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
 }
 

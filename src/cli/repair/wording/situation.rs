@@ -72,7 +72,7 @@ pub(super) fn describe(situation: &Situation) -> String {
 
         Situation::Worded(text) => text.clone(),
 
-        Situation::NeverCommitted => "No quorum has ever run on this state, so it can be replaced \
+        Situation::NeverCommitted => "No quorum has written to this state, so it can be replaced \
                                       without losing data."
             .to_owned(),
         Situation::QuorumIntact { intact, broken } => format!(
