@@ -283,9 +283,7 @@ impl Replacement {
 
     /// Recovers interrupted replacements, and changes nothing else.
     pub(crate) fn finish_unchanged(mut self) -> Result<Committed, dir::Error> {
-        if self.mode == RunMode::Real {
-            self.recover_interrupted()?;
-        }
+        self.recover_interrupted()?;
         Ok(Committed {
             replaced: None,
             recovered: self.recovered,

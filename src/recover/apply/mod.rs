@@ -302,7 +302,8 @@ fn lock_and_inspect<'a>(
         // only whole directories are renamed, `dir_after_recovery` finds each one, and the recovery
         // can wait until the plan is accepted.
         let replaces_single_files = group.is_server_dir() || groups.len() > 1;
-        if replaces_single_files {
+        // A dry run recovers nothing, so it must not report the state that a recovery would leave.
+        if replaces_single_files || options.dry_run {
             replacement.recover_interrupted()?;
         }
 

@@ -107,15 +107,16 @@ fn dry_run_leaves_an_interrupted_replacement_unfinished() {
 
     // These commands must finish the replacement before they can read the state.
     let files = read_file_tree(dir);
-    for line in ["compact state --in-place", "salvage state/a --in-place"] {
+    for line in [
+        "compact state --in-place",
+        "salvage state/a --in-place",
+        "recover apply plan.json state",
+        "recover apply plan.json state --only b",
+    ] {
         let (code, _, stderr) = run_line(dir, &format!("{line} --dry-run"));
         assert_eq!(code, 2, "{line}: {stderr}");
         assert_unchanged(dir, &files);
     }
-    compare_runs(
-        &fixture,
-        "recover apply plan.json --state-dir state --only b",
-    );
 }
 
 #[test]
