@@ -91,13 +91,15 @@ fn unreadable_state_is_not_assumed_to_be_older_than_the_backup() {
             STATE_UNREADABLE,
         ];
         let allow: Vec<&str> = guards.iter().flat_map(|id| ["--allow", id]).collect();
-        let (code, _, stderr) = restore(
-            &backup,
-            &state,
-            &[&["--force", "--discard-replaced"], &allow[..]].concat(),
-        );
-        assert_eq!(code, 1, "{stderr}");
-        assert!(read_file_tree(&state) == before, "{case}");
+        for mode in ["--dry-run", "--force"] {
+            let (code, _, stderr) = restore(
+                &backup,
+                &state,
+                &[&[mode, "--discard-replaced"], &allow[..]].concat(),
+            );
+            assert_eq!(code, 1, "{stderr}");
+            assert!(read_file_tree(&state) == before, "{case}");
+        }
 
         // The restore succeeds if the unreadable state is kept.
         let (code, _, stderr) = restore(&backup, &state, &[&["--force"], &allow[..]].concat());

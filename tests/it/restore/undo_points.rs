@@ -108,6 +108,7 @@ fn only_an_explicit_point_is_restored() {
     let before = read_file_tree(dir);
     for (line, expected_code) in [
         ("undo state --force".to_owned(), 2),
+        ("undo state --dry-run".to_owned(), 2),
         ("undo state latest --force".to_owned(), 2),
         ("undo state ../backups --force".to_owned(), 2),
         ("undo missing".to_owned(), 2),

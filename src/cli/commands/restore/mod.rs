@@ -193,9 +193,9 @@ impl RestoreFlags {
         options
     }
 
-    /// Returns whether a flag shows that the user expects state to be replaced.
+    /// Returns whether a flag shows that the user expects a replacement, or its dry run.
     pub(super) fn requests_replacement(&self) -> bool {
-        self.force || self.discard_replaced || !self.allow.is_empty()
+        self.force || self.dry_run || self.discard_replaced || !self.allow.is_empty()
     }
 
     /// Checks, confirms and commits a restore, and prints its result. `skipped` are the backups
@@ -222,6 +222,9 @@ impl RestoreFlags {
             return self.refuse(&prepared, options.state_dir, skipped);
         }
         warn_if_corrupt(options.backup, plan);
+        if self.discard_replaced {
+            ensure_old_state_is_readable(plan)?;
+        }
 
         if self.dry_run {
             self.format.print(
@@ -231,9 +234,6 @@ impl RestoreFlags {
             return Ok(Verdict::Passed);
         }
 
-        if self.discard_replaced {
-            ensure_old_state_is_readable(plan)?;
-        }
         if !self.force && !self.confirm(plan)? {
             notice("The restore was cancelled, and nothing was changed.");
             self.format.print(String::new, || {
