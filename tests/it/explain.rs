@@ -203,6 +203,15 @@ fn check_name_that_is_also_a_topic_shows_both_and_keeps_its_json() {
 }
 
 #[test]
+fn check_that_is_named_like_an_incident_is_found_with_a_prefix() {
+    for name in ["quorum", "vote", "follower"] {
+        assert!(!explain_text(name).contains("Gate check"), "{name}");
+        let text = explain_text(&format!("gate {name}"));
+        assert!(text.starts_with(&format!("Gate check {name}:")), "{text}");
+    }
+}
+
+#[test]
 fn unrelated_text_finds_nothing() {
     for query in [
         "xyzzy",

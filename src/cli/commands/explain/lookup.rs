@@ -6,6 +6,20 @@ use crate::report::symptoms::{self, Symptom};
 /// A search with more results than this prints only their titles.
 const MAX_FULL_RESULTS: usize = 2;
 
+/// The names of `gate` checks that an operator is more likely to type in an incident. These checks
+/// are found as `gate NAME`.
+const INCIDENT_WORDS: [&str; 9] = [
+    "behind",
+    "crash",
+    "follower",
+    "membership",
+    "pause",
+    "proxy",
+    "quorum",
+    "unhealthy",
+    "vote",
+];
+
 /// The result of a lookup, which is also the JSON output.
 #[derive(serde::Serialize)]
 #[serde(untagged)]
@@ -43,7 +57,7 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
             findings: all().iter().collect(),
         });
     }
-    if let Some(check) = find_check(query) {
+    if let Some(check) = find_named_check(query) {
         return Some(Lookup::Check {
             check,
             related: symptoms::with_keyword(query),
@@ -71,6 +85,14 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
         .or_else(|| search_results(symptoms::with_fragment(query)))
         .or_else(|| look_up_title(query))
         .or_else(|| search_results(symptoms::with_keyword_in(query)))
+}
+
+/// Returns the `gate` check for a query such as `gate quorum` or `first-leader`.
+fn find_named_check(query: &str) -> Option<&'static Explanation> {
+    match query.strip_prefix("gate ") {
+        Some(name) => find_check(name),
+        None => find_check(query).filter(|check| !INCIDENT_WORDS.contains(&check.id)),
+    }
 }
 
 /// Returns every symptom that occurs in a log, once each, or `None` if there is none.

@@ -22,7 +22,7 @@ const MAX_LOG_LEN: u64 = 256 << 20;
 #[command(after_help = "\
 Examples:
   op-conductor-init explain BOLT-017
-  op-conductor-init explain first-leader
+  op-conductor-init explain gate first-leader
   op-conductor-init explain raft_bypassed
   op-conductor-init explain \"chain stalled\"
   op-conductor-init explain \"unsafe head mismatch\"
@@ -39,7 +39,7 @@ Exit status:
   0  an entry was found
   2  no entry matches")]
 pub(crate) struct Options {
-    /// Error code (BOLT-017), name of a gate check (first-leader), problem id of `status`
+    /// Error code (BOLT-017), gate check (gate first-leader), problem id of `status`
     /// (no_leader), log message, or keywords (disk full). Use - to read a log from standard input
     /// [default: list all error codes]
     #[arg(value_name = "ID|WORDS")]

@@ -77,7 +77,7 @@ Examples:
 Each target gets a copy of the state, its own network, and a stub in place of
 op-node and the execution client. The checks are:
 {checks}
-Run `explain CHECK` for details. Images of known releases are built on first
+Run `explain gate CHECK` for details. Known releases are built on first
 use, with Go or Docker. --clean removes them.
 
 Exit status:

@@ -142,7 +142,7 @@ fn follow_up_text(outcome: &GateOutcome<'_>) -> String {
     if let Some(check) = failed {
         _ = writeln!(
             text,
-            "\nFor help, run: op-conductor-init explain {}",
+            "\nFor help, run: op-conductor-init explain gate {}",
             check.name
         );
         if outcome.reports.iter().any(|report| report.logs.is_some()) {
