@@ -17,7 +17,7 @@ pub(super) fn plan_addresses_by_running_leader(context: &RepairContext<'_>) -> O
     // (hashicorp/raft configuration.go checkConfiguration)
     let are_swapped = members
         .iter()
-        .any(|member| member.is_used_by_other_member());
+        .any(UnreachableMember::is_used_by_other_member);
     if !context.has_leader() || members.is_empty() || are_swapped {
         return None;
     }
@@ -70,7 +70,7 @@ pub(super) fn plan_addresses_by_recovery(
     let mut steps = identify_shared_addresses(members);
     if members
         .iter()
-        .any(|member| member.is_used_by_other_member())
+        .any(UnreachableMember::is_used_by_other_member)
     {
         steps.push(RepairStep::new(HostAction::RestoreAddresses));
         steps.extend(only_if(&Condition::OldAddressesUnavailable, recovery));
