@@ -121,7 +121,7 @@ fn entries_of_an_unreadable_page_are_named() {
     // The first leaf has no entry before it, so its loss would leave no gap.
     let leaf = bytes
         .chunks_mut(PAGE_SIZE)
-        .skip(pages[0] as usize + 1)
+        .skip(usize::try_from(pages[0]).unwrap() + 1)
         .find(|page| page[8] == 2 && page[10] > 5)
         .unwrap();
     let entry_count = u64::from(leaf[10]);
