@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::block::BlockSize;
-use super::convergence::refusal_message;
+use super::refusal::refusal_message;
 use super::{CheckContext, CheckResult, Direction, SETTLE_TIME, fail, repeat, skip};
 use crate::report::with_sources;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::convergence::{is_leader_change, refusal_message};
+use super::refusal::{is_leader_change, refusal_message};
 use super::{CheckContext, CheckResult, fail};
 use crate::gate::timeline::TimelineEventKind;
 use crate::payload::{Envelope, Head};

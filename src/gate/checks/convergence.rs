@@ -14,24 +14,13 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::block::{BlockSize, Commit};
+use super::refusal::is_leader_change;
 use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, fail};
 use crate::gate::state_copy::describe_finding;
 use crate::gate::temp_dirs::create_temp_dir;
-use crate::gate::{Cause, Error, POLL_INTERVAL};
+use crate::gate::{Error, POLL_INTERVAL};
 use crate::report::{Finding, FindingId, Severity, with_sources};
 use crate::state::{CheckLevel, Node, StateDir};
-
-/// The text of Raft's error for a request that reached a follower.
-/// (hashicorp/raft api.go `ErrNotLeader`)
-pub(super) const NOT_LEADER_ERROR: &str = "node is not the leader";
-
-/// The texts of Raft's errors for a request that met a change of leader.
-/// (hashicorp/raft api.go `ErrLeadershipLost`, `ErrLeadershipTransferInProgress`)
-const LEADER_CHANGE_ERRORS: [&str; 3] = [
-    NOT_LEADER_ERROR,
-    "leadership lost",
-    "leadership transfer in progress",
-];
 
 /// How often in a row a server may report that it is a follower while its sequencer is active.
 ///
@@ -380,25 +369,5 @@ impl CheckContext<'_> {
 pub(super) fn read_state(directory: &Path) -> CheckResult<Node> {
     Node::read(StateDir::new(directory), CheckLevel::Content, &mut |_| {}).map_err(|error| {
         CheckError::Failed(format!("the state is unreadable: {}", with_sources(&error)))
-    })
-}
-
-/// Returns the message with which a server refused a request, or `None` for any other error.
-pub(super) fn refusal_message(error: &Error) -> Option<&str> {
-    match error {
-        Error::Call {
-            source: Cause::Refused { message },
-            ..
-        } => Some(message),
-        _ => None,
-    }
-}
-
-/// Returns whether a server refused a request because it is not, or is no longer, the leader.
-pub(super) fn is_leader_change(error: &Error) -> bool {
-    refusal_message(error).is_some_and(|message| {
-        LEADER_CHANGE_ERRORS
-            .iter()
-            .any(|text| message.contains(text))
     })
 }

@@ -5,7 +5,7 @@ use futures_util::future::{join_all, try_join_all};
 use tokio::time::Instant;
 
 use super::block::BlockSize;
-use super::convergence::{NOT_LEADER_ERROR, refusal_message};
+use super::refusal::{NOT_LEADER_ERROR, refusal_message};
 use super::{CheckContext, CheckResult, MAX_ATTEMPTS, fail, repeat, skip};
 use crate::gate::sequencer_containers::StubFault;
 use crate::gate::timeline::TimelineEventKind;

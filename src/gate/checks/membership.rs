@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::convergence::{is_leader_change, refusal_message};
+use super::refusal::{is_leader_change, refusal_message};
 use super::{CheckContext, CheckResult, fail, skip};
 use crate::durable::IoError;
 use crate::gate::Error;

@@ -11,6 +11,7 @@ mod kind;
 mod launch;
 mod membership;
 mod mixed;
+mod refusal;
 mod restart;
 mod snapshot;
 mod start;

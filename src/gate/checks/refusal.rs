@@ -1,0 +1,35 @@
+//! Tells a server's refusal from other errors, and recognizes a change of leader in it.
+
+use crate::gate::{Cause, Error};
+
+/// The text of Raft's error for a request that reached a follower.
+/// (hashicorp/raft api.go `ErrNotLeader`)
+pub(super) const NOT_LEADER_ERROR: &str = "node is not the leader";
+
+/// The texts of Raft's errors for a request that met a change of leader.
+/// (hashicorp/raft api.go `ErrLeadershipLost`, `ErrLeadershipTransferInProgress`)
+const LEADER_CHANGE_ERRORS: [&str; 3] = [
+    NOT_LEADER_ERROR,
+    "leadership lost",
+    "leadership transfer in progress",
+];
+
+/// Returns the message with which a server refused a request, or `None` for any other error.
+pub(super) fn refusal_message(error: &Error) -> Option<&str> {
+    match error {
+        Error::Call {
+            source: Cause::Refused { message },
+            ..
+        } => Some(message),
+        _ => None,
+    }
+}
+
+/// Returns whether a server refused a request because it is not, or is no longer, the leader.
+pub(super) fn is_leader_change(error: &Error) -> bool {
+    refusal_message(error).is_some_and(|message| {
+        LEADER_CHANGE_ERRORS
+            .iter()
+            .any(|text| message.contains(text))
+    })
+}
