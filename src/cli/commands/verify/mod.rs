@@ -13,7 +13,6 @@ mod text;
 
 use std::path::PathBuf;
 
-#[cfg(feature = "gate")]
 pub(super) use options::CheckOptions;
 pub(crate) use summary::result_word;
 
