@@ -86,8 +86,9 @@ pub(super) fn start_sequencer(
 }
 
 pub(super) fn stop_sequencers(servers: &[String], observations: &Observations) -> RenderedStep {
+    // The call waits for a block of this sequencer, which may be unable to build one.
     let text = format!(
-        "Stop the sequencer on the op-node of {}. Afterwards, restart that op-node with --conductor.enabled, which also removes any admin_overrideLeader",
+        "Stop the sequencer on the op-node of {}. Afterwards, restart that op-node with --conductor.enabled, even if the call times out. That also removes any admin_overrideLeader",
         join_with_and(servers)
     );
     let call = Call {
