@@ -129,18 +129,16 @@ fn read_calls(command: &str, cluster: &SimulatedCluster) -> Result<Vec<Call>, Vi
     Ok(calls)
 }
 
-/// Returns the world after `changes`. As in the printed commands, the first failure ends them.
+/// Returns the world after `changes`. As in the printed commands, the first failure ends the calls.
 pub(super) fn apply(world: &World, changes: &[Change]) -> World {
     let mut world = world.clone();
+    let mut has_failed = false;
     for change in changes {
         match change {
+            Change::Call(_) if has_failed => continue,
             Change::Call(call) => {
-                if world
-                    .call(call.process, &call.method, &call.params)
-                    .is_err()
-                {
-                    break;
-                }
+                let result = world.call(call.process, &call.method, &call.params);
+                has_failed = result.is_err();
             }
             Change::RestartNode(server) => world.restart(Process::Node(*server)),
             Change::ReturnToRaft => return_to_raft(&mut world),

@@ -8,8 +8,8 @@ use super::harm::{Harm, find_harm};
 use super::operator::{Change, apply, conditions, investigate, read_changes};
 use super::run::{Run, Violation, elements, label, run_program};
 use super::truth::{
-    find_defects, find_fatal_failures, is_forked, is_unchecked, names_server, produces_steadily,
-    without_unseen_faults,
+    NO_ADMIN_API, find_defects, find_fatal_failures, is_forked, is_unchecked, names_server,
+    produces_steadily, without_unseen_faults,
 };
 use crate::common::simulated_cluster::{Call, Layout, Process, SimulatedCluster, World};
 
@@ -215,7 +215,10 @@ impl Observation<'_> {
             if is_voter && !is_unchecked(&self.after, &self.report, defect.process) {
                 return Err(Violation::safety("false HEALTHY", detail));
             }
-            if self.access.is_complete() {
+            // Behind a gateway that blocks methods, a missing API looks like a blocked one.
+            let is_hidden = self.access.fault == Some(AccessFault::FewMethods)
+                && defect.description == NO_ADMIN_API;
+            if self.access.is_complete() && !is_hidden {
                 return Err(Violation::usefulness(
                     "visible fault is not checked",
                     detail,
