@@ -18,7 +18,7 @@ use crate::payload::Hash;
 pub(crate) struct NextStep {
     pub action: Action,
     /// Whether the operator must first confirm that no other sequencer is active. This is set for
-    /// every action that can start a sequencer, unless the leader is seen to sequence.
+    /// every action that can start a sequencer, unless the leader is seen to produce the blocks.
     pub needs_confirmation: bool,
 }
 

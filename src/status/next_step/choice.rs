@@ -7,7 +7,7 @@ use crate::host::StartupStage;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus, State};
 use crate::status::cluster_view::{ClusterView, server_ids};
 use crate::status::observation::{Observations, ServerObservation};
-use crate::status::problem::{Cause, Problem};
+use crate::status::problem::{Cause, Problem, Scope};
 
 /// Returns the recommended step, or `None` if the cluster is healthy. `status` must be the
 /// classification of `observations`.
@@ -26,12 +26,25 @@ pub(crate) fn choose_next_step(
         .chain([action_without_cause(&view, status)])
         .find(|action| is_safe(&view, status, action))?;
 
-    let is_leader_producing = status.production == BlockProduction::Producing
-        && view.is_leader_sequencing() == Some(true);
     Some(NextStep {
-        needs_confirmation: action.can_start_sequencer() && !is_leader_producing,
+        needs_confirmation: action.can_start_sequencer() && !is_leader_producing(&view, status),
         action,
     })
+}
+
+/// Returns whether the new blocks are known to be the leader's. If the leader has a problem that
+/// can halt its sequencer, they may come from a sequencer outside the cluster.
+fn is_leader_producing(view: &ClusterView<'_>, status: &ClusterStatus) -> bool {
+    let Some(leader) = view.leader else {
+        return false;
+    };
+    let may_be_stuck = status
+        .problems
+        .iter()
+        .any(|problem| problem.cause.scope() == Scope::Server && problem.affects(leader.label()));
+    status.production == BlockProduction::Producing
+        && view.is_leader_sequencing() == Some(true)
+        && !may_be_stuck
 }
 
 /// Returns the actions that may solve a problem, with the best one first. There is none if a later
