@@ -124,7 +124,9 @@ impl GuideRunner {
 
     /// Runs all code blocks in a section of `guide`.
     pub(crate) fn run_section(&mut self, guide: &str, heading: &str) {
-        for block in code_blocks(guide, heading) {
+        let blocks = code_blocks(guide, heading);
+        assert!(!blocks.is_empty(), "{heading:?} has no commands");
+        for block in blocks {
             self.run_block(&block);
         }
     }

@@ -68,7 +68,7 @@ fn run_scenarios() {
     hand_over_between_clusters(&fixture);
     fixture.monitors[OBSERVER].assert_no_block_lost();
 
-    follow_troubleshooting_section(&mut fixture, &guide, &standalone_flags);
+    follow_troubleshooting_section(&mut fixture, &standalone_flags);
 }
 
 /// Hands over to an op-node that signs with the key of another chain, so that no peer accepts its
@@ -222,12 +222,8 @@ fn hand_over_between_clusters(fixture: &HandoverFixture) {
     }
 }
 
-/// Checks that the guide's commands for a failed migration make server 0 the only sequencer again.
-fn follow_troubleshooting_section(
-    fixture: &mut HandoverFixture,
-    guide: &str,
-    standalone_flags: &[String],
-) {
+/// Checks that the runbook's commands for a failed migration make server 0 the only sequencer again.
+fn follow_troubleshooting_section(fixture: &mut HandoverFixture, standalone_flags: &[String]) {
     // Recreate the state between steps 4 and 5, in which server 0 follows the chain and has no
     // op-conductor.
     let devnet = fixture.devnet_mut();
@@ -236,9 +232,10 @@ fn follow_troubleshooting_section(
     devnet.start_program(&host, "op-node", standalone_flags);
     fixture.wait_until_ready(TO_STANDALONE);
 
+    let runbook = fs::read_to_string("docs/runbooks/failed-migration.md").unwrap();
     fixture
         .runner
-        .run_section(guide, "When something goes wrong");
+        .run_section(&runbook, "A new server fails between steps 4 and 5");
 
     let monitor = &fixture.monitors[0];
     let number_before = monitor.latest_number();
