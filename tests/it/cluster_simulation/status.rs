@@ -8,8 +8,8 @@ use super::harm::{Harm, find_harm};
 use super::operator::{Change, apply, conditions, investigate, read_changes};
 use super::run::{Run, Violation, elements, label, run_program};
 use super::truth::{
-    NO_ADMIN_API, find_defects, find_fatal_failures, is_forked, is_unchecked, names_server,
-    produces_steadily, without_unseen_faults,
+    find_defects, find_fatal_failures, is_forked, is_unchecked, names_server, produces_steadily,
+    without_unseen_faults,
 };
 use crate::common::simulated_cluster::{Call, Layout, Process, SimulatedCluster, World};
 
@@ -199,6 +199,13 @@ impl Observation<'_> {
             })
     }
 
+    /// Returns whether `process` is listed as not checked behind a gateway that blocks methods. An
+    /// API that the program lacks then looks like a blocked one.
+    fn is_hidden_by_gateway(&self, process: Process) -> bool {
+        self.access.fault == Some(AccessFault::FewMethods)
+            && is_unchecked(&self.after, &self.report, process)
+    }
+
     /// Checks that `HEALTHY` is true of all that was visible.
     fn check_health(&self) -> Result<(), Violation> {
         if self.report["state"] != "healthy" {
@@ -215,10 +222,7 @@ impl Observation<'_> {
             if is_voter && !is_unchecked(&self.after, &self.report, defect.process) {
                 return Err(Violation::safety("false HEALTHY", detail));
             }
-            // Behind a gateway that blocks methods, a missing API looks like a blocked one.
-            let is_hidden = self.access.fault == Some(AccessFault::FewMethods)
-                && defect.description == NO_ADMIN_API;
-            if self.access.is_complete() && !is_hidden {
+            if self.access.is_complete() && !self.is_hidden_by_gateway(defect.process) {
                 return Err(Violation::usefulness(
                     "visible fault is not checked",
                     detail,
@@ -335,6 +339,7 @@ impl Observation<'_> {
             .iter()
             .any(|defect| {
                 defect.server == victim
+                    && !self.is_hidden_by_gateway(defect.process)
                     && (access.is_complete() || defect.process == Process::Conductor(victim))
             });
         let server = &self.after.servers[victim];

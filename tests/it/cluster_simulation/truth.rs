@@ -10,9 +10,6 @@ use crate::common::simulated_cluster::{Block, Health, Liveness, Process, Server,
 /// The lag beyond which a node is behind by any standard.
 const MAX_LAG_MS: u64 = 20_000;
 
-/// The description of the one defect that a gateway can hide.
-pub(super) const NO_ADMIN_API: &str = "has no admin API";
-
 /// A fact about a process that contradicts `HEALTHY`, and that a read-only call can reveal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Defect {
@@ -83,7 +80,7 @@ pub(super) fn find_defects(world: &World, view: View) -> Vec<Defect> {
                     !world.blocks.are_on_one_branch(head, node.head),
                 ),
                 ("has no L1", node.is_l1_down),
-                (NO_ADMIN_API, !node.flags.has_admin_api),
+                ("has no admin API", !node.flags.has_admin_api),
                 // op-conductor does not forward `admin_conductorEnabled`.
                 (
                     "does not use op-conductor",
