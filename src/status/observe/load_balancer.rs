@@ -10,6 +10,8 @@ const MAX_CHANGES: usize = 2;
 pub(super) struct BalancerDetector {
     last: Option<ConductorObservation>,
     change_count: usize,
+    /// Whether the URL has responded both as a sole member and as a follower among several.
+    has_changed_cluster: bool,
 }
 
 impl BalancerDetector {
@@ -24,12 +26,22 @@ impl BalancerDetector {
             {
                 self.change_count += 1;
             }
+            self.has_changed_cluster |= is_sole_member(&last) && is_follower(response)
+                || is_follower(&last) && is_sole_member(response);
         }
     }
 
     pub(super) fn is_balancer(&self) -> bool {
-        self.change_count > MAX_CHANGES
+        self.change_count > MAX_CHANGES || self.has_changed_cluster
     }
+}
+
+fn is_sole_member(response: &ConductorObservation) -> bool {
+    response.is_leader && response.members.len() == 1
+}
+
+fn is_follower(response: &ConductorObservation) -> bool {
+    !response.is_leader && response.members.len() > 1
 }
 
 #[cfg(test)]
