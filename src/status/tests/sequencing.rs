@@ -153,7 +153,7 @@ fn second_sequencer_is_a_split_brain() {
         });
     cluster
         .behind("a", 9)
-        .assert_step(Action::FollowRunbook(Runbook::ReturnToRaft));
+        .assert_confirmed_step(Action::FollowRunbook(Runbook::ReturnToRaft));
 }
 
 #[test]
