@@ -3,13 +3,14 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 
-use super::refusal::{is_leader_change, refusal_message};
+use super::refusal::{is_dial_failure, is_leader_change, refusal_message};
 use super::{CheckContext, CheckResult, fail, skip};
 use crate::durable::IoError;
-use crate::gate::Error;
 use crate::gate::reported_member::Member;
 use crate::gate::temp_dirs::create_temp_dir;
+use crate::gate::{Error, POLL_INTERVAL};
 
 /// The configuration version that makes a change unconditional. (hashicorp/raft api.go `AddVoter`)
 const ANY_VERSION: u64 = 0;
@@ -81,12 +82,24 @@ impl CheckContext<'_> {
         self.expect_recovery(&event).await
     }
 
+    /// Requests a change, and repeats it while the leader cannot connect to the new member.
+    ///
+    /// The leader may still wait for a DNS query that it sent while the member's container did not
+    /// exist. Go shares the failure of that query with later ones for the same name.
     async fn change_members(&self, method: &str, params: &Value) -> CheckResult<()> {
         let timeout = self.options.timeout;
+        let deadline = Instant::now() + timeout;
         self.call_leader(|leader| async move {
-            self.cluster
-                .call_with_timeout(&leader, method, params, timeout)
-                .await
+            loop {
+                let result = self
+                    .cluster
+                    .call_with_timeout(&leader, method, params, timeout)
+                    .await;
+                if !result.as_ref().is_err_and(is_dial_failure) || Instant::now() > deadline {
+                    return result;
+                }
+                sleep(POLL_INTERVAL).await;
+            }
         })
         .await?;
         Ok(())

@@ -33,3 +33,8 @@ pub(super) fn is_leader_change(error: &Error) -> bool {
             .any(|text| message.contains(text))
     })
 }
+
+/// Returns whether a server refused a request because it could not connect to another server.
+pub(super) fn is_dial_failure(error: &Error) -> bool {
+    refusal_message(error).is_some_and(|message| message.contains("dial tcp"))
+}
