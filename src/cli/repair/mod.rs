@@ -17,7 +17,6 @@ mod cluster_file;
 mod condition;
 mod context;
 mod directories;
-mod directory_steps;
 mod dispatch;
 mod healthy_state;
 mod host_problems;
@@ -28,9 +27,9 @@ mod recovery_dry_run;
 mod rejoin;
 mod repair_plan;
 mod situation;
+mod step;
 mod unfinished_recovery;
 mod unsafe_head;
-mod wording;
 
 pub(crate) use action::{
     AddPurpose, ApplyScope, GenerateTarget, HostAction, Inspection, LeaderRpc, MemberAddress,
@@ -41,10 +40,10 @@ pub(crate) use action::{
 pub(crate) use condition::Condition;
 use context::RepairContext;
 pub(crate) use context::{DEFAULT_RPC_PORT, Invocation};
-use directory_steps::MoveReason;
 pub(crate) use dispatch::{Diagnosis, plan_repair};
 pub(crate) use rejoin::plan_for_empty_directory;
 use repair_plan::only_if;
 pub(crate) use repair_plan::{RepairPlan, RepairStep};
 pub(crate) use situation::{KeptCluster, NewestLogs, Situation};
-pub(crate) use wording::{VerifyCommand, origin_name, render_plan};
+use step::directory::{self as directory_steps, MoveReason};
+pub(crate) use step::{VerifyCommand, origin_name, render_plan};

@@ -5,6 +5,7 @@
 
 pub(super) mod arguments;
 mod condition;
+pub(super) mod directory;
 mod host;
 mod ids;
 mod inspection;

@@ -4,34 +4,34 @@
 
 use std::path::Path;
 
-use super::wording::arguments::{dir_or_placeholder, move_server_aside_command};
-use super::{RepairStep, ServerDir, Situation};
+use super::arguments::{dir_or_placeholder, move_server_aside_command};
 use crate::cli::render::actions::{ActionId, Instruction, systemctl_command};
 use crate::cli::render::replacement_notices::undo_command;
 use crate::cli::render::server_lists::{ids_with_noun, ids_with_verb, join_with_and};
 use crate::cli::render::shell;
 use crate::cli::render::text::{format_bytes, shell_quote, shell_quote_path};
+use crate::cli::repair::{RepairStep, ServerDir, Situation};
 use crate::raft::Index;
 use crate::report::FindingId;
 use crate::text::one_line;
 
 const STARTS_NO_SERVER: &[String] = &[];
 
-pub(super) fn databases_are_swapped(servers: &[String]) -> Situation {
+pub(crate) fn databases_are_swapped(servers: &[String]) -> Situation {
     let servers = join_with_and(servers);
     Situation::Worded(format!(
         "The files raft-log.db and raft-stable.db of {servers} are swapped."
     ))
 }
 
-pub(super) fn swap_databases(dir: &ServerDir) -> RepairStep {
+pub(crate) fn swap_databases(dir: &ServerDir) -> RepairStep {
     let id = one_line(&dir.id);
     let text = format!("Stop op-conductor on {id}, and swap the names of its two databases.");
     let instruction = stop_and_run(dir, text, &shell::swap_databases_command(&dir.path));
     RepairStep::worded(ActionId::SwapDatabases, STARTS_NO_SERVER, instruction)
 }
 
-pub(super) fn corrupt_without_loss(servers: &[String]) -> Situation {
+pub(crate) fn corrupt_without_loss(servers: &[String]) -> Situation {
     Situation::Worded(format!(
         "The data of {} appears to be intact, so `salvage` can repair the corruption. If \
          `salvage` reports possible data loss, it changes nothing.",
@@ -39,7 +39,7 @@ pub(super) fn corrupt_without_loss(servers: &[String]) -> Situation {
     ))
 }
 
-pub(super) fn salvage_in_place(dir: &ServerDir) -> RepairStep {
+pub(crate) fn salvage_in_place(dir: &ServerDir) -> RepairStep {
     let text = format!(
         "Stop op-conductor on {}, and rebuild its databases. Start it again when `verify` reports \
          no error for it.",
@@ -52,14 +52,14 @@ pub(super) fn salvage_in_place(dir: &ServerDir) -> RepairStep {
     RepairStep::worded(ActionId::SalvageInPlace, STARTS_NO_SERVER, instruction)
 }
 
-pub(super) fn too_large_to_map(servers: &[String]) -> Situation {
+pub(crate) fn too_large_to_map(servers: &[String]) -> Situation {
     Situation::Worded(format!(
         "The database files of {} are too large to be memory-mapped, but their content is intact.",
         join_with_and(servers)
     ))
 }
 
-pub(super) fn compact(dir: &ServerDir) -> RepairStep {
+pub(crate) fn compact(dir: &ServerDir) -> RepairStep {
     let id = one_line(&dir.id);
     let text = format!("Stop op-conductor on {id}, and compact its databases.");
     let instruction = stop_and_run(dir, text, &compact_in_place_command(Some(&dir.path)));
@@ -68,7 +68,7 @@ pub(super) fn compact(dir: &ServerDir) -> RepairStep {
 
 /// Compacts a log on a full volume. That volume has no space for a second file, so the log is
 /// overwritten in place, after `compact` has synced a complete copy to the other volume.
-pub(super) fn compact_via_other_volume(
+pub(crate) fn compact_via_other_volume(
     dir: &ServerDir,
     used_len: u64,
     file_len: u64,
@@ -88,7 +88,7 @@ pub(super) fn compact_via_other_volume(
     RepairStep::worded(ActionId::Compact, STARTS_NO_SERVER, instruction)
 }
 
-pub(super) fn state_is_nested(servers: &[String]) -> Situation {
+pub(crate) fn state_is_nested(servers: &[String]) -> Situation {
     let servers = join_with_and(servers);
     Situation::Worded(format!(
         "The state of {servers} is one directory level too deep."
@@ -96,7 +96,7 @@ pub(super) fn state_is_nested(servers: &[String]) -> Situation {
 }
 
 /// Moves nested state up one level. Any Raft files at the upper level are moved aside first.
-pub(super) fn move_state_up(dir: &ServerDir) -> RepairStep {
+pub(crate) fn move_state_up(dir: &ServerDir) -> RepairStep {
     let path = shell_quote_path(&dir.path);
     let nested = format!("{path}/{}", shell_quote(&dir.id));
     let mut commands = Vec::new();
@@ -110,27 +110,27 @@ pub(super) fn move_state_up(dir: &ServerDir) -> RepairStep {
     RepairStep::worded(ActionId::MoveStateUp, STARTS_NO_SERVER, instruction)
 }
 
-pub(super) fn snapshots_are_stale(servers: &[String]) -> Situation {
+pub(crate) fn snapshots_are_stale(servers: &[String]) -> Situation {
     let servers = join_with_and(servers);
     Situation::Worded(format!(
         "The snapshots of {servers} belong to an earlier cluster."
     ))
 }
 
-pub(super) fn move_snapshots_aside(dir: &ServerDir) -> RepairStep {
+pub(crate) fn move_snapshots_aside(dir: &ServerDir) -> RepairStep {
     let id = one_line(&dir.id);
     let text = format!("Stop op-conductor on {id}, and move its snapshots aside.");
     let instruction = stop_and_run(dir, text, &shell::move_snapshots_aside_command(&dir.path));
     RepairStep::worded(ActionId::MoveSnapshotsAside, STARTS_NO_SERVER, instruction)
 }
 
-pub(super) fn replacement_was_interrupted() -> Situation {
+pub(crate) fn replacement_was_interrupted() -> Situation {
     Situation::Worded("A command was interrupted while it was replacing the state.".to_owned())
 }
 
 /// Completes an interrupted replacement with any command that writes state. `state_dir` is `None`
 /// if the operator must choose it.
-pub(super) fn finish_replacement(state_dir: Option<&Path>) -> RepairStep {
+pub(crate) fn finish_replacement(state_dir: Option<&Path>) -> RepairStep {
     let instruction = Instruction::with_command(
         "Run the interrupted command again, or run the following command. Both complete the \
          replacement first.",
@@ -143,7 +143,7 @@ pub(super) fn finish_replacement(state_dir: Option<&Path>) -> RepairStep {
     )
 }
 
-pub(super) fn repeat_interrupted_command() -> RepairStep {
+pub(crate) fn repeat_interrupted_command() -> RepairStep {
     let instruction = Instruction::new(
         "Run the interrupted command again, with the same flags. The command completes the \
          replacement first.",
@@ -155,14 +155,14 @@ pub(super) fn repeat_interrupted_command() -> RepairStep {
     )
 }
 
-pub(super) fn errors_are_only_in_non_members(directories: &[String]) -> Situation {
+pub(crate) fn errors_are_only_in_non_members(directories: &[String]) -> Situation {
     Situation::Worded(format!(
         "The only errors are in directories that belong to no member: {}.",
         join_with_and(directories)
     ))
 }
 
-pub(super) fn server_id_is_wrong(servers: &[String]) -> Situation {
+pub(crate) fn server_id_is_wrong(servers: &[String]) -> Situation {
     Situation::Worded(format!(
         "op-conductor was started with a server id that does not match its state: {}.",
         join_with_and(servers)
@@ -171,7 +171,7 @@ pub(super) fn server_id_is_wrong(servers: &[String]) -> Situation {
 
 /// The reason why a directory is moved aside.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum MoveReason {
+pub(crate) enum MoveReason {
     /// The state in the directory cannot be used.
     Unusable,
     /// The directory belongs to no member.
@@ -191,7 +191,7 @@ pub(super) enum MoveReason {
 }
 
 /// Moves a directory to where neither op-conductor nor `verify` reads it.
-pub(super) fn move_aside(dir: &ServerDir, reason: MoveReason) -> RepairStep {
+pub(crate) fn move_aside(dir: &ServerDir, reason: MoveReason) -> RepairStep {
     let id = one_line(&dir.id);
     let text = match reason {
         MoveReason::Unusable => format!("Move the directory of {id} aside."),
@@ -224,7 +224,7 @@ pub(super) fn move_aside(dir: &ServerDir, reason: MoveReason) -> RepairStep {
     RepairStep::worded(ActionId::MoveDirectoryAside, STARTS_NO_SERVER, instruction)
 }
 
-pub(super) fn move_aside_unless_joining(id: &str) -> RepairStep {
+pub(crate) fn move_aside_unless_joining(id: &str) -> RepairStep {
     let instruction = Instruction::new(format!(
         "Unless you are adding {} to the cluster, move its directory aside, because it is not a \
          member.",
@@ -238,7 +238,7 @@ pub(super) fn move_aside_unless_joining(id: &str) -> RepairStep {
 }
 
 /// Gives a stopped server, which was removed from the cluster, an empty directory.
-pub(super) fn clear_for_rejoin(dir: &ServerDir) -> RepairStep {
+pub(crate) fn clear_for_rejoin(dir: &ServerDir) -> RepairStep {
     let instruction = Instruction::with_command(
         format!("Move the directory of server {} aside.", one_line(&dir.id)),
         move_server_aside_command(dir),
@@ -248,13 +248,13 @@ pub(super) fn clear_for_rejoin(dir: &ServerDir) -> RepairStep {
 
 /// Gives an empty directory to a server that shares its files with another server. The step has no
 /// command, because moving the files would take them from that server.
-pub(super) fn replace_shared_directory(id: &str) -> RepairStep {
+pub(crate) fn replace_shared_directory(id: &str) -> RepairStep {
     let id = one_line(id);
     let instruction = Instruction::new(format!("Give server {id} an empty directory of its own."));
     RepairStep::worded(ActionId::ClearForRejoin, STARTS_NO_SERVER, instruction)
 }
 
-pub(super) fn directories_are_misnamed(directories: &[String], members: &[String]) -> Situation {
+pub(crate) fn directories_are_misnamed(directories: &[String], members: &[String]) -> Situation {
     Situation::Worded(format!(
         "No directory is named after {}. {} under another name.",
         join_with_and(members),
@@ -263,7 +263,7 @@ pub(super) fn directories_are_misnamed(directories: &[String], members: &[String
 }
 
 /// Renames a copied directory to the id of its `member`, which is `None` if it is unknown.
-pub(super) fn rename_copy(dir: &ServerDir, member: Option<&str>) -> RepairStep {
+pub(crate) fn rename_copy(dir: &ServerDir, member: Option<&str>) -> RepairStep {
     let name = one_line(&dir.id);
     let instruction = Instruction::with_command(
         format!("Rename {name} to the server id of that member, and run `verify` again."),
@@ -274,7 +274,7 @@ pub(super) fn rename_copy(dir: &ServerDir, member: Option<&str>) -> RepairStep {
 
 /// Renames a directory that is in use to the id of its `member`. `unused_dir` is a directory that
 /// already has this name, and is moved aside first.
-pub(super) fn rename_and_restart(
+pub(crate) fn rename_and_restart(
     dir: &ServerDir,
     member: &str,
     unused_dir: Option<&ServerDir>,
@@ -293,7 +293,7 @@ pub(super) fn rename_and_restart(
     RepairStep::worded(ActionId::RenameDirectory, STARTS_NO_SERVER, instruction)
 }
 
-pub(super) fn ignore_older_copy(directory: &str, newer_copy: &str) -> RepairStep {
+pub(crate) fn ignore_older_copy(directory: &str, newer_copy: &str) -> RepairStep {
     let instruction = Instruction::new(format!(
         "Ignore the directory {}. It is not a member, and {} is a copy that is at least as recent.",
         one_line(directory),
@@ -306,7 +306,7 @@ pub(super) fn ignore_older_copy(directory: &str, newer_copy: &str) -> RepairStep
     )
 }
 
-pub(super) fn ignore_former_ids() -> RepairStep {
+pub(crate) fn ignore_former_ids() -> RepairStep {
     let text = "Ignore the other directories. They contain older state that is not needed.";
     RepairStep::worded(
         ActionId::LeaveDirectoryUnchanged,
@@ -315,7 +315,7 @@ pub(super) fn ignore_former_ids() -> RepairStep {
     )
 }
 
-pub(super) fn keep_unsupported_store() -> RepairStep {
+pub(crate) fn keep_unsupported_store() -> RepairStep {
     let instruction = Instruction::new(
         "Do not change these directories. Start them only with the op-conductor build that wrote \
          them, because only that build can read them.",
@@ -328,7 +328,7 @@ pub(super) fn keep_unsupported_store() -> RepairStep {
 }
 
 /// Puts back the newer state of `servers` from a `.replaced-<time>` directory.
-pub(super) fn restore_replaced_state(servers: &[ServerDir], replaced_dir: &Path) -> RepairStep {
+pub(crate) fn restore_replaced_state(servers: &[ServerDir], replaced_dir: &Path) -> RepairStep {
     let ids: Vec<String> = servers.iter().map(|dir| dir.id.clone()).collect();
     let mut commands = Vec::new();
     for service in servers.iter().filter_map(|dir| dir.service.as_ref()) {
@@ -347,7 +347,7 @@ pub(super) fn restore_replaced_state(servers: &[ServerDir], replaced_dir: &Path)
 }
 
 /// Removes the entry at `index`, and all later entries, from the log.
-pub(super) fn cut_log(dir: &ServerDir, index: Index) -> RepairStep {
+pub(crate) fn cut_log(dir: &ServerDir, index: Index) -> RepairStep {
     let text = format!(
         "Remove entry {index} from the log of {}. No block is lost, because none follows that \
          entry.",
