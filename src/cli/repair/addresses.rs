@@ -1,11 +1,9 @@
 //! Plans repairs for members that are unreachable, or were never reached, at their addresses.
 
-use super::membership::{change_address, ensure_running};
+use super::membership::change_address;
 use super::recovery::{recover_healthy_servers, recovery_steps};
-use super::{
-    Condition, HostAction, Inspection, ProcessAction, RecoveryAction, RepairContext, RepairPlan,
-    RepairStep, Situation, StopReason, directory_steps, only_if,
-};
+use super::step::{self, RepairStep, StopReason, only_if};
+use super::{RepairContext, RepairPlan, Situation, condition};
 use crate::raft::{Index, Server};
 use crate::verify::UnreachableMember;
 
@@ -25,7 +23,7 @@ pub(super) fn plan_addresses_by_running_leader(context: &RepairContext<'_>) -> O
     for member in members {
         steps.extend(change_address(member, context));
     }
-    steps.push(RepairStep::new(Inspection::VerifyAgain));
+    steps.push(context.verify_again());
     Some(RepairPlan::new(
         Situation::UnreachableMembers(members.to_vec()),
         steps,
@@ -41,7 +39,7 @@ pub(super) fn plan_addresses_by_leader(
     unchecked: &[String],
     context: &RepairContext<'_>,
 ) -> RepairPlan {
-    let mut on_leader = vec![ensure_running(&context.checked_ids())];
+    let mut on_leader = vec![step::ensure_running(&context.checked_ids())];
     for member in members {
         on_leader.extend(change_address(member, context));
     }
@@ -72,17 +70,17 @@ pub(super) fn plan_addresses_by_recovery(
         .iter()
         .any(UnreachableMember::is_used_by_other_member)
     {
-        steps.push(RepairStep::new(HostAction::RestoreAddresses));
-        steps.extend(only_if(&Condition::OldAddressesUnavailable, recovery));
+        steps.push(step::restore_host_addresses());
+        steps.extend(only_if(&condition::old_addresses_unavailable(), recovery));
     } else {
         // A leader is never dialed, so an unreachable member may be the leader right now.
         for member in members {
             steps.extend(only_if(
-                &Condition::ClusterHasLeader,
+                &condition::cluster_has_leader(),
                 change_address(member, context),
             ));
         }
-        steps.extend(only_if(&Condition::ClusterHasNoLeader, recovery));
+        steps.extend(only_if(&condition::cluster_has_no_leader(), recovery));
     }
     RepairPlan::new(Situation::UnreachableMembers(members.to_vec()), steps)
 }
@@ -92,11 +90,11 @@ fn identify_shared_addresses(members: &[UnreachableMember]) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     for member in members {
         if let Some(other_id) = member.shares_address_with() {
-            steps.push(RepairStep::new(Inspection::IdentifyServerAtAddress {
-                id: member.id.clone(),
-                other_id: other_id.clone(),
-                address: member.address.clone(),
-            }));
+            steps.push(step::identify_server_at_address(
+                &member.id,
+                other_id,
+                &member.address,
+            ));
         }
     }
     steps
@@ -111,11 +109,11 @@ fn recover_with_new_addresses(
     let mut steps = Vec::new();
     for member in members {
         if let Some(other_id) = member.shares_address_with() {
-            steps.push(RepairStep::new(RecoveryAction::ChooseServerToMove {
-                id: member.id.clone(),
-                other_id: other_id.clone(),
-                address: member.address.clone(),
-            }));
+            steps.push(step::choose_server_to_move(
+                &member.id,
+                other_id,
+                &member.address,
+            ));
         }
     }
     steps.extend(recover_healthy_servers(
@@ -163,17 +161,10 @@ pub(super) fn plan_uncommitted_change(
         return RepairPlan::new(situation, revert);
     }
 
-    let start = RepairStep::new(ProcessAction::StartAwaitedVoter {
-        voters: awaited.to_vec(),
-        changed: server.clone(),
-    });
-    let mut steps = vec![start.only_if(Condition::AnyVoterAvailable {
-        voters: awaited.to_vec(),
-    })];
+    let start = step::start_awaited_voter(awaited, server);
+    let mut steps = vec![start.only_if(condition::any_voter_available(awaited))];
     steps.extend(only_if(
-        &Condition::AddressWrongOrVotersLost {
-            voters: awaited.to_vec(),
-        },
+        &condition::address_wrong_or_voters_lost(awaited),
         revert,
     ));
 
@@ -186,17 +177,13 @@ pub(super) fn plan_uncommitted_change(
 
 /// Returns the steps that stop the checked servers and revert the change.
 fn revert_membership_change(revert: &Revert<'_>, context: &RepairContext<'_>) -> Vec<RepairStep> {
-    let mut steps = vec![RepairStep::new(ProcessAction::Stop {
-        servers: context.checked_ids(),
-    })];
+    let mut steps = vec![step::stop(&context.checked_ids())];
     match *revert {
         Revert::CutLogs { index, holders } => {
             for id in holders {
-                steps.push(directory_steps::cut_log(&context.server_dir(id), index));
+                steps.push(step::cut_log(&context.server_dir(id), index));
             }
-            steps.push(RepairStep::new(ProcessAction::StartAfterCut {
-                servers: context.checked_ids(),
-            }));
+            steps.push(step::start_after_cut(&context.checked_ids()));
         }
         Revert::Recover => {
             steps.extend(recovery_steps(&[], context.recovery_head(), context).unwrap_or_default());

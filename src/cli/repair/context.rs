@@ -1,9 +1,10 @@
 //! The facts from which steps are planned: the report, the command line, and the servers in scope.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use super::{Condition, Inspection, MemberAddress, RepairStep, ServerDir, only_if};
+use super::condition;
+use super::step::{self, MemberAddress, RepairStep, ServerDir, VerifyCommand, only_if};
 use crate::durable::parent;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
@@ -11,16 +12,11 @@ use crate::state::Node;
 use crate::state::dir::is_backup;
 use crate::verify::{RecoveryHead, Report, UnreachableMember, User, replaced_state};
 
-/// The presumed port of op-conductor's RPC server. The state does not record `--rpc.port`.
-pub(crate) const DEFAULT_RPC_PORT: u16 = 8547;
-
 /// The facts that a `verify` command has in addition to the state files.
 #[derive(Debug, Default)]
 pub(crate) struct Invocation<'a> {
-    /// The checked directories, as the operator named them.
-    pub state_dirs: &'a [PathBuf],
-    /// The file that the state was compared with.
-    pub expected_file: Option<&'a Path>,
+    /// The checked directories and the flags, as the operator gave them.
+    pub command: VerifyCommand<'a>,
     /// The user that op-conductor runs as.
     pub user: Option<&'a User>,
     /// Whether the unsafe head was compared with execution clients.
@@ -60,7 +56,7 @@ impl<'a> RepairContext<'a> {
 
     /// Returns the checked server, if the operator named its own directory and nothing else.
     pub(super) fn directly_named_node(&self) -> Option<&'a Node> {
-        match (self.nodes, self.invocation.state_dirs) {
+        match (self.nodes, self.invocation.command.state_dirs) {
             ([node], [dir]) if *dir == node.path => Some(node),
             _ => None,
         }
@@ -70,7 +66,7 @@ impl<'a> RepairContext<'a> {
     pub(super) fn server_dir(&self, id: &str) -> ServerDir {
         let path = if let Some(node) = self.report.nodes.iter().find(|node| node.id == id) {
             node.path.clone()
-        } else if let Some(state_dir) = self.invocation.state_dirs.first() {
+        } else if let Some(state_dir) = self.invocation.command.state_dirs.first() {
             state_dir.join(id)
         } else {
             PathBuf::from(id)
@@ -78,20 +74,20 @@ impl<'a> RepairContext<'a> {
         ServerDir {
             id: id.to_owned(),
             path,
-            service: self.service(id),
+            service: self.invocation.services.get(id).cloned(),
         }
     }
 
-    /// Returns the local systemd service of server `id`, if one is known.
-    pub(super) fn service(&self, id: &str) -> Option<String> {
-        self.invocation.services.get(id).cloned()
+    /// Returns the step that repeats this `verify` command.
+    pub(super) fn verify_again(&self) -> RepairStep {
+        step::verify_again(&self.invocation.command)
     }
 
     /// Returns the directory to which new state is written.
     ///
     /// There is none if several directories were checked, or a backup, which must stay unchanged.
     pub(super) fn writable_state_dir(&self) -> Option<PathBuf> {
-        match self.invocation.state_dirs {
+        match self.invocation.command.state_dirs {
             [dir] if !is_backup(dir) && !dir.is_file() => Some(dir.clone()),
             _ => None,
         }
@@ -184,12 +180,7 @@ impl<'a> RepairContext<'a> {
         if self.has_leader() {
             return Vec::new();
         }
-        only_if(
-            &Condition::ServersLost {
-                servers: unchecked.to_vec(),
-            },
-            plan_steps(),
-        )
+        only_if(&condition::servers_lost(unchecked), plan_steps())
     }
 
     /// Returns two alternatives: `if_available` for when the `unchecked` servers can run, and the
@@ -212,13 +203,9 @@ impl<'a> RepairContext<'a> {
             .iter()
             .find_map(|id| host_of(&self.members.server(id)?.address));
         if let Some(host) = host {
-            steps.push(RepairStep::new(Inspection::CheckLeader {
-                host: host.to_owned(),
-            }));
+            steps.push(step::check_leader(host));
         }
-        let available = Condition::ServersAvailable {
-            servers: unchecked.to_vec(),
-        };
+        let available = condition::servers_available(unchecked);
         steps.extend(only_if(&available, if_available));
         steps.extend(self.if_lost(unchecked, plan_if_lost));
         steps

@@ -2,36 +2,34 @@
 
 use super::host_problems::{follow_hints, plan_start_fixes};
 use super::membership::add_server;
-use super::{
-    AddPurpose, Condition, Inspection, MemberAddress, MoveReason, RepairContext, RepairPlan,
-    RepairStep, ServerDir, directory_steps,
-};
+use super::step::{self, AddPurpose, MemberAddress, MoveReason, RepairStep, ServerDir};
+use super::{RepairContext, RepairPlan, condition, situation};
 use crate::raft::{Index, Server, Term};
 use crate::report::FindingId;
 use crate::state::Node;
 use crate::verify::{UncheckedMembers, is_named_after};
 
 /// Plans to complete a replacement of state that was interrupted, with the `finish` step.
-pub(super) fn plan_finish_replacement(finish: RepairStep) -> RepairPlan {
-    let steps = vec![finish, RepairStep::new(Inspection::VerifyAgain)];
-    RepairPlan::new(directory_steps::replacement_was_interrupted(), steps)
+pub(super) fn plan_finish_replacement(
+    finish: RepairStep,
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    let steps = vec![finish, context.verify_again()];
+    RepairPlan::new(situation::replacement_was_interrupted(), steps)
 }
 
 /// Plans to move away directories that belong to no member, and are the only ones with errors.
 pub(super) fn plan_move_non_members(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
     let steps = fix_each_and_verify(servers, context, |dir| {
-        directory_steps::move_aside(dir, MoveReason::Unusable)
+        step::move_aside(dir, MoveReason::Unusable)
     });
-    RepairPlan::new(
-        directory_steps::errors_are_only_in_non_members(servers),
-        steps,
-    )
+    RepairPlan::new(situation::errors_are_only_in_non_members(servers), steps)
 }
 
 /// Plans to rebuild corrupt databases whose content is intact.
 pub(super) fn plan_salvage(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
-    let steps = fix_each_and_verify(servers, context, directory_steps::salvage_in_place);
-    RepairPlan::new(directory_steps::corrupt_without_loss(servers), steps)
+    let steps = fix_each_and_verify(servers, context, step::salvage_in_place);
+    RepairPlan::new(situation::corrupt_without_loss(servers), steps)
 }
 
 /// Plans the lossless fix for a kind of `finding` that the `servers` have.
@@ -42,24 +40,24 @@ pub(super) fn plan_file_fix(
 ) -> RepairPlan {
     match finding {
         FindingId::FileTooLong => RepairPlan::new(
-            directory_steps::too_large_to_map(servers),
-            fix_each_and_verify(servers, context, directory_steps::compact),
+            situation::too_large_to_map(servers),
+            fix_each_and_verify(servers, context, step::compact),
         ),
         FindingId::DatabasesSwapped => RepairPlan::new(
-            directory_steps::databases_are_swapped(servers),
-            fix_each_and_verify(servers, context, directory_steps::swap_databases),
+            situation::databases_are_swapped(servers),
+            fix_each_and_verify(servers, context, step::swap_databases),
         ),
         FindingId::NestedDirectory => RepairPlan::new(
-            directory_steps::state_is_nested(servers),
-            fix_each_and_verify(servers, context, directory_steps::move_state_up),
+            situation::state_is_nested(servers),
+            fix_each_and_verify(servers, context, step::move_state_up),
         ),
         FindingId::SnapshotsOfEarlierCluster => RepairPlan::new(
-            directory_steps::snapshots_are_stale(servers),
-            fix_each_and_verify(servers, context, directory_steps::move_snapshots_aside),
+            situation::snapshots_are_stale(servers),
+            fix_each_and_verify(servers, context, step::move_snapshots_aside),
         ),
         FindingId::ServerIdMismatch => plan_correct_server_ids(servers, context),
         // The steps for another finding could do harm, so this one gets only its own hint.
-        _ => plan_start_fixes(follow_hints(finding, context)),
+        _ => plan_start_fixes(follow_hints(finding, context), context),
     }
 }
 
@@ -68,9 +66,9 @@ pub(super) fn plan_file_fix(
 fn plan_correct_server_ids(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
     let mut steps = follow_hints(FindingId::ServerIdMismatch, context);
     steps.extend(fix_each_and_verify(servers, context, |dir| {
-        directory_steps::move_aside(dir, MoveReason::WrongServerId)
+        step::move_aside(dir, MoveReason::WrongServerId)
     }));
-    RepairPlan::new(directory_steps::server_id_is_wrong(servers), steps)
+    RepairPlan::new(situation::server_id_is_wrong(servers), steps)
 }
 
 /// Returns a step that applies `fix` for each of the `servers`, and a final one to verify again.
@@ -83,13 +81,8 @@ fn fix_each_and_verify(
         .iter()
         .map(|id| fix(&context.server_dir(id)))
         .collect();
-    steps.push(RepairStep::new(Inspection::VerifyAgain));
+    steps.push(context.verify_again());
     steps
-}
-
-/// Returns the step that moves the directory of server `id` aside.
-pub(super) fn move_aside(id: &str, reason: MoveReason, context: &RepairContext<'_>) -> RepairStep {
-    directory_steps::move_aside(&context.server_dir(id), reason)
 }
 
 /// Plans to rename `directories` that may be copies of the `members` that have no directory.
@@ -109,10 +102,10 @@ pub(super) fn plan_rename_copies(
     }
     // If the operator named the directory itself, that path no longer exists after the rename.
     if context.directly_named_node().is_none() {
-        steps.push(RepairStep::new(Inspection::VerifyAgain));
+        steps.push(context.verify_again());
     }
 
-    let situation = directory_steps::directories_are_misnamed(directories, members);
+    let situation = situation::directories_are_misnamed(directories, members);
     RepairPlan::new(situation, steps)
 }
 
@@ -130,19 +123,15 @@ fn rename_or_ignore_copy(
         is_copy_of_same_member && recency(other, context) > recency(directory, context)
     });
     if let Some(newer_copy) = newer_copy {
-        return directory_steps::ignore_older_copy(directory, newer_copy);
+        return step::ignore_older_copy(directory, newer_copy);
     }
 
-    let rename =
-        directory_steps::rename_copy(&context.server_dir(directory), member.map(String::as_str));
-    rename.only_if(Condition::DirectoryIsCopy {
-        directory: directory.to_owned(),
-        member: member.cloned(),
-    })
+    step::rename_copy(&context.server_dir(directory), member)
+        .only_if(condition::directory_is_copy(directory, member))
 }
 
 /// Returns the member after which `directory` is named, if there is exactly one.
-fn member_suggested_by_name<'a>(directory: &str, members: &'a [String]) -> Option<&'a String> {
+fn member_suggested_by_name<'a>(directory: &str, members: &'a [String]) -> Option<&'a str> {
     let matches: Vec<&String> = members
         .iter()
         .filter(|id| is_named_after(directory, id))
@@ -188,7 +177,10 @@ pub(super) fn handle_non_member(
         .or_else(|| member_with_unused_state(directory, context));
     match owner {
         Some(owner) => identify_and_rename(directory, &owner.id, context),
-        None => vec![move_aside(directory, MoveReason::NotMember, context)],
+        None => vec![step::move_aside(
+            &context.server_dir(directory),
+            MoveReason::NotMember,
+        )],
     }
 }
 
@@ -197,13 +189,13 @@ pub(super) fn handle_non_member(
 fn add_or_move_aside(id: &str, context: &RepairContext<'_>) -> Vec<RepairStep> {
     let add = add_server(
         id,
-        MemberAddress::NotRecorded,
+        &MemberAddress::NotRecorded,
         AddPurpose::NewMember,
         context,
     );
     vec![
-        directory_steps::move_aside_unless_joining(id),
-        add.only_if(Condition::AddingServer { id: id.to_owned() }),
+        step::move_aside_unless_joining(id),
+        add.only_if(condition::adding_server(id)),
     ]
 }
 
@@ -217,21 +209,11 @@ fn identify_and_rename(
     let unused_dir = context
         .node(member)
         .map(|node| context.server_dir(&node.id));
-    let identify = Inspection::IdentifyDirectory {
-        directory: directory.to_owned(),
-        member: member.to_owned(),
-        has_unused_state: unused_dir.is_some(),
-    };
-    let rename = directory_steps::rename_and_restart(
-        &context.server_dir(directory),
-        member,
-        unused_dir.as_ref(),
-    );
-    let belongs_to_member = Condition::DirectoryBelongsToMember {
-        directory: directory.to_owned(),
-        member: member.to_owned(),
-    };
-    vec![RepairStep::new(identify), rename.only_if(belongs_to_member)]
+    let identify = step::identify_directory(directory, member, unused_dir.as_ref());
+    let rename =
+        step::rename_and_restart(&context.server_dir(directory), member, unused_dir.as_ref());
+    let belongs_to_member = condition::directory_belongs_to_member(directory, member);
+    vec![identify, rename.only_if(belongs_to_member)]
 }
 
 /// Returns the unchecked member to which a directory with another name may belong: the only

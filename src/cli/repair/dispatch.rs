@@ -4,9 +4,9 @@ use super::addresses::{Revert, UncommittedChange};
 use super::healthy_state::ClusterWarnings;
 use super::recovery::QuorumLoss;
 use super::rejoin::PartlyCheckedCluster;
+use super::step::{self, MoveReason, RepairStep, only_if};
 use super::{
-    Condition, HostAction, Inspection, Invocation, MoveReason, RecoveryAction, RepairAction,
-    RepairContext, RepairPlan, RepairStep, Situation, addresses, directories, directory_steps,
+    Invocation, RepairContext, RepairPlan, Situation, addresses, condition, directories,
     healthy_state, host_problems, mixed_clusters, recovery, rejoin, unfinished_recovery,
     unsafe_head,
 };
@@ -55,7 +55,7 @@ pub(crate) fn plan_repair(
     let context = RepairContext {
         report,
         invocation,
-        input_dirs: invocation.state_dirs,
+        input_dirs: invocation.command.state_dirs,
         nodes: &report.nodes,
         members: &members,
     };
@@ -67,12 +67,9 @@ pub(crate) fn plan_repair(
         .forecast()
         .has_volume_fault(FindingId::CopyNotWritable, VolumeFault::Full);
     if is_volume_full {
-        steps.push(RepairStep::new(HostAction::FreeSpace).only_if(Condition::RunsOnThisVolume));
+        steps.push(step::free_space().only_if(condition::runs_on_this_volume()));
     }
-    let mut cause_checks = Vec::new();
-    for cause in &diagnosis.causes {
-        cause_checks.push(RepairStep::new(Inspection::RuleOutCause(cause.clone())));
-    }
+    let cause_checks = diagnosis.causes.iter().map(step::rule_out_cause);
     // Harmless causes need to be ruled out only before the repair that discards state.
     let mut fallback_steps = Vec::new();
     if let Some(fallback) = &recommendation.fallback {
@@ -85,13 +82,9 @@ pub(crate) fn plan_repair(
         steps.extend(prerequisite_steps(prerequisite, &context));
     }
     steps.extend(state_repair.steps);
-    for step in fallback_steps {
-        steps.push(step.only_if(Condition::SalvageReportsLoss));
-    }
+    steps.extend(only_if(&condition::salvage_reports_loss(), fallback_steps));
     if !recommendation.unresolved.is_empty() {
-        steps.push(RepairStep::new(Inspection::VerifyUnresolved {
-            codes: recommendation.unresolved.clone(),
-        }));
+        steps.push(step::verify_unresolved(&recommendation.unresolved));
     }
     RepairPlan {
         situation: state_repair.situation,
@@ -105,14 +98,10 @@ fn prerequisite_steps(prerequisite: &Prerequisite, context: &RepairContext<'_>) 
     match prerequisite {
         Prerequisite::FixVolume => host_problems::fix_volumes(context),
         Prerequisite::FixPermissions => host_problems::fix_permissions(context),
-        Prerequisite::ChangeRelease { readers } => {
-            vec![RepairStep::new(HostAction::SwitchRelease {
-                releases: readers.clone(),
-            })]
-        }
+        Prerequisite::ChangeRelease { readers } => vec![step::switch_release(readers)],
         Prerequisite::MoveAway { servers } => servers
             .iter()
-            .map(|id| directories::move_aside(id, MoveReason::CorruptNonMember, context))
+            .map(|id| step::move_aside(&context.server_dir(id), MoveReason::CorruptNonMember))
             .collect(),
         Prerequisite::CatchUpClients { head } => {
             vec![unsafe_head::catch_up_clients(*head, context)]
@@ -164,44 +153,46 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
             healthy_state::plan_check_remaining_servers(unchecked, context)
         }
         Repair::MatchExpected => healthy_state::plan_match_expected(context),
-        Repair::CheckRunningCluster { server, leftovers } => single_step_plan(
+        Repair::CheckRunningCluster { server, leftovers } => RepairPlan::new(
             Situation::PossibleLeftovers {
                 server: server.clone(),
                 leftovers: leftovers.clone(),
             },
-            Inspection::CheckBlockProduction { id: server.clone() },
+            vec![step::check_block_production(server)],
         ),
 
         // The problem is outside the state.
         Repair::VerifyWithReadAccess { servers } => host_problems::plan_unreadable_files(servers),
         Repair::MountVolumes { servers } => host_problems::plan_mount_volumes(servers, context),
         Repair::FixPermissions => {
-            host_problems::plan_start_fixes(host_problems::fix_permissions(context))
+            host_problems::plan_start_fixes(host_problems::fix_permissions(context), context)
         }
-        Repair::FixVolume => host_problems::plan_start_fixes(host_problems::fix_volumes(context)),
+        Repair::FixVolume => {
+            host_problems::plan_start_fixes(host_problems::fix_volumes(context), context)
+        }
         Repair::ReplaceBackup => host_problems::plan_new_backup(context),
-        Repair::ChangeRelease { readers } => single_step_plan(
+        Repair::ChangeRelease { readers } => RepairPlan::new(
             Situation::UnsupportedPayload,
-            HostAction::RunRelease {
-                releases: readers.clone(),
-            },
+            vec![step::run_release(readers)],
         ),
         Repair::KeepUnsupportedStore { servers } => RepairPlan::new(
             Situation::UnsupportedStore {
                 servers: servers.clone(),
             },
-            vec![directory_steps::keep_unsupported_store()],
+            vec![step::keep_unsupported_store()],
         ),
 
         // Files must be moved, renamed or rewritten.
         Repair::FinishReplacement {
-            any_command_completes_it: true,
-        } => directories::plan_finish_replacement(directory_steps::finish_replacement(
-            context.writable_state_dir().as_deref(),
-        )),
-        Repair::FinishReplacement {
-            any_command_completes_it: false,
-        } => directories::plan_finish_replacement(directory_steps::repeat_interrupted_command()),
+            any_command_completes_it,
+        } => {
+            let finish = if *any_command_completes_it {
+                step::finish_replacement(context.writable_state_dir().as_deref())
+            } else {
+                step::repeat_interrupted_command()
+            };
+            directories::plan_finish_replacement(finish, context)
+        }
         Repair::MoveNonMembersAside { servers } => {
             directories::plan_move_non_members(servers, context)
         }
@@ -308,14 +299,14 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
             servers,
             leader,
             has_head,
-        } => single_step_plan(
+        } => RepairPlan::new(
             Situation::NeverCommitted,
-            RecoveryAction::Regenerate {
-                servers: servers.clone(),
-                leader: leader.clone(),
-                has_head: *has_head,
-                target: recovery::generate_target(context),
-            },
+            vec![step::regenerate(
+                servers,
+                leader,
+                *has_head,
+                &recovery::generate_target(context),
+            )],
         ),
         Repair::RestoreAll { unchanged, renamed } => {
             mixed_clusters::plan_restore_all(unchanged, renamed, context)
@@ -327,11 +318,11 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
             servers,
             not_in_plan,
         } => unfinished_recovery::plan_expected_recovery(servers, not_in_plan, context),
-        Repair::DiscardPlan { servers } => single_step_plan(
+        Repair::DiscardPlan { servers } => RepairPlan::new(
             Situation::PlanOutdated {
                 servers: servers.clone(),
             },
-            RecoveryAction::DiscardPlan,
+            vec![step::discard_plan(&context.invocation.command)],
         ),
         Repair::Recover {
             readable,
@@ -356,14 +347,11 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
     }
 }
 
-fn single_step_plan(situation: Situation, action: impl Into<RepairAction>) -> RepairPlan {
-    RepairPlan::new(situation, vec![RepairStep::new(action)])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::repair::{LeaderRpc, MembershipAction};
+    use crate::cli::repair::step::{AddPurpose, LeaderRpc, MemberAddress};
+    use crate::raft::Suffrage;
     use crate::verify::UnreachableMember;
 
     #[test]
@@ -385,16 +373,16 @@ mod tests {
 
         let plan = plan_repair(&report, &Diagnosis::new(&report), &invocation);
 
-        let [change, verify] = plan.steps.as_slice() else {
-            panic!("{plan:#?}");
-        };
-        let RepairAction::Membership(MembershipAction::Add { id, leader, .. }) = &change.action
-        else {
-            panic!("{plan:#?}");
-        };
-        assert_eq!(id, "a");
-        assert_eq!(*leader, LeaderRpc::Known("a.example:8547".to_owned()));
-        assert_eq!(change.conditions, []);
-        assert_eq!(verify.action, Inspection::VerifyAgain.into());
+        let change = step::add_server(
+            "a",
+            &MemberAddress::NeedsReplacement,
+            Suffrage::Voter,
+            AddPurpose::ChangeAddress,
+            &LeaderRpc::Known("a.example:8547".to_owned()),
+        );
+        assert_eq!(
+            plan.steps,
+            [change, step::verify_again(&invocation.command)]
+        );
     }
 }

@@ -1,13 +1,10 @@
 //! Plans the steps for state without errors: precautions, the start order, and fixes for warnings.
 
-use super::directories::{handle_non_member, likely_unchecked_owner, move_aside};
+use super::directories::{handle_non_member, likely_unchecked_owner};
 use super::recovery::{propose_recovery_if_lost, recovery_steps};
 use super::rejoin::rejoin_if_disk_lost;
-use super::{
-    Condition, Inspection, MembershipAction, MoveReason, ProcessAction, RecoveryAction,
-    RepairContext, RepairPlan, RepairStep, SequencingAction, Situation, StateOrigin,
-    directory_steps,
-};
+use super::step::{self, MoveReason, RepairStep};
+use super::{RepairContext, RepairPlan, Situation, condition};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::verify::{NewestEntry, Sequence, StartupForecast, UncheckedMembers};
@@ -35,7 +32,7 @@ pub(super) fn plan_without_findings(
         return RepairPlan::new(Situation::ValidAndMatchesClients { block }, steps);
     }
     if steps.is_empty() {
-        steps.push(RepairStep::new(Inspection::CompareClusterWithClient).optional());
+        steps.push(step::compare_cluster_with_client().optional());
     }
     RepairPlan::new(Situation::ValidUpTo(newest.clone()), steps)
 }
@@ -46,13 +43,11 @@ pub(super) fn plan_without_findings(
 /// only step is therefore to start it.
 fn plan_for_unused_state(unchecked: &UncheckedMembers, context: &RepairContext<'_>) -> RepairPlan {
     if let Some(leader) = unchecked_initial_leader(context.report.forecast()) {
-        let start = ProcessAction::StartUncheckedInitialLeader {
-            id: leader.to_owned(),
-        };
+        let start = step::start_unchecked_initial_leader(leader);
         let situation = Situation::InitialLeaderNotChecked {
             leader: leader.to_owned(),
         };
-        return RepairPlan::new(situation, vec![RepairStep::new(start)]);
+        return RepairPlan::new(situation, vec![start]);
     }
     let steps = rejoin_unchecked_if_lost(unchecked, &[], context);
     RepairPlan::new(Situation::ValidAndUnused, steps)
@@ -113,7 +108,10 @@ pub(super) fn plan_for_warnings(
         steps.extend(handle_non_member(directory, warnings.unchecked, context));
     }
     for id in warnings.removed {
-        steps.push(move_aside(id, MoveReason::RemovedFromCluster, context));
+        steps.push(step::move_aside(
+            &context.server_dir(id),
+            MoveReason::RemovedFromCluster,
+        ));
     }
     let are_all_removed =
         !warnings.removed.is_empty() && warnings.removed.len() == context.nodes.len();
@@ -122,9 +120,7 @@ pub(super) fn plan_for_warnings(
     }
 
     for id in warnings.copied {
-        steps.push(RepairStep::new(MembershipAction::RejoinIfCopied {
-            id: id.clone(),
-        }));
+        steps.push(step::rejoin_if_copied(id));
     }
     steps.extend(restore_fault_tolerance(context));
     steps.extend(fix_storage_warnings(context));
@@ -132,10 +128,10 @@ pub(super) fn plan_for_warnings(
     let lacks_unsafe_head = !context.report.nodes.is_empty()
         && *context.report.forecast().sequencing() == Sequence::NoHead;
     if lacks_unsafe_head {
-        steps.push(RepairStep::new(SequencingAction::BeginSequencing));
+        steps.push(step::begin_sequencing());
     }
     if steps.is_empty() {
-        steps.push(read_warnings());
+        steps.push(step::read_warnings());
     }
     steps.extend(rejoin_unchecked_if_lost(
         warnings.unchecked,
@@ -167,22 +163,20 @@ fn start_in_order(warnings: &ClusterWarnings<'_>, context: &RepairContext<'_>) -
     if let Some(newest) = warnings.start_first.first() {
         // Logs that end with the same entry are equal.
         let last_entry = context.node(newest).map(Node::last);
-        let up_to_date = warnings
+        let up_to_date: Vec<String> = warnings
             .start_first
             .iter()
             .filter(|id| context.node(id).map(Node::last) == last_entry)
             .cloned()
             .collect();
-        steps.push(RepairStep::new(ProcessAction::StartFirst {
-            servers: warnings.start_first.to_vec(),
-            up_to_date,
-            may_have_leader: !warnings.unchecked.servers.is_empty(),
-        }));
+        steps.push(step::start_first(
+            warnings.start_first,
+            &up_to_date,
+            warnings.unchecked,
+        ));
     }
     if !warnings.start_later.is_empty() {
-        steps.push(RepairStep::new(ProcessAction::StartRemaining {
-            servers: warnings.start_later.to_vec(),
-        }));
+        steps.push(step::start_remaining(warnings.start_later));
     }
     steps
 }
@@ -199,7 +193,7 @@ pub(super) fn plan_for_single_server(
 
     let mut steps = Vec::new();
     if has_warnings {
-        steps.push(read_warnings());
+        steps.push(step::read_warnings());
     }
     steps.extend(fix_storage_warnings(context));
     steps.extend(first_start_precautions(id, awaited_leader, context));
@@ -208,7 +202,7 @@ pub(super) fn plan_for_single_server(
     // the comparison with its execution client. A server with warnings gets both.
     let recovery = suggest_recovery_without_peers(peers, context);
     if has_warnings || recovery.is_empty() {
-        steps.push(RepairStep::new(Inspection::CompareServerWithClient).optional());
+        steps.push(step::compare_server_with_client(&context.invocation.command).optional());
     }
     steps.extend(recovery);
 
@@ -224,19 +218,12 @@ fn first_start_precautions(
 ) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     if let Some(leader) = awaited_leader {
-        let start = ProcessAction::StartInitialLeader {
-            id: leader.to_owned(),
-        };
-        steps.push(RepairStep::new(start).optional());
+        steps.push(step::start_initial_leader(leader).optional());
     }
     if let Some(unused) = node_with_unused_state(context) {
         // Raft prefers the log with the higher term, and `generate` and `recover` write high terms.
         // If the peers began from other state, this server's entries would replace theirs.
-        let start = ProcessAction::StartOnlyWithSameOrigin {
-            id: id.to_owned(),
-            origin: StateOrigin::from_unused_node(unused),
-        };
-        steps.push(RepairStep::new(start).optional());
+        steps.push(step::start_only_with_same_origin(id, unused).optional());
     }
     steps
 }
@@ -286,28 +273,19 @@ pub(super) fn plan_check_remaining_servers(
     unchecked: &[String],
     context: &RepairContext<'_>,
 ) -> RepairPlan {
-    let mut steps = vec![RepairStep::new(Inspection::VerifyAllServers {
-        unchecked: unchecked.to_vec(),
-    })];
+    let mut steps = vec![step::verify_all_servers(unchecked)];
     steps.extend(propose_recovery_if_lost(unchecked, context));
     RepairPlan::new(Situation::NoErrorsBelowQuorum, steps)
 }
 
 /// Plans the steps for intact state that differs from the file given to `--expect`.
 pub(super) fn plan_match_expected(context: &RepairContext<'_>) -> RepairPlan {
-    let mut steps = vec![RepairStep::new(MembershipAction::MatchExpectedMembers)];
+    let mut steps = vec![step::match_expected_members()];
     if context.has_any_finding(FindingId::UnexpectedAddress) {
-        let recover = RecoveryAction::CreatePlanWithExpectedMembers {
-            inputs: context.recovery_inputs(),
-        };
-        steps.push(RepairStep::new(recover).only_if(Condition::AddressesChanged));
+        let recover = step::create_plan_with_expected_members(&context.recovery_inputs());
+        steps.push(recover.only_if(condition::addresses_changed()));
     }
     RepairPlan::new(Situation::DiffersFromExpected, steps)
-}
-
-/// Returns the step that refers to the warnings. It is optional, because the report shows them.
-fn read_warnings() -> RepairStep {
-    RepairStep::new(Inspection::ReadWarnings).optional()
 }
 
 /// Returns the steps that free up a full volume, and those that put back replaced newer state.
@@ -319,8 +297,8 @@ fn fix_storage_warnings(context: &RepairContext<'_>) -> Vec<RepairStep> {
         }
     }
     for (replaced_dir, servers) in context.newer_replaced_state() {
-        let restore = directory_steps::restore_replaced_state(&servers, &replaced_dir);
-        steps.push(restore.only_if(Condition::ReplacedByMistake));
+        let restore = step::restore_replaced_state(&servers, &replaced_dir);
+        steps.push(restore.only_if(condition::replaced_by_mistake()));
     }
     steps
 }
@@ -336,7 +314,7 @@ fn compact_sparse_log(node: &Node, context: &RepairContext<'_>) -> Option<Repair
     if !is_mostly_free || file_len <= MIN_COMPACTABLE_LEN {
         return None;
     }
-    Some(directory_steps::compact_via_other_volume(
+    Some(step::compact_via_other_volume(
         &context.server_dir(&node.id),
         used_len,
         file_len,
@@ -349,9 +327,7 @@ fn restore_fault_tolerance(context: &RepairContext<'_>) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     for node in context.nodes {
         if forecast.capabilities.cannot_append(&node.id) {
-            steps.push(RepairStep::new(MembershipAction::RejoinUnableToAppend {
-                id: node.id.clone(),
-            }));
+            steps.push(step::rejoin_unable_to_append(&node.id));
         }
     }
 
@@ -365,10 +341,10 @@ fn restore_fault_tolerance(context: &RepairContext<'_>) -> Vec<RepairStep> {
             .iter()
             .map(|finding| finding.place.node.clone())
             .collect();
-        steps.push(RepairStep::new(Inspection::CheckClientLogs {
-            servers,
-            fault_tolerance: forecast.fault_tolerance(),
-        }));
+        steps.push(step::check_client_logs(
+            servers.as_deref(),
+            forecast.fault_tolerance(),
+        ));
     }
     steps
 }

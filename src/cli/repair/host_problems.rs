@@ -1,19 +1,18 @@
 //! Plans repairs for problems outside the Raft state: volumes, permissions and corrupt backups.
 
-use std::path::Path;
-
-use super::{
-    Condition, HostAction, Inspection, MoveReason, RecoveryAction, RepairContext, RepairPlan,
-    RepairStep, Situation, directory_steps,
-};
+use super::step::{self, MoveReason, RepairStep};
+use super::{RepairContext, RepairPlan, Situation, condition};
 use crate::durable::parent;
 use crate::report::{FindingId, Severity};
 use crate::state::dir::is_backup;
 use crate::verify::{VolumeFault, owner_of};
 
 /// Plans the `fixes` for intact state on which op-conductor cannot start, and a final check.
-pub(super) fn plan_start_fixes(mut fixes: Vec<RepairStep>) -> RepairPlan {
-    fixes.push(RepairStep::new(Inspection::VerifyAgain));
+pub(super) fn plan_start_fixes(
+    mut fixes: Vec<RepairStep>,
+    context: &RepairContext<'_>,
+) -> RepairPlan {
+    fixes.push(context.verify_again());
     RepairPlan::new(Situation::CannotStart, fixes)
 }
 
@@ -27,10 +26,10 @@ pub(super) fn fix_volumes(context: &RepairContext<'_>) -> Vec<RepairStep> {
 
     let mut steps = Vec::new();
     if is_read_only {
-        steps.push(RepairStep::new(HostAction::MountReadWrite));
+        steps.push(step::mount_read_write());
     }
     if is_full || !is_read_only {
-        steps.push(RepairStep::new(HostAction::FreeSpaceBeforeStart));
+        steps.push(step::free_space_before_start());
     }
     steps
 }
@@ -50,14 +49,11 @@ pub(super) fn fix_permissions(context: &RepairContext<'_>) -> Vec<RepairStep> {
         if is_inaccessible
             && let Some(owner) = context.invocation.user.cloned().or_else(|| owner_of(node))
         {
-            steps.push(RepairStep::new(HostAction::ChangeOwner {
-                dir: context.server_dir(&node.id),
-                owner,
-            }));
+            steps.push(step::change_owner(&context.server_dir(&node.id), &owner));
         }
     }
     if steps.is_empty() {
-        steps.push(RepairStep::new(HostAction::ApplyAllFixes));
+        steps.push(step::follow_all_hints());
     }
     steps
 }
@@ -66,43 +62,35 @@ pub(super) fn fix_permissions(context: &RepairContext<'_>) -> Vec<RepairStep> {
 pub(super) fn follow_hints(kind: FindingId, context: &RepairContext<'_>) -> Vec<RepairStep> {
     context
         .findings(kind)
-        .filter_map(|finding| finding.hint.clone())
-        .map(|hint| RepairStep::new(HostAction::FollowHint { hint }))
+        .filter_map(|finding| finding.hint.as_deref())
+        .map(step::follow_hint)
         .collect()
 }
 
 /// Plans another check of `servers` whose files could not be read, and may well be intact.
 pub(super) fn plan_unreadable_files(servers: &[String]) -> RepairPlan {
-    let verify = Inspection::VerifyWithReadAccess {
-        servers: servers.to_vec(),
-    };
     RepairPlan::new(
         Situation::UnreadableFiles,
         vec![
-            RepairStep::new(verify),
-            RepairStep::new(HostAction::CopyReadableFiles),
+            step::verify_with_read_access(servers),
+            step::copy_files_if_disk_failing(),
         ],
     )
 }
 
 /// Plans to mount the volumes of members whose directories have no state.
 pub(super) fn plan_mount_volumes(servers: &[String], context: &RepairContext<'_>) -> RepairPlan {
-    let mut steps = vec![RepairStep::new(HostAction::MountVolumes {
-        servers: servers.to_vec(),
-    })];
+    let mut steps = vec![step::mount_volumes(servers)];
     for id in servers {
         // The report lists a dangling symbolic link as a server, but not an empty directory.
         if context.node(id).is_some() {
-            steps.push(RepairStep::new(HostAction::RemoveSymlink {
-                id: id.clone(),
-            }));
+            steps.push(step::remove_symlink_if_volume_lost(id));
         } else {
-            let move_aside =
-                directory_steps::move_aside(&context.server_dir(id), MoveReason::VolumeElsewhere);
-            steps.push(move_aside.only_if(Condition::ServerRemoteOrLost { id: id.clone() }));
+            let move_aside = step::move_aside(&context.server_dir(id), MoveReason::VolumeElsewhere);
+            steps.push(move_aside.only_if(condition::server_remote_or_lost(id)));
         }
     }
-    steps.push(RepairStep::new(Inspection::VerifyAgain));
+    steps.push(context.verify_again());
     RepairPlan::new(
         Situation::NoState {
             servers: servers.to_vec(),
@@ -118,11 +106,7 @@ pub(super) fn plan_new_backup(context: &RepairContext<'_>) -> RepairPlan {
         .input_dirs
         .iter()
         .flat_map(|dir| [dir.as_path(), parent(dir)])
-        .find(|dir| is_backup(dir))
-        .map(Path::to_owned);
-    let steps = vec![
-        RepairStep::new(Inspection::VerifyBackup { backup }),
-        RepairStep::new(RecoveryAction::CreateBackup),
-    ];
+        .find(|dir| is_backup(dir));
+    let steps = vec![step::verify_backup(backup), step::create_backup()];
     RepairPlan::new(Situation::CorruptBackup, steps)
 }

@@ -1,30 +1,25 @@
 //! The steps that remove and add single members, from which larger repairs are built.
 
 use super::context::{host_of, new_address};
-use super::{
-    AddPurpose, Condition, DEFAULT_RPC_PORT, LeaderRpc, MemberAddress, MembershipAction,
-    ProcessAction, RepairContext, RepairStep,
-};
+use super::step::{self, AddPurpose, DEFAULT_RPC_PORT, LeaderRpc, MemberAddress, RepairStep};
+use super::{RepairContext, condition};
 use crate::raft::Suffrage;
 use crate::verify::UnreachableMember;
 
 /// Returns the step that removes server `id` from the cluster.
 pub(super) fn remove_server(id: &str, context: &RepairContext<'_>) -> RepairStep {
-    RepairStep::new(MembershipAction::Remove {
-        id: id.to_owned(),
-        is_id_placeholder: false,
-        leader: leader_rpc(id, context),
-    })
+    step::remove_server(id, &leader_rpc(id, context))
 }
 
 /// Returns the step that adds server `id`. A member keeps its suffrage, and others become voters.
 pub(super) fn add_server(
     id: &str,
-    address: MemberAddress,
+    address: &MemberAddress,
     purpose: AddPurpose,
     context: &RepairContext<'_>,
 ) -> RepairStep {
     let member = context.members.server(id);
+    let suffrage = member.map_or(Suffrage::Voter, |member| member.suffrage);
     let unreachable = context.report.forecast().unreachable_members();
     // Only the member with a loopback address can stay the leader, and its host is unknown.
     let is_leader_host_unknown = purpose == AddPurpose::ChangeAddress
@@ -35,45 +30,26 @@ pub(super) fn add_server(
     } else {
         leader_rpc(id, context)
     };
-    RepairStep::new(MembershipAction::Add {
-        id: id.to_owned(),
-        address,
-        is_voter: member.is_none_or(|member| member.suffrage == Suffrage::Voter),
-        purpose,
-        leader,
-    })
+    step::add_server(id, address, suffrage, purpose, &leader)
 }
 
 /// Returns the steps that start server `id` with an empty directory and add it to the cluster.
+///
+/// The recorded address is replaced if it is not known to work.
 pub(super) fn start_and_add(
     id: &str,
     recorded_address: Option<&str>,
     context: &RepairContext<'_>,
 ) -> [RepairStep; 2] {
-    let start = ProcessAction::StartEmpty {
-        id: id.to_owned(),
-        service: context.service(id),
-    };
-    [
-        RepairStep::new(start),
-        add_empty_server(id, recorded_address, context),
-    ]
-}
-
-/// Returns the step that adds a server that was started with an empty directory.
-///
-/// The recorded address is replaced if it is not known to work.
-fn add_empty_server(
-    id: &str,
-    recorded_address: Option<&str>,
-    context: &RepairContext<'_>,
-) -> RepairStep {
     let address = match (context.replacement_address(id), recorded_address) {
         (Some(replacement), _) => replacement,
         (None, Some(recorded)) => MemberAddress::Known(recorded.to_owned()),
         (None, None) => MemberAddress::NotRecorded,
     };
-    add_server(id, address, AddPurpose::Rejoin, context)
+    [
+        step::start_empty(&context.server_dir(id)),
+        add_server(id, &address, AddPurpose::Rejoin, context),
+    ]
 }
 
 /// Returns the steps that give an unreachable member a new address.
@@ -88,7 +64,7 @@ pub(super) fn change_address(
         let address = new_address(member);
         return vec![add_server(
             &member.id,
-            address,
+            &address,
             AddPurpose::ChangeAddress,
             context,
         )];
@@ -98,23 +74,13 @@ pub(super) fn change_address(
     for (staying_id, moving_id) in [(&member.id, other_id), (other_id, &member.id)] {
         let change = add_server(
             moving_id,
-            MemberAddress::NeedsReplacement,
+            &MemberAddress::NeedsReplacement,
             AddPurpose::ChangeAddress,
             context,
         );
-        steps.push(change.only_if(Condition::ServerAtAddress {
-            id: staying_id.clone(),
-            address: member.address.clone(),
-        }));
+        steps.push(change.only_if(condition::server_at_address(staying_id, &member.address)));
     }
     steps
-}
-
-/// Returns the step after which op-conductor is running on these servers.
-pub(super) fn ensure_running(servers: &[String]) -> RepairStep {
-    RepairStep::new(ProcessAction::EnsureRunning {
-        servers: servers.to_vec(),
-    })
 }
 
 /// Returns where to send a membership change that concerns server `changed_id`.

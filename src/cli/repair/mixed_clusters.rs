@@ -4,14 +4,11 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::directories::move_aside;
 use super::host_problems::follow_hints;
-use super::membership::{ensure_running, remove_server, start_and_add};
-use super::recovery::{recovery_steps, stop_all};
-use super::{
-    Condition, Inspection, KeptCluster, MoveReason, ProcessAction, RecoveryAction, RenamedFields,
-    RepairContext, RepairPlan, RepairStep, Situation, StopReason, directory_steps, only_if,
-};
+use super::membership::{remove_server, start_and_add};
+use super::recovery::recovery_steps;
+use super::step::{self, MoveReason, RenamedFields, RepairStep, StopReason, only_if};
+use super::{KeptCluster, RepairContext, RepairPlan, Situation, condition};
 use crate::raft::Server;
 use crate::report::FindingId;
 use crate::state::Node;
@@ -46,12 +43,7 @@ pub(super) fn plan_separate_clusters(
     if let Some(address) = common_single_member_address(context.nodes)
         && let [node] = kept_nodes
     {
-        let steps = vec![
-            RepairStep::new(ProcessAction::StartWithId {
-                id: node.id.clone(),
-            }),
-            directory_steps::ignore_former_ids(),
-        ];
+        let steps = vec![step::start_with_id(&node.id), step::ignore_former_ids()];
         return RepairPlan::new(
             Situation::ServerChangedId {
                 address,
@@ -63,9 +55,9 @@ pub(super) fn plan_separate_clusters(
     }
 
     let mut steps = follow_hints(FindingId::AddressSharedByClusters, context);
-    steps.push(RepairStep::new(Inspection::VerifyEachCluster));
+    steps.push(step::verify_each_cluster());
     steps.extend(only_if(
-        &Condition::SingleChain,
+        &condition::single_chain(),
         merge_clusters(kept_nodes, &other_nodes, context),
     ));
 
@@ -183,10 +175,9 @@ fn merge_clusters(
 
     let mut steps = Vec::new();
     for node in &joining {
-        steps.push(move_aside(
-            &node.id,
+        steps.push(step::move_aside(
+            &context.server_dir(&node.id),
             MoveReason::JoinsKeptCluster,
-            &kept_context,
         ));
     }
     steps.extend(resume_kept_cluster(&continuation, &joining, &kept_context));
@@ -223,7 +214,7 @@ fn resume_kept_cluster(
     let mut steps = Vec::new();
     match continuation {
         Continuation::Start { intact, .. } => {
-            steps.push(ensure_running(intact));
+            steps.push(step::ensure_running(intact));
             for node in joining {
                 // A member with an empty directory could vote twice in one term.
                 if context.members.server(&node.id).is_some() {
@@ -232,7 +223,7 @@ fn resume_kept_cluster(
             }
         }
         Continuation::Recover { corrupt } => {
-            steps.push(stop_all(StopReason::ReplaceState));
+            steps.push(step::stop_all(StopReason::ReplaceState));
             steps.extend(
                 recovery_steps(corrupt, context.recovery_head(), context).unwrap_or_default(),
             );
@@ -257,10 +248,7 @@ pub(super) fn plan_restore_all(
             some: some.to_vec(),
             others: others.to_vec(),
         },
-        vec![
-            RepairStep::new(RecoveryAction::RestoreAll { renamed }),
-            RepairStep::new(Inspection::VerifyAgain),
-        ],
+        vec![step::restore_all(renamed), context.verify_again()],
     )
 }
 

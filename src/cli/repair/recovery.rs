@@ -8,11 +8,11 @@ use super::recovery_dry_run::{
     DryRunOutcome, PlannerResult, changed_members, dry_run_recovery, find_flags_by_dry_run,
     members_to_remove,
 };
-use super::{
-    ApplyScope, GenerateTarget, Inspection, MoveReason, NewestLogs, PlanClients, PlanFlags,
-    ProcessAction, RecoveryAction, RecoveryProposal, RepairContext, RepairPlan, RepairStep,
-    Situation, StopReason, directory_steps,
+use super::step::{
+    self, ApplyScope, GenerateTarget, MoveReason, PlanClients, PlanFlags, RecoveryProposal,
+    RepairStep, StopReason,
 };
+use super::{NewestLogs, RepairContext, RepairPlan, Situation};
 use crate::backup;
 use crate::durable::parent;
 use crate::report::FindingId;
@@ -45,7 +45,7 @@ pub(super) fn plan_quorum_recovery(
 ) -> RepairPlan {
     let newest = newest_logs(loss, context);
     if loss.may_run_elsewhere {
-        let skip = vec![RepairStep::new(RecoveryAction::SkipRecovery)];
+        let skip = vec![step::skip_recovery()];
         let steps = context
             .branch_on_availability(loss.unchecked, skip, || recover_or_generate(loss, context));
         return RepairPlan::new(Situation::QuorumNotChecked { newest }, steps);
@@ -90,22 +90,17 @@ fn recover_or_generate(loss: &QuorumLoss<'_>, context: &RepairContext<'_>) -> Ve
     let mut steps = Vec::new();
     let servers = [loss.unchecked, loss.broken, loss.rolled_back].concat();
     if !servers.is_empty() {
-        steps.push(RepairStep::new(Inspection::FindNewerDisks { servers }));
+        steps.push(step::find_newer_disks(&servers));
     }
 
     match recovery_steps(loss.corrupt, context.recovery_head(), context) {
         Some(recovery) => {
-            steps.insert(0, stop_all(StopReason::QuorumLost));
+            steps.insert(0, step::stop_all(StopReason::QuorumLost));
             steps.extend(recovery);
         }
         None => steps.extend(generate_from_client(context)),
     }
     steps
-}
-
-/// Returns the step that stops op-conductor on all servers.
-pub(super) fn stop_all(reason: StopReason) -> RepairStep {
-    RepairStep::new(ProcessAction::StopAll(reason))
 }
 
 /// Returns the steps that recover healthy servers, in order to change their addresses or head.
@@ -118,15 +113,13 @@ pub(super) fn recover_healthy_servers(
     unchecked: &[String],
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {
-    let mut recovery = vec![stop_all(reason)];
+    let mut recovery = vec![step::stop_all(reason)];
     recovery.extend(recovery_steps(&[], head_source, context).unwrap_or_default());
     if unchecked.is_empty() {
         return recovery;
     }
 
-    let mut steps = vec![RepairStep::new(Inspection::VerifyAllServersForRecovery {
-        unchecked: unchecked.to_vec(),
-    })];
+    let mut steps = vec![step::verify_all_servers_for_recovery(unchecked)];
     steps.extend(context.if_lost(unchecked, || recovery));
     steps
 }
@@ -144,26 +137,28 @@ pub(super) fn recovery_steps(
 
     let mut steps = Vec::new();
     for id in corrupt {
-        steps.push(RepairStep::new(RecoveryAction::SalvageForPlan {
-            dir: context.server_dir(id),
-        }));
+        steps.push(step::salvage_for_plan(&context.server_dir(id)));
     }
     steps.push(create_plan_step(&dry_run, head_source, corrupt, context));
-    steps.push(apply_plan_step(dry_run.result.servers(), context));
+    let scope = apply_scope(dry_run.result.servers(), context);
+    steps.push(step::apply_new_plan(
+        context.writable_state_dir().as_deref(),
+        &scope,
+    ));
 
     // Salvaged state and execution clients are unknown to the dry run, and can change the leader.
     let is_plan_known =
         corrupt.is_empty() && !matches!(dry_run.flags.clients, PlanClients::OfServers(_));
     let initial_leader = match &dry_run.result {
         PlannerResult::Planned { initial_leader, .. } if is_plan_known => {
-            Some(initial_leader.clone())
+            Some(initial_leader.as_str())
         }
         _ => None,
     };
-    steps.push(RepairStep::new(ProcessAction::StartRecovered {
-        servers: dry_run.result.servers().to_vec(),
+    steps.push(step::start_recovered(
+        dry_run.result.servers(),
         initial_leader,
-    }));
+    ));
     steps.extend(readd_removed_members(&dry_run.removed, context));
     Some(steps)
 }
@@ -185,7 +180,7 @@ fn create_plan_step(
         PlannerResult::Failed { error } => Some(error.clone()),
         _ => None,
     };
-    RepairStep::new(RecoveryAction::CreatePlan(RecoveryProposal {
+    step::create_plan(&RecoveryProposal {
         inputs: context.recovery_inputs(),
         uses_salvaged_state,
         partly_salvaged: read_partly_salvaged_servers(context),
@@ -194,7 +189,7 @@ fn create_plan_step(
         removes_members: !dry_run.removed.is_empty(),
         dry_run_error,
         has_lost_members,
-    }))
+    })
 }
 
 /// Reads the marks that `salvage` leaves, and returns the ids of the checked servers for which it
@@ -209,15 +204,6 @@ fn read_partly_salvaged_servers(context: &RepairContext<'_>) -> Vec<String> {
         }
     }
     ids
-}
-
-/// Returns the step that applies a plan which writes the state of the `planned` servers.
-fn apply_plan_step(planned: &[String], context: &RepairContext<'_>) -> RepairStep {
-    let scope = apply_scope(planned, context);
-    RepairStep::new(RecoveryAction::ApplyPlan {
-        state_dir: context.writable_state_dir(),
-        scope,
-    })
 }
 
 /// Returns the servers that one `recover apply` command writes. `planned` is empty if the dry run
@@ -253,16 +239,14 @@ pub(super) fn propose_recovery_if_lost(
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {
     context.if_lost(unchecked, || {
-        let action = match backup_dir_containing(unchecked, context) {
-            Some(backup_dir) => RecoveryAction::CreatePlanFromBackups {
-                backup_dir: backup_dir.to_owned(),
-            },
-            None => RecoveryAction::CreatePlanFromChecked {
-                inputs: context.recovery_inputs(),
-                flags: flags_without_quorum(context),
-            },
+        let create_plan = match backup_dir_containing(unchecked, context) {
+            Some(backup_dir) => step::create_plan_from_backups(backup_dir),
+            None => step::create_plan_from_checked(
+                &context.recovery_inputs(),
+                &flags_without_quorum(context),
+            ),
         };
-        vec![RepairStep::new(action)]
+        vec![create_plan]
     })
 }
 
@@ -316,17 +300,18 @@ fn is_electable_with_head_in_log(node: &Node) -> bool {
 
 /// Returns the steps for a cluster without any usable state. The execution clients have the chain.
 pub(super) fn generate_from_client(context: &RepairContext<'_>) -> Vec<RepairStep> {
-    let mut steps = vec![stop_all(StopReason::ReplaceState)];
+    let mut steps = vec![step::stop_all(StopReason::ReplaceState)];
     for node in context.nodes {
-        steps.push(directory_steps::move_aside(
+        steps.push(step::move_aside(
             &context.server_dir(&node.id),
             MoveReason::Unusable,
         ));
     }
-    steps.push(RepairStep::new(RecoveryAction::GenerateFromClient {
-        members_file: find_cluster_file(context.input_dirs).map(|file| file.path),
-        target: generate_target(context),
-    }));
+    let members_file = find_cluster_file(context.input_dirs).map(|file| file.path);
+    steps.push(step::generate_from_client(
+        members_file.as_deref(),
+        &generate_target(context),
+    ));
     steps
 }
 

@@ -4,18 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::cluster_file::{LocatedClusterFile, find_cluster_file};
-use super::membership::{change_address, ensure_running, leader_rpc, remove_server, start_and_add};
-use super::recovery::{generate_from_client, recovery_steps, stop_all};
-use super::{
-    Condition, Inspection, Invocation, MembershipAction, ProcessAction, RecoveryAction,
-    RepairContext, RepairPlan, RepairStep, Situation, StopReason, directory_steps, only_if,
-};
+use super::membership::{change_address, leader_rpc, remove_server, start_and_add};
+use super::recovery::{generate_from_client, recovery_steps};
+use super::step::{self, RepairStep, SERVER_ID_PLACEHOLDER, StopReason, only_if};
+use super::{Invocation, RepairContext, RepairPlan, Situation, condition};
 use crate::raft::{Configuration, Server};
 use crate::state::{StateDir, is_member_of_sibling};
 use crate::verify::Report;
-
-/// Placeholder for the id of a server that no checked file names.
-const SERVER_ID_PLACEHOLDER: &str = "SERVER_ID";
 
 /// A server that has lost its state or cannot use it.
 struct RejoiningServer<'a> {
@@ -111,7 +106,7 @@ fn recover_from_remains(corrupt: &[String], context: &RepairContext<'_>) -> Vec<
     let Some(recovery) = recovery_steps(corrupt, context.recovery_head(), context) else {
         return generate_from_client(context);
     };
-    let mut steps = vec![stop_all(StopReason::CollectState)];
+    let mut steps = vec![step::stop_all(StopReason::CollectState)];
     steps.extend(recovery);
     steps
 }
@@ -135,9 +130,7 @@ pub(super) fn rejoin_unknown_cluster(
         };
         rejoin_steps(&[server], &[], context)
     } else {
-        vec![RepairStep::new(MembershipAction::RejoinOneAtATime {
-            servers: servers.to_vec(),
-        })]
+        vec![step::rejoin_one_at_a_time(servers)]
     };
     // The other servers cannot be named, because the members are unknown.
     context.branch_on_availability(&[], rejoin, || {
@@ -162,19 +155,18 @@ fn rebuild_without_members(
         return generate_from_client(context);
     }
 
-    let mut steps = vec![stop_all(StopReason::ReplaceState)];
+    let mut steps = vec![step::stop_all(StopReason::ReplaceState)];
     if corrupt.is_empty() {
-        steps.push(RepairStep::new(RecoveryAction::CreatePlanWithMembers {
-            inputs: context.recovery_inputs(),
-            members_file: cluster_file.map(|file| file.path),
-        }));
+        let members_file = cluster_file.map(|file| file.path);
+        steps.push(step::create_plan_with_members(
+            &context.recovery_inputs(),
+            members_file.as_deref(),
+        ));
     } else {
         for id in corrupt {
-            steps.push(RepairStep::new(RecoveryAction::Salvage {
-                dir: context.server_dir(id),
-            }));
+            steps.push(step::salvage(&context.server_dir(id)));
         }
-        steps.push(RepairStep::new(Inspection::VerifySalvagedState));
+        steps.push(step::verify_salvaged_state());
     }
     steps
 }
@@ -190,23 +182,20 @@ fn rejoin_steps(
 ) -> Vec<RepairStep> {
     let mut steps = Vec::new();
     for server in servers {
-        steps.push(RepairStep::new(ProcessAction::StopForRejoin {
-            id: server.id.to_owned(),
-            service: context.service(server.id),
-        }));
+        steps.push(step::stop_for_rejoin(&context.server_dir(server.id)));
     }
     // A leader that has responded shows that enough peers are running.
     if !peers.is_empty() && !context.has_leader() {
-        steps.push(ensure_running(peers));
+        steps.push(step::ensure_running(peers));
     }
     for server in servers {
         steps.push(remove_server(server.id, context));
     }
     for server in servers {
         steps.push(if server.is_shared {
-            directory_steps::replace_shared_directory(server.id)
+            step::replace_shared_directory(server.id)
         } else {
-            directory_steps::clear_for_rejoin(&context.server_dir(server.id))
+            step::clear_for_rejoin(&context.server_dir(server.id))
         });
         steps.extend(start_and_add(server.id, server.recorded_address, context));
     }
@@ -225,7 +214,7 @@ fn change_remaining_addresses(
         let is_readded = readded.iter().any(|server| server.id == unreachable.id);
         if !is_readded {
             steps.extend(change_address(unreachable, context));
-            steps.push(ensure_running(std::slice::from_ref(&unreachable.id)));
+            steps.push(step::ensure_running(std::slice::from_ref(&unreachable.id)));
         }
     }
     steps
@@ -237,14 +226,12 @@ pub(super) fn rejoin_if_disk_lost(
     peers: &[String],
     context: &RepairContext<'_>,
 ) -> Vec<RepairStep> {
-    let mut steps = vec![ensure_running(peers), remove_server(&member.id, context)];
+    let mut steps = vec![
+        step::ensure_running(peers),
+        remove_server(&member.id, context),
+    ];
     steps.extend(start_and_add(&member.id, Some(&member.address), context));
-    only_if(
-        &Condition::DiskLost {
-            id: member.id.clone(),
-        },
-        steps,
-    )
+    only_if(&condition::disk_lost(&member.id), steps)
 }
 
 /// Plans the replacement of a server whose directory is empty. Returns `None` if the path cannot be
@@ -271,15 +258,15 @@ pub(crate) fn plan_for_empty_directory(path: &Path) -> Option<RepairPlan> {
         nodes: &[],
         members: &Configuration::default(),
     };
-    let remove = MembershipAction::Remove {
-        id: id.to_owned(),
-        is_id_placeholder: !is_member,
-        leader: leader_rpc(id, &context),
+    let remove = if is_member {
+        remove_server(id, &context)
+    } else {
+        step::remove_unnamed_server(&leader_rpc(id, &context))
     };
-    let mut steps = vec![RepairStep::new(remove)];
+    let mut steps = vec![remove];
     steps.extend(start_and_add(id, None, &context));
 
-    let condition = Condition::DiskLostAndOthersRunning { id: id.to_owned() };
+    let condition = condition::disk_lost_and_others_running(id);
     Some(RepairPlan::new(
         Situation::EmptyDirectory,
         only_if(&condition, steps),

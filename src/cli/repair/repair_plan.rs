@@ -1,16 +1,17 @@
 //! The result of this module: a situation, and the steps that resolve it.
 
-use super::{Condition, RepairAction, Situation};
-use crate::cli::render::actions::{ActionId, Instruction};
+use super::situation::{self, Situation};
+use super::step::RepairStep;
+use crate::cli::render::actions::RenderedPlan;
 
 /// The state of a cluster, and the steps that an operator should take.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RepairPlan {
-    pub situation: Situation,
+    pub(super) situation: Situation,
     /// Whether the checked directories are on a full volume, whatever the situation is.
-    pub is_volume_full: bool,
+    pub(super) is_volume_full: bool,
     /// The steps, in the order in which they must be taken.
-    pub steps: Vec<RepairStep>,
+    pub(super) steps: Vec<RepairStep>,
 }
 
 impl RepairPlan {
@@ -21,68 +22,95 @@ impl RepairPlan {
             steps,
         }
     }
-}
 
-/// An action, and the circumstances in which to take it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct RepairStep {
-    pub action: RepairAction,
-    /// The conditions that must all be true, from the most general to the most specific.
-    pub conditions: Vec<Condition>,
-    /// Whether the step is only a precaution, or addresses a failure of which there is no sign.
-    pub is_optional: bool,
-}
-
-impl RepairStep {
-    /// Creates a required step without conditions.
-    pub(super) fn new(action: impl Into<RepairAction>) -> RepairStep {
-        RepairStep {
-            action: action.into(),
-            conditions: Vec::new(),
-            is_optional: false,
+    /// Converts the plan to the form that `verify` prints.
+    pub(crate) fn render(self) -> RenderedPlan {
+        let mut situation = situation::describe(&self.situation);
+        if self.is_volume_full {
+            situation.insert_str(0, "The volume is full. ");
         }
-    }
-
-    /// Creates a required step from its wording. `started_servers` are the ids of the servers on
-    /// which the step starts op-conductor.
-    pub(super) fn worded(
-        id: ActionId,
-        started_servers: &[String],
-        instruction: Instruction,
-    ) -> RepairStep {
-        RepairStep::new(RepairAction::Worded {
-            id,
-            started_servers: started_servers.to_vec(),
-            instruction,
-        })
-    }
-
-    pub(super) fn optional(mut self) -> RepairStep {
-        self.is_optional = true;
-        self
-    }
-
-    /// Adds a condition in front of those that the step already has.
-    pub(super) fn only_if(mut self, condition: Condition) -> RepairStep {
-        self.conditions.insert(0, condition);
-        self
-    }
-
-    /// Returns whether the step starts server `id` unconditionally.
-    pub(super) fn always_starts(&self, id: &str) -> bool {
-        self.conditions.is_empty()
-            && self
-                .action
-                .started_servers()
-                .iter()
-                .any(|started| started == id)
+        let steps = self.steps.into_iter().map(RepairStep::render).collect();
+        RenderedPlan { situation, steps }
     }
 }
 
-/// Adds `condition` to each of the `steps`.
-pub(super) fn only_if(condition: &Condition, steps: Vec<RepairStep>) -> Vec<RepairStep> {
-    steps
-        .into_iter()
-        .map(|step| step.only_if(condition.clone()))
-        .collect()
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::cli::render::verbosity::Verbosity;
+    use crate::cli::repair::condition;
+    use crate::cli::repair::step::{self, LeaderRpc, VerifyCommand, only_if};
+    use crate::verify::Cause;
+
+    /// Renders a plan in which each step is conditional on the loss of each of `lost_servers`.
+    fn render_if_lost(lost_servers: &[&str], mut steps: Vec<RepairStep>) -> RenderedPlan {
+        for id in lost_servers.iter().rev() {
+            steps = only_if(&condition::servers_lost(&[(*id).to_owned()]), steps);
+        }
+        RepairPlan::new(Situation::NoErrors, steps).render()
+    }
+
+    fn verify_again() -> RepairStep {
+        step::verify_again(&VerifyCommand::default())
+    }
+
+    #[test]
+    fn step_under_two_conditions_keeps_its_command() {
+        let plan = render_if_lost(&["a", "b"], vec![verify_again()]);
+
+        let steps = serde_json::to_value(&plan.steps).unwrap();
+        let expected = json!({
+            "condition_id": "all_of",
+            "all_of": ["servers_lost", "servers_lost"],
+            "condition": "a is lost, and b is lost",
+            "command": "op-conductor-init verify",
+        });
+        assert_eq!(steps[0]["only_if"], expected);
+    }
+
+    #[test]
+    fn check_for_a_harmless_cause_is_printed_although_its_branch_is_not() {
+        let cause = Cause::CopiedInPart {
+            servers: vec!["a".to_owned()],
+        };
+        let steps = vec![step::rule_out_cause(&cause), verify_again(), verify_again()];
+        let text = render_if_lost(&["c"], steps).to_text(Verbosity::Normal);
+
+        assert!(text.contains("1. Check whether"), "{text}");
+        assert!(!text.contains("op-conductor-init verify"), "{text}");
+        assert_eq!(text.matches("--verbose").count(), 1, "{text}");
+    }
+
+    /// A script that ignores conditions must find nothing to run, or it could harm a healthy
+    /// cluster.
+    #[test]
+    fn conditional_command_appears_only_with_its_condition() {
+        let remove = step::remove_server("c", &LeaderRpc::Known("a:8547".to_owned()));
+        let plan = render_if_lost(&["c"], vec![verify_again(), remove]);
+
+        let steps = serde_json::to_value(&plan.steps).unwrap();
+        assert_eq!(steps[0].get("command"), None, "{steps:#}");
+        assert_eq!(steps[1].get("rpc"), None, "{steps:#}");
+        assert_eq!(
+            steps[0]["only_if"],
+            json!({
+                "condition_id": "servers_lost",
+                "condition": "c is lost",
+                "command": "op-conductor-init verify",
+            })
+        );
+        assert_eq!(
+            steps[1]["text"],
+            "Only if c is lost: Remove server c from the cluster."
+        );
+
+        let text = plan.to_text(Verbosity::Verbose);
+        assert_eq!(text.matches("c is lost").count(), 1, "{text}");
+        assert!(
+            text.find("c is lost") < text.find("op-conductor-init verify"),
+            "{text}"
+        );
+    }
 }

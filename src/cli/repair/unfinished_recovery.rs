@@ -1,12 +1,8 @@
 //! Plans the completion of a recovery whose plan has not been applied to every server.
 
-use std::path::Path;
-
 use super::recovery_dry_run::find_flags_by_dry_run;
-use super::{
-    Condition, MoveReason, RecoveryAction, RepairContext, RepairPlan, RepairStep, Situation,
-    directory_steps,
-};
+use super::step::{self, BeforeApply, MoveReason};
+use super::{RepairContext, RepairPlan, Situation, condition};
 use crate::report::Severity;
 use crate::state::Node;
 
@@ -18,25 +14,14 @@ pub(super) fn plan_finish_recovery(
     others: &[String],
     context: &RepairContext<'_>,
 ) -> RepairPlan {
-    let apply = RecoveryAction::ApplySamePlan {
-        state_dir: context.writable_state_dir(),
-        servers: others.to_vec(),
-    };
-
-    let replace = RecoveryAction::ReplacePlan {
-        inputs: context.recovery_inputs(),
-        flags: find_flags_by_dry_run(context),
-    };
-
+    let apply = step::apply_same_plan(context.writable_state_dir().as_deref(), others);
+    let replace = step::replace_plan(&context.recovery_inputs(), &find_flags_by_dry_run(context));
     RepairPlan::new(
         Situation::PartialRecovery {
             recovered: recovered.to_vec(),
             others: others.to_vec(),
         },
-        vec![
-            RepairStep::new(apply),
-            RepairStep::new(replace).only_if(Condition::PlanRefused),
-        ],
+        vec![apply, replace.only_if(condition::plan_refused())],
     )
 }
 
@@ -49,18 +34,23 @@ pub(super) fn plan_expected_recovery(
 ) -> RepairPlan {
     let mut steps = Vec::new();
     for id in pending {
-        steps.push(RepairStep::new(RecoveryAction::ApplyExpectedPlan {
-            plan_file: context.invocation.expected_file.map(Path::to_owned),
-            state_dir: context.writable_state_dir(),
-            dir: context.server_dir(id),
-            must_move_aside: context.node(id).is_some_and(cannot_be_plan_input),
-        }));
+        let before = if context.node(id).is_some_and(cannot_be_plan_input) {
+            BeforeApply::MoveDirectoryAside
+        } else {
+            BeforeApply::KeepDirectory
+        };
+        steps.push(step::apply_expected_plan(
+            context.invocation.command.expected_file,
+            context.writable_state_dir().as_deref(),
+            &context.server_dir(id),
+            before,
+        ));
     }
     if !pending.is_empty() {
-        steps.push(RepairStep::new(RecoveryAction::ReplacePlanIfRefused));
+        steps.push(step::replace_plan_if_refused());
     }
     for id in excluded {
-        steps.push(directory_steps::move_aside(
+        steps.push(step::move_aside(
             &context.server_dir(id),
             MoveReason::NotInPlan,
         ));

@@ -1,10 +1,8 @@
 //! Plans repairs for an unsafe head on which no leader would sequence.
 
 use super::recovery::recover_healthy_servers;
-use super::{
-    Condition, RepairContext, RepairPlan, RepairStep, SequencingAction, Situation, StopReason,
-    only_if,
-};
+use super::step::{self, RepairStep, StopReason, only_if};
+use super::{RepairContext, RepairPlan, Situation, condition};
 use crate::verify::{RecoveryHead, blocks_for_clients};
 
 /// Plans a recovery that gives a cluster without an unsafe head that of an execution client.
@@ -21,7 +19,7 @@ pub(super) fn plan_abandoned_head(
     unchecked: &[String],
     context: &RepairContext<'_>,
 ) -> RepairPlan {
-    let mut steps = vec![RepairStep::new(SequencingAction::KeepClients)];
+    let mut steps = vec![step::leave_clients_unchanged()];
     steps.extend(recover_with_client_head(unchecked, context));
     RepairPlan::new(Situation::ChainMovedWithoutRaft { head }, steps)
 }
@@ -36,9 +34,9 @@ pub(super) fn plan_lagging_clients(
         blocks_for_clients(context.report).map(|(_, first_block)| first_block);
     // If the log has the missing blocks, the clients are known to be on the same chain.
     let recovery_condition = if first_missing_block.is_some() {
-        Condition::RollbackWanted
+        condition::rollback_wanted()
     } else {
-        Condition::ClientsOnOtherFork
+        condition::clients_on_other_fork()
     };
 
     let mut steps = vec![catch_up_clients(head, context)];
@@ -64,13 +62,10 @@ pub(super) fn plan_lagging_clients(
 /// the missing blocks, and otherwise a wait.
 pub(super) fn catch_up_clients(head: u64, context: &RepairContext<'_>) -> RepairStep {
     let Some((node, first_block)) = blocks_for_clients(context.report) else {
-        return RepairStep::new(SequencingAction::WaitForClients { head });
+        return step::wait_for_clients(head);
     };
-    let replay = SequencingAction::ReplayBlocks {
-        state_dir: context.server_dir(&node.id).path,
-        first_block,
-    };
-    RepairStep::new(replay).only_if(Condition::NoOtherSequencer)
+    step::replay_blocks(&context.server_dir(&node.id).path, first_block)
+        .only_if(condition::no_other_sequencer())
 }
 
 /// Returns the steps of a recovery that takes its unsafe head from an execution client.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::cli::failure::{Failure, Message};
 use crate::cli::render::text::name_list;
 use crate::cli::render::verbosity::Verbosity;
-use crate::cli::repair::{VerifyCommand, plan_for_empty_directory, render_plan};
+use crate::cli::repair::{VerifyCommand, plan_for_empty_directory};
 use crate::state::{self, Node, ServerDirs, is_empty_dir};
 use crate::verify::Report;
 
@@ -31,7 +31,7 @@ pub(super) fn read_failure(error: state::Error) -> Failure {
 /// Returns the steps that replace a server whose directory is empty.
 fn empty_directory_hint(path: &Path) -> Option<Message> {
     let plan = plan_for_empty_directory(path)?;
-    let text = render_plan(&plan, &VerifyCommand::default()).to_text(Verbosity::Normal);
+    let text = plan.render().to_text(Verbosity::Normal);
     Some(Message::from_rendered(text.trim_end()))
 }
 

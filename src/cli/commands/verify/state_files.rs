@@ -18,7 +18,7 @@ use crate::cli::render::output::print;
 use crate::cli::render::output_file::check_distinct_reports;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::verbosity::Verbosity;
-use crate::cli::repair::{Diagnosis, Invocation, plan_repair, render_plan};
+use crate::cli::repair::{Diagnosis, Invocation, plan_repair};
 use crate::host::{ConductorProcess, Processes, StoreUser, Supervisor};
 use crate::report::{FindingId, Severity};
 use crate::state::Node;
@@ -301,8 +301,7 @@ fn plan_state_repair(
     clusters: &[ClusterReport],
 ) -> RenderedPlan {
     let invocation = Invocation {
-        state_dirs,
-        expected_file: options.expect.as_deref(),
+        command: options.repeat_command(state_dirs),
         user: state.host.user.as_ref(),
         has_clients: state.has_clients,
         leader_rpc: clusters
@@ -310,8 +309,7 @@ fn plan_state_repair(
             .find_map(|cluster| usable_leader_rpc(cluster, &state.report)),
         services: state.host.services.clone(),
     };
-    let plan = plan_repair(&state.report, &state.diagnosis, &invocation);
-    render_plan(&plan, &options.repeat_command(state_dirs))
+    plan_repair(&state.report, &state.diagnosis, &invocation).render()
 }
 
 /// Returns the RPC address of the leader of `cluster`, unless `report` has an error for that

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use crate::cli::failure::Verdict;
 use crate::cli::render::server_lists::ids_with_verb;
 use crate::cli::render::text::{ResultWord, paragraph, pluralize};
-use crate::cli::repair::{StateOrigin, origin_name};
+use crate::cli::repair::origin_name;
 use crate::raft::Server;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
@@ -355,7 +355,7 @@ fn unused_state_text(report: &Report) -> String {
     let Some(node) = report.nodes.iter().find(|node| node.is_planned()) else {
         return String::new();
     };
-    let origin = origin_name(StateOrigin::from_unused_node(node));
+    let origin = origin_name(node);
     let mut text = format!(
         "This state has not been used yet. Start it only with servers that began from the same \
          {origin}."

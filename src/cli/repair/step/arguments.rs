@@ -3,11 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use crate::cli::render::output_file::unused_name;
-use crate::cli::render::shell;
-use crate::cli::render::text::shell_quote_path;
-use crate::cli::repair::{MemberAddress, ServerDir};
+use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::payload::Release;
+use crate::text::flag_with_value;
 use crate::verify::User;
+
+/// The flags with which the operator lists members that no file names.
+pub(super) const MEMBER_PLACEHOLDERS: &str =
+    "--server-ids ID,ID,ID --nodes HOST:PORT,HOST:PORT,HOST:PORT";
 
 /// The arguments of the current `verify` command that a repeated check must keep.
 #[derive(Debug, Default)]
@@ -54,17 +57,8 @@ impl VerifyCommand<'_> {
 }
 
 /// Returns a quoted directory, or a placeholder if the operator must choose it.
-pub(crate) fn dir_or_placeholder(dir: Option<&Path>) -> String {
+pub(super) fn dir_or_placeholder(dir: Option<&Path>) -> String {
     dir.map_or_else(|| "DIR".to_owned(), shell_quote_path)
-}
-
-/// Returns an unquoted Raft address, or a placeholder if only the operator knows it.
-pub(super) fn address_or_placeholder(address: &MemberAddress) -> &str {
-    match address {
-        MemberAddress::Known(address) => address,
-        MemberAddress::NeedsReplacement => "HOST:PORT",
-        MemberAddress::NotRecorded => "ADDRESS",
-    }
 }
 
 /// Returns an unused name in the working directory for the output of `salvage`.
@@ -72,7 +66,24 @@ pub(super) fn salvage_output_dir() -> String {
     unused_name(Path::new(""), "salvaged-state", "")
 }
 
-/// Returns the command that moves a server's directory aside.
-pub(crate) fn move_server_aside_command(dir: &ServerDir) -> String {
-    shell::move_aside_command(&dir.path, &dir.id)
+/// Returns the `--only` flag with a leading space, or an empty string for all servers.
+pub(super) fn only_flag_suffix(only_server: Option<&str>) -> String {
+    match only_server {
+        Some(id) => format!(" {}", flag_with_value("--only", &shell_quote(id))),
+        None => String::new(),
+    }
+}
+
+pub(super) fn members_file_flag(file: &Path) -> String {
+    format!("--members {}", shell_quote_path(file))
+}
+
+/// Quotes a comma-separated list as one argument.
+pub(super) fn quote_list(items: &[String]) -> String {
+    let mut list = items.join(",");
+    // A list without any comma is split at whitespace, which would cut a single item apart.
+    if items.len() == 1 && list.contains(char::is_whitespace) {
+        list.push(',');
+    }
+    shell_quote(&list)
 }

@@ -1,42 +1,24 @@
-//! The situations and steps of the repairs of state directories, with their wording and commands.
-//!
-//! Each step states its id in the JSON output, and the servers that it starts.
+//! Steps that move, rename or rewrite state directories and their files.
 
 use std::path::Path;
 
-use super::arguments::{dir_or_placeholder, move_server_aside_command};
-use crate::cli::render::actions::{ActionId, Instruction, systemctl_command};
+use super::arguments::dir_or_placeholder;
+use super::{RepairStep, ServerDir, Starts};
+use crate::cli::render::actions::{ActionId, systemctl_command};
 use crate::cli::render::replacement_notices::undo_command;
-use crate::cli::render::server_lists::{ids_with_noun, ids_with_verb, join_with_and};
+use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::shell;
 use crate::cli::render::text::{format_bytes, shell_quote, shell_quote_path};
-use crate::cli::repair::{RepairStep, ServerDir, Situation};
+
 use crate::raft::Index;
 use crate::report::FindingId;
 use crate::text::one_line;
 
-const STARTS_NO_SERVER: &[String] = &[];
-
-pub(crate) fn databases_are_swapped(servers: &[String]) -> Situation {
-    let servers = join_with_and(servers);
-    Situation::Worded(format!(
-        "The files raft-log.db and raft-stable.db of {servers} are swapped."
-    ))
-}
-
 pub(crate) fn swap_databases(dir: &ServerDir) -> RepairStep {
     let id = one_line(&dir.id);
     let text = format!("Stop op-conductor on {id}, and swap the names of its two databases.");
-    let instruction = stop_and_run(dir, text, &shell::swap_databases_command(&dir.path));
-    RepairStep::worded(ActionId::SwapDatabases, STARTS_NO_SERVER, instruction)
-}
-
-pub(crate) fn corrupt_without_loss(servers: &[String]) -> Situation {
-    Situation::Worded(format!(
-        "The data of {} appears to be intact, so `salvage` can repair the corruption. If \
-         `salvage` reports possible data loss, it changes nothing.",
-        ids_with_noun(servers)
-    ))
+    let command = dir.stop_and_run(&shell::swap_databases_command(&dir.path));
+    RepairStep::new(ActionId::SwapDatabases, Starts::NoServer, text).command(command)
 }
 
 pub(crate) fn salvage_in_place(dir: &ServerDir) -> RepairStep {
@@ -46,24 +28,15 @@ pub(crate) fn salvage_in_place(dir: &ServerDir) -> RepairStep {
         one_line(&dir.id)
     );
     let path = shell_quote_path(&dir.path);
-    let command = format!("op-conductor-init salvage {path} --in-place");
-    let instruction = stop_and_run(dir, text, &command);
-    // The server may be started only after a later step has verified the result.
-    RepairStep::worded(ActionId::SalvageInPlace, STARTS_NO_SERVER, instruction)
-}
-
-pub(crate) fn too_large_to_map(servers: &[String]) -> Situation {
-    Situation::Worded(format!(
-        "The database files of {} are too large to be memory-mapped, but their content is intact.",
-        join_with_and(servers)
-    ))
+    let command = dir.stop_and_run(&format!("op-conductor-init salvage {path} --in-place"));
+    RepairStep::new(ActionId::SalvageInPlace, Starts::Manually, text).command(command)
 }
 
 pub(crate) fn compact(dir: &ServerDir) -> RepairStep {
     let id = one_line(&dir.id);
     let text = format!("Stop op-conductor on {id}, and compact its databases.");
-    let instruction = stop_and_run(dir, text, &compact_in_place_command(Some(&dir.path)));
-    RepairStep::worded(ActionId::Compact, STARTS_NO_SERVER, instruction)
+    let command = dir.stop_and_run(&compact_in_place_command(Some(&dir.path)));
+    RepairStep::new(ActionId::Compact, Starts::NoServer, text).command(command)
 }
 
 /// Compacts a log on a full volume. That volume has no space for a second file, so the log is
@@ -84,15 +57,8 @@ pub(crate) fn compact_via_other_volume(
     let path = shell_quote_path(&dir.path);
     let compact = format!("op-conductor-init compact {path} --output-dir OTHER-DISK");
     let copy_back = format!("cp OTHER-DISK/{}/raft-log.db {path}", shell_quote(&dir.id));
-    let instruction = stop_and_run(dir, text, &format!("{compact} && {copy_back} && sync"));
-    RepairStep::worded(ActionId::Compact, STARTS_NO_SERVER, instruction)
-}
-
-pub(crate) fn state_is_nested(servers: &[String]) -> Situation {
-    let servers = join_with_and(servers);
-    Situation::Worded(format!(
-        "The state of {servers} is one directory level too deep."
-    ))
+    let command = dir.stop_and_run(&format!("{compact} && {copy_back} && sync"));
+    RepairStep::new(ActionId::Compact, Starts::NoServer, text).command(command)
 }
 
 /// Moves nested state up one level. Any Raft files at the upper level are moved aside first.
@@ -106,67 +72,30 @@ pub(crate) fn move_state_up(dir: &ServerDir) -> RepairStep {
 
     let id = one_line(&dir.id);
     let text = format!("Stop op-conductor on {id}, and move its state up one level.");
-    let instruction = stop_and_run(dir, text, &commands.join(" && "));
-    RepairStep::worded(ActionId::MoveStateUp, STARTS_NO_SERVER, instruction)
-}
-
-pub(crate) fn snapshots_are_stale(servers: &[String]) -> Situation {
-    let servers = join_with_and(servers);
-    Situation::Worded(format!(
-        "The snapshots of {servers} belong to an earlier cluster."
-    ))
+    let command = dir.stop_and_run(&commands.join(" && "));
+    RepairStep::new(ActionId::MoveStateUp, Starts::NoServer, text).command(command)
 }
 
 pub(crate) fn move_snapshots_aside(dir: &ServerDir) -> RepairStep {
     let id = one_line(&dir.id);
     let text = format!("Stop op-conductor on {id}, and move its snapshots aside.");
-    let instruction = stop_and_run(dir, text, &shell::move_snapshots_aside_command(&dir.path));
-    RepairStep::worded(ActionId::MoveSnapshotsAside, STARTS_NO_SERVER, instruction)
-}
-
-pub(crate) fn replacement_was_interrupted() -> Situation {
-    Situation::Worded("A command was interrupted while it was replacing the state.".to_owned())
+    let command = dir.stop_and_run(&shell::move_snapshots_aside_command(&dir.path));
+    RepairStep::new(ActionId::MoveSnapshotsAside, Starts::NoServer, text).command(command)
 }
 
 /// Completes an interrupted replacement with any command that writes state. `state_dir` is `None`
 /// if the operator must choose it.
 pub(crate) fn finish_replacement(state_dir: Option<&Path>) -> RepairStep {
-    let instruction = Instruction::with_command(
-        "Run the interrupted command again, or run the following command. Both complete the \
-         replacement first.",
-        compact_in_place_command(state_dir),
-    );
-    RepairStep::worded(
-        ActionId::FinishInterruptedCommand,
-        STARTS_NO_SERVER,
-        instruction,
-    )
+    let text = "Run the interrupted command again, or run the following command. Both complete \
+                the replacement first.";
+    let command = compact_in_place_command(state_dir);
+    RepairStep::new(ActionId::FinishInterruptedCommand, Starts::NoServer, text).command(command)
 }
 
 pub(crate) fn repeat_interrupted_command() -> RepairStep {
-    let instruction = Instruction::new(
-        "Run the interrupted command again, with the same flags. The command completes the \
-         replacement first.",
-    );
-    RepairStep::worded(
-        ActionId::FinishInterruptedCommand,
-        STARTS_NO_SERVER,
-        instruction,
-    )
-}
-
-pub(crate) fn errors_are_only_in_non_members(directories: &[String]) -> Situation {
-    Situation::Worded(format!(
-        "The only errors are in directories that belong to no member: {}.",
-        join_with_and(directories)
-    ))
-}
-
-pub(crate) fn server_id_is_wrong(servers: &[String]) -> Situation {
-    Situation::Worded(format!(
-        "op-conductor was started with a server id that does not match its state: {}.",
-        join_with_and(servers)
-    ))
+    let text = "Run the interrupted command again, with the same flags. The command completes the \
+                replacement first.";
+    RepairStep::new(ActionId::FinishInterruptedCommand, Starts::NoServer, text)
 }
 
 /// The reason why a directory is moved aside.
@@ -214,62 +143,45 @@ pub(crate) fn move_aside(dir: &ServerDir, reason: MoveReason) -> RepairStep {
             format!("Stop op-conductor on {id}, and move its directory aside.")
         }
     };
-    let command = move_server_aside_command(dir);
-    let instruction = if reason == MoveReason::WrongServerId {
+    let command = if reason == MoveReason::WrongServerId {
         // An earlier step has restarted the service with the correct id, on another directory.
-        Instruction::with_command(text, command)
+        dir.move_aside_command()
     } else {
-        stop_and_run(dir, text, &command)
+        dir.stop_and_run(&dir.move_aside_command())
     };
-    RepairStep::worded(ActionId::MoveDirectoryAside, STARTS_NO_SERVER, instruction)
+    RepairStep::new(ActionId::MoveDirectoryAside, Starts::NoServer, text).command(command)
 }
 
 pub(crate) fn move_aside_unless_joining(id: &str) -> RepairStep {
-    let instruction = Instruction::new(format!(
+    let text = format!(
         "Unless you are adding {} to the cluster, move its directory aside, because it is not a \
          member.",
         one_line(id)
-    ));
-    RepairStep::worded(
-        ActionId::MoveDirectoryUnlessJoining,
-        STARTS_NO_SERVER,
-        instruction,
-    )
+    );
+    RepairStep::new(ActionId::MoveDirectoryUnlessJoining, Starts::NoServer, text)
 }
 
 /// Gives a stopped server, which was removed from the cluster, an empty directory.
 pub(crate) fn clear_for_rejoin(dir: &ServerDir) -> RepairStep {
-    let instruction = Instruction::with_command(
-        format!("Move the directory of server {} aside.", one_line(&dir.id)),
-        move_server_aside_command(dir),
-    );
-    RepairStep::worded(ActionId::ClearForRejoin, STARTS_NO_SERVER, instruction)
+    let text = format!("Move the directory of server {} aside.", one_line(&dir.id));
+    let command = dir.move_aside_command();
+    RepairStep::new(ActionId::ClearForRejoin, Starts::NoServer, text).command(command)
 }
 
 /// Gives an empty directory to a server that shares its files with another server. The step has no
 /// command, because moving the files would take them from that server.
 pub(crate) fn replace_shared_directory(id: &str) -> RepairStep {
     let id = one_line(id);
-    let instruction = Instruction::new(format!("Give server {id} an empty directory of its own."));
-    RepairStep::worded(ActionId::ClearForRejoin, STARTS_NO_SERVER, instruction)
-}
-
-pub(crate) fn directories_are_misnamed(directories: &[String], members: &[String]) -> Situation {
-    Situation::Worded(format!(
-        "No directory is named after {}. {} under another name.",
-        join_with_and(members),
-        ids_with_verb(directories, "may be a copy", "may be copies")
-    ))
+    let text = format!("Give server {id} an empty directory of its own.");
+    RepairStep::new(ActionId::ClearForRejoin, Starts::NoServer, text)
 }
 
 /// Renames a copied directory to the id of its `member`, which is `None` if it is unknown.
 pub(crate) fn rename_copy(dir: &ServerDir, member: Option<&str>) -> RepairStep {
     let name = one_line(&dir.id);
-    let instruction = Instruction::with_command(
-        format!("Rename {name} to the server id of that member, and run `verify` again."),
-        shell::rename_command(&dir.path, member.unwrap_or("ID")),
-    );
-    RepairStep::worded(ActionId::RenameDirectory, STARTS_NO_SERVER, instruction)
+    let text = format!("Rename {name} to the server id of that member, and run `verify` again.");
+    let command = shell::rename_command(&dir.path, member.unwrap_or("ID"));
+    RepairStep::new(ActionId::RenameDirectory, Starts::NoServer, text).command(command)
 }
 
 /// Renames a directory that is in use to the id of its `member`. `unused_dir` is a directory that
@@ -280,7 +192,7 @@ pub(crate) fn rename_and_restart(
     unused_dir: Option<&ServerDir>,
 ) -> RepairStep {
     let mut commands = Vec::new();
-    commands.extend(unused_dir.map(move_server_aside_command));
+    commands.extend(unused_dir.map(ServerDir::move_aside_command));
     commands.push(shell::rename_command(&dir.path, member));
 
     let text = format!(
@@ -288,43 +200,28 @@ pub(crate) fn rename_and_restart(
          --raft.server.id={}.",
         shell_quote(member)
     );
-    let instruction = stop_and_run(dir, text, &commands.join(" && "));
-    // The restart needs a changed flag, so it is left to the operator and not offered to scripts.
-    RepairStep::worded(ActionId::RenameDirectory, STARTS_NO_SERVER, instruction)
+    let command = dir.stop_and_run(&commands.join(" && "));
+    RepairStep::new(ActionId::RenameDirectory, Starts::Manually, text).command(command)
 }
 
 pub(crate) fn ignore_older_copy(directory: &str, newer_copy: &str) -> RepairStep {
-    let instruction = Instruction::new(format!(
+    let text = format!(
         "Ignore the directory {}. It is not a member, and {} is a copy that is at least as recent.",
         one_line(directory),
         one_line(newer_copy)
-    ));
-    RepairStep::worded(
-        ActionId::LeaveDirectoryUnchanged,
-        STARTS_NO_SERVER,
-        instruction,
-    )
+    );
+    RepairStep::new(ActionId::LeaveDirectoryUnchanged, Starts::NoServer, text)
 }
 
 pub(crate) fn ignore_former_ids() -> RepairStep {
     let text = "Ignore the other directories. They contain older state that is not needed.";
-    RepairStep::worded(
-        ActionId::LeaveDirectoryUnchanged,
-        STARTS_NO_SERVER,
-        Instruction::new(text),
-    )
+    RepairStep::new(ActionId::LeaveDirectoryUnchanged, Starts::NoServer, text)
 }
 
 pub(crate) fn keep_unsupported_store() -> RepairStep {
-    let instruction = Instruction::new(
-        "Do not change these directories. Start them only with the op-conductor build that wrote \
-         them, because only that build can read them.",
-    );
-    RepairStep::worded(
-        ActionId::LeaveDirectoryUnchanged,
-        STARTS_NO_SERVER,
-        instruction,
-    )
+    let text = "Do not change these directories. Start them only with the op-conductor build that \
+                wrote them, because only that build can read them.";
+    RepairStep::new(ActionId::LeaveDirectoryUnchanged, Starts::Manually, text)
 }
 
 /// Puts back the newer state of `servers` from a `.replaced-<time>` directory.
@@ -338,12 +235,8 @@ pub(crate) fn restore_replaced_state(servers: &[ServerDir], replaced_dir: &Path)
 
     let ids = join_with_and(&ids);
     let text = format!("Stop op-conductor on {ids}, and undo the replacement.");
-    let instruction = Instruction::with_command(text, commands.join(" && "));
-    RepairStep::worded(
-        ActionId::RestoreReplacedState,
-        STARTS_NO_SERVER,
-        instruction,
-    )
+    let command = commands.join(" && ");
+    RepairStep::new(ActionId::RestoreReplacedState, Starts::NoServer, text).command(command)
 }
 
 /// Removes the entry at `index`, and all later entries, from the log.
@@ -359,22 +252,7 @@ pub(crate) fn cut_log(dir: &ServerDir, index: Index) -> RepairStep {
         index.0.saturating_sub(1),
         FindingId::CutMayLoseEntries.code()
     );
-    let instruction = Instruction::with_command(text, command);
-    RepairStep::worded(ActionId::CutLog, STARTS_NO_SERVER, instruction)
-}
-
-/// Renders a step whose `command` changes `dir`, and stops the directory's systemd service first.
-///
-/// A service that keeps failing looks stopped, but systemd would start it on the changed directory
-/// within seconds.
-fn stop_and_run(dir: &ServerDir, text: String, command: &str) -> Instruction {
-    match &dir.service {
-        Some(service) => Instruction::with_command(
-            text,
-            format!("{} && {command}", systemctl_command("stop", service)),
-        ),
-        None => Instruction::with_command(text, command),
-    }
+    RepairStep::new(ActionId::CutLog, Starts::NoServer, text).command(command)
 }
 
 fn compact_in_place_command(state_dir: Option<&Path>) -> String {

@@ -1,72 +1,61 @@
-//! The wording and RPC calls of the actions that change the members of a cluster.
+//! Steps that change the members of a running cluster. Only the leader accepts such a change.
 
 use serde_json::Value;
 
-use super::arguments::address_or_placeholder;
-use super::{Instruction, RpcCall};
+use super::{DEFAULT_RPC_PORT, RepairStep, Starts};
+use crate::cli::render::actions::{ActionId, RpcCall};
 use crate::cli::render::server_lists::ids_with_noun;
-use crate::cli::repair::{
-    AddPurpose, DEFAULT_RPC_PORT, LeaderRpc, MemberAddress, MembershipAction,
-};
+use crate::raft::Suffrage;
 use crate::text::one_line;
+
+/// Placeholder for the id of a server that no checked file names.
+pub(crate) const SERVER_ID_PLACEHOLDER: &str = "SERVER_ID";
 
 /// The configuration version with which op-conductor accepts a change to any configuration.
 const ANY_CONFIGURATION_VERSION: u64 = 0;
 
-/// Renders a membership change.
-pub(super) fn render(action: &MembershipAction) -> Instruction {
-    match action {
-        MembershipAction::Remove {
-            id,
-            is_id_placeholder,
-            leader,
-        } => {
-            let mut text = remove_text(id, leader);
-            if *is_id_placeholder {
-                text += &format!(" In all steps, replace {id} with the server's --raft.server.id.");
-            }
-            Instruction::with_rpc(
-                text,
-                membership_call("conductor_removeServer", &[id], leader),
-            )
+/// The RPC address to which a membership change is sent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum LeaderRpc {
+    /// The address of a leader that has responded.
+    Known(String),
+    /// The presumed addresses of the servers that may be the leader. The list can be empty.
+    Candidates(Vec<String>),
+}
+
+/// The Raft address that a member is to get.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum MemberAddress {
+    Known(String),
+    /// The recorded address does not work, and only the operator knows the right one.
+    NeedsReplacement,
+    /// No checked file contains an address for the server.
+    NotRecorded,
+}
+
+impl MemberAddress {
+    /// Returns the unquoted address, or a placeholder if only the operator knows it.
+    pub(super) fn or_placeholder(&self) -> &str {
+        match self {
+            MemberAddress::Known(address) => address,
+            MemberAddress::NeedsReplacement => "HOST:PORT",
+            MemberAddress::NotRecorded => "ADDRESS",
         }
-        MembershipAction::Add {
-            id,
-            address,
-            is_voter,
-            purpose,
-            leader,
-        } => {
-            let method = if *is_voter {
-                "conductor_addServerAsVoter"
-            } else {
-                "conductor_addServerAsNonvoter"
-            };
-            let call = membership_call(method, &[id, address_or_placeholder(address)], leader);
-            Instruction::with_rpc(add_text(id, address, *purpose), call)
-        }
-        MembershipAction::RejoinIfCopied { id } => Instruction::new(format!(
-            "If the directory of {id} was copied from another server, remove {id} from the \
-             cluster and re-add it with an empty directory.",
-            id = one_line(id)
-        )),
-        MembershipAction::RejoinUnableToAppend { id } => Instruction::new(format!(
-            "Remove {} from the cluster, and re-add it with an empty directory. The server cannot \
-             append entries, so it does not count towards the quorum.",
-            one_line(id)
-        )),
-        MembershipAction::RejoinOneAtATime { servers } => Instruction::new(format!(
-            "Remove and re-add {}, one at a time. Follow docs/runbooks/replace-server.md.",
-            ids_with_noun(servers)
-        )),
-        MembershipAction::MatchExpectedMembers => Instruction::new(
-            "Correct the file given to --expect, or change the cluster membership on the leader \
-             to match that file.",
-        ),
     }
 }
 
-fn remove_text(id: &str, leader: &LeaderRpc) -> String {
+/// The reason for adding a server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AddPurpose {
+    /// The server has never been a member.
+    NewMember,
+    /// An earlier step started the server with an empty directory.
+    Rejoin,
+    /// The server is a member, and gets a new address.
+    ChangeAddress,
+}
+
+pub(crate) fn remove_server(id: &str, leader: &LeaderRpc) -> RepairStep {
     let mut text = format!("Remove server {} from the cluster.", one_line(id));
     if matches!(leader, LeaderRpc::Candidates(_)) {
         text += &format!(
@@ -74,10 +63,33 @@ fn remove_text(id: &str, leader: &LeaderRpc) -> String {
              change the port."
         );
     }
-    text
+    let call = membership_call("conductor_removeServer", &[id], leader);
+    RepairStep::new(ActionId::RemoveServer, Starts::NoServer, text).rpc(call)
 }
 
-fn add_text(id: &str, address: &MemberAddress, purpose: AddPurpose) -> String {
+/// Removes a server whose id only the operator knows.
+pub(crate) fn remove_unnamed_server(leader: &LeaderRpc) -> RepairStep {
+    let id = SERVER_ID_PLACEHOLDER;
+    let mut step = remove_server(id, leader);
+    step.text += &format!(" In all steps, replace {id} with the server's --raft.server.id.");
+    step
+}
+
+/// Adds a server to the cluster. If the server is already a member, this changes its address.
+pub(crate) fn add_server(
+    id: &str,
+    address: &MemberAddress,
+    suffrage: Suffrage,
+    purpose: AddPurpose,
+    leader: &LeaderRpc,
+) -> RepairStep {
+    let method = if suffrage == Suffrage::Voter {
+        "conductor_addServerAsVoter"
+    } else {
+        "conductor_addServerAsNonvoter"
+    };
+    let call = membership_call(method, &[id, address.or_placeholder()], leader);
+
     let id = one_line(id);
     let mut text = match purpose {
         AddPurpose::NewMember => format!("On the leader, add {id} to the cluster."),
@@ -87,13 +99,50 @@ fn add_text(id: &str, address: &MemberAddress, purpose: AddPurpose) -> String {
         AddPurpose::ChangeAddress => format!("On the leader, change the address of {id}."),
     };
     if !matches!(address, MemberAddress::Known(_)) {
-        let placeholder = address_or_placeholder(address);
+        let placeholder = address.or_placeholder();
         text += &format!(" Replace {placeholder} with the Raft address of server {id}.");
     }
     if purpose == AddPurpose::ChangeAddress {
         text += &format!(" Then set --consensus.advertised of {id} to the same address.");
     }
-    text
+
+    let action = match purpose {
+        AddPurpose::NewMember | AddPurpose::Rejoin => ActionId::AddServer,
+        AddPurpose::ChangeAddress => ActionId::ChangeAddress,
+    };
+    RepairStep::new(action, Starts::NoServer, text).rpc(call)
+}
+
+pub(crate) fn rejoin_if_copied(id: &str) -> RepairStep {
+    let id = one_line(id);
+    let text = format!(
+        "If the directory of {id} was copied from another server, remove {id} from the cluster \
+         and re-add it with an empty directory."
+    );
+    RepairStep::new(ActionId::RejoinIfCopied, Starts::Manually, text)
+}
+
+pub(crate) fn rejoin_unable_to_append(id: &str) -> RepairStep {
+    let text = format!(
+        "Remove {} from the cluster, and re-add it with an empty directory. The server cannot \
+         append entries, so it does not count towards the quorum.",
+        one_line(id)
+    );
+    RepairStep::new(ActionId::RejoinServers, Starts::Manually, text)
+}
+
+pub(crate) fn rejoin_one_at_a_time(servers: &[String]) -> RepairStep {
+    let text = format!(
+        "Remove and re-add {}, one at a time. Follow docs/runbooks/replace-server.md.",
+        ids_with_noun(servers)
+    );
+    RepairStep::new(ActionId::RejoinServers, Starts::Manually, text)
+}
+
+pub(crate) fn match_expected_members() -> RepairStep {
+    let text = "Correct the file given to --expect, or change the cluster membership on the \
+                leader to match that file.";
+    RepairStep::new(ActionId::MatchExpectedMembers, Starts::NoServer, text)
 }
 
 /// Builds the call for a membership change. The configuration version follows the `arguments`.

@@ -1,67 +1,157 @@
-//! Renders the typed actions of a repair as sentences and shell commands.
+//! The steps of a repair. Each step is a function that returns its sentence and its command,
+//! together with its id in the JSON output and the servers that it starts.
 //!
-//! Each group of actions has a file with its wording and its commands. A value that only the
-//! operator knows appears in a command as an upper-case placeholder, such as `URL`.
+//! A value that only the operator knows appears in a command as an upper-case placeholder, such as
+//! `URL`.
 
-pub(super) mod arguments;
-mod condition;
-pub(super) mod directory;
+mod arguments;
+mod directory;
 mod host;
-mod ids;
 mod inspection;
 mod membership;
+mod new_state;
+mod plan_flags;
 mod process;
 mod recovery;
 mod sequencing;
-mod situation;
+
+use std::path::PathBuf;
 
 pub(crate) use arguments::VerifyCommand;
-pub(crate) use process::origin_name;
+pub(super) use directory::*;
+pub(super) use host::*;
+pub(super) use inspection::*;
+pub(super) use membership::*;
+pub(super) use new_state::*;
+pub(super) use plan_flags::*;
+pub(crate) use process::*;
+pub(super) use recovery::*;
+pub(super) use sequencing::*;
 
-use super::{Condition, Inspection, RepairAction, RepairPlan, RepairStep};
+use super::condition::Condition;
 use crate::cli::render::actions::{
-    Instruction, RenderedPlan, RenderedStep, RpcCall, condition_prefix,
+    ActionId, Instruction, RenderedStep, RpcCall, condition_prefix, systemctl_command,
 };
+use crate::cli::render::shell;
 
-/// Renders a plan. Steps that run `verify` again are based on `verify_command`.
-pub(crate) fn render_plan(plan: &RepairPlan, verify_command: &VerifyCommand<'_>) -> RenderedPlan {
-    let mut situation = situation::describe(&plan.situation);
-    if plan.is_volume_full {
-        situation.insert_str(0, "The volume is full. ");
-    }
-    let steps = plan
-        .steps
-        .iter()
-        .map(|step| render_step(step, verify_command))
-        .collect();
-    RenderedPlan { situation, steps }
+/// The presumed port of op-conductor's RPC server. The state does not record `--rpc.port`.
+pub(crate) const DEFAULT_RPC_PORT: u16 = 8547;
+
+/// One thing for the operator to do, and the circumstances in which to do it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct RepairStep {
+    action: ActionId,
+    text: String,
+    means: Means,
+    /// The ids of the servers that a script must start.
+    started_servers: Vec<String>,
+    /// The conditions that must all be true, from the most general to the most specific.
+    conditions: Vec<Condition>,
+    /// Whether the step is only a precaution, or addresses a failure of which there is no sign.
+    is_optional: bool,
 }
 
-/// Renders one step with its conditions.
-fn render_step(step: &RepairStep, verify_command: &VerifyCommand<'_>) -> RenderedStep {
-    let instruction = render_action(&step.action, verify_command)
-        .with_started_servers(step.action.started_servers());
-    let mut rendered = RenderedStep::new(ids::action_id(&step.action), instruction);
-    rendered.is_optional = step.is_optional;
-    // A harmless cause makes the whole repair unnecessary, so its check is always printed.
-    if !matches!(
-        step.action,
-        RepairAction::Inspect(Inspection::RuleOutCause(_))
-    ) {
-        rendered.fallback_line = fallback_line(&step.conditions);
+/// How a step is carried out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Means {
+    ByHand,
+    Command(String),
+    Rpc(RpcCall),
+}
+
+/// The servers on which a step starts op-conductor. Scripts start those that the JSON output lists,
+/// and planners do not start them a second time.
+#[derive(Debug, Clone, Copy)]
+enum Starts<'a> {
+    NoServer,
+    Servers(&'a [String]),
+    /// The text asks for a start that needs a decision or a changed flag, so the JSON output lists
+    /// no server.
+    Manually,
+}
+
+impl RepairStep {
+    /// Creates a required step that has no condition, and that the operator carries out by hand.
+    fn new(action: ActionId, starts: Starts<'_>, text: impl Into<String>) -> RepairStep {
+        let started_servers = match starts {
+            Starts::Servers(ids) => ids.to_vec(),
+            Starts::NoServer | Starts::Manually => Vec::new(),
+        };
+        RepairStep {
+            action,
+            text: text.into(),
+            means: Means::ByHand,
+            started_servers,
+            conditions: Vec::new(),
+            is_optional: false,
+        }
     }
 
-    for condition in step.conditions.iter().rev() {
-        rendered = rendered.with_condition(
-            ids::condition_id(condition),
-            &condition::describe(condition),
+    /// Sets the shell command that carries out the step.
+    fn command(mut self, command: impl Into<String>) -> RepairStep {
+        self.means = Means::Command(command.into());
+        self
+    }
+
+    /// Sets the call to the leader that carries out the step.
+    fn rpc(mut self, call: RpcCall) -> RepairStep {
+        self.means = Means::Rpc(call);
+        self
+    }
+
+    pub(super) fn optional(mut self) -> RepairStep {
+        self.is_optional = true;
+        self
+    }
+
+    /// Adds a condition in front of those that the step already has.
+    pub(super) fn only_if(mut self, condition: Condition) -> RepairStep {
+        self.conditions.insert(0, condition);
+        self
+    }
+
+    /// Returns whether the step starts server `id` unconditionally.
+    pub(super) fn always_starts(&self, id: &str) -> bool {
+        self.conditions.is_empty() && self.started_servers.iter().any(|started| started == id)
+    }
+
+    /// Converts the step to the form that `verify` and `status` print.
+    pub(super) fn render(self) -> RenderedStep {
+        // A harmless cause makes the whole repair unnecessary, so its check is always printed.
+        let fallback_line = if self.action == ActionId::RuleOutCause {
+            None
+        } else {
+            fallback_line(&self.conditions)
+        };
+        let instruction = match self.means {
+            Means::ByHand => Instruction::new(self.text),
+            Means::Command(command) => Instruction::with_command(self.text, command),
+            Means::Rpc(call) => Instruction::with_rpc(self.text, call),
+        };
+
+        let mut rendered = RenderedStep::new(
+            self.action,
+            instruction.with_started_servers(&self.started_servers),
         );
+        rendered.is_optional = self.is_optional;
+        rendered.fallback_line = fallback_line;
+        for condition in self.conditions.iter().rev() {
+            rendered = rendered.with_condition(condition.id, &condition.clause);
+        }
+        // In JSON, a step can be read without its neighbours, so each one repeats its condition.
+        if let Some(condition) = rendered.condition() {
+            rendered.text = condition_prefix(condition) + rendered.text_without_condition();
+        }
+        rendered
     }
-    // In JSON, a step can be read without its neighbours, so each one repeats its condition.
-    if let Some(condition) = rendered.condition() {
-        rendered.text = condition_prefix(condition) + rendered.text_without_condition();
-    }
-    rendered
+}
+
+/// Adds `condition` to each of the `steps`.
+pub(super) fn only_if(condition: &Condition, steps: Vec<RepairStep>) -> Vec<RepairStep> {
+    steps
+        .into_iter()
+        .map(|step| step.only_if(condition.clone()))
+        .collect()
 }
 
 /// Returns the line that replaces the steps with these `conditions`, if they belong to a fallback.
@@ -69,8 +159,8 @@ fn render_step(step: &RepairStep, verify_command: &VerifyCommand<'_>) -> Rendere
 fn fallback_line(conditions: &[Condition]) -> Option<String> {
     let mut clauses = Vec::new();
     for condition in conditions {
-        clauses.push(condition::describe(condition));
-        if let Some(summary) = condition::summarize_fallback(condition) {
+        clauses.push(condition.clause.as_str());
+        if let Some(summary) = condition.fallback_summary {
             let prefix = condition_prefix(&clauses.join(", and "));
             return Some(format!("{prefix}{summary} (--verbose shows how)."));
         }
@@ -78,114 +168,28 @@ fn fallback_line(conditions: &[Condition]) -> Option<String> {
     None
 }
 
-fn render_action(action: &RepairAction, verify_command: &VerifyCommand<'_>) -> Instruction {
-    match action {
-        RepairAction::Inspect(action) => inspection::render(action, verify_command),
-        RepairAction::Host(action) => host::render(action),
-        RepairAction::Process(action) => process::render(action),
-        RepairAction::Membership(action) => membership::render(action),
-        RepairAction::Recovery(action) => recovery::render(action, verify_command),
-        RepairAction::Sequencing(action) => sequencing::render(action),
-        RepairAction::Worded { instruction, .. } => instruction.clone(),
-    }
+/// The state directory of one server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ServerDir {
+    pub id: String,
+    pub path: PathBuf,
+    /// The local systemd service that starts op-conductor on the directory, if one is known.
+    pub service: Option<String>,
 }
 
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-    use crate::cli::render::verbosity::Verbosity;
-    use crate::cli::repair::{LeaderRpc, MembershipAction, Situation};
-    use crate::verify::Cause;
-
-    /// Renders a plan in which each action is conditional on the loss of each of `lost_servers`.
-    fn render_if_lost(lost_servers: &[&str], actions: Vec<RepairAction>) -> RenderedPlan {
-        let conditions: Vec<Condition> = lost_servers
-            .iter()
-            .map(|id| Condition::ServersLost {
-                servers: vec![(*id).to_owned()],
-            })
-            .collect();
-        let steps = actions
-            .into_iter()
-            .map(|action| RepairStep {
-                action,
-                conditions: conditions.clone(),
-                is_optional: false,
-            })
-            .collect();
-        let plan = RepairPlan {
-            situation: Situation::NoErrors,
-            is_volume_full: false,
-            steps,
-        };
-        render_plan(&plan, &VerifyCommand::default())
+impl ServerDir {
+    /// Returns a `command` that changes the directory, preceded by a stop of its systemd service.
+    ///
+    /// A service that keeps failing looks stopped, but systemd would start it on the changed
+    /// directory within seconds.
+    fn stop_and_run(&self, command: &str) -> String {
+        match &self.service {
+            Some(service) => format!("{} && {command}", systemctl_command("stop", service)),
+            None => command.to_owned(),
+        }
     }
 
-    #[test]
-    fn step_under_two_conditions_keeps_its_command() {
-        let plan = render_if_lost(&["a", "b"], vec![Inspection::VerifyAgain.into()]);
-
-        let steps = serde_json::to_value(&plan.steps).unwrap();
-        let expected = json!({
-            "condition_id": "all_of",
-            "all_of": ["servers_lost", "servers_lost"],
-            "condition": "a is lost, and b is lost",
-            "command": "op-conductor-init verify",
-        });
-        assert_eq!(steps[0]["only_if"], expected);
-    }
-
-    #[test]
-    fn check_for_a_harmless_cause_is_printed_although_its_branch_is_not() {
-        let cause = Cause::CopiedInPart {
-            servers: vec!["a".to_owned()],
-        };
-        let actions = vec![
-            Inspection::RuleOutCause(cause).into(),
-            Inspection::VerifyAgain.into(),
-            Inspection::VerifyAgain.into(),
-        ];
-        let text = render_if_lost(&["c"], actions).to_text(Verbosity::Normal);
-
-        assert!(text.contains("1. Check whether"), "{text}");
-        assert!(!text.contains("op-conductor-init verify"), "{text}");
-        assert_eq!(text.matches("--verbose").count(), 1, "{text}");
-    }
-
-    /// A script that ignores conditions must find nothing to run, or it could harm a healthy
-    /// cluster.
-    #[test]
-    fn conditional_command_appears_only_with_its_condition() {
-        let remove = MembershipAction::Remove {
-            id: "c".to_owned(),
-            is_id_placeholder: false,
-            leader: LeaderRpc::Known("a:8547".to_owned()),
-        };
-        let plan = render_if_lost(&["c"], vec![Inspection::VerifyAgain.into(), remove.into()]);
-
-        let steps = serde_json::to_value(&plan.steps).unwrap();
-        assert_eq!(steps[0].get("command"), None, "{steps:#}");
-        assert_eq!(steps[1].get("rpc"), None, "{steps:#}");
-        assert_eq!(
-            steps[0]["only_if"],
-            json!({
-                "condition_id": "servers_lost",
-                "condition": "c is lost",
-                "command": "op-conductor-init verify",
-            })
-        );
-        assert_eq!(
-            steps[1]["text"],
-            "Only if c is lost: Remove server c from the cluster."
-        );
-
-        let text = plan.to_text(Verbosity::Verbose);
-        assert_eq!(text.matches("c is lost").count(), 1, "{text}");
-        assert!(
-            text.find("c is lost") < text.find("op-conductor-init verify"),
-            "{text}"
-        );
+    fn move_aside_command(&self) -> String {
+        shell::move_aside_command(&self.path, &self.id)
     }
 }

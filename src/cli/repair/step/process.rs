@@ -1,110 +1,34 @@
-//! The wording of the actions that start and stop op-conductor.
+//! Steps that start and stop op-conductor.
 //!
 //! The command depends on how op-conductor is deployed, so a step has one only if the systemd
 //! service of its server is known.
 
-use super::Instruction;
-use crate::cli::render::actions::systemctl_command;
+use super::{RepairStep, ServerDir, Starts};
+use crate::cli::render::actions::{ActionId, systemctl_command};
 use crate::cli::render::server_lists::{ids_with_noun, ids_with_verb, join_with_and, join_with_or};
 use crate::cli::render::text::shell_quote;
-use crate::cli::repair::{ProcessAction, StateOrigin, StopReason};
+use crate::raft::Server;
+use crate::state::Node;
 use crate::text::one_line;
+use crate::verify::UncheckedMembers;
 
-/// Renders a start or a stop.
-pub(super) fn render(action: &ProcessAction) -> Instruction {
-    let text = describe(action);
-    match action {
-        ProcessAction::StopForRejoin {
-            service: Some(service),
-            ..
-        } => Instruction::with_command(text, systemctl_command("stop", service)),
-        ProcessAction::StartEmpty {
-            service: Some(service),
-            ..
-        } => Instruction::with_command(text, systemctl_command("start", service)),
-        _ => Instruction::new(text),
-    }
+/// The reason why all servers must stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StopReason {
+    /// The following steps replace the state of all servers.
+    ReplaceState,
+    /// The quorum is lost, and the directories are the input of the recovery.
+    QuorumLost,
+    /// The remaining state of the other servers must be copied for a recovery.
+    CollectState,
+    /// A recovery changes the addresses of members.
+    ChangeAddresses,
+    /// A recovery takes the unsafe head from an execution client.
+    ChangeUnsafeHead,
 }
 
-/// Returns the wording of a start or a stop.
-fn describe(action: &ProcessAction) -> String {
-    match action {
-        ProcessAction::StopAll(reason) => stop_all_text(*reason).to_owned(),
-        ProcessAction::Stop { servers } => format!(
-            "Stop op-conductor on {}, and keep the directories.",
-            join_with_and(servers)
-        ),
-        ProcessAction::StopForRejoin { id, .. } => format!(
-            "Stop op-conductor on server {}, and make sure that it does not restart.",
-            one_line(id)
-        ),
-        ProcessAction::EnsureRunning { servers } => format!(
-            "Make sure that op-conductor is running on {}.",
-            ids_with_noun(servers)
-        ),
-        ProcessAction::StartFirst {
-            servers,
-            up_to_date,
-            may_have_leader,
-        } => {
-            let start = if *may_have_leader {
-                "If the cluster has no leader, start"
-            } else {
-                "Start"
-            };
-            format!(
-                "{start} op-conductor on {} first, and wait until {} is the leader. Only {} all \
-                 entries, so another leader could lose committed entries.",
-                join_with_and(servers),
-                join_with_or(up_to_date),
-                ids_with_verb(up_to_date, "has", "have")
-            )
-        }
-        ProcessAction::StartRemaining { servers } => {
-            format!("Then start op-conductor on {}.", join_with_and(servers))
-        }
-        ProcessAction::StartEmpty { id, .. } => format!(
-            "Start op-conductor on server {} with an empty directory and --raft.bootstrap=false.",
-            one_line(id)
-        ),
-        ProcessAction::StartRecovered { initial_leader, .. } => {
-            start_recovered_text(initial_leader.as_deref())
-        }
-        ProcessAction::StartAfterCut { servers } => format!(
-            "Start op-conductor on {}. Check the address before you repeat the change.",
-            join_with_and(servers)
-        ),
-        ProcessAction::StartAwaitedVoter { voters, changed } => format!(
-            "Start op-conductor on {} with --raft.bootstrap=false, and check that {} listens at \
-             {}.",
-            join_with_or(voters),
-            one_line(&changed.id),
-            one_line(&changed.address)
-        ),
-        ProcessAction::StartInitialLeader { id } => format!(
-            "Start op-conductor on server {}, because the first election requires it.",
-            one_line(id)
-        ),
-        ProcessAction::StartUncheckedInitialLeader { id } => format!(
-            "Start op-conductor on {id} too. If the state of {id} is lost, generate the state of \
-             all servers again with another --initial-leader.",
-            id = one_line(id)
-        ),
-        ProcessAction::StartOnlyWithSameOrigin { id, origin } => format!(
-            "Start {} only if all other members began from the same {}, or joined that cluster \
-             later.",
-            one_line(id),
-            origin_name(*origin)
-        ),
-        ProcessAction::StartWithId { id } => format!(
-            "Start op-conductor with --raft.server.id={}, and do not change this id again.",
-            shell_quote(id)
-        ),
-    }
-}
-
-fn stop_all_text(reason: StopReason) -> &'static str {
-    match reason {
+pub(crate) fn stop_all(reason: StopReason) -> RepairStep {
+    let text = match reason {
         StopReason::ReplaceState => "Stop every op-conductor.",
         StopReason::QuorumLost => "Stop every op-conductor. Do not change the state directories.",
         StopReason::CollectState => {
@@ -118,24 +42,151 @@ fn stop_all_text(reason: StopReason) -> &'static str {
             "Stop every op-conductor, so that a recovery can take the unsafe head from an \
              execution client."
         }
+    };
+    RepairStep::new(ActionId::StopAllServers, Starts::NoServer, text)
+}
+
+pub(crate) fn stop(servers: &[String]) -> RepairStep {
+    let servers = join_with_and(servers);
+    let text = format!("Stop op-conductor on {servers}, and keep the directories.");
+    RepairStep::new(ActionId::StopServers, Starts::NoServer, text)
+}
+
+/// Stops a server that is about to be removed from the cluster, so that it does not restart.
+pub(crate) fn stop_for_rejoin(dir: &ServerDir) -> RepairStep {
+    let id = one_line(&dir.id);
+    let text = format!("Stop op-conductor on server {id}, and make sure that it does not restart.");
+    let step = RepairStep::new(ActionId::StopServers, Starts::NoServer, text);
+    match &dir.service {
+        Some(service) => step.command(systemctl_command("stop", service)),
+        None => step,
     }
 }
 
-fn start_recovered_text(initial_leader: Option<&str>) -> String {
+/// Starts op-conductor on those of the `servers` where it is not running.
+pub(crate) fn ensure_running(servers: &[String]) -> RepairStep {
+    let text = format!(
+        "Make sure that op-conductor is running on {}.",
+        ids_with_noun(servers)
+    );
+    RepairStep::new(ActionId::StartServers, Starts::Servers(servers), text)
+}
+
+/// Starts the `servers` before the others, and waits until one of the `up_to_date` ones, which have
+/// all entries, is the leader. One of the `unchecked` members may already be the leader.
+pub(crate) fn start_first(
+    servers: &[String],
+    up_to_date: &[String],
+    unchecked: &UncheckedMembers,
+) -> RepairStep {
+    let start = if unchecked.servers.is_empty() {
+        "Start"
+    } else {
+        "If the cluster has no leader, start"
+    };
+    let text = format!(
+        "{start} op-conductor on {} first, and wait until {} is the leader. Only {} all entries, \
+         so another leader could lose committed entries.",
+        join_with_and(servers),
+        join_with_or(up_to_date),
+        ids_with_verb(up_to_date, "has", "have")
+    );
+    RepairStep::new(ActionId::StartServersFirst, Starts::Servers(servers), text)
+}
+
+/// Starts the servers that remain after [`start_first`].
+pub(crate) fn start_remaining(servers: &[String]) -> RepairStep {
+    let text = format!("Then start op-conductor on {}.", join_with_and(servers));
+    RepairStep::new(ActionId::StartServers, Starts::Servers(servers), text)
+}
+
+/// Starts a server with an empty directory, so that it can be added to the cluster.
+pub(crate) fn start_empty(dir: &ServerDir) -> RepairStep {
+    let text = format!(
+        "Start op-conductor on server {} with an empty directory and --raft.bootstrap=false.",
+        one_line(&dir.id)
+    );
+    let starts = Starts::Servers(std::slice::from_ref(&dir.id));
+    let step = RepairStep::new(ActionId::StartEmptyServer, starts, text);
+    match &dir.service {
+        Some(service) => step.command(systemctl_command("start", service)),
+        None => step,
+    }
+}
+
+/// Starts all servers after a recovery. `initial_leader` is `None` if the plan is not known yet.
+pub(crate) fn start_recovered(servers: &[String], initial_leader: Option<&str>) -> RepairStep {
     let mut text = "Start every op-conductor with --raft.bootstrap=false.".to_owned();
     if let Some(id) = initial_leader {
-        text += &format!(
-            " Server {} must be running for the first election.",
-            one_line(id)
-        );
+        let id = one_line(id);
+        text += &format!(" Server {id} must be running for the first election.");
     }
-    text
+    RepairStep::new(ActionId::StartServers, Starts::Servers(servers), text)
 }
 
-/// Names the source of unused state, to complete "began from the same ...".
-pub(crate) fn origin_name(origin: StateOrigin) -> &'static str {
-    match origin {
-        StateOrigin::Generate => "`generate` command",
-        StateOrigin::Recovery => "recovery plan",
+/// Starts the `servers` after a membership change was cut from their logs.
+pub(crate) fn start_after_cut(servers: &[String]) -> RepairStep {
+    let text = format!(
+        "Start op-conductor on {}. Check the address before you repeat the change.",
+        join_with_and(servers)
+    );
+    RepairStep::new(ActionId::StartServers, Starts::Servers(servers), text)
+}
+
+/// Starts one of the `voters` that would complete a quorum, and checks the address of the server
+/// that the last membership change added or moved.
+pub(crate) fn start_awaited_voter(voters: &[String], changed: &Server) -> RepairStep {
+    let text = format!(
+        "Start op-conductor on {} with --raft.bootstrap=false, and check that {} listens at {}.",
+        join_with_or(voters),
+        one_line(&changed.id),
+        one_line(&changed.address)
+    );
+    RepairStep::new(ActionId::StartServers, Starts::Servers(voters), text)
+}
+
+/// Starts the initial leader, for which the only checked server waits.
+pub(crate) fn start_initial_leader(id: &str) -> RepairStep {
+    let id = one_line(id);
+    let text =
+        format!("Start op-conductor on server {id}, because the first election requires it.");
+    RepairStep::new(ActionId::StartInitialLeader, Starts::Manually, text)
+}
+
+/// Starts the initial leader, whose state was not checked and may be lost.
+pub(crate) fn start_unchecked_initial_leader(id: &str) -> RepairStep {
+    let id = one_line(id);
+    let text = format!(
+        "Start op-conductor on {id} too. If the state of {id} is lost, generate the state of all \
+         servers again with another --initial-leader."
+    );
+    RepairStep::new(ActionId::StartInitialLeader, Starts::Manually, text)
+}
+
+/// Starts server `id` on its `unused` state only if the other members began from the same state.
+pub(crate) fn start_only_with_same_origin(id: &str, unused: &Node) -> RepairStep {
+    let text = format!(
+        "Start {} only if all other members began from the same {}, or joined that cluster later.",
+        one_line(id),
+        origin_name(unused)
+    );
+    RepairStep::new(ActionId::ConfirmSameOrigin, Starts::Manually, text)
+}
+
+/// Starts a server that has run under several ids with this `id`.
+pub(crate) fn start_with_id(id: &str) -> RepairStep {
+    let text = format!(
+        "Start op-conductor with --raft.server.id={}, and do not change this id again.",
+        shell_quote(id)
+    );
+    RepairStep::new(ActionId::StartWithServerId, Starts::Manually, text)
+}
+
+/// Names the source of `unused` state, to complete "began from the same ...".
+pub(crate) fn origin_name(unused: &Node) -> &'static str {
+    if unused.is_recovered() {
+        "recovery plan"
+    } else {
+        "`generate` command"
     }
 }

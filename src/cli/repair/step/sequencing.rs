@@ -1,34 +1,44 @@
-//! The wording and commands of the actions on sequencers and execution clients.
+//! Steps that bring the execution clients and the unsafe head together, so that sequencing starts.
 
-use super::Instruction;
+use std::path::Path;
+
+use super::{RepairStep, Starts};
+use crate::cli::render::actions::ActionId;
 use crate::cli::render::shell::replay_blocks_command;
 use crate::cli::render::text::shell_quote_path;
-use crate::cli::repair::SequencingAction;
 
-/// Renders an action on the sequencers or their execution clients.
-pub(super) fn render(action: &SequencingAction) -> Instruction {
-    match action {
-        SequencingAction::BeginSequencing => Instruction::new(
-            "If another sequencer is producing blocks for this chain, move sequencing to this \
-             cluster with `handover`. If the chain is halted, start the sequencer manually, as \
-             `explain 'no unsafe head'` describes.",
-        ),
-        SequencingAction::WaitForClients { head } => Instruction::new(format!(
-            "Wait until the execution clients are at block {head} or its parent. If they do not \
-             get there, see `explain 'unsafe head mismatch'`."
-        )),
-        SequencingAction::ReplayBlocks {
-            state_dir,
-            first_block,
-        } => Instruction::with_command(
-            "On each host, replay the missing blocks. Replace OP-NODE with the RPC address of the \
-             local op-node.",
-            replay_blocks_command(&shell_quote_path(state_dir), *first_block, "OP-NODE"),
-        ),
-        SequencingAction::KeepClients => Instruction::new(
-            "Do not change the execution clients or wait for them. If the servers are running, \
-             `explain 'unsafe head mismatch'` describes a fix without a restart. Otherwise, \
-             continue with the next step.",
-        ),
-    }
+/// Starts sequencing on a cluster that has no unsafe head.
+pub(crate) fn begin_sequencing() -> RepairStep {
+    let text = "If another sequencer is producing blocks for this chain, move sequencing to this \
+                cluster with `handover`. If the chain is halted, start the sequencer manually, as \
+                `explain 'no unsafe head'` describes.";
+    RepairStep::new(ActionId::BeginSequencing, Starts::NoServer, text)
+}
+
+pub(crate) fn wait_for_clients(head: u64) -> RepairStep {
+    let text = format!(
+        "Wait until the execution clients are at block {head} or its parent. If they do not get \
+         there, see `explain 'unsafe head mismatch'`."
+    );
+    RepairStep::new(ActionId::WaitForExecutionClients, Starts::NoServer, text)
+}
+
+/// Sends the blocks from `first_block` on, out of the log in `state_dir`, to each op-node.
+pub(crate) fn replay_blocks(state_dir: &Path, first_block: u64) -> RepairStep {
+    let text = "On each host, replay the missing blocks. Replace OP-NODE with the RPC address of \
+                the local op-node.";
+    let command = replay_blocks_command(&shell_quote_path(state_dir), first_block, "OP-NODE");
+    RepairStep::new(ActionId::ReplayBlocks, Starts::NoServer, text).command(command)
+}
+
+/// Leaves the execution clients as they are, because the unsafe head must follow them.
+pub(crate) fn leave_clients_unchanged() -> RepairStep {
+    let text = "Do not change the execution clients or wait for them. If the servers are running, \
+                `explain 'unsafe head mismatch'` describes a fix without a restart. Otherwise, \
+                continue with the next step.";
+    RepairStep::new(
+        ActionId::LeaveExecutionClientsUnchanged,
+        Starts::NoServer,
+        text,
+    )
 }
