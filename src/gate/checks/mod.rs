@@ -30,6 +30,7 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 
 use self::launch::RaftSettings;
+use self::refusal::refusal_message;
 use super::boot_or_upgrade::Job;
 use super::conductor_cluster::ConductorCluster;
 use super::conductor_image::ConductorImage;
@@ -43,6 +44,9 @@ use crate::report::with_sources;
 /// Time in which every server runs a health check (one per second) and receives the committed
 /// entries.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
+
+/// Upper bound for the time between the end of a process and Docker's report of its exit.
+const EXIT_REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// How often a check runs before the gate gives up on the situation that the check must observe.
 const MAX_ATTEMPTS: usize = 5;
@@ -373,9 +377,18 @@ impl<'a> CheckContext<'a> {
         if !matches!(error, Error::Call { .. } | Error::Ended { .. }) {
             return CheckError::Inconclusive(error);
         }
-        // A crash explains more than the connection error that it causes.
-        match ensure_running(&self.cluster).await {
-            Ok(()) => CheckError::Failed(with_sources(&error)),
+        // A crash explains more than the connection error that it causes, but the connection closes
+        // before Docker reports the exit.
+        let delay = match refusal_message(&error) {
+            Some(_) => Duration::ZERO,
+            None => EXIT_REPORT_DELAY,
+        };
+        let watch = poll_until(delay, || async {
+            ensure_running(&self.cluster).await?;
+            Ok(None::<()>)
+        });
+        match watch.await {
+            Ok(_) => CheckError::Failed(with_sources(&error)),
             Err(crash) => crash,
         }
     }
