@@ -3,7 +3,7 @@
 use super::membership::change_address;
 use super::recovery::{recover_healthy_servers, recovery_steps};
 use super::step::{self, RepairStep, StopReason, only_if};
-use super::{RepairContext, RepairPlan, Situation, condition};
+use super::{RepairContext, RepairPlan, condition, situation};
 use crate::raft::{Index, Server};
 use crate::verify::UnreachableMember;
 
@@ -25,7 +25,7 @@ pub(super) fn plan_addresses_by_running_leader(context: &RepairContext<'_>) -> O
     }
     steps.push(context.verify_again());
     Some(RepairPlan::new(
-        Situation::UnreachableMembers(members.to_vec()),
+        situation::members_are_unreachable(members),
         steps,
     ))
 }
@@ -52,7 +52,7 @@ pub(super) fn plan_addresses_by_leader(
             recover_with_new_addresses(members, &[], context)
         }));
     }
-    RepairPlan::new(Situation::UnreachableMembers(members.to_vec()), steps)
+    RepairPlan::new(situation::members_are_unreachable(members), steps)
 }
 
 /// Plans to give unreachable `members` new addresses in a cluster that may not keep a leader.
@@ -82,7 +82,7 @@ pub(super) fn plan_addresses_by_recovery(
         }
         steps.extend(only_if(&condition::cluster_has_no_leader(), recovery));
     }
-    RepairPlan::new(Situation::UnreachableMembers(members.to_vec()), steps)
+    RepairPlan::new(situation::members_are_unreachable(members), steps)
 }
 
 /// Returns a step for each address that two members share, to find out which one listens there.
@@ -154,10 +154,8 @@ pub(super) fn plan_uncommitted_change(
 
     // If no voter can complete the quorum, reverting is the only way.
     if awaited.is_empty() {
-        let situation = Situation::UncommittedMembershipChange {
-            server: server.clone(),
-            required: vec![server.id.clone()],
-        };
+        let situation =
+            situation::uncommitted_membership_change(server, std::slice::from_ref(&server.id));
         return RepairPlan::new(situation, revert);
     }
 
@@ -168,10 +166,7 @@ pub(super) fn plan_uncommitted_change(
         revert,
     ));
 
-    let situation = Situation::UncommittedMembershipChange {
-        server: server.clone(),
-        required: awaited.to_vec(),
-    };
+    let situation = situation::uncommitted_membership_change(server, awaited);
     RepairPlan::new(situation, steps)
 }
 

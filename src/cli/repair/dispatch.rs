@@ -6,9 +6,8 @@ use super::recovery::QuorumLoss;
 use super::rejoin::PartlyCheckedCluster;
 use super::step::{self, MoveReason, RepairStep, only_if};
 use super::{
-    Invocation, RepairContext, RepairPlan, Situation, addresses, condition, directories,
-    healthy_state, host_problems, mixed_clusters, recovery, rejoin, unfinished_recovery,
-    unsafe_head,
+    Invocation, RepairContext, RepairPlan, addresses, condition, directories, healthy_state,
+    host_problems, mixed_clusters, recovery, rejoin, situation, unfinished_recovery, unsafe_head,
 };
 use crate::report::FindingId;
 use crate::verify::{Cause, Prerequisite, Recommendation, Repair, Report, VolumeFault};
@@ -62,11 +61,13 @@ pub(crate) fn plan_repair(
     let recommendation = &diagnosis.recommendation;
     let state_repair = plan_state_repair(&recommendation.repair, &context);
 
+    let mut situation = state_repair.situation;
     let mut steps = Vec::new();
     let is_volume_full = report
         .forecast()
         .has_volume_fault(FindingId::CopyNotWritable, VolumeFault::Full);
     if is_volume_full {
+        situation = situation.on_full_volume();
         steps.push(step::free_space().only_if(condition::runs_on_this_volume()));
     }
     let cause_checks = diagnosis.causes.iter().map(step::rule_out_cause);
@@ -86,11 +87,7 @@ pub(crate) fn plan_repair(
     if !recommendation.unresolved.is_empty() {
         steps.push(step::verify_unresolved(&recommendation.unresolved));
     }
-    RepairPlan {
-        situation: state_repair.situation,
-        is_volume_full,
-        steps,
-    }
+    RepairPlan::new(situation, steps)
 }
 
 /// Returns the steps for a repair outside the members' Raft state.
@@ -154,10 +151,7 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
         }
         Repair::MatchExpected => healthy_state::plan_match_expected(context),
         Repair::CheckRunningCluster { server, leftovers } => RepairPlan::new(
-            Situation::PossibleLeftovers {
-                server: server.clone(),
-                leftovers: leftovers.clone(),
-            },
+            situation::possible_leftovers(server, leftovers),
             vec![step::check_block_production(server)],
         ),
 
@@ -172,13 +166,11 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
         }
         Repair::ReplaceBackup => host_problems::plan_new_backup(context),
         Repair::ChangeRelease { readers } => RepairPlan::new(
-            Situation::UnsupportedPayload,
+            situation::unsupported_payload(),
             vec![step::run_release(readers)],
         ),
         Repair::KeepUnsupportedStore { servers } => RepairPlan::new(
-            Situation::UnsupportedStore {
-                servers: servers.clone(),
-            },
+            situation::unsupported_store(servers),
             vec![step::keep_unsupported_store()],
         ),
 
@@ -232,13 +224,9 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
             may_be_new,
         } => {
             let situation = if *may_be_new {
-                Situation::NoLogEntries {
-                    servers: servers.clone(),
-                }
+                situation::no_log_entries(servers)
             } else {
-                Situation::MembersUnknown {
-                    servers: servers.clone(),
-                }
+                situation::members_are_unknown(servers)
             };
             RepairPlan::new(
                 situation,
@@ -300,7 +288,7 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
             leader,
             has_head,
         } => RepairPlan::new(
-            Situation::NeverCommitted,
+            situation::never_committed(),
             vec![step::regenerate(
                 servers,
                 leader,
@@ -319,9 +307,7 @@ fn plan_state_repair(repair: &Repair, context: &RepairContext<'_>) -> RepairPlan
             not_in_plan,
         } => unfinished_recovery::plan_expected_recovery(servers, not_in_plan, context),
         Repair::DiscardPlan { servers } => RepairPlan::new(
-            Situation::PlanOutdated {
-                servers: servers.clone(),
-            },
+            situation::plan_is_outdated(servers),
             vec![step::discard_plan(&context.invocation.command)],
         ),
         Repair::Recover {

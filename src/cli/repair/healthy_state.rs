@@ -3,8 +3,9 @@
 use super::directories::{handle_non_member, likely_unchecked_owner};
 use super::recovery::{propose_recovery_if_lost, recovery_steps};
 use super::rejoin::rejoin_if_disk_lost;
+use super::situation::{self, Situation};
 use super::step::{self, MoveReason, RepairStep};
-use super::{RepairContext, RepairPlan, Situation, condition};
+use super::{RepairContext, RepairPlan, condition};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::verify::{NewestEntry, Sequence, StartupForecast, UncheckedMembers};
@@ -29,12 +30,12 @@ pub(super) fn plan_without_findings(
     if context.invocation.has_clients
         && let Some(block) = newest.block
     {
-        return RepairPlan::new(Situation::ValidAndMatchesClients { block }, steps);
+        return RepairPlan::new(situation::valid_and_matches_clients(block), steps);
     }
     if steps.is_empty() {
         steps.push(step::compare_cluster_with_client().optional());
     }
-    RepairPlan::new(Situation::ValidUpTo(newest.clone()), steps)
+    RepairPlan::new(situation::valid_up_to(newest), steps)
 }
 
 /// Plans the precautions for valid state on which no server has run.
@@ -44,13 +45,10 @@ pub(super) fn plan_without_findings(
 fn plan_for_unused_state(unchecked: &UncheckedMembers, context: &RepairContext<'_>) -> RepairPlan {
     if let Some(leader) = unchecked_initial_leader(context.report.forecast()) {
         let start = step::start_unchecked_initial_leader(leader);
-        let situation = Situation::InitialLeaderNotChecked {
-            leader: leader.to_owned(),
-        };
-        return RepairPlan::new(situation, vec![start]);
+        return RepairPlan::new(situation::initial_leader_not_checked(leader), vec![start]);
     }
     let steps = rejoin_unchecked_if_lost(unchecked, &[], context);
-    RepairPlan::new(Situation::ValidAndUnused, steps)
+    RepairPlan::new(situation::valid_and_unused(), steps)
 }
 
 /// Returns the initial leader, if several servers were checked and none of them can be elected.
@@ -138,7 +136,7 @@ pub(super) fn plan_for_warnings(
         warnings.non_members,
         context,
     ));
-    RepairPlan::new(Situation::NoErrors, steps)
+    RepairPlan::new(situation::no_errors(), steps)
 }
 
 /// Plans the steps for the case that every checked server was removed from the cluster.
@@ -154,7 +152,7 @@ fn plan_for_removed_servers(retire: Vec<RepairStep>, context: &RepairContext<'_>
     let steps = context.branch_on_availability(&voters, retire, || {
         recovery_steps(&[], context.recovery_head(), context).unwrap_or_default()
     });
-    RepairPlan::new(Situation::NoErrors, steps)
+    RepairPlan::new(situation::no_errors(), steps)
 }
 
 /// Returns the steps that start the servers in an order that elects a leader with all entries.
@@ -255,16 +253,12 @@ fn single_server_situation(
     awaited_leader: Option<&str>,
     context: &RepairContext<'_>,
 ) -> Situation {
-    let id = id.to_owned();
-    if context.has_finding(&id, FindingId::NewerStateReplaced) {
-        Situation::ServerReplacedNewerState { id }
+    if context.has_finding(id, FindingId::NewerStateReplaced) {
+        situation::server_replaced_newer_state(id)
     } else if let Some(leader) = awaited_leader {
-        Situation::ServerAwaitsInitialLeader {
-            id,
-            leader: leader.to_owned(),
-        }
+        situation::server_awaits_initial_leader(id, leader)
     } else {
-        Situation::ServerValid { id }
+        situation::server_is_valid(id)
     }
 }
 
@@ -275,7 +269,7 @@ pub(super) fn plan_check_remaining_servers(
 ) -> RepairPlan {
     let mut steps = vec![step::verify_all_servers(unchecked)];
     steps.extend(propose_recovery_if_lost(unchecked, context));
-    RepairPlan::new(Situation::NoErrorsBelowQuorum, steps)
+    RepairPlan::new(situation::no_errors_below_quorum(), steps)
 }
 
 /// Plans the steps for intact state that differs from the file given to `--expect`.
@@ -285,7 +279,7 @@ pub(super) fn plan_match_expected(context: &RepairContext<'_>) -> RepairPlan {
         let recover = step::create_plan_with_expected_members(&context.recovery_inputs());
         steps.push(recover.only_if(condition::addresses_changed()));
     }
-    RepairPlan::new(Situation::DiffersFromExpected, steps)
+    RepairPlan::new(situation::differs_from_expected(), steps)
 }
 
 /// Returns the steps that free up a full volume, and those that put back replaced newer state.

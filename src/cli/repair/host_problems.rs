@@ -1,7 +1,7 @@
 //! Plans repairs for problems outside the Raft state: volumes, permissions and corrupt backups.
 
 use super::step::{self, MoveReason, RepairStep};
-use super::{RepairContext, RepairPlan, Situation, condition};
+use super::{RepairContext, RepairPlan, condition, situation};
 use crate::durable::parent;
 use crate::report::{FindingId, Severity};
 use crate::state::dir::is_backup;
@@ -13,7 +13,7 @@ pub(super) fn plan_start_fixes(
     context: &RepairContext<'_>,
 ) -> RepairPlan {
     fixes.push(context.verify_again());
-    RepairPlan::new(Situation::CannotStart, fixes)
+    RepairPlan::new(situation::cannot_start(), fixes)
 }
 
 /// Returns the steps for volumes on which op-conductor cannot write. A volume that is not known to
@@ -70,7 +70,7 @@ pub(super) fn follow_hints(kind: FindingId, context: &RepairContext<'_>) -> Vec<
 /// Plans another check of `servers` whose files could not be read, and may well be intact.
 pub(super) fn plan_unreadable_files(servers: &[String]) -> RepairPlan {
     RepairPlan::new(
-        Situation::UnreadableFiles,
+        situation::unreadable_files(),
         vec![
             step::verify_with_read_access(servers),
             step::copy_files_if_disk_failing(),
@@ -91,12 +91,7 @@ pub(super) fn plan_mount_volumes(servers: &[String], context: &RepairContext<'_>
         }
     }
     steps.push(context.verify_again());
-    RepairPlan::new(
-        Situation::NoState {
-            servers: servers.to_vec(),
-        },
-        steps,
-    )
+    RepairPlan::new(situation::no_state(servers), steps)
 }
 
 /// Plans to replace a corrupt backup. The servers that it was taken from need no repair.
@@ -108,5 +103,5 @@ pub(super) fn plan_new_backup(context: &RepairContext<'_>) -> RepairPlan {
         .flat_map(|dir| [dir.as_path(), parent(dir)])
         .find(|dir| is_backup(dir));
     let steps = vec![step::verify_backup(backup), step::create_backup()];
-    RepairPlan::new(Situation::CorruptBackup, steps)
+    RepairPlan::new(situation::corrupt_backup(), steps)
 }

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use super::host_problems::follow_hints;
 use super::membership::{remove_server, start_and_add};
 use super::recovery::recovery_steps;
+use super::situation::{self, KeptCluster};
 use super::step::{self, MoveReason, RenamedFields, RepairStep, StopReason, only_if};
-use super::{KeptCluster, RepairContext, RepairPlan, Situation, condition};
+use super::{RepairContext, RepairPlan, condition};
 use crate::raft::Server;
 use crate::report::FindingId;
 use crate::state::Node;
@@ -45,11 +46,7 @@ pub(super) fn plan_separate_clusters(
     {
         let steps = vec![step::start_with_id(&node.id), step::ignore_former_ids()];
         return RepairPlan::new(
-            Situation::ServerChangedId {
-                address,
-                id_count: clusters.len(),
-                kept,
-            },
+            situation::server_changed_id(&address, clusters.len(), &kept),
             steps,
         );
     }
@@ -61,8 +58,8 @@ pub(super) fn plan_separate_clusters(
         merge_clusters(kept_nodes, &other_nodes, context),
     ));
 
-    let clusters = clusters.iter().map(|nodes| node_ids(nodes)).collect();
-    RepairPlan::new(Situation::MixedClusters { clusters, kept }, steps)
+    let clusters: Vec<Vec<String>> = clusters.iter().map(|nodes| node_ids(nodes)).collect();
+    RepairPlan::new(situation::mixed_clusters(&clusters, &kept), steps)
 }
 
 /// Groups the `foreign` servers by their lists of members, and appends the main cluster.
@@ -243,11 +240,7 @@ pub(super) fn plan_restore_all(
         &recorded_members(others, context),
     );
     RepairPlan::new(
-        Situation::PartialRestore {
-            renamed,
-            some: some.to_vec(),
-            others: others.to_vec(),
-        },
+        situation::partial_restore(renamed, some, others),
         vec![step::restore_all(renamed), context.verify_again()],
     )
 }

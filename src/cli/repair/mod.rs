@@ -35,5 +35,5 @@ use context::RepairContext;
 pub(crate) use dispatch::{Diagnosis, plan_repair};
 pub(crate) use rejoin::plan_for_empty_directory;
 use repair_plan::RepairPlan;
-use situation::{KeptCluster, NewestLogs, Situation};
+
 pub(crate) use step::{VerifyCommand, origin_name};

@@ -8,11 +8,12 @@ use super::recovery_dry_run::{
     DryRunOutcome, PlannerResult, changed_members, dry_run_recovery, find_flags_by_dry_run,
     members_to_remove,
 };
+use super::situation::{self, NewestLogs};
 use super::step::{
     self, ApplyScope, GenerateTarget, MoveReason, PlanClients, PlanFlags, RecoveryProposal,
     RepairStep, StopReason,
 };
-use super::{NewestLogs, RepairContext, RepairPlan, Situation};
+use super::{RepairContext, RepairPlan};
 use crate::backup;
 use crate::durable::parent;
 use crate::report::FindingId;
@@ -48,17 +49,13 @@ pub(super) fn plan_quorum_recovery(
         let skip = vec![step::skip_recovery()];
         let steps = context
             .branch_on_availability(loss.unchecked, skip, || recover_or_generate(loss, context));
-        return RepairPlan::new(Situation::QuorumNotChecked { newest }, steps);
+        return RepairPlan::new(situation::quorum_not_checked(newest.as_ref()), steps);
     }
 
     let situation = if context.has_any_finding(FindingId::RecoveryPlansDiffer) {
-        Situation::MixedPlans
+        situation::mixed_plans()
     } else {
-        Situation::QuorumLost {
-            has_usable_quorum: context.report.has_local_quorum(),
-            newest,
-            can_elect_leader: context.report.forecast().election().elects_checked_server(),
-        }
+        situation::quorum_lost(context.report, newest.as_ref())
     };
     RepairPlan::new(situation, recover_or_generate(loss, context))
 }

@@ -7,7 +7,7 @@ use super::cluster_file::{LocatedClusterFile, find_cluster_file};
 use super::membership::{change_address, leader_rpc, remove_server, start_and_add};
 use super::recovery::{generate_from_client, recovery_steps};
 use super::step::{self, RepairStep, SERVER_ID_PLACEHOLDER, StopReason, only_if};
-use super::{Invocation, RepairContext, RepairPlan, Situation, condition};
+use super::{Invocation, RepairContext, RepairPlan, condition, situation};
 use crate::raft::{Configuration, Server};
 use crate::state::{StateDir, is_member_of_sibling};
 use crate::verify::Report;
@@ -49,10 +49,7 @@ pub(super) fn plan_rejoin(
         context,
     );
     RepairPlan::new(
-        Situation::QuorumIntact {
-            intact: intact.to_vec(),
-            broken: server_ids(broken),
-        },
+        situation::quorum_is_intact(intact, &server_ids(broken)),
         steps,
     )
 }
@@ -90,13 +87,9 @@ pub(super) fn plan_rejoin_with_unchecked(
 
     let servers = server_ids(broken);
     let situation = if context.has_leader() {
-        Situation::UnusableWithLeader { servers }
+        situation::unusable_with_leader(&servers)
     } else {
-        Situation::UnusableWithUncheckedPeers {
-            servers,
-            unchecked: unchecked.to_vec(),
-            intact: intact.to_vec(),
-        }
+        situation::unusable_with_unchecked_peers(&servers, unchecked, intact)
     };
     RepairPlan::new(situation, steps)
 }
@@ -268,7 +261,7 @@ pub(crate) fn plan_for_empty_directory(path: &Path) -> Option<RepairPlan> {
 
     let condition = condition::disk_lost_and_others_running(id);
     Some(RepairPlan::new(
-        Situation::EmptyDirectory,
+        situation::empty_directory(),
         only_if(&condition, steps),
     ))
 }

@@ -1,6 +1,6 @@
 //! The result of this module: a situation, and the steps that resolve it.
 
-use super::situation::{self, Situation};
+use super::situation::Situation;
 use super::step::RepairStep;
 use crate::cli::render::actions::RenderedPlan;
 
@@ -8,29 +8,22 @@ use crate::cli::render::actions::RenderedPlan;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RepairPlan {
     pub(super) situation: Situation,
-    /// Whether the checked directories are on a full volume, whatever the situation is.
-    pub(super) is_volume_full: bool,
+
     /// The steps, in the order in which they must be taken.
     pub(super) steps: Vec<RepairStep>,
 }
 
 impl RepairPlan {
     pub(super) fn new(situation: Situation, steps: Vec<RepairStep>) -> RepairPlan {
-        RepairPlan {
-            situation,
-            is_volume_full: false,
-            steps,
-        }
+        RepairPlan { situation, steps }
     }
 
     /// Converts the plan to the form that `verify` prints.
     pub(crate) fn render(self) -> RenderedPlan {
-        let mut situation = situation::describe(&self.situation);
-        if self.is_volume_full {
-            situation.insert_str(0, "The volume is full. ");
+        RenderedPlan {
+            situation: self.situation.into_text(),
+            steps: self.steps.into_iter().map(RepairStep::render).collect(),
         }
-        let steps = self.steps.into_iter().map(RepairStep::render).collect();
-        RenderedPlan { situation, steps }
     }
 }
 
@@ -40,8 +33,8 @@ mod tests {
 
     use super::*;
     use crate::cli::render::verbosity::Verbosity;
-    use crate::cli::repair::condition;
     use crate::cli::repair::step::{self, LeaderRpc, VerifyCommand, only_if};
+    use crate::cli::repair::{condition, situation};
     use crate::verify::Cause;
 
     /// Renders a plan in which each step is conditional on the loss of each of `lost_servers`.
@@ -49,7 +42,7 @@ mod tests {
         for id in lost_servers.iter().rev() {
             steps = only_if(&condition::servers_lost(&[(*id).to_owned()]), steps);
         }
-        RepairPlan::new(Situation::NoErrors, steps).render()
+        RepairPlan::new(situation::no_errors(), steps).render()
     }
 
     fn verify_again() -> RepairStep {

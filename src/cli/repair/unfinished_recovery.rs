@@ -2,7 +2,7 @@
 
 use super::recovery_dry_run::find_flags_by_dry_run;
 use super::step::{self, BeforeApply, MoveReason};
-use super::{RepairContext, RepairPlan, Situation, condition};
+use super::{RepairContext, RepairPlan, condition, situation};
 use crate::report::Severity;
 use crate::state::Node;
 
@@ -17,10 +17,7 @@ pub(super) fn plan_finish_recovery(
     let apply = step::apply_same_plan(context.writable_state_dir().as_deref(), others);
     let replace = step::replace_plan(&context.recovery_inputs(), &find_flags_by_dry_run(context));
     RepairPlan::new(
-        Situation::PartialRecovery {
-            recovered: recovered.to_vec(),
-            others: others.to_vec(),
-        },
+        situation::partial_recovery(recovered, others),
         vec![apply, replace.only_if(condition::plan_refused())],
     )
 }
@@ -57,13 +54,9 @@ pub(super) fn plan_expected_recovery(
     }
 
     let situation = if pending.is_empty() {
-        Situation::NotInPlan {
-            servers: excluded.to_vec(),
-        }
+        situation::not_in_plan(excluded)
     } else {
-        Situation::PlanNotApplied {
-            servers: pending.to_vec(),
-        }
+        situation::plan_not_applied(pending)
     };
     RepairPlan::new(situation, steps)
 }

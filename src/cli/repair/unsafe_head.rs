@@ -2,13 +2,13 @@
 
 use super::recovery::recover_healthy_servers;
 use super::step::{self, RepairStep, StopReason, only_if};
-use super::{RepairContext, RepairPlan, Situation, condition};
+use super::{RepairContext, RepairPlan, condition, situation};
 use crate::verify::{RecoveryHead, blocks_for_clients};
 
 /// Plans a recovery that gives a cluster without an unsafe head that of an execution client.
 pub(super) fn plan_missing_head(unchecked: &[String], context: &RepairContext<'_>) -> RepairPlan {
     RepairPlan::new(
-        Situation::NoUnsafeHead,
+        situation::no_unsafe_head(),
         recover_with_client_head(unchecked, context),
     )
 }
@@ -21,7 +21,7 @@ pub(super) fn plan_abandoned_head(
 ) -> RepairPlan {
     let mut steps = vec![step::leave_clients_unchanged()];
     steps.extend(recover_with_client_head(unchecked, context));
-    RepairPlan::new(Situation::ChainMovedWithoutRaft { head }, steps)
+    RepairPlan::new(situation::chain_moved_without_raft(head), steps)
 }
 
 /// Plans to bring lagging execution clients to block `head`, with a recovery as the alternative.
@@ -50,10 +50,7 @@ pub(super) fn plan_lagging_clients(
         ),
     ));
     RepairPlan::new(
-        Situation::ClientBehind {
-            head,
-            first_missing_block,
-        },
+        situation::client_is_behind(head, first_missing_block),
         steps,
     )
 }
