@@ -11,29 +11,17 @@
 //! Some steps need facts that the report lacks, so planning them reads files: `recovery_dry_run`
 //! reads the servers' state again, and `cluster_file` reads cluster.json.
 
-mod addresses;
-mod cluster_file;
 mod condition;
 mod context;
-mod directories;
-mod dispatch;
-mod healthy_state;
-mod host_problems;
-mod membership;
-mod mixed_clusters;
-mod recovery;
-mod recovery_dry_run;
-mod rejoin;
+mod planners;
 mod repair_plan;
 mod situation;
 mod step;
-mod unfinished_recovery;
-mod unsafe_head;
 
 pub(crate) use context::Invocation;
 use context::RepairContext;
-pub(crate) use dispatch::{Diagnosis, plan_repair};
-pub(crate) use rejoin::plan_for_empty_directory;
+pub(crate) use planners::{Diagnosis, plan_for_empty_directory, plan_repair};
+
 use repair_plan::RepairPlan;
 
 pub(crate) use step::{VerifyCommand, origin_name};

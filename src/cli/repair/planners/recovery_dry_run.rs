@@ -1,8 +1,8 @@
 //! Runs the recovery planner without writing anything, to find the flags that a real plan needs.
 
-use super::RepairContext;
 use super::cluster_file::find_cluster_file;
-use super::step::{MemberAddress, PlanClients, PlanFlags, PlanMembers};
+use crate::cli::repair::RepairContext;
+use crate::cli::repair::step::{MemberAddress, PlanClients, PlanFlags, PlanMembers};
 use crate::cluster::check_address;
 use crate::raft::Configuration;
 use crate::recover::{

@@ -2,8 +2,10 @@
 
 use super::host_problems::{follow_hints, plan_start_fixes};
 use super::membership::add_server;
-use super::step::{self, AddPurpose, MemberAddress, MoveReason, RepairStep, ServerDir};
-use super::{RepairContext, RepairPlan, condition, situation};
+use crate::cli::repair::step::{
+    self, AddPurpose, MemberAddress, MoveReason, RepairStep, ServerDir,
+};
+use crate::cli::repair::{RepairContext, RepairPlan, condition, situation};
 use crate::raft::{Index, Server, Term};
 use crate::report::FindingId;
 use crate::state::Node;

@@ -2,8 +2,8 @@
 
 use super::membership::change_address;
 use super::recovery::{recover_healthy_servers, recovery_steps};
-use super::step::{self, RepairStep, StopReason, only_if};
-use super::{RepairContext, RepairPlan, condition, situation};
+use crate::cli::repair::step::{self, RepairStep, StopReason, only_if};
+use crate::cli::repair::{RepairContext, RepairPlan, condition, situation};
 use crate::raft::{Index, Server};
 use crate::verify::UnreachableMember;
 

@@ -1,7 +1,7 @@
 //! Plans repairs for problems outside the Raft state: volumes, permissions and corrupt backups.
 
-use super::step::{self, MoveReason, RepairStep};
-use super::{RepairContext, RepairPlan, condition, situation};
+use crate::cli::repair::step::{self, MoveReason, RepairStep};
+use crate::cli::repair::{RepairContext, RepairPlan, condition, situation};
 use crate::durable::parent;
 use crate::report::{FindingId, Severity};
 use crate::state::dir::is_backup;

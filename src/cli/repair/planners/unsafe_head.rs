@@ -1,8 +1,8 @@
 //! Plans repairs for an unsafe head on which no leader would sequence.
 
 use super::recovery::recover_healthy_servers;
-use super::step::{self, RepairStep, StopReason, only_if};
-use super::{RepairContext, RepairPlan, condition, situation};
+use crate::cli::repair::step::{self, RepairStep, StopReason, only_if};
+use crate::cli::repair::{RepairContext, RepairPlan, condition, situation};
 use crate::verify::{RecoveryHead, blocks_for_clients};
 
 /// Plans a recovery that gives a cluster without an unsafe head that of an execution client.

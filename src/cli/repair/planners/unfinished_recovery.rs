@@ -1,8 +1,8 @@
 //! Plans the completion of a recovery whose plan has not been applied to every server.
 
 use super::recovery_dry_run::find_flags_by_dry_run;
-use super::step::{self, BeforeApply, MoveReason};
-use super::{RepairContext, RepairPlan, condition, situation};
+use crate::cli::repair::step::{self, BeforeApply, MoveReason};
+use crate::cli::repair::{RepairContext, RepairPlan, condition, situation};
 use crate::report::Severity;
 use crate::state::Node;
 

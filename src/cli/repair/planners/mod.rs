@@ -1,14 +1,26 @@
-//! The entry point, which dispatches each kind of [`Repair`] to the function that plans its steps.
+//! Arranges the steps of each kind of [`Repair`]. [`plan_repair`] is the entry point.
 
-use super::addresses::{Revert, UncommittedChange};
-use super::healthy_state::ClusterWarnings;
-use super::recovery::QuorumLoss;
-use super::rejoin::PartlyCheckedCluster;
+mod addresses;
+mod cluster_file;
+mod directories;
+mod healthy_state;
+mod host_problems;
+mod membership;
+mod mixed_clusters;
+mod recovery;
+mod recovery_dry_run;
+mod rejoin;
+mod unfinished_recovery;
+mod unsafe_head;
+
+pub(crate) use rejoin::plan_for_empty_directory;
+
+use self::addresses::{Revert, UncommittedChange};
+use self::healthy_state::ClusterWarnings;
+use self::recovery::QuorumLoss;
+use self::rejoin::PartlyCheckedCluster;
 use super::step::{self, MoveReason, RepairStep, only_if};
-use super::{
-    Invocation, RepairContext, RepairPlan, addresses, condition, directories, healthy_state,
-    host_problems, mixed_clusters, recovery, rejoin, situation, unfinished_recovery, unsafe_head,
-};
+use super::{Invocation, RepairContext, RepairPlan, condition, situation};
 use crate::report::FindingId;
 use crate::verify::{Cause, Prerequisite, Recommendation, Repair, Report, VolumeFault};
 

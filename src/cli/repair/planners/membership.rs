@@ -1,8 +1,10 @@
 //! The steps that remove and add single members, from which larger repairs are built.
 
-use super::context::{host_of, new_address};
-use super::step::{self, AddPurpose, DEFAULT_RPC_PORT, LeaderRpc, MemberAddress, RepairStep};
-use super::{RepairContext, condition};
+use crate::cli::repair::context::{host_of, new_address};
+use crate::cli::repair::step::{
+    self, AddPurpose, DEFAULT_RPC_PORT, LeaderRpc, MemberAddress, RepairStep,
+};
+use crate::cli::repair::{RepairContext, condition};
 use crate::raft::Suffrage;
 use crate::verify::UnreachableMember;
 

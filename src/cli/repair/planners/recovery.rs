@@ -8,13 +8,13 @@ use super::recovery_dry_run::{
     DryRunOutcome, PlannerResult, changed_members, dry_run_recovery, find_flags_by_dry_run,
     members_to_remove,
 };
-use super::situation::{self, NewestLogs};
-use super::step::{
+use crate::backup;
+use crate::cli::repair::situation::{self, NewestLogs};
+use crate::cli::repair::step::{
     self, ApplyScope, GenerateTarget, MoveReason, PlanClients, PlanFlags, RecoveryProposal,
     RepairStep, StopReason,
 };
-use super::{RepairContext, RepairPlan};
-use crate::backup;
+use crate::cli::repair::{RepairContext, RepairPlan};
 use crate::durable::parent;
 use crate::report::FindingId;
 use crate::state::dir::is_backup;

@@ -3,9 +3,9 @@
 use super::directories::{handle_non_member, likely_unchecked_owner};
 use super::recovery::{propose_recovery_if_lost, recovery_steps};
 use super::rejoin::rejoin_if_disk_lost;
-use super::situation::{self, Situation};
-use super::step::{self, MoveReason, RepairStep};
-use super::{RepairContext, RepairPlan, condition};
+use crate::cli::repair::situation::{self, Situation};
+use crate::cli::repair::step::{self, MoveReason, RepairStep};
+use crate::cli::repair::{RepairContext, RepairPlan, condition};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::verify::{NewestEntry, Sequence, StartupForecast, UncheckedMembers};
