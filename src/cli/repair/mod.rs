@@ -1,14 +1,14 @@
 //! Turns the advice of [`crate::verify`] into an ordered list of steps for the operator.
 //!
-//! `verify` decides which kind of repair loses the least. The planners of this module arrange the
-//! steps that carry out that repair: on which servers, in which order, and under which conditions.
-//! They change nothing, and contain neither prose nor shell syntax, which are in `situation`,
-//! `step` and `condition`.
+//! `verify` decides which kind of repair loses the least. The `planners` arrange the steps that
+//! carry out that repair: on which servers, in which order, and under which conditions. They
+//! change nothing, and contain neither prose nor shell syntax, which are in `situation`, `step` and
+//! `condition`.
 //!
 //! Start at [`plan_repair`], which returns a [`RepairPlan`]. Each `plan_*` function returns such a
 //! list of steps. A *recovery plan* is something else: the file that `recover plan` writes.
 //!
-//! Some steps need facts that the report lacks, so planning them reads files: `recovery_dry_run`
+//! Some steps need facts that the report lacks, so the planners read files: `recovery_dry_run`
 //! reads the servers' state again, and `cluster_file` reads cluster.json.
 
 mod condition;
