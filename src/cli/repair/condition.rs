@@ -10,7 +10,7 @@ pub(super) struct Condition {
     pub id: ConditionId,
     /// The fact as a clause that can follow "Only if".
     pub clause: String,
-    /// What the steps under this condition do, if they are a fallback.
+    /// A summary of the steps under this condition, if they are a fallback.
     pub fallback_summary: Option<&'static str>,
 }
 

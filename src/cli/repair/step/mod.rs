@@ -54,7 +54,7 @@ pub(crate) struct RepairStep {
 /// How a step is carried out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Means {
-    ByHand,
+    Manual,
     Command(String),
     Rpc(RpcCall),
 }
@@ -71,7 +71,7 @@ enum Starts<'a> {
 }
 
 impl RepairStep {
-    /// Creates a required step that has no condition, and that the operator carries out by hand.
+    /// Creates a required step that has neither a condition nor a command.
     fn new(action: ActionId, starts: Starts<'_>, text: impl Into<String>) -> RepairStep {
         let started_servers = match starts {
             Starts::Servers(ids) => ids.to_vec(),
@@ -80,7 +80,7 @@ impl RepairStep {
         RepairStep {
             action,
             text: text.into(),
-            means: Means::ByHand,
+            means: Means::Manual,
             started_servers,
             conditions: Vec::new(),
             is_optional: false,
@@ -124,7 +124,7 @@ impl RepairStep {
             fallback_line(&self.conditions)
         };
         let instruction = match self.means {
-            Means::ByHand => Instruction::new(self.text),
+            Means::Manual => Instruction::new(self.text),
             Means::Command(command) => Instruction::with_command(self.text, command),
             Means::Rpc(call) => Instruction::with_rpc(self.text, call),
         };

@@ -203,7 +203,7 @@ pub(crate) fn apply_same_plan(state_dir: Option<&Path>, servers: &[String]) -> R
     RepairStep::new(ActionId::ApplyRecoveryPlan, Starts::NoServer, text).command(command)
 }
 
-/// What happens to a server's directory before a plan is applied to it.
+/// The treatment of a server's directory before a plan is applied to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BeforeApply {
     KeepDirectory,
