@@ -88,7 +88,6 @@ pub mod payload;
 pub mod plan;
 pub mod raft;
 pub mod recover;
-mod remediation;
 pub mod report;
 pub mod restore;
 mod rpc;

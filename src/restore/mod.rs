@@ -9,7 +9,8 @@
 //! By default, the safety checks read only files. The checks that use the network are options:
 //! [`RestoreOptions::check_leader`] and [`RestoreOptions::execution_client`].
 //!
-//! Whether a restore may proceed is decided in `safety_checks.rs`.
+//! Whether a restore may proceed is decided in `safety_checks.rs`. If it may not,
+//! `refused_restore.rs` chooses what the operator can do instead.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
@@ -21,6 +22,7 @@ mod error;
 mod from_backup;
 mod lost_blocks;
 mod plan;
+mod refused_restore;
 mod regression;
 mod rename;
 pub(crate) mod rewrite_members;
@@ -40,6 +42,9 @@ pub use compat::{Options, Plan, PreparedPath, discard};
 pub(crate) use destination::is_replaced;
 pub use error::Error;
 pub use plan::{FileChange, NodeChange, RestorePlan};
+pub(crate) use refused_restore::{
+    RestartMethod, RestoreRemedy, choose_restart_method, choose_restore_remedy,
+};
 pub use rename::Rename;
 #[doc(hidden)]
 pub use safety_checks::GUARDS;

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::cli::failure::Message;
 use crate::cli::render::shell::plan_command;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
-use crate::remediation::{RestartMethod, RestoreRemedy};
-use crate::restore::RestorePlan;
+use crate::restore::{RestartMethod, RestorePlan, RestoreRemedy};
 use crate::text::flag_with_value;
 
 /// Returns the hint for a plan that at least one safety check refused.

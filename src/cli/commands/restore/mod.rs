@@ -29,7 +29,6 @@ use crate::cli::render::replacement_notices::{
     report_interrupted_replacement, report_moved_files, report_other_entries,
 };
 use crate::cli::render::text::name_list;
-use crate::remediation;
 use crate::restore::{
     self, BackupChoice, Error, GUARDS, LatestBackup, PreparedRestore, Rename, RestoreOptions,
     RestorePlan,
@@ -214,7 +213,7 @@ impl RestoreFlags {
         let prepared = prepare(&options)?;
         let plan = &prepared.plan;
         if let Some(reason) = prepared.client_mismatch.clone() {
-            let method = remediation::choose_restart_method(plan);
+            let method = restore::choose_restart_method(plan);
             let failure = Failure::from(Error::ClientMismatch { reason });
             return Err(failure.hint(hints::restart_hint(&method, plan)));
         }
@@ -274,7 +273,7 @@ impl RestoreFlags {
             "refused by {}: nothing was changed",
             plan.refused_by.join(", ")
         );
-        let remedy = remediation::choose_restore_remedy(prepared);
+        let remedy = restore::choose_restore_remedy(prepared);
         let hint = hints::refusal_hint(&remedy, plan, state_dir);
         Err(Failure::refused(error).hint(hint).after_printed_result())
     }

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use super::{PreparedRestore, Rename, RestorePlan};
 use crate::backup;
 use crate::durable::parent;
 use crate::report::FindingId;
-use crate::restore::{PreparedRestore, Rename, RestorePlan};
 use crate::state;
 use crate::verify::{Lead, Report, Sequence, StartupForecast, verify_all};
 
