@@ -41,14 +41,9 @@ impl Watermarks {
     /// Reads the watermarks from a server's directory. An unreadable state fails the check.
     fn read(directory: &Path) -> CheckResult<Watermarks> {
         let node = read_state(directory)?;
-        let log_index = node.log.last.map_or(0, |(index, _)| index.0);
-        let snapshot_index = node
-            .snapshots
-            .listed
-            .first()
-            .map_or(0, |snapshot| snapshot.index.0);
+        let (last_index, _) = node.last();
         Ok(Watermarks {
-            last_index: log_index.max(snapshot_index),
+            last_index: last_index.0,
             term: node.stable.current_term.map_or(0, |term| term.0),
             vote_term: node.stable.last_vote_term.map_or(0, |term| term.0),
             candidate: node.stable.last_vote_cand,

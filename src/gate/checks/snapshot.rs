@@ -99,13 +99,8 @@ impl CheckContext<'_> {
         self.move_leadership_to(sender).await?;
         self.stop_server(receiver).await?;
         let stopped = self.read_server(receiver).await?;
-        let log_index = stopped.log.last.map_or(0, |(index, _)| index.0);
-        let snapshot_index = stopped
-            .snapshots
-            .listed
-            .first()
-            .map_or(0, |newest| newest.index.0);
-        let next_index = log_index.max(snapshot_index).saturating_add(1);
+        let (last_index, _) = stopped.last();
+        let next_index = last_index.0.saturating_add(1);
 
         for _ in 1..MISSED_BLOCK_COUNT {
             self.commit_block(BlockSize::Small).await?;
