@@ -70,7 +70,8 @@ pub(super) fn verify_inputs(
 /// Runs the remaining checks on a scan, and makes the forecast. `comparison_findings` are the
 /// results of comparing the servers.
 ///
-/// Findings of the same severity are reported in the order in which they are gathered here.
+/// Findings of the same severity keep their order: permissions, the findings from reading each
+/// server, and then the checks in the order in which they run here.
 fn build_report(
     scan: ClusterScan,
     comparison_findings: Vec<Finding>,
@@ -88,9 +89,7 @@ fn build_report(
         StartupForecast::new(&cluster_nodes, scan.logs(), &cluster_findings, release);
     let winners_by_state = possible_winners(nodes, &forecast);
 
-    let mut findings = scan.permission_findings.clone();
-    findings.extend(nodes.iter().flat_map(|node| node.findings.iter().cloned()));
-    findings.extend(check_members(&members, nodes, &cluster_nodes));
+    let mut findings = check_members(&members, nodes, &cluster_nodes);
     if scan.location == StateLocation::InPlace {
         findings.extend(check_start_in_place(scan.logs(), &forecast));
     }
@@ -110,21 +109,39 @@ fn build_report(
             winners_by_state.as_deref(),
         )?);
     }
-    deduplicate(&mut findings);
+    apply_impacts(
+        &mut forecast,
+        nodes,
+        scan.permission_findings.iter().chain(&findings),
+    );
 
-    // The final forecast leaves out the servers that these findings keep from starting.
-    let obstacles = findings
-        .iter()
-        .filter(|finding| {
-            heads::is_undecodable_snapshot(finding) || database_files::is_unmappable_file(finding)
-        })
-        .map(|finding| (finding.place.node.as_slice(), finding));
-    forecast.exclude_servers(nodes, obstacles);
+    let mut all_findings = scan.permission_findings.clone();
+    all_findings.extend(nodes.iter().flat_map(|node| node.findings.iter().cloned()));
+    all_findings.extend(findings);
+    deduplicate(&mut all_findings);
 
     let histories = term_histories(scan.logs(), &cluster_nodes);
     Ok(Report::new(
-        scan.nodes, findings, forecast, histories, release,
+        scan.nodes, all_findings, forecast, histories, release,
     ))
+}
+
+/// Updates the forecast with the impact that the table of finding ids gives each of the checks'
+/// `findings`. The forecast already includes the findings from reading each of the `nodes`.
+pub(super) fn apply_impacts<'a>(
+    forecast: &mut StartupForecast,
+    nodes: &[Node],
+    findings: impl IntoIterator<Item = &'a Finding>,
+) {
+    let mut obstacles = Vec::new();
+    for finding in findings {
+        forecast.capabilities.add_finding(finding);
+        // The table cannot classify an undecodable payload, because only one in a snapshot counts.
+        if finding.is_error_that(FindingId::prevents_start) || heads::is_undecodable_snapshot(finding) {
+            obstacles.push((finding.place.node.as_slice(), finding));
+        }
+    }
+    forecast.exclude_servers(nodes, obstacles);
 }
 
 /// Returns the directories of all servers, sorted by id.

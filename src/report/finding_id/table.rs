@@ -170,7 +170,7 @@ finding_ids! {
     SalvagedState = "NODE-018", ServerDirectory, Other;
     FileUnreadable = "NODE-019", ServerDirectory, Other;
     DatabaseCopiedAsText = "NODE-020", ServerDirectory, Other;
-    FileTooLong = "NODE-021", ServerDirectory, Other;
+    FileTooLong = "NODE-021", ServerDirectory, StartFails;
     UnsupportedStore = "NODE-022", ServerDirectory, StartFails;
     NestedDirectory = "NODE-023", ServerDirectory, Imminent;
     NotARegularFile = "NODE-024", ServerDirectory, StartFails;

@@ -1,7 +1,7 @@
 //! Checks for database files that are oversized, or that were copied as text.
 
 use super::text_copies;
-use crate::report::{Finding, FindingId, Severity};
+use crate::report::{Finding, FindingId};
 use crate::state::{Node, Store, is_corruption};
 use crate::verify::node_queries::databases;
 
@@ -22,11 +22,6 @@ pub(crate) fn check(node: &Node) -> Vec<Finding> {
         }
     }
     findings
-}
-
-/// Returns whether `finding` reports a file that bbolt cannot map, so that its server cannot start.
-pub(crate) fn is_unmappable_file(finding: &Finding) -> bool {
-    finding.is(FindingId::FileTooLong) && finding.severity == Severity::Error
 }
 
 /// Reports a database that is oversized, or that is corrupt because it was treated as text.
@@ -78,6 +73,7 @@ fn check_file_len(store: &Store) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::Severity;
 
     /// Returns the severity of the finding about a 64 KiB database in a file of `file_len` bytes.
     fn severity_for_len(file_len: u64) -> Option<Severity> {

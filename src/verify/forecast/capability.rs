@@ -62,34 +62,36 @@ impl Capabilities {
         unreachable_members: &[UnreachableMember],
         findings: impl IntoIterator<Item = &'a Finding>,
     ) -> Capabilities {
-        let mut servers: BTreeMap<String, ServerFacts> = nodes
+        let servers = nodes
             .into_iter()
             .map(|node| (node.id.clone(), ServerFacts::new(node)))
             .collect();
-        for finding in findings {
-            let Some(facts) = finding
-                .place
-                .node
-                .as_ref()
-                .and_then(|id| servers.get_mut(id))
-            else {
-                continue;
-            };
-            if prevents_append(finding) {
-                facts.can_append = false;
-            }
-            if finding.is(FindingId::ConfigurationsDiffer) && facts.startup == Startup::Succeeds {
-                facts.startup = Startup::Unsafe;
-            }
-        }
         let unreachable = unreachable_members
             .iter()
             .map(|member| member.id.clone())
             .collect();
-        Capabilities {
+        let mut capabilities = Capabilities {
             servers,
             unreachable,
             unnamed_clients: Vec::new(),
+        };
+        for finding in findings {
+            capabilities.add_finding(finding);
+        }
+        capabilities
+    }
+
+    /// Records whether `finding` keeps its server from appending entries, or from voting safely.
+    pub(crate) fn add_finding(&mut self, finding: &Finding) {
+        let server_id = finding.place.node.as_ref();
+        let Some(facts) = server_id.and_then(|id| self.servers.get_mut(id)) else {
+            return;
+        };
+        if prevents_append(finding) {
+            facts.can_append = false;
+        }
+        if finding.is(FindingId::ConfigurationsDiffer) && facts.startup == Startup::Succeeds {
+            facts.startup = Startup::Unsafe;
         }
     }
 

@@ -7,8 +7,9 @@ use jiff::Timestamp;
 use super::*;
 use crate::cluster::MembersFile;
 use crate::durable::Volume;
+use crate::report::FindingId;
 use crate::state::dir::STABLE_FILE;
-use crate::verify::pipeline::deduplicate;
+use crate::verify::pipeline::{apply_impacts, deduplicate};
 use crate::verify::{Advice, HostEnvironment, User, compare_members};
 
 /// Returns a server that has appended 1,000 entries of one page each in 999 seconds. That is
@@ -156,4 +157,25 @@ fn newest_server_without_a_configuration_does_not_hide_the_members() {
     .unwrap();
     let findings = compare_members(&file, &report.nodes).unwrap();
     assert_eq!(ids_and_servers(&findings), [("NODE-009", None)]);
+}
+
+#[test]
+fn forecast_follows_the_impact_of_any_finding_of_a_check() {
+    // No check reports these ids, so only the table can make the forecast follow them.
+    let start_fails = FindingId::LogGap.code();
+    let append_fails = FindingId::KeyNotAnIndex.code();
+    for (finding, starts, fault_tolerance) in [
+        (error(start_fails, "b"), false, 0),
+        (warning(start_fails, "b"), true, 1),
+        (error(append_fails, "b"), true, 0),
+        (error(FindingId::UnusedPeersFile.code(), "b"), true, 1),
+    ] {
+        let report = report_with(used_nodes(&["a", "b", "c"]), Vec::new());
+        let mut forecast = report.forecast().clone();
+        apply_impacts(&mut forecast, &report.nodes, [&finding]);
+
+        let obstacle = &forecast.server_starts()[1].obstacle;
+        assert_eq!(obstacle.is_none(), starts, "{finding:?}");
+        assert_eq!(forecast.fault_tolerance(), fault_tolerance, "{finding:?}");
+    }
 }
