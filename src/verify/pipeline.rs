@@ -122,7 +122,11 @@ fn build_report(
 
     let histories = term_histories(scan.logs(), &cluster_nodes);
     Ok(Report::new(
-        scan.nodes, all_findings, forecast, histories, release,
+        scan.nodes,
+        all_findings,
+        forecast,
+        histories,
+        release,
     ))
 }
 
@@ -137,7 +141,9 @@ pub(super) fn apply_impacts<'a>(
     for finding in findings {
         forecast.capabilities.add_finding(finding);
         // The table cannot classify an undecodable payload, because only one in a snapshot counts.
-        if finding.is_error_that(FindingId::prevents_start) || heads::is_undecodable_snapshot(finding) {
+        if finding.is_error_that(FindingId::prevents_start)
+            || heads::is_undecodable_snapshot(finding)
+        {
             obstacles.push((finding.place.node.as_slice(), finding));
         }
     }

@@ -1,18 +1,28 @@
 //! The safety check that refuses to replace a member's state while its cluster has a leader.
 
-use std::fs;
+use std::ffi::OsString;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
+use std::{env, fs};
 
+use op_conductor_init::recover::{
+    self, ApplyOptions, Destination, HeadChoice, MemberChanges, Members, PlanOptions,
+};
+use op_conductor_init::restore::{self, RestoreOptions};
 use serde_json::{Value, json};
 
 use super::ABC;
 use super::finding_ids::{CLUSTER_HAS_LEADER, COMMITTED_ENTRIES_AT_RISK};
-use crate::common::command::command;
+use crate::backup::back_up;
+use crate::common::command::{command, format_output};
 use crate::common::http_server::{Request, Response, exchange, serve_connections};
+use crate::common::program::launcher;
 use crate::common::state::{V3_PAYLOAD_PATH, read_file_tree};
 use crate::common::temp_dir;
+
+/// The variable that makes the test binary run [`call_library`]. Its value is the argument.
+const ENABLED_OPTION_VARIABLE: &str = "LIBRARY_OPTION_UNDER_TEST";
 
 /// The state that a test shares with its mock servers.
 struct MockCluster {
@@ -83,6 +93,18 @@ struct Host<'a> {
 }
 
 impl Host<'_> {
+    /// Returns the environment variables that configure op-conductor.
+    fn conductor_variables(&self) -> [(&str, OsString); 3] {
+        [
+            ("OP_CONDUCTOR_RAFT_SERVER_ID", "a".into()),
+            (
+                "OP_CONDUCTOR_RAFT_STORAGE_DIR",
+                self.dir.join("state").into(),
+            ),
+            ("OP_CONDUCTOR_RPC_PORT", self.rpc_port.into()),
+        ]
+    }
+
     /// Runs a command line that must succeed.
     #[track_caller]
     fn run_ok(&self, line: &str) {
@@ -94,9 +116,7 @@ impl Host<'_> {
     /// its standard output followed by its standard error.
     fn run(&self, line: &str) -> (i32, String) {
         let output = command(self.dir, &line.split(' ').collect::<Vec<_>>())
-            .env("OP_CONDUCTOR_RAFT_SERVER_ID", "a")
-            .env("OP_CONDUCTOR_RAFT_STORAGE_DIR", self.dir.join("state"))
-            .env("OP_CONDUCTOR_RPC_PORT", self.rpc_port)
+            .envs(self.conductor_variables())
             .output()
             .unwrap();
         (
@@ -169,4 +189,85 @@ fn state_of_a_member_is_not_replaced_while_its_cluster_has_a_leader() {
     // Without a leader, the restore succeeds.
     mock.has_leader.store(false, Ordering::SeqCst);
     host.run_ok(restore);
+}
+
+/// The library finds the local op-conductor in the environment of its own process, so this test
+/// starts itself again for the calls.
+#[test]
+fn library_sends_no_request_unless_an_option_asks_for_it() {
+    if let Ok(enabled_option) = env::var(ENABLED_OPTION_VARIABLE) {
+        return call_library(&enabled_option);
+    }
+
+    assert_eq!(count_library_connections("none"), 0);
+    // The mocks would have seen the requests of each check.
+    for option in [
+        "restore check_leader",
+        "plan check_leader_of",
+        "apply check_leader",
+        "apply check_local_clients",
+    ] {
+        assert_ne!(count_library_connections(option), 0, "{option}");
+    }
+}
+
+/// Runs [`call_library`] on the host of server `a`, and returns the number of connections to the
+/// members and to the execution client.
+fn count_library_connections(enabled_option: &str) -> usize {
+    let temp = temp_dir();
+    let mock = MockCluster::start();
+    let (_, rpc_port) = mock.addresses[0].split_once(':').unwrap();
+    let host = Host {
+        dir: temp.path(),
+        rpc_port,
+    };
+    host.run_ok(&format!(
+        "generate --nodes {} --server-ids a,b,c --initial-leader a --unsafe-head \
+         {V3_PAYLOAD_PATH} --output-dir state",
+        mock.addresses.join(",")
+    ));
+
+    let output = launcher(env::current_exe().unwrap())
+        .arg("library_sends_no_request_unless_an_option_asks_for_it")
+        .current_dir(host.dir)
+        .envs(host.conductor_variables())
+        .env(
+            "OP_CONDUCTOR_EXECUTION_RPC",
+            format!("http://{}", mock.addresses[0]),
+        )
+        .env(ENABLED_OPTION_VARIABLE, enabled_option)
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{enabled_option}: {}",
+        format_output(&output)
+    );
+    mock.connection_count.load(Ordering::SeqCst)
+}
+
+/// Restores and then recovers `./state`, with the default options apart from `enabled_option`.
+fn call_library(enabled_option: &str) {
+    let dir = env::current_dir().unwrap();
+    let state = dir.join("state");
+    let backup = back_up(&state, &dir.join("backups"), &[]);
+
+    let mut options = RestoreOptions::new(&backup, &state);
+    options.check_leader |= enabled_option == "restore check_leader";
+    let (_, committed) = restore::prepare(&options, &()).unwrap().commit();
+    assert_eq!(committed.unwrap().is_none(), options.check_leader);
+
+    let inputs = [state.clone()];
+    let members = Members::Changed(MemberChanges::default());
+    let mut options = PlanOptions::new(&members, &HeadChoice::Base(None));
+    if enabled_option == "plan check_leader_of" {
+        options.check_leader_of = &inputs;
+    }
+    let planned = recover::plan(recover::read_inputs(&[&state]).unwrap().list, &options).unwrap();
+
+    let mut options = ApplyOptions::default();
+    options.check_leader |= enabled_option == "apply check_leader";
+    options.check_local_clients |= enabled_option == "apply check_local_clients";
+    let applied = recover::apply(&planned.file, Destination::InPlace(&state), &options);
+    assert_eq!(applied.is_err(), options.check_leader, "{applied:?}");
 }
