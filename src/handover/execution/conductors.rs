@@ -5,9 +5,9 @@ use std::time::Instant;
 
 use super::{Handover, poll_until};
 use crate::handover::initial_state::Side;
-use crate::handover::nodes::{Block, Conductor};
-use crate::handover::{Cause, Error, POLL_INTERVAL, Step};
-use crate::rpc::{NodeProgram, RpcError};
+use crate::handover::nodes::Conductor;
+use crate::handover::{Cause, Error, POLL_INTERVAL};
+use crate::rpc::RpcError;
 
 impl<'a> Handover<'a> {
     /// Returns the op-conductors of one side.
@@ -68,40 +68,6 @@ impl<'a> Handover<'a> {
             urls,
             error: Box::new(error),
         }
-    }
-
-    /// Confirms through the new cluster's leader that its op-node sequences, and otherwise rolls
-    /// back. A resumed follower would stop the new sequencer, and the leader could not replace it
-    /// if Raft lacks its blocks.
-    pub(super) fn confirm_leader_sequences(&self, last_old_block: Block) -> Result<(), Error> {
-        let Some(&leader) = self.conductors(Side::New).first() else {
-            return Ok(());
-        };
-        let is_confirmed = match leader.client().is_proxied_sequencer_active() {
-            Ok(is_active) => is_active,
-            // op-node has published a block, so a leader has committed that block.
-            Err(error) if self.initial.to.program == NodeProgram::OpNode => {
-                self.report(
-                    leader,
-                    Step::NOT_CHECKED,
-                    format!("whether the leader's op-node is the new sequencer ({error})"),
-                );
-                return Ok(());
-            }
-            Err(_) if matches!(leader.client().is_leader(), Ok(false)) => false,
-            Err(error) => return Err(Error::incomplete(&self.nodes.to, error.into())),
-        };
-        if is_confirmed {
-            return Ok(());
-        }
-        // The leader gives the same response if another process has stopped the new sequencer.
-        self.check_sequencers(Some(Side::New))?;
-        Err(self.roll_back(
-            last_old_block,
-            Cause::LeaderNotSequencing {
-                url: leader.to_string(),
-            },
-        ))
     }
 
     /// Returns whether the new sequencer's op-conductor says that it is no longer the leader.

@@ -1,8 +1,8 @@
 //! Executes a handover: pauses the op-conductors, switches the sequencer, and resumes them.
 //!
-//! [`Handover::run`] is the successful path, and `rollback` decides what happens after a failure.
-//! Both use the steps in the other files, which watch the chain, and control the op-conductors and
-//! one sequencer.
+//! [`Handover::run`] is followed by its steps, in the order in which they run. Only this file
+//! decides that a handover is rolled back, and only `rollback` decides how. The other files watch
+//! the chain, and control the op-conductors and one sequencer.
 
 mod chain_checks;
 mod conductors;
@@ -168,22 +168,6 @@ impl<'a> Handover<'a> {
         })
     }
 
-    /// Returns whether the new sequencer can still publish after the wait for health. If it does not
-    /// respond, only a further block at the old op-node shows that.
-    fn is_new_sequencer_in_charge(&self) -> bool {
-        if self.has_new_leader_stepped_down() {
-            return false;
-        }
-        if let Ok(state) = query_sequencer_state(&self.nodes.to) {
-            return state == SequencerState::Active;
-        }
-        let mut first_seen = None;
-        self.wait_for_head(&self.nodes.from, Instant::now(), |head| {
-            head.number > *first_seen.get_or_insert(head.number)
-        })
-        .is_ok()
-    }
-
     /// Reports what the preconditions could not check, and whether a rollback may be impossible.
     fn report_limits(&self, work: RemainingWork) {
         for conductor in &self.initial.conductors {
@@ -213,57 +197,6 @@ impl<'a> Handover<'a> {
             );
             self.report(to, Step::WARNING, warning);
         }
-    }
-
-    /// Fails if the op-nodes contradict `result`, whatever the preceding steps have concluded. A
-    /// gateway can deliver a call late, and a restart can stop or start a sequencer.
-    fn check_result(&self, result: &Result<SwitchPoint, Error>) -> Result<(), Error> {
-        match result {
-            Ok(_) => self.check_sequencers(Some(Side::New)),
-            Err(error) if error.has_fenced_new_sequencer() => {
-                self.check_not_stopped(Side::Old, self.query_state_or_report(Side::Old))
-            }
-            Err(error) => self.check_sequencers(error.active_side()),
-        }
-    }
-
-    /// Fails if both sequencers are active, or if that of `active_side` is stopped.
-    fn check_sequencers(&self, active_side: Option<Side>) -> Result<(), Error> {
-        let old_state = self.query_state_or_report(Side::Old);
-        let new_state = self.query_state_or_report(Side::New);
-        if old_state == SequencerState::Active && new_state == SequencerState::Active {
-            return Err(Error::Forked {
-                from: self.nodes.from.to_string(),
-                to: self.nodes.to.to_string(),
-            });
-        }
-        match active_side {
-            Some(Side::Old) => self.check_not_stopped(Side::Old, old_state),
-            Some(Side::New) => self.check_not_stopped(Side::New, new_state),
-            None => Ok(()),
-        }
-    }
-
-    fn check_not_stopped(&self, side: Side, state: SequencerState) -> Result<(), Error> {
-        match state {
-            SequencerState::Stopped => Err(Error::StoppedUnexpectedly {
-                url: self.op_node(side).to_string(),
-            }),
-            SequencerState::Active | SequencerState::Unknown => Ok(()),
-        }
-    }
-
-    /// Returns the state of a sequencer. An unknown state is reported as not checked.
-    fn query_state_or_report(&self, side: Side) -> SequencerState {
-        let node = self.op_node(side);
-        query_sequencer_state(node).unwrap_or_else(|error| {
-            self.report(
-                node,
-                Step::NOT_CHECKED,
-                format!("whether this op-node is sequencing now ({error})"),
-            );
-            SequencerState::Unknown
-        })
     }
 
     /// Pauses all op-conductors, and adds those that were not paused before to `paused`. If that
@@ -375,6 +308,107 @@ impl<'a> Handover<'a> {
             // A failed query is no evidence against the new sequencer.
             Err(WaitError::Rpc(error)) => Err(Error::incomplete(&self.nodes.to, error.into())),
         }
+    }
+
+    /// Confirms through the new cluster's leader that its op-node sequences, and otherwise rolls
+    /// back. A resumed follower would stop the new sequencer, and the leader could not replace it
+    /// if Raft lacks its blocks.
+    fn confirm_leader_sequences(&self, last_old_block: Block) -> Result<(), Error> {
+        let Some(&leader) = self.conductors(Side::New).first() else {
+            return Ok(());
+        };
+        let is_confirmed = match leader.client().is_proxied_sequencer_active() {
+            Ok(is_active) => is_active,
+            // op-node has published a block, so a leader has committed that block.
+            Err(error) if self.initial.to.program == NodeProgram::OpNode => {
+                self.report(
+                    leader,
+                    Step::NOT_CHECKED,
+                    format!("whether the leader's op-node is the new sequencer ({error})"),
+                );
+                return Ok(());
+            }
+            Err(_) if matches!(leader.client().is_leader(), Ok(false)) => false,
+            Err(error) => return Err(Error::incomplete(&self.nodes.to, error.into())),
+        };
+        if is_confirmed {
+            return Ok(());
+        }
+        // The leader gives the same response if another process has stopped the new sequencer.
+        self.check_sequencers(Some(Side::New))?;
+        Err(self.roll_back(
+            last_old_block,
+            Cause::LeaderNotSequencing {
+                url: leader.to_string(),
+            },
+        ))
+    }
+
+    /// Fails if the op-nodes contradict `result`, whatever the preceding steps have concluded. A
+    /// gateway can deliver a call late, and a restart can stop or start a sequencer.
+    fn check_result(&self, result: &Result<SwitchPoint, Error>) -> Result<(), Error> {
+        match result {
+            Ok(_) => self.check_sequencers(Some(Side::New)),
+            Err(error) if error.has_fenced_new_sequencer() => {
+                self.check_not_stopped(Side::Old, self.query_state_or_report(Side::Old))
+            }
+            Err(error) => self.check_sequencers(error.active_side()),
+        }
+    }
+
+    /// Fails if both sequencers are active, or if that of `active_side` is stopped.
+    fn check_sequencers(&self, active_side: Option<Side>) -> Result<(), Error> {
+        let old_state = self.query_state_or_report(Side::Old);
+        let new_state = self.query_state_or_report(Side::New);
+        if old_state == SequencerState::Active && new_state == SequencerState::Active {
+            return Err(Error::Forked {
+                from: self.nodes.from.to_string(),
+                to: self.nodes.to.to_string(),
+            });
+        }
+        match active_side {
+            Some(Side::Old) => self.check_not_stopped(Side::Old, old_state),
+            Some(Side::New) => self.check_not_stopped(Side::New, new_state),
+            None => Ok(()),
+        }
+    }
+
+    fn check_not_stopped(&self, side: Side, state: SequencerState) -> Result<(), Error> {
+        match state {
+            SequencerState::Stopped => Err(Error::StoppedUnexpectedly {
+                url: self.op_node(side).to_string(),
+            }),
+            SequencerState::Active | SequencerState::Unknown => Ok(()),
+        }
+    }
+
+    /// Returns the state of a sequencer. An unknown state is reported as not checked.
+    fn query_state_or_report(&self, side: Side) -> SequencerState {
+        let node = self.op_node(side);
+        query_sequencer_state(node).unwrap_or_else(|error| {
+            self.report(
+                node,
+                Step::NOT_CHECKED,
+                format!("whether this op-node is sequencing now ({error})"),
+            );
+            SequencerState::Unknown
+        })
+    }
+
+    /// Returns whether the new sequencer can still publish after the wait for health. If it does not
+    /// respond, only a further block at the old op-node shows that.
+    fn is_new_sequencer_in_charge(&self) -> bool {
+        if self.has_new_leader_stepped_down() {
+            return false;
+        }
+        if let Ok(state) = query_sequencer_state(&self.nodes.to) {
+            return state == SequencerState::Active;
+        }
+        let mut first_seen = None;
+        self.wait_for_head(&self.nodes.from, Instant::now(), |head| {
+            head.number > *first_seen.get_or_insert(head.number)
+        })
+        .is_ok()
     }
 
     fn op_node(&self, side: Side) -> &'a OpNode {

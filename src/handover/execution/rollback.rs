@@ -166,14 +166,6 @@ impl Handover<'_> {
         self.restart_old_sequencer(start_point, NewSequencer::Stopped(new_blocks), cause)
     }
 
-    /// Waits until an op-node has reached `start_point`, and returns whether it has.
-    pub(super) fn wait_for_start_point(&self, side: Side, start_point: StartPoint) -> bool {
-        poll_until(self.timeouts.takeover, || {
-            let head = self.op_node(side).client().unsafe_head();
-            head.is_ok_and(|head| start_point.admits(head))
-        })
-    }
-
     /// Stops the new sequencer, and returns the hash of its last block if that is known.
     ///
     /// Retries while the sequencer remains active, until the timeout. The error is the state in

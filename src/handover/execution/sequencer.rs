@@ -3,7 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::{Handover, ObservedBlock};
+use super::{Handover, ObservedBlock, poll_until};
 use crate::handover::initial_state::Side;
 use crate::handover::nodes::{Block, OpNode};
 use crate::handover::{Cause, POLL_INTERVAL, Timeouts};
@@ -276,6 +276,14 @@ impl Handover<'_> {
             }
             sleep(POLL_INTERVAL);
         }
+    }
+
+    /// Waits until an op-node has reached `start_point`, and returns whether it has.
+    pub(super) fn wait_for_start_point(&self, side: Side, start_point: StartPoint) -> bool {
+        poll_until(self.timeouts.takeover, || {
+            let head = self.op_node(side).client().unsafe_head();
+            head.is_ok_and(|head| start_point.admits(head))
+        })
     }
 
     /// Waits until an op-node has an unsafe head that `is_expected` accepts, and returns it.
