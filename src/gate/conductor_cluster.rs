@@ -287,7 +287,7 @@ impl ConductorCluster {
         for (id, claim) in ids.into_iter().zip(claims) {
             let is_leader = match claim {
                 Ok(is_leader) => is_leader,
-                Err(Error::Call { .. } | Error::Ended { .. }) => continue,
+                Err(error) if error.is_failed_call() => continue,
                 Err(error) => return Err(error),
             };
             if !self.logs_raft_states(id).await? {

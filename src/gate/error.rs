@@ -1,11 +1,13 @@
 //! Errors that prevent the gate from copying a state, or from starting or querying a cluster.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use testcontainers::bollard::errors::Error as DockerError;
 
 use crate::durable::IoError;
+use crate::payload::Release;
+use crate::raft::Configuration;
 use crate::state::{self, dir};
 
 /// Errors that prevent the gate from copying a state, or from starting or querying a cluster.
@@ -33,7 +35,7 @@ pub enum Error {
     #[error("{}: no directory contains a configuration, so Raft would start without members", path.display())]
     NoMembers { path: PathBuf },
     /// No leader can be elected, because only `here` of the `voters` have a directory in `path`,
-    /// which is less than the `quorum`.
+    /// which is less than the `quorum`. This crate creates it with `quorum_missing`.
     #[error("{}: found state for {here} of {voters} voters ({quorum} required), so no leader can be elected", path.display())]
     TooFew {
         path: PathBuf,
@@ -47,7 +49,8 @@ pub enum Error {
     /// No server can win an election.
     #[error("no server can win an election with this state")]
     NoWinner,
-    /// No server directory is named after a member.
+    /// No server directory is named after a member. This crate creates it with
+    /// `no_member_directory`.
     #[error("{}: no directory is named after a member ({members})", path.display())]
     NoNode { path: PathBuf, members: String },
     /// The Docker daemon is unreachable.
@@ -75,20 +78,22 @@ pub enum Error {
     #[error("{node} was not started")]
     NotStarted { node: String },
     /// A node exited because the host lacks memory, disk space or a port. `said` is the log line
-    /// that best explains the exit.
+    /// that best explains the exit. This crate creates it with `host_exhausted`.
     #[error("{node} exited because the host lacks memory, disk space or a port: {said}")]
     NoRoom { node: String, said: String },
-    /// A container has no published port because it has exited.
+    /// A container has no published port because it has exited. This crate creates it with
+    /// `exited`.
     #[error("{node} has exited")]
     Ended { node: String },
-    /// A program of the real stack does not respond. `last` is its last log line.
+    /// A program of the real stack does not respond. `last` is its last log line. This crate
+    /// creates it with `not_serving`.
     #[error("{program} did not start; last log line: {last}")]
     NoStart {
         program: String,
         last: String,
         cause: Box<Error>,
     },
-    /// The state cannot be moved to the test chain.
+    /// The state cannot be moved to the test chain. This crate creates it with `reseed_failed`.
     #[error("cannot move the state to the test chain: {cause}")]
     NotFit {
         cause: Box<dyn std::error::Error + Send + Sync>,
@@ -130,6 +135,11 @@ impl Error {
             self,
             Error::NoMembers { .. } | Error::TooFew { .. } | Error::NoNode { .. } | Error::NoWinner
         )
+    }
+
+    /// Returns whether a call to a node failed, as [`Error::Call`] and [`Error::Ended`] report.
+    pub(super) fn is_failed_call(&self) -> bool {
+        matches!(self, Error::Call { .. } | Error::Ended { .. })
     }
 
     /// Returns the user's next step, if one is known.
@@ -185,6 +195,66 @@ impl Error {
     }
 }
 
+/// Constructors for the variants whose released names do not say what has happened.
+impl Error {
+    /// Returns [`Error::TooFew`], for a state that has only `present_count` of the voters.
+    pub(super) fn quorum_missing(
+        path: &Path,
+        members: &Configuration,
+        present_count: usize,
+    ) -> Error {
+        Error::TooFew {
+            path: path.to_owned(),
+            here: present_count,
+            voters: members.voters().count(),
+            quorum: members.quorum(),
+        }
+    }
+
+    /// Returns [`Error::NoNode`], for a state in which no member has a directory.
+    pub(super) fn no_member_directory(path: &Path, members: &Configuration) -> Error {
+        let ids: Vec<&str> = members
+            .servers
+            .iter()
+            .map(|server| server.id.as_str())
+            .collect();
+        Error::NoNode {
+            path: path.to_owned(),
+            members: ids.join(", "),
+        }
+    }
+
+    /// Returns [`Error::NoRoom`], for a node that exited for lack of memory, disk space or a port.
+    pub(super) fn host_exhausted(node: &str, log_line: String) -> Error {
+        Error::NoRoom {
+            node: node.to_owned(),
+            said: log_line,
+        }
+    }
+
+    /// Returns [`Error::Ended`], for a node whose container is no longer running.
+    pub(super) fn exited(node: &str) -> Error {
+        Error::Ended {
+            node: node.to_owned(),
+        }
+    }
+
+    /// Returns [`Error::NoStart`], for a program of the real stack that does not respond after its
+    /// start.
+    pub(super) fn not_serving(program: &str, last_log_line: String, cause: Error) -> Error {
+        Error::NoStart {
+            program: program.to_owned(),
+            last: last_log_line,
+            cause: cause.into(),
+        }
+    }
+
+    /// Returns [`Error::NotFit`], for a state that cannot be moved to the test chain.
+    pub(super) fn reseed_failed(cause: Box<dyn std::error::Error + Send + Sync>) -> Error {
+        Error::NotFit { cause }
+    }
+}
+
 /// The cause of a missing image or a failed call.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -197,7 +267,7 @@ pub enum Cause {
     )]
     Pull(DockerError),
     /// The `release` cannot be built from source. `image` is upstream's image of it, and `nearest`
-    /// is the closest release that can be built.
+    /// is the closest release that can be built. This crate creates it with `not_buildable`.
     #[error(
         "{release} cannot be built from source; use its image {image}, or the closest buildable \
          release, {nearest}"
@@ -240,4 +310,15 @@ pub enum Cause {
     /// The name of the container's user cannot be resolved.
     #[error("the image's /etc/passwd does not list the user {name}; pass --user with a number")]
     UnknownUser { name: String },
+}
+
+impl Cause {
+    /// Returns [`Cause::NotServed`], for a release that is available only as an image.
+    pub(super) fn not_buildable(release: Release, upstream_image: String) -> Cause {
+        Cause::NotServed {
+            release: release.name,
+            nearest: release.test_status().stand_in().unwrap_or_default(),
+            image: upstream_image,
+        }
+    }
 }

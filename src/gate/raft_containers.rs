@@ -39,7 +39,7 @@ pub struct Campaign {
 impl Campaign {
     /// Converts an event into a campaign, if the node became a candidate or the leader.
     fn from_event(event: TimelineEvent) -> Option<Campaign> {
-        let leads = match event.what {
+        let leads = match event.kind() {
             TimelineEventKind::Leader => true,
             TimelineEventKind::Candidate => false,
             _ => return None,
@@ -348,10 +348,7 @@ impl Cluster {
 
             let is_out_of_memory = container.was_oom_killed().await?;
             if shortage.is_some() || is_out_of_memory {
-                return Err(Error::NoRoom {
-                    node: id.clone(),
-                    said: reason,
-                });
+                return Err(Error::host_exhausted(id, reason));
             }
             return Ok(Some(UnexpectedExit {
                 id: id.clone(),
@@ -367,8 +364,8 @@ impl Cluster {
             .iter()
             .rev()
             .filter(|event| event.server == id)
-            .take_while(|event| event.what != TimelineEventKind::Stopped)
-            .filter(|event| matches!(event.what, TimelineEventKind::Started { .. }))
+            .take_while(|event| *event.kind() != TimelineEventKind::Stopped)
+            .filter(|event| matches!(event.kind(), TimelineEventKind::Started { .. }))
             .count()
     }
 
@@ -458,9 +455,9 @@ impl Cluster {
         let was_leader = lock(&self.recorded_events)
             .iter()
             .rfind(|event| {
-                event.server == id && !matches!(event.what, TimelineEventKind::Committed { .. })
+                event.server == id && !matches!(event.kind(), TimelineEventKind::Committed { .. })
             })
-            .is_some_and(|event| event.what == TimelineEventKind::Leader);
+            .is_some_and(|event| *event.kind() == TimelineEventKind::Leader);
         if is_leader && !was_leader {
             self.record_event(id, TimelineEventKind::Leader);
         } else if was_leader && !is_leader {

@@ -41,9 +41,7 @@ impl StateCopy {
         } else {
             self.regenerate_with_head(leader, head)
         };
-        let reseeded = result.map_err(|cause| Error::NotFit {
-            cause: cause.into(),
-        })?;
+        let reseeded = result.map_err(|cause| Error::reseed_failed(cause.into()))?;
 
         // The new state has a directory for every member, but only the servers of the original are
         // started.

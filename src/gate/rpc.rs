@@ -123,11 +123,7 @@ impl Container {
             return Ok(());
         };
         let last_line = self.log_lines().await?.pop().unwrap_or_default().text;
-        Err(Error::NoStart {
-            program: self.host.clone(),
-            last: last_line,
-            cause: cause.into(),
-        })
+        Err(Error::not_serving(&self.host, last_line, cause))
     }
 
     /// Calls `method` once. Returns `None` if the call fails while the container is still running.

@@ -119,7 +119,7 @@ impl StateCopy {
             candidates,
             head,
             has_been_used: !report.nodes.iter().all(Node::is_freshly_generated),
-            outlook: report.outlook.clone(),
+            outlook: report.forecast().clone(),
             errors: findings_with_severity(report, Severity::Error)
                 .map(describe_finding)
                 .collect(),
@@ -133,27 +133,16 @@ impl StateCopy {
     /// Fails unless a quorum of the voters has a directory. The errors name `original_path`.
     fn ensure_quorum_is_present(&self, original_path: &Path) -> Result<(), Error> {
         if self.nodes.is_empty() {
-            let member_ids: Vec<&str> = self
-                .members
-                .servers
-                .iter()
-                .map(|server| server.id.as_str())
-                .collect();
-            return Err(Error::NoNode {
-                path: original_path.to_owned(),
-                members: member_ids.join(", "),
-            });
+            return Err(Error::no_member_directory(original_path, &self.members));
         }
 
         let present_voter_count = self.present_voter_count();
-        let quorum = self.members.quorum();
-        if present_voter_count < quorum {
-            return Err(Error::TooFew {
-                path: original_path.to_owned(),
-                here: present_voter_count,
-                voters: self.members.voters().count(),
-                quorum,
-            });
+        if present_voter_count < self.members.quorum() {
+            return Err(Error::quorum_missing(
+                original_path,
+                &self.members,
+                present_voter_count,
+            ));
         }
         Ok(())
     }
@@ -264,7 +253,7 @@ fn possible_winners(report: &verify::Report) -> Vec<String> {
     report
         .nodes
         .iter()
-        .filter(|node| node.candidacy().will)
+        .filter(|node| node.candidacy().starts_elections())
         .map(|node| node.id.clone())
         .collect()
 }

@@ -96,7 +96,7 @@ impl Target {
     /// cannot be built from source.
     pub(crate) fn required_upstream_image(&self) -> Option<String> {
         let release = self.release()?;
-        let is_buildable = release.tried.stand_in().is_none();
+        let is_buildable = release.test_status().stand_in().is_none();
         if is_buildable {
             None
         } else {
@@ -109,7 +109,7 @@ impl Target {
         let TestStatus::Built {
             with: Some(difference),
             ..
-        } = self.release()?.tried
+        } = self.release()?.test_status()
         else {
             return None;
         };

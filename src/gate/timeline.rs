@@ -12,9 +12,16 @@ pub struct TimelineEvent {
     pub time: jiff::Timestamp,
     /// The id of the server.
     pub server: String,
-    /// The kind of event, with its details.
+    /// The kind of event, with its details. This crate reads it with `kind`.
     #[serde(flatten)]
     pub what: TimelineEventKind,
+}
+
+impl TimelineEvent {
+    /// Returns the kind of event, with its details. The released name is [`TimelineEvent::what`].
+    pub(crate) fn kind(&self) -> &TimelineEventKind {
+        &self.what
+    }
 }
 
 /// The kinds of [`TimelineEvent`].
@@ -73,13 +80,13 @@ pub(super) fn longest_uptime(
 ) -> Option<u64> {
     let mut longest = None;
     for (index, start) in timeline.iter().enumerate() {
-        if !matches!(&start.what, TimelineEventKind::Started { image: started } if started == image)
+        if !matches!(start.kind(), TimelineEventKind::Started { image: started } if started == image)
         {
             continue;
         }
-        let stop = timeline[index..]
-            .iter()
-            .find(|event| event.server == start.server && event.what == TimelineEventKind::Stopped);
+        let stop = timeline[index..].iter().find(|event| {
+            event.server == start.server && *event.kind() == TimelineEventKind::Stopped
+        });
         let stop_time = stop.map_or(end, |stop| stop.time);
         let uptime = stop_time.duration_since(start.time);
         longest = longest.max(u64::try_from(uptime.as_secs()).ok());

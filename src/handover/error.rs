@@ -150,11 +150,12 @@ pub enum Error {
         expected: &'static str,
         found: &'static str,
     },
-    /// Both op-node URLs lead to the same server.
+    /// Both op-node URLs lead to the same server. This crate creates it with `same_op_node`.
     OneNode { url: String },
-    /// The op-node URLs differ, but both op-nodes are active and have the same p2p key.
+    /// The op-node URLs differ, but both op-nodes are active and have the same p2p key. This crate
+    /// creates it with `same_peer_id`.
     OnePeer { from: String, to: String },
-    /// An op-conductor is listed twice.
+    /// An op-conductor is listed twice. This crate creates it with `duplicate_conductor`.
     OneConductor { url: String },
     /// Two of the servers follow different chains.
     OtherChain { from: String, to: String },
@@ -165,7 +166,8 @@ pub enum Error {
     /// Both op-nodes use an op-conductor, and only one cluster is listed.
     BothHaveConductor,
     /// Both op-nodes use an op-conductor, only one cluster is listed, and neither op-node is
-    /// sequencing. `from` is the URL of the old op-node.
+    /// sequencing. `from` is the URL of the old op-node. This crate creates it with
+    /// `both_stopped_in_one_cluster`.
     BothWait { from: String },
     /// op-conductors are listed, but neither op-node uses one.
     NoneHasConductor,
@@ -180,23 +182,27 @@ pub enum Error {
     /// Only `given` of the listed op-conductors of a cluster are known to be voters, which is less
     /// than its `quorum`.
     NoQuorum { quorum: usize, given: usize },
-    /// The old cluster has `all` members, but only `given` of their op-conductors are listed.
+    /// The old cluster has `all` members, but only `given` of their op-conductors are listed. This
+    /// crate creates it with `members_omitted`.
     NotAll { all: usize, given: usize },
     /// An op-conductor reports its sequencer as unhealthy.
     Unhealthy { url: String },
     /// An op-conductor cannot query its execution client, so as the leader it could not start its
-    /// sequencer.
+    /// sequencer. This crate creates it with `execution_client_unreachable`.
     NoClient { cause: String },
-    /// The new op-node rejected a trial start, which has no effect.
+    /// The new op-node rejected a trial start, which has no effect. This crate creates it with
+    /// `new_node_cannot_start`.
     NoStart { url: String, cause: String },
-    /// The handover was aborted before the old sequencer, at `url`, was stopped.
+    /// The handover was aborted before the old sequencer, at `url`, was stopped. This crate creates
+    /// it with `aborted`.
     Kept { url: String, cause: Box<Cause> },
     /// Another process stopped the old sequencer during the handover.
     StoppedElsewhere { url: String },
-    /// The handover was rolled back, and the old sequencer, at `url`, is active again.
+    /// The handover was rolled back, and the old sequencer, at `url`, is active again. This crate
+    /// creates it with `rolled_back`.
     Returned { url: String, cause: Box<Cause> },
     /// The sequencer at `url` does not report its state and cannot be fenced, so `other` was not
-    /// started. It can be started manually on `block`.
+    /// started. It can be started manually on `block`. This crate creates it with `state_unknown`.
     Unclear {
         url: String,
         other: String,
@@ -204,7 +210,7 @@ pub enum Error {
         cause: Box<Cause>,
     },
     /// The new sequencer was started, but produces no blocks and cannot be stopped, because op-node
-    /// completes a block before it stops.
+    /// completes a block before it stops. This crate creates it with `cannot_stop`.
     Stuck { url: String, cause: Box<Cause> },
     /// No sequencer is active. The handover failed with `cause`, and restarting the old sequencer
     /// on `block` failed with `last`.
@@ -216,9 +222,10 @@ pub enum Error {
     },
     /// The blocks of the new sequencer, at `url`, could not be confirmed. It was left active,
     /// because it was active before the handover, or because the old op-node cannot replace it.
+    /// This crate creates it with `left_active`.
     Silent { url: String, cause: Box<Cause> },
     /// The new sequencer is active, but its op-conductors may still be paused, or those of the old
-    /// sequencer may not be.
+    /// sequencer may not be. This crate creates it with `incomplete`.
     Paused { url: String, cause: Box<Cause> },
     /// Two leaders report the same members, so their clusters cannot be distinguished.
     SameMembers { first: String, second: String },
@@ -294,22 +301,27 @@ impl From<RpcError> for Error {
 
 /// Constructors for the variants whose released names do not say what has happened.
 impl Error {
+    /// Returns [`Error::OneNode`], for two URLs that lead to one op-node.
     pub(super) fn same_op_node(url: String) -> Error {
         Error::OneNode { url }
     }
 
+    /// Returns [`Error::OnePeer`], for two active op-nodes with one p2p key.
     pub(super) fn same_peer_id(from: String, to: String) -> Error {
         Error::OnePeer { from, to }
     }
 
+    /// Returns [`Error::OneConductor`], for an op-conductor that is listed twice.
     pub(super) fn duplicate_conductor(url: String) -> Error {
         Error::OneConductor { url }
     }
 
+    /// Returns [`Error::BothWait`], for two stopped op-nodes of which only one cluster is listed.
     pub(super) fn both_stopped_in_one_cluster(from: String) -> Error {
         Error::BothWait { from }
     }
 
+    /// Returns [`Error::NotAll`], for an old cluster that is not completely listed.
     pub(super) fn members_omitted(member_count: usize, listed_count: usize) -> Error {
         Error::NotAll {
             all: member_count,
@@ -317,14 +329,17 @@ impl Error {
         }
     }
 
+    /// Returns [`Error::NoClient`], for an op-conductor that cannot query its execution client.
     pub(super) fn execution_client_unreachable(cause: String) -> Error {
         Error::NoClient { cause }
     }
 
+    /// Returns [`Error::NoStart`], for a new op-node that would not accept a start.
     pub(super) fn new_node_cannot_start(url: String, cause: String) -> Error {
         Error::NoStart { url, cause }
     }
 
+    /// Returns [`Error::Kept`], for a handover that ended before the old sequencer was stopped.
     pub(super) fn aborted(old: &OpNode, cause: Cause) -> Error {
         Error::Kept {
             url: old.to_string(),
@@ -332,6 +347,7 @@ impl Error {
         }
     }
 
+    /// Returns [`Error::Returned`], for a handover that ended by restarting the old sequencer.
     pub(super) fn rolled_back(old: &OpNode, cause: Cause) -> Error {
         Error::Returned {
             url: old.to_string(),
@@ -339,6 +355,7 @@ impl Error {
         }
     }
 
+    /// Returns [`Error::Stuck`], for a new sequencer that produces no blocks and does not stop.
     pub(super) fn cannot_stop(new: &OpNode, cause: Cause) -> Error {
         Error::Stuck {
             url: new.to_string(),
@@ -346,7 +363,7 @@ impl Error {
         }
     }
 
-    /// Returns the error for a new sequencer that is neither confirmed nor stopped.
+    /// Returns [`Error::Silent`], for a new sequencer that is neither confirmed nor stopped.
     pub(super) fn left_active(new: &OpNode, cause: Cause) -> Error {
         Error::Silent {
             url: new.to_string(),
@@ -354,8 +371,8 @@ impl Error {
         }
     }
 
-    /// Returns the error for a failure after the new sequencer has become active. Its op-conductors
-    /// may still be paused.
+    /// Returns [`Error::Paused`], for a failure after the new sequencer has become active. Its
+    /// op-conductors may still be paused.
     pub(super) fn incomplete(new: &OpNode, cause: Cause) -> Error {
         Error::Paused {
             url: new.to_string(),
@@ -363,8 +380,8 @@ impl Error {
         }
     }
 
-    /// Returns the error for a sequencer that does not report its state. The operator can start
-    /// `other` on `block`.
+    /// Returns [`Error::Unclear`], for a sequencer that does not report its state. The operator can
+    /// start `other` on `block`.
     pub(super) fn state_unknown(node: &OpNode, other: &OpNode, block: Hash, cause: Cause) -> Error {
         Error::Unclear {
             url: node.to_string(),

@@ -55,7 +55,7 @@ pub enum Error {
     /// The source server has no configuration from which the members could be taken.
     #[error("the members are unknown, because the source server has no configuration")]
     NoConfiguration,
-    /// A stored index or term is too close to 2^64.
+    /// A stored index or term is too close to 2^64. This crate creates it with `near_overflow`.
     #[error(
         "server {id} has index {index} and term {term}, which is too close to 2^64 for the \
          cluster to continue"
@@ -78,7 +78,7 @@ pub enum Error {
     #[error("{0}")]
     Members(SpecErrors),
     /// No initial leader was named, and no voter has an input. `base` is the id of the source
-    /// server.
+    /// server. This crate creates it with `initial_leader_required`.
     #[error(
         "an initial leader is required, because the source server {base:?} will not be a voter"
     )]
@@ -104,17 +104,19 @@ pub enum Error {
     /// The destination is one server's directory, but several servers are selected.
     #[error("{} is the directory of one server, but the plan has {servers} servers", path.display())]
     OneDirectory { path: PathBuf, servers: usize },
-    /// The server's state has changed since the plan was created.
+    /// The server's state has changed since the plan was created. This crate creates it with
+    /// `changed_since_plan`.
     #[error("{id}: the state in {} has changed since the plan was created (the server has run, another plan was applied, or the files are corrupt or belong to another server)", path.display())]
     RanAgain { id: String, path: PathBuf },
     /// The server `id` has no state, although the server `other` has been used since the plan was
-    /// applied.
+    /// applied. This crate creates it with `state_lost`.
     #[error(
         "server {id} has no state, but server {other} has run since the plan was applied, so {id} \
          may have lost entries that it acknowledged"
     )]
     Forgotten { id: String, other: String },
-    /// The server has state that was not an input of the plan.
+    /// The server has state that was not an input of the plan. This crate creates it with
+    /// `not_an_input`.
     #[error("{id}: {} has state that was not an input of the plan", path.display())]
     Unseen { id: String, path: PathBuf },
     /// The directory for new state already holds other state.
@@ -238,22 +240,28 @@ pub enum Difference {
 
 /// Constructors for the variants whose released names do not say what has happened.
 impl Error {
+    /// Returns [`Error::NoRoom`], for an index or term that is too close to 2^64.
     pub(super) fn near_overflow(id: String, index: Index, term: Term) -> Error {
         Error::NoRoom { id, index, term }
     }
 
+    /// Returns [`Error::NoLeader`], for a plan that cannot choose its initial leader.
     pub(super) fn initial_leader_required(source_id: String) -> Error {
         Error::NoLeader { base: source_id }
     }
 
+    /// Returns [`Error::RanAgain`], for state that differs from the input of the plan.
     pub(super) fn changed_since_plan(id: String, path: PathBuf) -> Error {
         Error::RanAgain { id, path }
     }
 
+    /// Returns [`Error::Unseen`], for state that the plan does not account for.
     pub(super) fn not_an_input(id: String, path: PathBuf) -> Error {
         Error::Unseen { id, path }
     }
 
+    /// Returns [`Error::Forgotten`], for an empty server in a cluster that has been used since the
+    /// plan.
     pub(super) fn state_lost(id: String, used_id: String) -> Error {
         Error::Forgotten { id, other: used_id }
     }

@@ -30,7 +30,7 @@ pub struct PlanFile {
     pub tool_version: String,
     /// The inputs, with the most up-to-date log first.
     pub inputs: Vec<PlannedInput>,
-    /// The source server, on whose log the plan is based.
+    /// The source server, on whose log the plan is based. This crate reads it with `source_server`.
     pub base: PlannedBase,
     /// Whether the inputs cover a quorum, so that no committed entry can be lost.
     pub coverage: Coverage,
@@ -217,7 +217,8 @@ impl PlanFile {
         ClusterSpec::from_members(&members, &self.leader, self.term).map_err(Error::Members)
     }
 
-    /// Returns the source server, on whose log the plan is based.
+    /// Returns the source server, on whose log the plan is based. The released name is
+    /// [`PlanFile::base`].
     pub(crate) fn source_server(&self) -> &PlannedBase {
         &self.base
     }

@@ -39,10 +39,11 @@ pub enum Error {
     #[error("{} is the directory of a single server, but the backup contains several servers", path.display())]
     OneDirectory { path: PathBuf },
     /// The backup is inside a directory that the restore would replace, so it would be moved away
-    /// with the old state.
+    /// with the old state. This crate creates it with `backup_would_be_replaced`.
     #[error("the backup {} is inside a directory that the restore would replace", backup.display())]
     Inside { backup: PathBuf },
-    /// After the renaming, the other members could not reach the member `id` at `address`.
+    /// After the renaming, the other members could not reach the member `id` at `address`. This
+    /// crate creates it with `unreachable_member`.
     #[error("server {id} would be unreachable at the address {address:?}: {reason}")]
     Unreached {
         id: String,
@@ -50,7 +51,7 @@ pub enum Error {
         reason: String,
     },
     /// A renaming was requested, but the members in `missing` are not restored. They would keep the
-    /// old names.
+    /// old names. This crate creates it with `partial_rename`.
     #[error("renaming requires restoring all members, but this restore does not include {}", missing.join(", "))]
     RenameAlone { missing: Vec<String> },
     /// An old id or address belongs to no member. `what` is `"id"` or `"address"`.
@@ -99,14 +100,17 @@ pub enum Error {
 
 /// Constructors for the variants whose released names do not say what has happened.
 impl Error {
+    /// Returns [`Error::Inside`], for a backup inside the directories to replace.
     pub(super) fn backup_would_be_replaced(backup: PathBuf) -> Error {
         Error::Inside { backup }
     }
 
+    /// Returns [`Error::RenameAlone`], for a renaming that does not restore all members.
     pub(super) fn partial_rename(missing: Vec<String>) -> Error {
         Error::RenameAlone { missing }
     }
 
+    /// Returns [`Error::Unreached`], for a new address that the other members cannot reach.
     pub(super) fn unreachable_member(member: &Server, reason: String) -> Error {
         Error::Unreached {
             id: member.id.clone(),

@@ -7,7 +7,7 @@ use crate::backup;
 use crate::durable::parent;
 use crate::report::FindingId;
 use crate::state;
-use crate::verify::{Lead, Report, Sequence, StartupForecast, verify_all};
+use crate::verify::{Report, verify_all};
 
 /// The next step after a safety check has refused a restore.
 #[derive(Debug)]
@@ -73,10 +73,10 @@ pub(crate) fn choose_restart_method(plan: &RestorePlan) -> RestartMethod {
 
 /// Returns whether the state has no errors, elects a leader, and lets that leader sequence.
 fn is_healthy(report: &Report) -> bool {
-    let StartupForecast { lead, sequence, .. } = &report.outlook;
-    let elects_leader = matches!(lead, Lead::One(_));
-    let can_sequence = matches!(sequence, Sequence::On { .. });
-    report.counts().errors == 0 && elects_leader && can_sequence
+    let forecast = report.forecast();
+    report.counts().errors == 0
+        && forecast.election().elects_checked_server()
+        && forecast.sequencing().produces_blocks()
 }
 
 /// Chooses a recovery from the plan's backup. If that holds a single server, the backups of the

@@ -77,22 +77,24 @@ pub struct Salvaged {
     /// The last vote that was found.
     pub vote: Option<Vote>,
     /// The corruption that was found in the databases. By itself, it does not mean that data was
-    /// lost.
+    /// lost. This crate reads it with `corruption`.
     pub damage: Vec<Finding>,
     /// The possible losses of entries, terms or votes. If any of them is an error, `nothing_lost`
-    /// is false.
+    /// is false. This crate reads it with `possible_losses`.
     pub doubts: Vec<Finding>,
     /// The interrupted replacements of earlier commands that were finished or rolled back first.
     pub recovered: Vec<Recovery>,
 }
 
 impl Salvaged {
-    /// Returns the corruption that was found in the databases.
+    /// Returns the corruption that was found in the databases. The released name is
+    /// [`Salvaged::damage`].
     pub(crate) fn corruption(&self) -> &[Finding] {
         &self.damage
     }
 
-    /// Returns the possible losses of entries, terms or votes.
+    /// Returns the possible losses of entries, terms or votes. The released name is
+    /// [`Salvaged::doubts`].
     pub(crate) fn possible_losses(&self) -> &[Finding] {
         &self.doubts
     }
@@ -100,7 +102,7 @@ impl Salvaged {
     /// Returns the mark that records this salvage in the new directory.
     fn to_mark(&self) -> SalvageMark {
         let possible_losses = self
-            .doubts
+            .possible_losses()
             .iter()
             .map(|finding| format!("{}: {}", finding.place, finding.message))
             .collect();

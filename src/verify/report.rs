@@ -27,11 +27,13 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// Ids of the servers that can win the next election. `None` unless several were checked.
     pub winners: Option<Vec<String>>,
-    /// The terms in each server's log, in the order of `nodes`.
+    /// The terms in each server's log, in the order of `nodes`. This crate reads it with
+    /// `term_histories`.
     pub courses: Vec<TermHistory>,
     /// The op-conductor release that the payloads were checked against.
     pub release: Option<Release>,
-    /// The predicted behavior of op-conductor when it starts on this state.
+    /// The predicted behavior of op-conductor when it starts on this state. This crate reads it
+    /// with `forecast`.
     pub outlook: StartupForecast,
 }
 
@@ -150,12 +152,14 @@ impl Report {
         self.add(comparison.findings);
     }
 
-    /// Returns the predicted behavior of op-conductor when it starts on this state.
+    /// Returns the predicted behavior of op-conductor when it starts on this state. The released
+    /// name is [`Report::outlook`].
     pub(crate) fn forecast(&self) -> &StartupForecast {
         &self.outlook
     }
 
-    /// Returns the terms in each server's log, in the order of `nodes`.
+    /// Returns the terms in each server's log, in the order of `nodes`. The released name is
+    /// [`Report::courses`].
     pub(crate) fn term_histories(&self) -> &[TermHistory] {
         &self.courses
     }

@@ -227,7 +227,7 @@ impl CheckContext<'_> {
             }
             match self.cluster.transfer_leadership(&leader, target).await {
                 Ok(()) => {}
-                Err(error @ (Error::Call { .. } | Error::Ended { .. })) => {
+                Err(error) if error.is_failed_call() => {
                     last_error = Some(with_sources(&error));
                 }
                 Err(error) => return Err(error.into()),

@@ -65,10 +65,10 @@ impl CheckContext<'_> {
         let timeline = self.cluster.timeline().await?;
         let stopped = timeline
             .iter()
-            .rfind(|event| event.what == TimelineEventKind::SequencingStopped);
+            .rfind(|event| *event.kind() == TimelineEventKind::SequencingStopped);
         let started = timeline
             .iter()
-            .rfind(|event| event.what == TimelineEventKind::Sequencing);
+            .rfind(|event| *event.kind() == TimelineEventKind::Sequencing);
         let (Some(stopped), Some(started)) = (stopped, started) else {
             return Ok(String::new());
         };

@@ -374,7 +374,7 @@ impl<'a> CheckContext<'a> {
 
     /// Classifies the error of an RPC call that a server should have served.
     async fn call_error(&self, error: Error) -> CheckError {
-        if !matches!(error, Error::Call { .. } | Error::Ended { .. }) {
+        if !error.is_failed_call() {
             return CheckError::Inconclusive(error);
         }
         // A crash explains more than the connection error that it causes, but the connection closes

@@ -191,9 +191,7 @@ impl Container {
         let mut ports = self.network_settings().await?.ports.unwrap_or_default();
         let bindings = ports.remove(&rpc_port_key()).flatten().unwrap_or_default();
         let Some(port) = bindings.into_iter().find_map(|binding| binding.host_port) else {
-            return Err(Error::Ended {
-                node: self.name.clone(),
-            });
+            return Err(Error::exited(&self.name));
         };
         Ok(format!("{}:{port}", daemon_host()))
     }

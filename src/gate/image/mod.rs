@@ -130,11 +130,7 @@ pub(super) fn ensure_buildable(target: &Target) -> Result<(), Error> {
     };
     Err(Error::NoImage {
         image: target.to_string(),
-        reason: Cause::NotServed {
-            release: release.name,
-            nearest: release.tried.stand_in().unwrap_or_default(),
-            image: upstream_image,
-        },
+        reason: Cause::not_buildable(release, upstream_image),
     })
 }
 

@@ -34,7 +34,8 @@ pub struct Release {
     pub store: &'static str,
     /// The payload versions that its state machine decodes.
     pub reads: &'static [Version],
-    /// Whether the release was built and tested on generated state.
+    /// Whether the release was built and tested on generated state. This crate reads it with
+    /// `test_status`.
     pub tried: TestStatus,
     /// Known bugs that affect the state of a cluster.
     pub faults: &'static [&'static str],
@@ -124,6 +125,12 @@ impl FromStr for Release {
 }
 
 impl Release {
+    /// Returns whether the release was built and tested on generated state. The released name is
+    /// [`Release::tried`].
+    pub(crate) const fn test_status(&self) -> TestStatus {
+        self.tried
+    }
+
     /// Finds a release by its name or module tag, with or without the `v`. An image reference or a
     /// Git tag is accepted too.
     ///

@@ -69,13 +69,20 @@ pub struct Node {
 /// Whether a server will start an election, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Candidacy {
-    /// Whether the server requests votes when it hears from no leader.
+    /// Whether the server requests votes when it hears from no leader. This crate reads it with
+    /// `starts_elections`.
     pub will: bool,
     /// The explanation, for display.
     pub reason: String,
 }
 
 impl Candidacy {
+    /// Returns whether the server requests votes when it hears from no leader. The released name is
+    /// [`Candidacy::will`].
+    pub(crate) fn starts_elections(&self) -> bool {
+        self.will
+    }
+
     fn ineligible(reason: String) -> Candidacy {
         Candidacy {
             will: false,

@@ -23,18 +23,21 @@ use crate::verify::vote_records::{past_leaders, stored_vote};
 #[non_exhaustive]
 pub enum Lead {
     /// The checked servers can elect a leader on their own. The list has the ids of all possible
-    /// winners, including those that would need votes from unchecked servers.
+    /// winners, including those that would need votes from unchecked servers. This crate tests for
+    /// it with `elects_checked_server`.
     One(Vec<String>),
     /// Leadership keeps changing. At the addresses of the listed members, every leader reaches
-    /// itself, receives its own heartbeat and steps down.
+    /// itself, receives its own heartbeat and steps down. This crate tests for it with
+    /// `lacks_stable_leader`.
     Turns(Vec<String>),
     /// A checked server can win, but only with the votes of servers that were not checked. The most
-    /// likely winner comes first.
+    /// likely winner comes first. This crate tests for it with `needs_unchecked_voters`.
     Votes(Vec<VotesNeeded>),
-    /// No checked server can win, but one of the listed voters, which were not checked, may.
+    /// No checked server can win, but one of the listed voters, which were not checked, may. This
+    /// crate tests for it with `unchecked_candidates`.
     Elsewhere(Vec<String>),
     /// No leader can be elected. No voter that can start has a log at least as up-to-date as the
-    /// logs of a quorum that it can reach.
+    /// logs of a quorum that it can reach. This crate tests for it with `is_impossible`.
     Nobody,
 }
 
@@ -51,27 +54,32 @@ pub struct VotesNeeded {
 }
 
 impl Lead {
-    /// Returns whether the checked servers can elect a leader on their own.
+    /// Returns whether the checked servers can elect a leader on their own. The released name is
+    /// [`Lead::One`].
     pub(crate) fn elects_checked_server(&self) -> bool {
         matches!(self, Lead::One(_))
     }
 
-    /// Returns whether a leader can be elected only with the votes of unchecked servers.
+    /// Returns whether a leader can be elected only with the votes of unchecked servers. The
+    /// released name is [`Lead::Votes`] or [`Lead::Elsewhere`].
     pub(crate) fn needs_unchecked_voters(&self) -> bool {
         matches!(self, Lead::Votes(_) | Lead::Elsewhere(_))
     }
 
-    /// Returns whether no server can win, even with the votes of unchecked servers.
+    /// Returns whether no server can win, even with the votes of unchecked servers. The released
+    /// name is [`Lead::Nobody`].
     pub(crate) fn is_impossible(&self) -> bool {
         *self == Lead::Nobody
     }
 
-    /// Returns whether no leader is elected, or every leader steps down again.
+    /// Returns whether no leader is elected, or every leader steps down again. The released name is
+    /// [`Lead::Nobody`] or [`Lead::Turns`].
     pub(crate) fn lacks_stable_leader(&self) -> bool {
         matches!(self, Lead::Nobody | Lead::Turns(_))
     }
 
-    /// Returns the unchecked voters that may win, if no checked server can.
+    /// Returns the unchecked voters that may win, if no checked server can. The released name is
+    /// [`Lead::Elsewhere`].
     pub(crate) fn unchecked_candidates(&self) -> Option<&[String]> {
         match self {
             Lead::Elsewhere(ids) => Some(ids),

@@ -11,16 +11,19 @@ use crate::verify::node_queries::usable_voters;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FaultTolerance {
-    /// How many checked voters can be lost while the others still elect a leader that can
-    /// sequence.
+    /// How many checked voters can be lost while the others still elect a leader that can sequence.
+    /// This crate reads it with `StartupForecast::fault_tolerance`.
     pub spare: usize,
-    /// The number of votes that a leader needs, including its own.
+    /// The number of votes that a leader needs, including its own. This crate reads it with
+    /// `StartupForecast::quorum`.
     pub quorum: usize,
-    /// The number of voters.
+    /// The number of voters. This crate reads it with `StartupForecast::voter_count`.
     pub voters: usize,
-    /// The id of the server that must win the first election, because no other server can.
+    /// The id of the server that must win the first election, because no other server can. This
+    /// crate reads it with `StartupForecast::required_first_leader`.
     pub first: Option<String>,
-    /// Entries that fewer than a quorum have, and that depend on one server.
+    /// Entries that fewer than a quorum have, and that depend on one server. This crate reads it
+    /// with `StartupForecast::under_replicated_entries`.
     pub only_on: Option<UnderReplicatedEntries>,
 }
 
@@ -76,12 +79,9 @@ pub(super) fn required_first_leader(
     if !is_winner_required || members.voters().count() < 2 {
         return None;
     }
-    match outcome {
-        // The winner may be a checked server or an unchecked one.
-        Lead::One(winners) | Lead::Elsewhere(winners) if winners.len() == 1 => {
-            winners.first().cloned()
-        }
-        _ => None,
+    match outcome.unchecked_candidates() {
+        Some([winner]) => Some(winner.clone()),
+        _ => outcome.sole_winner().map(str::to_owned),
     }
 }
 

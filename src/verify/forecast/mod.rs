@@ -32,19 +32,23 @@ use crate::state::Node;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StartupForecast {
-    /// Whether only one server was checked, as on its own host. The others may run elsewhere.
+    /// Whether only one server was checked, as on its own host. The others may run elsewhere. This
+    /// crate reads it with `is_single_server`.
     pub is_of_one: bool,
-    /// For each checked server, whether it can start.
+    /// For each checked server, whether it can start. This crate reads it with `server_starts`.
     pub start: Vec<ServerStart>,
-    /// The members that the other members cannot reach.
+    /// The members that the other members cannot reach. This crate reads it with
+    /// `unreachable_members`.
     pub reach: Vec<UnreachableMember>,
-    /// The outcome of the first election.
+    /// The outcome of the first election. This crate reads it with `election`.
     pub lead: Lead,
-    /// Whether the elected leader produces blocks.
+    /// Whether the elected leader produces blocks. This crate reads it with `sequencing`.
     pub sequence: Sequence,
-    /// The lowest unsafe head of the possible leaders, if their block numbers differ.
+    /// The lowest unsafe head of the possible leaders, if their block numbers differ. This crate
+    /// reads it with `lowest_head`.
     pub lowest: Option<Head>,
-    /// How many more servers can fail.
+    /// How many more servers can fail. This crate reads its fields with accessors of the forecast,
+    /// such as `fault_tolerance`.
     pub one_lost: FaultTolerance,
     /// Whether there is a finding of severity error.
     pub has_errors: bool,
@@ -163,57 +167,67 @@ impl StartupForecast {
         forecast
     }
 
-    /// Returns whether only one server was checked. The others may run on other hosts.
+    /// Returns whether only one server was checked. The others may run on other hosts. The released
+    /// name is [`StartupForecast::is_of_one`].
     pub(crate) fn is_single_server(&self) -> bool {
         self.is_of_one
     }
 
-    /// Returns the members that the other members cannot reach.
+    /// Returns the members that the other members cannot reach. The released name is
+    /// [`StartupForecast::reach`].
     pub(crate) fn unreachable_members(&self) -> &[UnreachableMember] {
         &self.reach
     }
 
-    /// Returns the outcome of the first election.
+    /// Returns the outcome of the first election. The released name is [`StartupForecast::lead`].
     pub(crate) fn election(&self) -> &Lead {
         &self.lead
     }
 
-    /// Returns for each checked server whether it can start.
+    /// Returns for each checked server whether it can start. The released name is
+    /// [`StartupForecast::start`].
     pub(crate) fn server_starts(&self) -> &[ServerStart] {
         &self.start
     }
 
-    /// Returns whether the elected leader produces blocks, and on which unsafe head.
+    /// Returns whether the elected leader produces blocks, and on which unsafe head. The released
+    /// name is [`StartupForecast::sequence`].
     pub(crate) fn sequencing(&self) -> &Sequence {
         &self.sequence
     }
 
-    /// Returns the lowest unsafe head of the possible leaders, if their block numbers differ.
+    /// Returns the lowest unsafe head of the possible leaders, if their block numbers differ. The
+    /// released name is [`StartupForecast::lowest`].
     pub(crate) fn lowest_head(&self) -> Option<Head> {
         self.lowest
     }
 
-    /// Returns the number of votes that a leader needs, including its own.
+    /// Returns the number of votes that a leader needs, including its own. The released name is
+    /// [`FaultTolerance::quorum`].
     pub(crate) fn quorum(&self) -> usize {
         self.one_lost.quorum
     }
 
-    /// Returns the number of voters, which is 0 if no configuration could be read.
+    /// Returns the number of voters, which is 0 if no configuration could be read. The released
+    /// name is [`FaultTolerance::voters`].
     pub(crate) fn voter_count(&self) -> usize {
         self.one_lost.voters
     }
 
-    /// Returns the entries that are lost if one particular server fails.
+    /// Returns the entries that are lost if one particular server fails. The released name is
+    /// [`FaultTolerance::only_on`].
     pub(crate) fn under_replicated_entries(&self) -> Option<&UnderReplicatedEntries> {
         self.one_lost.only_on.as_ref()
     }
 
     /// Returns the id of the server that must win the first election, because no other server can.
+    /// The released name is [`FaultTolerance::first`].
     pub(crate) fn required_first_leader(&self) -> Option<&str> {
         self.one_lost.first.as_deref()
     }
 
-    /// Returns how many more voters can fail while the cluster still produces blocks.
+    /// Returns how many more voters can fail while the cluster still produces blocks. The released
+    /// name is [`FaultTolerance::spare`].
     pub(crate) fn fault_tolerance(&self) -> usize {
         self.one_lost.spare
     }
@@ -301,7 +315,7 @@ impl StartupForecast {
     /// No execution client may lower the fault tolerance, and no entry may be on only one disk. If
     /// a single server was checked, returns whether that server does its part.
     pub fn is_ready(&self) -> bool {
-        let all_servers_work = self.start.iter().all(|server| {
+        let all_servers_work = self.server_starts().iter().all(|server| {
             server.obstacle.is_none() && !self.capabilities.cannot_append(&server.id)
         });
         let has_entries_on_one_disk = self.under_replicated_entries().is_some();
@@ -309,7 +323,7 @@ impl StartupForecast {
             && all_servers_work
             && !self.is_limited_by_clients()
             && self.unreachable_members().is_empty()
-            && self.sequence.produces_blocks()
+            && self.sequencing().produces_blocks()
             && !has_entries_on_one_disk
     }
 

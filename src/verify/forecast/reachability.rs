@@ -22,15 +22,17 @@ pub struct UnreachableMember {
     pub address: String,
     /// A description of the problem with the address.
     pub reason: String,
-    /// The address that was probably intended.
+    /// The address that was probably intended. This crate reads it with `intended_address`.
     pub meant: Option<String>,
     /// Whether a server that dials this address reaches itself. A leader then receives its own
-    /// heartbeat and steps down.
+    /// heartbeat and steps down. This crate reads it with `is_loopback`.
     pub is_own: bool,
     /// The id of another member that has the same address, perhaps in another spelling. The state
-    /// does not show which of the two listens there.
+    /// does not show which of the two listens there. This crate reads it with
+    /// `shares_address_with`.
     pub twin: Option<String>,
-    /// Whether the votes of the last election show that another member used this address.
+    /// Whether the votes of the last election show that another member used this address. This
+    /// crate reads it with `is_used_by_other_member`.
     pub is_taken: bool,
 }
 
@@ -42,21 +44,25 @@ impl UnreachableMember {
     }
 
     /// Returns whether a server that dials this address reaches itself, as at a loopback address.
+    /// The released name is [`UnreachableMember::is_own`].
     pub(crate) fn is_loopback(&self) -> bool {
         self.is_own
     }
 
-    /// Returns the id of another member that has the same address.
+    /// Returns the id of another member that has the same address. The released name is
+    /// [`UnreachableMember::twin`].
     pub(crate) fn shares_address_with(&self) -> Option<&String> {
         self.twin.as_ref()
     }
 
     /// Returns whether the votes of the last election show that another member used this address.
+    /// The released name is [`UnreachableMember::is_taken`].
     pub(crate) fn is_used_by_other_member(&self) -> bool {
         self.is_taken
     }
 
-    /// Returns the address that was probably intended.
+    /// Returns the address that was probably intended. The released name is
+    /// [`UnreachableMember::meant`].
     pub(crate) fn intended_address(&self) -> Option<&str> {
         self.meant.as_deref()
     }

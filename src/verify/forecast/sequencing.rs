@@ -20,6 +20,7 @@ use crate::verify::node_queries::{highest_head, most_up_to_date, unsafe_head};
 #[non_exhaustive]
 pub enum Sequence {
     /// The leader produces blocks, provided that its execution client is at `head` or its parent.
+    /// This crate tests for it with `produces_blocks`.
     On {
         /// The stored unsafe head, on which the next block is built.
         head: Head,
@@ -36,7 +37,8 @@ pub enum Sequence {
     /// will crash again at its next snapshot.
     Crashes,
     /// The chain was rolled back, but op-conductor keeps its highest block as the unsafe head. The
-    /// leader produces blocks only if its execution client has that block.
+    /// leader produces blocks only if its execution client has that block. This crate tests for it
+    /// with `is_reorged`.
     WentBack {
         /// The stored unsafe head, from before the rollback.
         head: Head,
@@ -44,7 +46,7 @@ pub enum Sequence {
         last: Head,
     },
     /// The leader reports "unsafe head mismatch", because no queried execution client of a possible
-    /// leader is at `head` or its parent.
+    /// leader is at `head` or its parent. This crate tests for it with `mismatched_clients`.
     Apart {
         /// The stored unsafe head.
         head: Head,
@@ -96,17 +98,20 @@ impl Sequence {
         }
     }
 
-    /// Returns whether the leader is expected to produce blocks on the stored unsafe head.
+    /// Returns whether the leader is expected to produce blocks on the stored unsafe head. The
+    /// released name is [`Sequence::On`].
     pub(crate) fn produces_blocks(&self) -> bool {
         matches!(self, Sequence::On { .. })
     }
 
-    /// Returns whether the chain was rolled back below the stored unsafe head.
+    /// Returns whether the chain was rolled back below the stored unsafe head. The released name is
+    /// [`Sequence::WentBack`].
     pub(crate) fn is_reorged(&self) -> bool {
         matches!(self, Sequence::WentBack { .. })
     }
 
-    /// Returns the execution clients of the possible leaders, if none matches the unsafe head.
+    /// Returns the execution clients of the possible leaders, if none matches the unsafe head. The
+    /// released name is [`Sequence::Apart`].
     pub(crate) fn mismatched_clients(&self) -> Option<&[ClientHead]> {
         match self {
             Sequence::Apart { clients, .. } => Some(clients),

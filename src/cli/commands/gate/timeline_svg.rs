@@ -167,8 +167,8 @@ impl ServerRow<'_> {
         let mut sequencing_band = None;
         for event in events {
             let seconds = self.axis.seconds_since_start(event.time);
-            let new_state = raft_state_after(&event.what);
-            if new_state.is_some() || event.what == TimelineEventKind::Stopped {
+            let new_state = raft_state_after(event.kind());
+            if new_state.is_some() || *event.kind() == TimelineEventKind::Stopped {
                 self.close_band(html, raft_band, seconds);
                 raft_band = new_state.map(|activity| Band {
                     activity,
@@ -176,12 +176,12 @@ impl ServerRow<'_> {
                 });
             }
 
-            if event.what == TimelineEventKind::Sequencing && sequencing_band.is_none() {
+            if *event.kind() == TimelineEventKind::Sequencing && sequencing_band.is_none() {
                 sequencing_band = Some(Band {
                     activity: Activity::Sequencing,
                     start_seconds: seconds,
                 });
-            } else if event.what == TimelineEventKind::SequencingStopped {
+            } else if *event.kind() == TimelineEventKind::SequencingStopped {
                 self.close_band(html, sequencing_band.take(), seconds);
             }
         }
@@ -217,7 +217,7 @@ impl ServerRow<'_> {
 
     /// Appends a symbol if the event is a start, a stop or a committed block.
     fn write_mark(&self, html: &mut String, event: &TimelineEvent) {
-        let symbol = match event.what {
+        let symbol = match event.kind() {
             TimelineEventKind::Started { .. } => "\u{25b6}",
             TimelineEventKind::Stopped => "\u{25a0}",
             TimelineEventKind::Committed { .. } => "\u{25c6}",
@@ -230,7 +230,7 @@ impl ServerRow<'_> {
              s</title></text>",
             self.axis.x(seconds),
             self.center_y - BAND_HEIGHT / 2.0 - 3.0,
-            escape(&describe_event(&event.what))
+            escape(&describe_event(event.kind()))
         );
     }
 
@@ -269,7 +269,7 @@ fn raft_state_after(event: &TimelineEventKind) -> Option<Activity> {
 
 /// Returns the image of the container that this event started.
 fn started_image(event: &TimelineEvent) -> Option<&str> {
-    match &event.what {
+    match event.kind() {
         TimelineEventKind::Started { image } => Some(image),
         _ => None,
     }
@@ -309,7 +309,7 @@ fn write_event_list(html: &mut String, start: Timestamp, events: &[TimelineEvent
             html,
             "<li>{seconds:.3} s: {} {}</li>",
             escape(&one_line(&event.server)),
-            escape(&describe_event(&event.what))
+            escape(&describe_event(event.kind()))
         );
     }
     *html += "</ol>\n</details>\n";

@@ -60,7 +60,11 @@ fn server_row(node: &Node) -> Vec<String> {
 }
 
 fn election_row(node: &Node) -> Vec<String> {
-    let starts_elections = if node.candidacy().will { "yes" } else { "no" };
+    let starts_elections = if node.candidacy().starts_elections() {
+        "yes"
+    } else {
+        "no"
+    };
     vec![
         node.id.clone(),
         starts_elections.to_owned(),

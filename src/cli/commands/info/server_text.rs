@@ -85,7 +85,11 @@ fn verbose_fields(node: &Node) -> String {
     }
 
     let candidacy = node.candidacy();
-    let ability = if candidacy.will { "can" } else { "cannot" };
+    let ability = if candidacy.starts_elections() {
+        "can"
+    } else {
+        "cannot"
+    };
     let reason = &candidacy.reason;
     text += &field(
         "Elections",

@@ -39,8 +39,8 @@ impl<'a> SalvageOutput<'a> {
             entries: &salvaged.entries,
             current_term: salvaged.current_term,
             vote: salvaged.vote.as_ref(),
-            damage: &salvaged.damage,
-            doubts: &salvaged.doubts,
+            damage: salvaged.corruption(),
+            doubts: salvaged.possible_losses(),
         }
     }
 }

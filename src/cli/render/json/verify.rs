@@ -14,8 +14,8 @@ use crate::report::Finding;
 use crate::state::Node;
 use crate::status::cluster_status::{ClusterStatus, State};
 use crate::verify::{
-    Counts, FaultTolerance, Lead, Report, Sequence, ServerStart, StartupForecast,
-    UnreachableMember, VolumeForecast, VotesNeeded,
+    Counts, Lead, Report, Sequence, ServerStart, StartupForecast, UnreachableMember,
+    VolumeForecast, VotesNeeded,
 };
 
 /// The output of `verify`.
@@ -113,7 +113,7 @@ impl CheckedRelease {
         CheckedRelease {
             release: release.name,
             reads: release.reads,
-            like: release.tried.stand_in(),
+            like: release.test_status().stand_in(),
             store: release.store,
             reads_stores: report.stores_are_read(),
         }
@@ -182,16 +182,20 @@ impl<'a> ForecastJson<'a> {
     fn new(forecast: &'a StartupForecast) -> Self {
         ForecastJson {
             good: forecast.is_good(),
-            of_one_server: forecast.is_of_one,
-            start: forecast.start.iter().map(StartupJson::new).collect(),
+            of_one_server: forecast.is_single_server(),
+            start: forecast
+                .server_starts()
+                .iter()
+                .map(StartupJson::new)
+                .collect(),
             reach: forecast
-                .reach
+                .unreachable_members()
                 .iter()
                 .map(UnreachableServerJson::new)
                 .collect(),
-            lead: ElectionJson::new(&forecast.lead),
+            lead: ElectionJson::new(forecast.election()),
             sequence: SequencingJson::new(forecast),
-            one_lost: FaultToleranceJson::new(&forecast.one_lost),
+            one_lost: FaultToleranceJson::new(forecast),
         }
     }
 }
@@ -230,7 +234,7 @@ impl<'a> UnreachableServerJson<'a> {
             id: &server.id,
             address: &server.address,
             reason: &server.reason,
-            probably_meant: server.meant.as_deref(),
+            probably_meant: server.intended_address(),
         }
     }
 }
@@ -299,7 +303,7 @@ struct SequencingJson {
 
 impl SequencingJson {
     fn new(forecast: &StartupForecast) -> Self {
-        let how = match &forecast.sequence {
+        let how = match forecast.sequencing() {
             Sequence::On { .. } => "on_block",
             Sequence::WentBack { .. } => "went_back",
             Sequence::Apart { .. } => "client_elsewhere",
@@ -309,8 +313,8 @@ impl SequencingJson {
         };
         SequencingJson {
             how,
-            block: forecast.sequence.head().map(BlockId::new),
-            lowest_block: forecast.lowest.map(BlockId::new),
+            block: forecast.sequencing().head().map(BlockId::new),
+            lowest_block: forecast.lowest_head().map(BlockId::new),
         }
     }
 }
@@ -344,20 +348,19 @@ struct FaultToleranceJson<'a> {
 }
 
 impl<'a> FaultToleranceJson<'a> {
-    fn new(tolerance: &'a FaultTolerance) -> Self {
-        let only_on = tolerance
-            .only_on
-            .as_ref()
+    fn new(forecast: &'a StartupForecast) -> Self {
+        let only_on = forecast
+            .under_replicated_entries()
             .map(|entries| UnreplicatedEntriesJson {
                 id: &entries.id,
                 first_index: entries.first,
                 last_index: entries.last,
             });
         FaultToleranceJson {
-            spare: tolerance.spare,
-            quorum: tolerance.quorum,
-            voters: tolerance.voters,
-            first_leader: tolerance.first.as_deref(),
+            spare: forecast.fault_tolerance(),
+            quorum: forecast.quorum(),
+            voters: forecast.voter_count(),
+            first_leader: forecast.required_first_leader(),
             only_on,
         }
     }
