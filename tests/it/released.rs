@@ -3,7 +3,6 @@
 
 #[path = "../released/conductor.rs"]
 mod conductor;
-mod deprecated_names;
 mod json_shape;
 #[rustfmt::skip]
 #[path = "../released/library/mod.rs"]

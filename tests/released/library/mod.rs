@@ -13,6 +13,8 @@ mod backup_0_2_0;
 mod bolt_0_1_0;
 #[path = "0.2.0/bolt.rs"]
 mod bolt_0_2_0;
+#[path = "0.5.0/deprecated_names.rs"]
+mod deprecated_names_0_5_0;
 #[path = "0.4.0/discriminants.rs"]
 mod discriminants_0_4_0;
 #[path = "0.5.0/discriminants.rs"]
@@ -55,7 +57,7 @@ mod undo_0_4_0;
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 24] = [
+pub(crate) const PROGRAMS: [(&str, Main); 25] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -77,6 +79,7 @@ pub(crate) const PROGRAMS: [(&str, Main); 24] = [
     ("0.4.0/errors.rs", errors_0_4_0::main),
     ("0.4.0/handover_status.rs", handover_status_0_4_0::main),
     ("0.4.0/undo.rs", undo_0_4_0::main),
+    ("0.5.0/deprecated_names.rs", deprecated_names_0_5_0::main),
     ("0.5.0/discriminants.rs", discriminants_0_5_0::main),
     ("0.5.0/handover.rs", handover_0_5_0::main),
     ("0.5.0/lifecycle.rs", lifecycle_0_5_0::main),
