@@ -112,10 +112,13 @@ fn adapt_shared_flag(arg: Arg) -> Arg {
             return arg.hide(true);
         }
         Some("expect") => {
-            "Compare the running membership with this file. It can be cluster.json, the config.toml of op-conductor-ops, Raft's peers.json, or a response of conductor_clusterMembership"
+            "Compare the running membership with this file. It can be cluster.json, the \
+             config.toml of op-conductor-ops, Raft's peers.json, or a response of \
+             conductor_clusterMembership"
         }
         Some("rpc-header") => {
-            "HTTP header for the given URLs and those of --members. Pass 'Name: value', or @FILE with one header per line. Repeatable"
+            "HTTP header for the given URLs and those of --members. Pass 'Name: value', or @FILE \
+             with one header per line. Repeatable"
         }
         Some("verbose") => "Also show the Raft addresses and all problems",
         Some("junit") => "Also write the result to this file, as JUnit XML",

@@ -197,7 +197,10 @@ fn is_same_cluster(left: &LocalConductor, right: &LocalConductor) -> bool {
         .iter()
         .any(|member| right.members.contains(member));
     let has_common_dir = left.process.dir.is_some() && left.process.dir == right.process.dir;
-    let is_other_chain = matches!((&left.process.chain, &right.process.chain), (Some(left), Some(right)) if left != right);
+    let is_other_chain = matches!(
+        (&left.process.chain, &right.process.chain),
+        (Some(left), Some(right)) if left != right
+    );
     if left.process.netns_id != right.process.netns_id {
         // The same names and loopback addresses can mean other servers in another namespace.
         let has_common_endpoint = left

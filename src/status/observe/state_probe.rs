@@ -162,7 +162,11 @@ fn prevents_start(finding: &Finding, id: &str) -> bool {
 /// needs its files moved, and must not be treated as if it had lost them.
 fn find_misplaced_state(dir: &Path) -> Option<String> {
     if has_state(parent(dir)).unwrap_or(false) {
-        return Some("the databases are in the storage directory, not in the subdirectory that is named after the server id".to_owned());
+        return Some(
+            "the databases are in the storage directory, not in the subdirectory that is named \
+             after the server id"
+                .to_owned(),
+        );
     }
     if has_state(&dir.join(dir.file_name()?)).unwrap_or(false) {
         return Some("the databases are nested one directory too deep".to_owned());

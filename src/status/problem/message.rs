@@ -80,7 +80,8 @@ impl fmt::Display for Problem {
             }
             Cause::ConductorStopped => write!(
                 f,
-                "op-conductor on {ids} is still running, although it has stopped serving (conductor_stop)"
+                "op-conductor on {ids} is still running, although it has stopped serving \
+                 (conductor_stop)"
             ),
             Cause::ConductorStarting => {
                 write!(f, "op-conductor on {ids} has not finished starting")
@@ -110,18 +111,21 @@ impl fmt::Display for Problem {
                 chain_block,
             } => write!(
                 f,
-                "the Raft log of {ids} has blocks up to {log_block}, but the op-nodes are at block {chain_block}"
+                "the Raft log of {ids} has blocks up to {log_block}, but the op-nodes are at block \
+                 {chain_block}"
             ),
             Cause::RaftOnOtherBranch { block, log_block } => write!(
                 f,
-                "block {block} in the Raft log of {ids}, which ends at block {log_block}, is not on the op-nodes' branch"
+                "block {block} in the Raft log of {ids}, which ends at block {log_block}, is not \
+                 on the op-nodes' branch"
             ),
             Cause::RaftBypassed {
                 log_block,
                 chain_block,
             } => write!(
                 f,
-                "blocks bypass Raft: the leader's log ends at block {log_block}, while the chain is at block {chain_block}"
+                "blocks bypass Raft: the leader's log ends at block {log_block}, while the chain \
+                 is at block {chain_block}"
             ),
             Cause::NoUnsafeHead => write!(f, "the leader's Raft log has no unsafe head"),
             Cause::LogBehindChain {
@@ -129,7 +133,8 @@ impl fmt::Display for Problem {
                 chain_block,
             } => write!(
                 f,
-                "the Raft log of {ids} ends at block {log_block}, while the chain is at block {chain_block}"
+                "the Raft log of {ids} ends at block {log_block}, while the chain is at block \
+                 {chain_block}"
             ),
             Cause::LogBehindChain {
                 log_block: None,

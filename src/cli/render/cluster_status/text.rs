@@ -389,7 +389,8 @@ fn quorum_line(quorum: Quorum, status: &ClusterStatus) -> String {
         ""
     };
     format!(
-        "Quorum: {} of {voters} ready{unchecked}, {} required. Fault tolerance: {tolerance}{caveat}\n",
+        "Quorum: {} of {voters} ready{unchecked}, {} required. Fault tolerance: \
+         {tolerance}{caveat}\n",
         quorum.ready, quorum.required
     )
 }

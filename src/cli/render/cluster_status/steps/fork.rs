@@ -86,7 +86,8 @@ fn describe_choice(observations: &Observations) -> String {
         .last_common_block
         .map_or_else(|| "the fork".to_owned(), |number| format!("block {number}"));
     let mut text = format!(
-        "Decide which branch to keep. Every other branch loses its blocks after {fork}, up to its unsafe head ({}).",
+        "Decide which branch to keep. Every other branch loses its blocks after {fork}, up to its \
+         unsafe head ({}).",
         heads.join(", ")
     );
     if !overridden.is_empty() {

@@ -13,7 +13,8 @@ use crate::text::one_line;
 const MANUAL_START: &str = "\"Start the sequencer manually\" in docs/runbooks/chain-halted.md";
 
 pub(super) fn keep_paused() -> RenderedStep {
-    let text = "Do not resume op-conductor, because a second sequencer would fork the chain. To move block production to this cluster, use `handover`";
+    let text = "Do not resume op-conductor, because a second sequencer would fork the chain. To \
+                move block production to this cluster, use `handover`";
     step(
         ActionId::KeepPaused,
         text,
@@ -23,7 +24,9 @@ pub(super) fn keep_paused() -> RenderedStep {
 
 pub(super) fn keep_override(servers: &[String]) -> RenderedStep {
     let text = format!(
-        "Keep the sequencer and any override of {}, because the chain depends on them and Raft has no leader. First bring back a quorum of the voters, and start each op-conductor with --paused so that it does not fork the chain. Then run `status` again",
+        "Keep the sequencer and any override of {}, because the chain depends on them and Raft has \
+         no leader. First bring back a quorum of the voters, and start each op-conductor with \
+         --paused so that it does not fork the chain. Then run `status` again",
         join_with_and(servers)
     );
     manual_step(ActionId::KeepOverride, &text)
@@ -31,7 +34,8 @@ pub(super) fn keep_override(servers: &[String]) -> RenderedStep {
 
 pub(super) fn check_urls(servers: &[String]) -> RenderedStep {
     let text = format!(
-        "Give `status` the URL of every server, as arguments or with --members. Check that each URL of {} leads to that server and to no other",
+        "Give `status` the URL of every server, as arguments or with --members. Check that each \
+         URL of {} leads to that server and to no other",
         join_with_and(servers)
     );
     manual_step(ActionId::CheckRunningCluster, &text)
@@ -39,7 +43,8 @@ pub(super) fn check_urls(servers: &[String]) -> RenderedStep {
 
 pub(super) fn wait_for_catch_up(leader: &str) -> RenderedStep {
     let text = format!(
-        "Wait until the latest block of {} is only a few seconds old, and then run `status` again. Do not resume op-conductor before that",
+        "Wait until the latest block of {} is only a few seconds old, and then run `status` again. \
+         Do not resume op-conductor before that",
         one_line(leader)
     );
     manual_step(ActionId::WaitForCatchUp, &text)
@@ -47,11 +52,13 @@ pub(super) fn wait_for_catch_up(leader: &str) -> RenderedStep {
 
 pub(super) fn compare_heads(unseen: &[String]) -> RenderedStep {
     let mut text = format!(
-        "Compare unsafe_l2 in optimism_syncStatus on all op-nodes, because the server with the highest block must start. Follow {MANUAL_START}"
+        "Compare unsafe_l2 in optimism_syncStatus on all op-nodes, because the server with the \
+         highest block must start. Follow {MANUAL_START}"
     );
     if !unseen.is_empty() {
         text += &format!(
-            ". The op-node of {} was not seen. Given all op-node URLs, `status --members config.toml` on this host makes the comparison and prints the command",
+            ". The op-node of {} was not seen. Given all op-node URLs, `status --members \
+             config.toml` on this host makes the comparison and prints the command",
             join_with_and(unseen)
         );
     }
@@ -65,11 +72,13 @@ pub(super) fn check_leader_log(leader: Option<&str>, status: &ClusterStatus) -> 
     );
     let text = if status.production == BlockProduction::Producing {
         format!(
-            "Run `status` again, because a server that has just started may still be catching up. If the problem remains, run it on {host}, whose log shows where Raft ends"
+            "Run `status` again, because a server that has just started may still be catching up. \
+             If the problem remains, run it on {host}, whose log shows where Raft ends"
         )
     } else {
         format!(
-            "Run `status` on {host}, because only the leader's log shows where Raft ends. If the leader keeps changing, follow {MANUAL_START}"
+            "Run `status` on {host}, because only the leader's log shows where Raft ends. If the \
+             leader keeps changing, follow {MANUAL_START}"
         )
     };
     manual_step(ActionId::VerifyOtherServers, &text)
@@ -153,7 +162,8 @@ pub(super) fn check_dependency(
     let ids = join_with_and(servers);
     if first_cause(status) == Some(&Cause::ConductorStarting) {
         let text = format!(
-            "Wait for op-conductor on {ids}. If it does not finish starting, check its op-node and its execution client"
+            "Wait for op-conductor on {ids}. If it does not finish starting, check its op-node and \
+             its execution client"
         );
         return manual_step(ActionId::WaitForStart, &text);
     }
@@ -166,10 +176,12 @@ pub(super) fn check_dependency(
             format!("Find out whether op-node or the execution client hangs on {ids}")
         }
         Dependency::OpNodeFlags => format!(
-            "Correct the flags of op-node on {ids}, which needs --conductor.enabled and --rpc.enable-admin, and no --p2p.disable. Restart it while it is not sequencing"
+            "Correct the flags of op-node on {ids}, which needs --conductor.enabled and \
+             --rpc.enable-admin, and no --p2p.disable. Restart it while it is not sequencing"
         ),
         Dependency::BlockBuilding => format!(
-            "Check the load of the execution client on {ids}, and of its block builder if it has one"
+            "Check the load of the execution client on {ids}, and of its block builder if it has \
+             one"
         ),
         Dependency::L1 => {
             "Check that L1 is producing blocks, and that op-node can reach its L1 RPC".to_owned()
@@ -182,10 +194,13 @@ pub(super) fn check_dependency(
             "Check the block signing key and the peer-to-peer connections of op-node on {ids}"
         ),
         Dependency::BlockImport => format!(
-            "Read the log of op-node on {ids}, and check its peers and the JWT secret that it shares with the execution client"
+            "Read the log of op-node on {ids}, and check its peers and the JWT secret that it \
+             shares with the execution client"
         ),
         Dependency::BlockCommit => format!(
-            "Read the log of op-node on {ids}, whose sequencer is active but completes no block. Also run `status` on every host, because full or failed disks can keep Raft from committing blocks"
+            "Read the log of op-node on {ids}, whose sequencer is active but completes no block. \
+             Also run `status` on every host, because full or failed disks can keep Raft from \
+             committing blocks"
         ),
     };
     manual_step(ActionId::CheckDependency, &text)
@@ -201,7 +216,9 @@ pub(super) fn read_conductor_log(
         Some(Cause::ServerUnhealthy) => (
             ActionId::CheckUnhealthyServer,
             format!(
-                "Read the log of op-conductor on {ids}, which names the health check that fails. The checks can include rollup-boost, its block builder, and the peers of the execution client"
+                "Read the log of op-conductor on {ids}, which names the health check that fails. \
+                 The checks can include rollup-boost, its block builder, and the peers of the \
+                 execution client"
             ),
         ),
         _ => (
@@ -217,25 +234,43 @@ pub(super) fn read_conductor_log(
 }
 
 pub(super) fn expose_op_node() -> RenderedStep {
-    let text = "Run `status` on a sequencer's host, or give it the op-node URLs with --members, or start op-conductor with --rpc.enable-proxy";
+    let text = "Run `status` on a sequencer's host, or give it the op-node URLs with --members, or \
+                start op-conductor with --rpc.enable-proxy";
     manual_step(ActionId::VerifyOtherServers, text)
 }
 
 pub(super) fn follow_runbook(runbook: Runbook) -> RenderedStep {
     let text = match runbook {
-        Runbook::ChainHalted => "Follow docs/runbooks/chain-halted.md".to_owned(),
-        Runbook::ManualStart => format!("Follow {MANUAL_START}"),
-        Runbook::ReturnToRaft => format!(
-            "Plan a short halt to return to Raft. Pause every op-conductor, restart the op-node that bypasses Raft with --conductor.enabled, clear any conductor_overrideLeader, and follow {MANUAL_START}"
+        Runbook::ChainHalted => "Follow docs/runbooks/chain-halted.md",
+        Runbook::ManualStart => &format!("Follow {MANUAL_START}"),
+        Runbook::ReturnToRaft => &format!(
+            "Plan a short halt to return to Raft. Pause every op-conductor, restart the op-node \
+             that bypasses Raft with --conductor.enabled, clear any conductor_overrideLeader, and \
+             follow {MANUAL_START}"
         ),
-        Runbook::ReplayBlocks => "Follow \"Replay blocks\" in docs/runbooks/chain-halted.md".to_owned(),
-        Runbook::ChangeMembership => "Follow \"Add a server\" or \"Remove a server\" in docs/guides/operations.md, if the membership is wrong".to_owned(),
-        Runbook::ChangeAddress => "Correct the address on the leader, which needs no halt. Call conductor_addServerAsVoter for a voter, and conductor_addServerAsNonvoter for a nonvoter. `status --verbose` shows the addresses, and `explain wrong_raft_address` has the details".to_owned(),
-        Runbook::LeaveOtherCluster => "Check that every URL belongs to this cluster. If a server has left it, stop that op-conductor, remove its --raft.bootstrap, and follow docs/runbooks/replace-server.md".to_owned(),
-        Runbook::ServerWithoutState => "Follow \"Add a server\" in docs/guides/operations.md if the server is new. If it has lost its state, follow docs/runbooks/replace-server.md or, if the cluster has no leader, docs/runbooks/disaster-recovery.md".to_owned(),
-        Runbook::DisasterRecovery => "Follow docs/runbooks/disaster-recovery.md".to_owned(),
+        Runbook::ReplayBlocks => "Follow \"Replay blocks\" in docs/runbooks/chain-halted.md",
+        Runbook::ChangeMembership => {
+            "Follow \"Add a server\" or \"Remove a server\" in docs/guides/operations.md, if the \
+             membership is wrong"
+        }
+        Runbook::ChangeAddress => {
+            "Correct the address on the leader, which needs no halt. Call \
+             conductor_addServerAsVoter for a voter, and conductor_addServerAsNonvoter for a \
+             nonvoter. `status --verbose` shows the addresses, and `explain wrong_raft_address` \
+             has the details"
+        }
+        Runbook::LeaveOtherCluster => {
+            "Check that every URL belongs to this cluster. If a server has left it, stop that \
+             op-conductor, remove its --raft.bootstrap, and follow docs/runbooks/replace-server.md"
+        }
+        Runbook::ServerWithoutState => {
+            "Follow \"Add a server\" in docs/guides/operations.md if the server is new. If it has \
+             lost its state, follow docs/runbooks/replace-server.md or, if the cluster has no \
+             leader, docs/runbooks/disaster-recovery.md"
+        }
+        Runbook::DisasterRecovery => "Follow docs/runbooks/disaster-recovery.md",
     };
-    manual_step(ActionId::FollowRunbook, &text)
+    manual_step(ActionId::FollowRunbook, text)
 }
 
 /// Returns the most likely root cause.

@@ -25,7 +25,8 @@ pub(super) fn restart(id: &str, observations: &Observations) -> RenderedStep {
     let supervisor = supervisor(id, observations);
     if *supervisor == Supervisor::KubernetesPod {
         let text = format!(
-            "Terminate the op-conductor process of {}, so that Kubernetes restarts its container. Do not delete the pod",
+            "Terminate the op-conductor process of {}, so that Kubernetes restarts its container. \
+             Do not delete the pod",
             one_line(id)
         );
         let pid = find_local(observations, id).and_then(|server| server.pid);
@@ -49,7 +50,8 @@ pub(super) fn restore_deleted_databases(id: &str, observations: &Observations) -
         Supervisor::Unknown => " Start op-conductor again afterwards.",
     };
     let text = format!(
-        "Copy the databases of {} back with this command, and do not stop op-conductor in any other way.{restart} If the command fails, resume the process with `kill -CONT`",
+        "Copy the databases of {} back with this command, and do not stop op-conductor in any \
+         other way.{restart} If the command fails, resume the process with `kill -CONT`",
         one_line(id)
     );
     step(
@@ -62,13 +64,15 @@ pub(super) fn restore_deleted_databases(id: &str, observations: &Observations) -
 pub(super) fn keep_running(id: &str, reason: KeepRunningReason) -> RenderedStep {
     let then = match reason {
         KeepRunningReason::CannotBeFrozen => {
-            "Run `status` as root on the container's host, which prints the command that copies them back. Process 1 cannot be frozen from inside its container"
+            "Run `status` as root on the container's host, which prints the command that copies \
+             them back. Process 1 cannot be frozen from inside its container"
         }
         KeepRunningReason::Unreadable => {
             "They cannot be read at the moment, so run `status` again, as root"
         }
         KeepRunningReason::SnapshotLost => {
-            "Their snapshot is lost too, so remove the server while it runs, and re-add it. Follow docs/runbooks/replace-server.md"
+            "Their snapshot is lost too, so remove the server while it runs, and re-add it. Follow \
+             docs/runbooks/replace-server.md"
         }
     };
     let text = format!(
@@ -80,7 +84,9 @@ pub(super) fn keep_running(id: &str, reason: KeepRunningReason) -> RenderedStep 
 
 pub(super) fn replace(id: &str, leader: &str) -> RenderedStep {
     let text = format!(
-        "Remove and re-add {id}, in this order: stop its op-conductor, remove the server on {} (the leader), move its directory aside, start op-conductor, and add the server. The commands are in docs/runbooks/replace-server.md",
+        "Remove and re-add {id}, in this order: stop its op-conductor, remove the server on {} \
+         (the leader), move its directory aside, start op-conductor, and add the server. The \
+         commands are in docs/runbooks/replace-server.md",
         one_line(leader),
         id = one_line(id),
     );
@@ -93,7 +99,8 @@ pub(super) fn restore_quorum(
     observations: &Observations,
 ) -> RenderedStep {
     let text = format!(
-        "Run `status` on the hosts of {}, which shows how to start them. Only if their disks are lost, stop every op-conductor and follow docs/runbooks/disaster-recovery.md",
+        "Run `status` on the hosts of {}, which shows how to start them. Only if their disks are \
+         lost, stop every op-conductor and follow docs/runbooks/disaster-recovery.md",
         join_with_and(down)
     );
     let Some(dir) = survivor.and_then(|id| state_dir(id, observations)) else {

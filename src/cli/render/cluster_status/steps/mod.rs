@@ -160,7 +160,8 @@ pub(super) fn run_as_root() -> RenderedStep {
 pub(super) fn name_a_target() -> RenderedStep {
     manual_step(
         ActionId::CheckRunningCluster,
-        "Run `status` on a sequencer's host, or give it the URL of an op-conductor. To check state files, run `op-conductor-init verify DIR`",
+        "Run `status` on a sequencer's host, or give it the URL of an op-conductor. To check state \
+         files, run `op-conductor-init verify DIR`",
     )
 }
 

@@ -59,7 +59,8 @@ pub(super) fn transfer_leadership(
     );
     // No server can start if Raft ends at another block than the op-nodes, which no query shows.
     if observations.chain.progress != ChainProgress::Advancing {
-        text += ". If the chain stays halted, do not repeat the transfer, but run `status` on the leader's host";
+        text += ". If the chain stays halted, do not repeat the transfer, but run `status` on the \
+                 leader's host";
     }
     let call = Call {
         receiver: Receiver::Conductor,
@@ -88,7 +89,9 @@ pub(super) fn start_sequencer(
 pub(super) fn stop_sequencers(servers: &[String], observations: &Observations) -> RenderedStep {
     // The call waits for a block of this sequencer, which may be unable to build one.
     let text = format!(
-        "Stop the sequencer on the op-node of {}. Afterwards, restart that op-node with --conductor.enabled, even if the call times out. That also removes any admin_overrideLeader",
+        "Stop the sequencer on the op-node of {}. Afterwards, restart that op-node with \
+         --conductor.enabled, even if the call times out. That also removes any \
+         admin_overrideLeader",
         join_with_and(servers)
     );
     let call = Call {
@@ -102,7 +105,8 @@ pub(super) fn stop_sequencers(servers: &[String], observations: &Observations) -
 
 pub(super) fn clear_override(servers: &[String], observations: &Observations) -> RenderedStep {
     let text = format!(
-        "Restart op-node on {}, because it may have an admin_overrideLeader that no query shows. Only then clear the leader override of op-conductor",
+        "Restart op-node on {}, because it may have an admin_overrideLeader that no query shows. \
+         Only then clear the leader override of op-conductor",
         join_with_and(servers)
     );
     let call = Call {
@@ -128,7 +132,8 @@ pub(super) fn replay_blocks(
         one_line(server)
     );
     if observations.leader_changes > 0 {
-        replay += ". Do it now or pause every op-conductor, because each change of leader pushes older blocks out of the log";
+        replay += ". Do it now or pause every op-conductor, because each change of leader pushes \
+                   older blocks out of the log";
     }
     match commands::replay_blocks(server, first_block, observations) {
         Some(command) => step(
@@ -155,7 +160,8 @@ fn call_step(
     }
     let params: Vec<String> = call.params.iter().map(Value::to_string).collect();
     let text = format!(
-        "{text}. The RPC call is {}({}). No command is shown, because a URL is not known, or a URL or header may be secret",
+        "{text}. The RPC call is {}({}). No command is shown, because a URL is not known, or a URL \
+         or header may be secret",
         call.method,
         params.join(", ")
     );
