@@ -5,10 +5,7 @@
 
 mod cluster_problems;
 mod log_problems;
-mod problem_list;
 mod server_problems;
-
-use problem_list::ProblemList;
 
 use super::cluster_status::{
     BlockProduction, Check, ClusterStatus, ConductorState, Membership, NotChecked, Quorum, Role,
@@ -18,7 +15,7 @@ use super::cluster_view::ClusterView;
 use super::observation::{
     Backend, Branches, ChainProgress, Identity, NoResponse, Observations, ServerObservation,
 };
-use super::problem::{Cause, FailoverImpact, Problem};
+use super::problem::{Cause, FailoverImpact, Problem, Scope};
 
 /// Returns the state of a cluster, its problems, and the conditions that could not be checked.
 pub(crate) fn classify(observations: &Observations) -> ClusterStatus {
@@ -107,6 +104,70 @@ fn is_leader_without_op_node(view: &ClusterView<'_>) -> bool {
         && view
             .voters()
             .any(|server| server.is_paused() == Some(false))
+}
+
+/// The problems that have been found so far.
+#[derive(Debug, Default)]
+struct ProblemList {
+    problems: Vec<Problem>,
+}
+
+impl ProblemList {
+    /// Records a problem of one server.
+    fn add(&mut self, cause: Cause, server: &ServerObservation) {
+        self.add_by_name(cause, server.label());
+    }
+
+    /// Records a problem of the server with this name, which may not have been observed.
+    fn add_by_name(&mut self, cause: Cause, name: &str) {
+        match self
+            .problems
+            .iter_mut()
+            .find(|problem| problem.cause == cause)
+        {
+            Some(problem) if problem.affects(name) => {}
+            Some(problem) => problem.servers.push(name.to_owned()),
+            None => self.problems.push(Problem {
+                cause,
+                servers: vec![name.to_owned()],
+            }),
+        }
+    }
+
+    /// Records a problem that concerns no particular server.
+    fn add_for_cluster(&mut self, cause: Cause) {
+        self.problems.push(Problem {
+            cause,
+            servers: Vec::new(),
+        });
+    }
+
+    /// Returns the problems, with the most likely root cause first.
+    fn into_sorted(mut self, view: &ClusterView<'_>) -> Vec<Problem> {
+        self.problems
+            .sort_by_cached_key(|problem| (relevance(view, problem), problem.cause.clone()));
+        self.problems
+    }
+}
+
+/// How well a problem explains the state of the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Relevance {
+    Cause,
+    /// The problem affects only followers, so it is not why the leader produces no blocks.
+    SideIssue,
+    Symptom,
+}
+
+fn relevance(view: &ClusterView<'_>, problem: &Problem) -> Relevance {
+    let spares_leader = view
+        .leader
+        .is_some_and(|leader| !problem.affects(leader.label()));
+    match problem.cause.scope() {
+        Scope::Server if view.is_stalled() && spares_leader => Relevance::SideIssue,
+        Scope::Server | Scope::Cluster => Relevance::Cause,
+        Scope::Symptom => Relevance::Symptom,
+    }
 }
 
 fn state(view: &ClusterView<'_>, production: BlockProduction, problems: &[Problem]) -> State {

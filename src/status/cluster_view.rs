@@ -2,12 +2,10 @@
 
 use super::cluster_status::ConductorState;
 use super::observation::{
-    Backend, Branches, ChainProgress, ConductorObservation, Identity, NoResponse, Observations,
-    PortState, ServerObservation,
+    Branches, ChainProgress, NoResponse, Observations, PortState, ServerObservation,
 };
 use super::problem::{Cause, FailoverImpact, Problem};
 use crate::host::StartupStage;
-use crate::raft::Suffrage;
 use crate::rpc::NodeProgram;
 
 /// The lag that is tolerated however short the block time is. It covers gossip, and the one-second
@@ -283,76 +281,6 @@ impl<'a> ClusterView<'a> {
             .any(|local| local.is_rpc_private);
         server.rpc.is_derived
             && (server.conductor == Err(NoResponse::Refused) || is_local_rpc_private)
-    }
-}
-
-impl ServerObservation {
-    /// Returns the name by which problems refer to this server. If its id is only assumed, that is
-    /// its address.
-    pub(super) fn label(&self) -> &str {
-        match self.identity {
-            Identity::Confirmed | Identity::Guessed => &self.id,
-            Identity::Assumed => &self.rpc.display,
-        }
-    }
-
-    /// Returns the responses of op-conductor, if there are any.
-    pub(super) fn response(&self) -> Option<&ConductorObservation> {
-        self.conductor.as_ref().ok()
-    }
-
-    /// Returns whether the membership lists this server as a voter.
-    pub(super) fn is_voter(&self) -> bool {
-        self.member
-            .as_ref()
-            .is_some_and(|member| member.suffrage == Suffrage::Voter)
-    }
-
-    /// Returns whether the responses may come from a voter, which an assumed id cannot rule out.
-    pub(super) fn may_be_voter(&self) -> bool {
-        self.is_voter() || self.identity == Identity::Assumed
-    }
-
-    /// Returns whether this server has responded as a member of another cluster. At a guessed port,
-    /// such a response shows only that the guess was wrong, unless it has the server's id.
-    pub(crate) fn is_in_other_cluster(&self) -> bool {
-        match self.conductor {
-            Err(NoResponse::OwnCluster) => true,
-            Err(NoResponse::OtherCluster) => !self.rpc.is_derived,
-            _ => false,
-        }
-    }
-
-    /// Returns whether op-conductor reports a leader override.
-    pub(super) fn has_override(&self) -> bool {
-        self.response()
-            .is_some_and(|response| response.has_override)
-    }
-
-    /// Returns the result of `conductor_paused`.
-    pub(super) fn is_paused(&self) -> Option<bool> {
-        self.response()?.is_paused
-    }
-
-    /// Returns the result of `conductor_sequencerHealthy`.
-    pub(super) fn is_healthy(&self) -> Option<bool> {
-        self.response()?.is_healthy
-    }
-
-    /// Returns the result of `admin_sequencerActive`.
-    pub(super) fn is_sequencing(&self) -> Option<bool> {
-        match &self.op_node {
-            Backend::Failed(NoResponse::NoHead {
-                is_seen_sequencing: true,
-            }) => Some(true),
-            op_node => op_node.status()?.is_sequencing,
-        }
-    }
-
-    /// Returns whether a query to the op-node or the execution client failed.
-    pub(super) fn has_failed_backend(&self) -> bool {
-        matches!(self.op_node, Backend::Failed(_))
-            || matches!(self.execution_client, Backend::Failed(_))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::problem_list::ProblemList;
+use super::ProblemList;
 use crate::cluster::unreachable_members;
 use crate::raft::Configuration;
 use crate::status::cluster_status::BlockProduction;

@@ -3,7 +3,7 @@
 //! Only the leader's log shows where Raft ends, because a follower names the leader before it has
 //! caught up.
 
-use super::problem_list::ProblemList;
+use super::ProblemList;
 use crate::status::cluster_status::BlockProduction;
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{LogObservation, LogRelation, ServerObservation};

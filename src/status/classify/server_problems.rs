@@ -1,6 +1,6 @@
 //! Finds the conditions that a single server fails.
 
-use super::problem_list::ProblemList;
+use super::ProblemList;
 use crate::host::{StartupStage, Supervisor, UnitActivity};
 use crate::status::cluster_status::{BlockProduction, ConductorState};
 use crate::status::cluster_view::ClusterView;

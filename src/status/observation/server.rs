@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::chain::BlockRef;
 use super::local::LocalServer;
-use crate::raft::Server;
+use crate::raft::{Server, Suffrage};
 use crate::rpc::NodeProgram;
 
 /// The facts about one server.
@@ -55,6 +55,74 @@ impl ServerObservation {
             execution_client: Backend::NotVisible,
             local: None,
         }
+    }
+
+    /// Returns the name by which problems refer to this server. If its id is only assumed, that is
+    /// its address.
+    pub(crate) fn label(&self) -> &str {
+        match self.identity {
+            Identity::Confirmed | Identity::Guessed => &self.id,
+            Identity::Assumed => &self.rpc.display,
+        }
+    }
+
+    /// Returns the responses of op-conductor, if there are any.
+    pub(crate) fn response(&self) -> Option<&ConductorObservation> {
+        self.conductor.as_ref().ok()
+    }
+
+    /// Returns whether the membership lists this server as a voter.
+    pub(crate) fn is_voter(&self) -> bool {
+        self.member
+            .as_ref()
+            .is_some_and(|member| member.suffrage == Suffrage::Voter)
+    }
+
+    /// Returns whether the responses may come from a voter, which an assumed id cannot rule out.
+    pub(crate) fn may_be_voter(&self) -> bool {
+        self.is_voter() || self.identity == Identity::Assumed
+    }
+
+    /// Returns whether this server has responded as a member of another cluster. At a guessed port,
+    /// such a response shows only that the guess was wrong, unless it has the server's id.
+    pub(crate) fn is_in_other_cluster(&self) -> bool {
+        match self.conductor {
+            Err(NoResponse::OwnCluster) => true,
+            Err(NoResponse::OtherCluster) => !self.rpc.is_derived,
+            _ => false,
+        }
+    }
+
+    /// Returns whether op-conductor reports a leader override.
+    pub(crate) fn has_override(&self) -> bool {
+        self.response()
+            .is_some_and(|response| response.has_override)
+    }
+
+    /// Returns the result of `conductor_paused`.
+    pub(crate) fn is_paused(&self) -> Option<bool> {
+        self.response()?.is_paused
+    }
+
+    /// Returns the result of `conductor_sequencerHealthy`.
+    pub(crate) fn is_healthy(&self) -> Option<bool> {
+        self.response()?.is_healthy
+    }
+
+    /// Returns the result of `admin_sequencerActive`.
+    pub(crate) fn is_sequencing(&self) -> Option<bool> {
+        match &self.op_node {
+            Backend::Failed(NoResponse::NoHead {
+                is_seen_sequencing: true,
+            }) => Some(true),
+            op_node => op_node.status()?.is_sequencing,
+        }
+    }
+
+    /// Returns whether a query to the op-node or the execution client failed.
+    pub(crate) fn has_failed_backend(&self) -> bool {
+        matches!(self.op_node, Backend::Failed(_))
+            || matches!(self.execution_client, Backend::Failed(_))
     }
 }
 
