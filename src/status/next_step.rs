@@ -1,17 +1,27 @@
-//! The one step that `status` recommends.
+//! Chooses the one step that `status` recommends.
+//!
+//! The problems are tried in their order, which puts the most likely root cause first.
+//! [`actions_for`] lists the candidates for each problem, and the step is the first candidate that
+//! passes the [`final_check`].
 //!
 //! A step that changes something is chosen only if its precondition was observed in this run. No
-//! step depends on an earlier one, because the operator runs `status` again after each. Steps name
-//! servers by id. Their addresses and local processes are in `Observations::all_servers`.
+//! step depends on an earlier one, because the operator runs `status` again after each.
 
-mod choice;
+mod action;
 mod final_check;
-mod sequencing;
-mod server_repair;
 
-pub(crate) use choice::choose_next_step;
+pub(crate) use action::{Action, Dependency, KeepRunningReason, PauseReason, Runbook};
+use final_check::{can_raft_commit, is_safe};
 
-use crate::payload::Hash;
+use super::cluster_status::{BlockProduction, ClusterStatus, State};
+use super::cluster_view::{ClusterView, server_ids};
+use super::observation::{
+    Backend, Branches, DeletedState, Identity, LocalServer, LogRelation, Observations, Pace,
+    ServerObservation, StateCondition,
+};
+use super::problem::{Cause, FailoverImpact, Problem, Scope};
+use crate::host::{StartupStage, Supervisor, UnitActivity};
+use crate::raft::Suffrage;
 
 /// The recommended step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,201 +32,798 @@ pub(crate) struct NextStep {
     pub needs_confirmation: bool,
 }
 
-/// An action that is recommended to the operator.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Action {
-    /// Call `conductor_pause` on these servers, all of which respond.
-    PauseConductors {
-        servers: Vec<String>,
-        reason: PauseReason,
-    },
-    /// Call `conductor_resume` on these servers, all of which respond.
-    ResumeConductors { servers: Vec<String> },
-    /// Call `conductor_transferLeaderToServer` on `leader`. Both servers respond.
-    TransferLeadership {
-        leader: String,
-        target: String,
-        target_address: String,
-    },
-    /// Call `admin_startSequencer` with `hash` on the leader's op-node, which was queried directly.
-    StartSequencer { server: String, hash: Hash },
-    /// Call `admin_stopSequencer` on the op-nodes of these servers, none of which is the leader.
-    /// op-conductor does not forward this call, so an op-node's address may be unknown.
-    StopSequencers { servers: Vec<String> },
-    /// Like `StopSequencers`, but these servers may be on another branch than the leader. The
-    /// operator must decide to discard it.
-    AbandonOtherBranches {
-        servers: Vec<String>,
-        leader: String,
-    },
-    /// Like `StartSequencer`, but Raft has another branch, which ends at `log_block`. The operator
-    /// must decide to discard it.
-    AbandonRaftBranch {
-        server: String,
-        hash: Hash,
-        log_block: u64,
-    },
-    /// Restart the op-nodes of these servers, which may have an override that no query shows. Then
-    /// call `conductor_overrideLeader` with `false` on the servers, all of which respond.
-    ClearOverride { servers: Vec<String> },
-    /// Post the blocks from `first_block` on, from the log of a local server to its op-node. The
-    /// other hosts need the same, so the operator should run `status` on each.
-    ReplayBlocks {
-        server: String,
-        first_block: u64,
-        last_block: u64,
-    },
-    /// Start the op-conductor of a local server.
-    StartConductor { server: String },
-    /// Restart the op-conductor of a local server, which has stopped serving but has not exited.
-    RestartConductor { server: String },
-    /// Freeze the op-conductor of a local server, verify that it is frozen, copy its deleted
-    /// databases back from /proc, and restart it.
-    RestoreDeletedDatabases { server: String },
-    /// Stop the server, remove it on `leader`, move its directory away, start it and add it again.
-    /// A quorum of the voters responds without it.
-    ReplaceServer { server: String, leader: String },
-    /// Run `status` on the hosts of the servers that are `down`, and start them. Only if their
-    /// disks are lost, stop every op-conductor, and then run `recover plan` on the directory of the
-    /// local server `survivor`.
-    RestoreQuorum {
-        down: Vec<String>,
-        survivor: Option<String>,
-    },
+/// Returns the recommended step, or `None` if the cluster is healthy. `status` must be the
+/// classification of `observations`.
+pub(crate) fn choose_next_step(
+    observations: &Observations,
+    status: &ClusterStatus,
+) -> Option<NextStep> {
+    if status.state == State::Healthy {
+        return None;
+    }
+    let view = ClusterView::new(observations);
+    let action = status
+        .problems
+        .iter()
+        .flat_map(|problem| actions_for(&view, status, problem))
+        .chain([action_without_cause(&view, status)])
+        .find(|action| is_safe(&view, status, action))?;
 
-    /// Leave op-conductor paused or stopped, because a sequencer outside this cluster is active.
-    /// `handover` moves block production here.
-    KeepPaused,
-    /// Leave these servers alone, because the chain depends on them and Raft cannot take over.
-    /// Bring the other voters back paused.
-    KeepOverride { servers: Vec<String> },
-    /// Decide which branch of a fork to keep, and follow the runbook for it.
-    ChooseBranch,
-    /// Correct or add the URLs of these servers.
-    CheckUrls { servers: Vec<String> },
-    /// Do not stop a local op-conductor, because it holds the only copy of its databases.
-    KeepRunning {
-        server: String,
-        reason: KeepRunningReason,
-    },
-    /// Wait until the leader's latest block is recent, and only then resume the op-conductors.
-    WaitForCatchUp { leader: String },
-    /// Compare `unsafe_l2` in `optimism_syncStatus` on all op-nodes, and follow the runbook for a
-    /// manual start. `unseen` lists the servers whose op-node was not seen, which `--members` can
-    /// make visible. If it is empty, the heads or the leader's log could not be compared.
-    CompareHeads { unseen: Vec<String> },
-    /// Run `status` on the leader's host, because only the leader's log shows where Raft ends. If
-    /// leadership keeps changing, follow the runbook for a manual start.
-    CheckLeaderLog { leader: Option<String> },
-    /// Run `status` on the hosts of these servers, where more can be seen.
-    RunStatusOn { servers: Vec<String> },
-    /// Run `status` as root, because a local op-conductor cannot be inspected.
-    RunStatusAsRoot,
-    /// Check that the hosts of these servers are up and reachable, or pass one URL per server.
-    /// If `is_quorum_at_risk`, also name the disaster recovery runbook for servers that are lost.
-    CheckReachability {
-        servers: Vec<String>,
-        is_quorum_at_risk: bool,
-    },
-    /// Check that the Raft ports of these servers and of the other members can reach each other.
-    CheckRaftConnectivity {
-        servers: Vec<String>,
-        leader: Option<String>,
-    },
-    /// Check a program that these servers depend on.
-    CheckDependency {
-        servers: Vec<String>,
-        dependency: Dependency,
-    },
-    /// Read the log of op-conductor on these servers. `unit` is set for a local systemd unit.
-    ReadConductorLog {
-        servers: Vec<String>,
-        unit: Option<String>,
-    },
-    /// Run `verify` on the directory of a local server, which prints the repair steps.
-    VerifyStateFiles { server: String },
-    /// Free space on the volume of a local server.
-    FreeSpace { server: String },
-    /// Read the kernel's log, because the volume of a local server does not respond.
-    CheckVolume { server: String },
-    /// Find out why the process `holder` has locked the databases of a local server.
-    CheckLockHolder { server: String, holder: Option<u32> },
-    /// Enable op-conductor's RPC proxy, pass the op-nodes' URLs with `--members`, or run `status`
-    /// on a server's host.
-    ExposeOpNode,
-    /// Follow a runbook, because no command is proven to be safe.
-    FollowRunbook(Runbook),
+    Some(NextStep {
+        needs_confirmation: action.can_start_sequencer() && !is_leader_producing(&view, status),
+        action,
+    })
 }
 
-/// The reason for pausing op-conductors.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PauseReason {
-    /// An op-conductor that starts its sequencer beside the external one would fork the chain.
-    ExternalSequencer,
-    /// Unhealthy leaders keep transferring leadership, which a manual start must prevent.
-    ManualStart,
+/// Returns whether the new blocks are known to be the leader's. If the leader has a problem that
+/// can halt its sequencer, they may come from a sequencer outside the cluster.
+fn is_leader_producing(view: &ClusterView<'_>, status: &ClusterStatus) -> bool {
+    let Some(leader) = view.leader else {
+        return false;
+    };
+    let may_be_stuck = status
+        .problems
+        .iter()
+        .any(|problem| problem.cause.scope() == Scope::Server && problem.affects(leader.label()));
+    status.production == BlockProduction::Producing
+        && view.is_leader_sequencing() == Some(true)
+        && !may_be_stuck
 }
 
-/// The reason why deleted databases cannot be copied back from here.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeepRunningReason {
-    /// op-conductor is process 1 of this container, and ignores signals from inside it. The
-    /// operator must run `status` on the container's host.
-    CannotBeFrozen,
-    /// The databases cannot be read at the moment.
-    Unreadable,
-    /// The snapshot that the log continues is gone too, so the server must be removed while it
-    /// runs, and then added again.
-    SnapshotLost,
+/// Returns the actions that may solve a problem, with the best one first. There is none if a later
+/// problem has a more useful one.
+#[deny(clippy::wildcard_enum_match_arm)]
+fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem) -> Vec<Action> {
+    let affected: Vec<_> = view
+        .servers()
+        .filter(|server| problem.affects(server.label()))
+        .collect();
+    let servers = server_ids(&affected);
+    match &problem.cause {
+        Cause::MultipleSequencers | Cause::FollowerSequencing => {
+            stop_extra_sequencers(view, &affected)
+        }
+        Cause::WrongUrl | Cause::RpcAddressUnknown => vec![Action::CheckUrls { servers }],
+        Cause::ChainForked { .. } => vec![Action::ChooseBranch],
+        Cause::OwnCluster | Cause::OtherCluster => {
+            vec![Action::FollowRunbook(Runbook::LeaveOtherCluster)]
+        }
+        Cause::ExternalSequencer => vec![Action::PauseConductors {
+            servers,
+            reason: PauseReason::ExternalSequencer,
+        }],
+        Cause::LeaderOverride => vec![
+            Action::ClearOverride {
+                servers: servers.clone(),
+            },
+            return_to_raft(view, servers),
+        ],
+        Cause::ConductorDisabled if affected.iter().any(|server| view.can_publish(server)) => {
+            vec![return_to_raft(view, servers)]
+        }
+        Cause::WrongRaftAddress => vec![Action::FollowRunbook(Runbook::ChangeAddress)],
+        Cause::RaftAheadOfChain { .. } => vec![replay_blocks(&affected)],
+        Cause::RaftOnOtherBranch { .. }
+        | Cause::RaftBypassed { .. }
+        | Cause::NoUnsafeHead
+        | Cause::LogBehindChain { .. } => vec![
+            reconcile_log(view, &affected),
+            Action::FollowRunbook(Runbook::ChainHalted),
+        ],
+        Cause::ConductorPaused => resume(view, status, &affected),
+        Cause::CatchingUp { .. } => Vec::from_iter(
+            status
+                .leader
+                .clone()
+                .map(|leader| Action::WaitForCatchUp { leader }),
+        ),
+        Cause::FallingBehind { .. } => match view.leader {
+            Some(leader) => failed_dependency(view, status, &[leader], Dependency::BlockBuilding),
+            None => Vec::new(),
+        },
+        Cause::LeaderNotSequencing => restart_sequencing(view, status),
+        Cause::ServerUnhealthy => {
+            let mut actions = replace_unhealthy_leader(view, status);
+            // A halt makes every server unhealthy.
+            if !view.is_stalled() {
+                actions.push(inspect_servers(&affected));
+            }
+            actions
+        }
+        Cause::NoLeaderContact | Cause::MultipleLeaders => vec![Action::CheckRaftConnectivity {
+            servers,
+            leader: status.leader.clone(),
+        }],
+        Cause::RaftPortUnreachable => vec![Action::CheckRaftConnectivity {
+            servers,
+            leader: None,
+        }],
+        Cause::LeadershipRotating => {
+            let mut actions = replace_unhealthy_leader(view, status);
+            actions.push(inspect_servers(&Vec::from_iter(view.voters())));
+            actions
+        }
+        Cause::NoLeader { .. } => Vec::from_iter(check_election(view)),
+        Cause::NotAMember | Cause::MembershipMismatch => {
+            vec![Action::FollowRunbook(Runbook::ChangeMembership)]
+        }
+        Cause::ProxyDisabled => vec![Action::ExposeOpNode],
+        Cause::ChainHalted { .. } => Vec::new(),
+        Cause::ExecutionClientDown => {
+            failed_dependency(view, status, &affected, Dependency::ExecutionClient)
+        }
+        Cause::OpNodeDown | Cause::OpNodeWithoutHead => {
+            failed_dependency(view, status, &affected, Dependency::OpNode)
+        }
+        Cause::BackendUnresponsive | Cause::ConductorStarting => {
+            failed_dependency(view, status, &affected, Dependency::OpNodeOrExecutionClient)
+        }
+        Cause::ConductorDisabled | Cause::AdminApiMissing | Cause::P2pDisabled => {
+            failed_dependency(view, status, &affected, Dependency::OpNodeFlags)
+        }
+        Cause::L1Stalled { .. } => failed_dependency(view, status, &affected, Dependency::L1),
+        Cause::TooFewPeers { .. } => failed_dependency(view, status, &affected, Dependency::Peers),
+        Cause::SafeHeadStalled { .. } => {
+            failed_dependency(view, status, &affected, Dependency::Batcher)
+        }
+        Cause::BlocksNotPropagating => {
+            failed_dependency(view, status, &affected, Dependency::BlockGossip)
+        }
+        Cause::OpNodeBehind { .. } => {
+            failed_dependency(view, status, &affected, Dependency::BlockImport)
+        }
+        Cause::ServerDown | Cause::ServerUnreachable => {
+            let mut actions = Vec::from_iter(before_restoring_quorum(view, status));
+            actions.extend(repair(view, &problem.cause, &affected));
+            actions
+        }
+        Cause::DatabasesDeleted
+        | Cause::VolumeUnresponsive
+        | Cause::DiskFull
+        | Cause::CorruptState { .. }
+        | Cause::NoState
+        | Cause::WaitingForLock { .. }
+        | Cause::UnitFailing { .. }
+        | Cause::ConductorStopped
+        | Cause::ConductorFrozen(_) => Vec::from_iter(repair(view, &problem.cause, &affected)),
+    }
 }
 
-/// A program or a service that a server depends on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Dependency {
-    OpNode,
-    ExecutionClient,
-    /// One of op-node and the execution client hangs.
-    OpNodeOrExecutionClient,
-    /// The flags that op-conductor requires of op-node.
-    OpNodeFlags,
-    /// The L1 chain, and op-node's connection to it.
-    L1,
-    /// op-batcher, without which the safe head does not advance.
-    Batcher,
-    /// The peer-to-peer connections between the op-nodes.
-    Peers,
-    /// The leader's block signing key, and its op-node's peer-to-peer connections.
-    BlockGossip,
-    /// The connection of a lagging op-node to its execution client (the JWT secret) and its peers.
-    BlockImport,
-    /// The speed of the leader's execution client and block builder.
-    BlockBuilding,
-    /// Everything that an active sequencer needs to complete a block: its execution client, and a
-    /// quorum of voters that can write to their logs.
-    BlockCommit,
+/// Returns the action for a cluster that is not healthy, but has no problem with a known fix.
+fn action_without_cause(view: &ClusterView<'_>, status: &ClusterStatus) -> Action {
+    if view.observations.is_empty() {
+        return Action::CheckReachability {
+            servers: server_ids(&Vec::from_iter(view.servers())),
+            is_quorum_at_risk: false,
+        };
+    }
+    if status.production == BlockProduction::External {
+        return Action::KeepPaused;
+    }
+    if view
+        .servers()
+        .filter_map(|server| server.local.as_ref())
+        .any(|local| local.stage == StartupStage::PermissionDenied)
+    {
+        return Action::RunStatusAsRoot;
+    }
+    let is_sequencer_stuck =
+        status.production == BlockProduction::Halted && view.is_leader_sequencing() == Some(true);
+    match view.leader {
+        Some(leader) if is_sequencer_stuck => Action::CheckDependency {
+            servers: vec![leader.id.clone()],
+            dependency: Dependency::BlockCommit,
+        },
+        Some(leader) => inspect_servers(&[leader]),
+        None => Action::FollowRunbook(Runbook::ChainHalted),
+    }
 }
 
-/// A documented procedure.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Runbook {
-    /// docs/runbooks/chain-halted.md.
-    ChainHalted,
-    /// "Start the sequencer manually" in docs/runbooks/chain-halted.md.
-    ManualStart,
-    /// Pause all op-conductors, restart the op-node that bypasses Raft and clear any
-    /// `conductor_overrideLeader`, and then follow the procedure of [`Runbook::ManualStart`].
-    ReturnToRaft,
-    /// "Replay blocks" in docs/runbooks/chain-halted.md.
-    ReplayBlocks,
-    /// "Add a server" and "Remove a server" in docs/guides/operations.md.
-    ChangeMembership,
-    /// The row of `wrong_raft_address` in docs/runbooks/chain-halted.md.
-    ChangeAddress,
-    /// Stop a server that is in another cluster, and follow docs/runbooks/replace-server.md.
-    LeaveOtherCluster,
-    /// Add the server if it is new, follow docs/runbooks/replace-server.md if it lost its state
-    /// and the cluster has a leader, and otherwise follow docs/runbooks/disaster-recovery.md.
-    ServerWithoutState,
-    /// docs/runbooks/disaster-recovery.md.
-    DisasterRecovery,
+/// Returns where to find out more about servers whose problem has no visible cause.
+fn inspect_servers(servers: &[&ServerObservation]) -> Action {
+    match servers.iter().find(|server| server.local.is_some()) {
+        Some(server) => read_log(server),
+        None => Action::RunStatusOn {
+            servers: server_ids(servers),
+        },
+    }
+}
+
+/// Returns the action that shows the log of a server's op-conductor.
+fn read_log(server: &ServerObservation) -> Action {
+    let unit = match server.local.as_ref().map(|local| &local.supervisor) {
+        Some(Supervisor::SystemdUnit(unit)) => Some(unit.clone()),
+        _ => None,
+    };
+    Action::ReadConductorLog {
+        servers: vec![server.id.clone()],
+        unit,
+    }
+}
+
+// Sequencers that run beside the leader's, or outside Raft.
+
+/// Returns the ways to get back to a single sequencer, which is the leader's.
+fn stop_extra_sequencers(view: &ClusterView<'_>, sequencers: &[&ServerObservation]) -> Vec<Action> {
+    let mut actions = Vec::new();
+    if let Some(leader) = view.leader {
+        if leader.is_sequencing().is_none() && leader.local.is_none() && sequencers.len() == 1 {
+            return vec![Action::RunStatusOn {
+                servers: vec![leader.id.clone()],
+            }];
+        }
+        let others: Vec<_> = sequencers
+            .iter()
+            .copied()
+            .filter(|server| !view.is_leader(server))
+            .collect();
+        // A sequencer that cannot publish does not stand in the way of the leader's.
+        if leader.is_sequencing() != Some(true)
+            && view.is_stalled()
+            && view.publishers_outside_raft().is_empty()
+        {
+            return actions;
+        }
+        actions.push(Action::StopSequencers {
+            servers: server_ids(&others),
+        });
+        // An override was set to serve the users, so the leader's branch is the unlikely choice.
+        if view.observations.chain.branches != Branches::Same
+            && !others.iter().any(|server| server.has_override())
+        {
+            actions.push(Action::AbandonOtherBranches {
+                servers: server_ids(&others),
+                leader: leader.id.clone(),
+            });
+        }
+    }
+    actions.push(Action::FollowRunbook(Runbook::ReturnToRaft));
+    if sequencers.len() > 1 {
+        actions.push(Action::ChooseBranch);
+    }
+    actions
+}
+
+/// Returns the action for `servers` that bypass Raft, which they must do until it has a leader.
+fn return_to_raft(view: &ClusterView<'_>, servers: Vec<String>) -> Action {
+    if can_raft_commit(view) {
+        Action::FollowRunbook(Runbook::ReturnToRaft)
+    } else {
+        Action::KeepOverride { servers }
+    }
+}
+
+// A Raft log that disagrees with the chain.
+
+/// Replays blocks from a log that continues the head of the same server's op-node without a gap.
+fn replay_blocks(servers: &[&ServerObservation]) -> Action {
+    servers
+        .iter()
+        .find_map(|server| replay_from(server))
+        .unwrap_or(Action::FollowRunbook(Runbook::ReplayBlocks))
+}
+
+fn replay_from(server: &ServerObservation) -> Option<Action> {
+    let local = server.local.as_ref()?;
+    let log = local.log?;
+    let comparison = log.comparison?;
+    let head = server.op_node.status()?.unsafe_head;
+    let has_blocks = comparison.relation == LogRelation::Ahead || local.replaced_dir.is_some();
+    if !has_blocks || comparison.head.hash != head.hash {
+        return None;
+    }
+    Some(Action::ReplayBlocks {
+        server: server.id.clone(),
+        first_block: head.number.checked_add(1)?,
+        last_block: log.last_block?.number,
+    })
+}
+
+/// Returns the next step of a manual start, for servers whose log lacks the head of the chain.
+fn reconcile_log(view: &ClusterView<'_>, servers: &[&ServerObservation]) -> Action {
+    // No leader's log can be examined until leadership stays in one place.
+    if view.is_leadership_rotating()
+        && !view.has_active_sequencer()
+        && let Some(action) = pause_for_manual_start(view)
+    {
+        return action;
+    }
+    let Some(leader) = view
+        .responding_leader()
+        .filter(|leader| servers.iter().any(|server| server.id == leader.id))
+    else {
+        return Action::CheckLeaderLog {
+            leader: view.leader.map(|leader| leader.id.clone()),
+        };
+    };
+    if view.has_active_sequencer() {
+        return Action::FollowRunbook(Runbook::ReturnToRaft);
+    }
+    if !view.is_stalled() {
+        return Action::FollowRunbook(Runbook::ManualStart);
+    }
+
+    pause_for_manual_start(view)
+        .or_else(|| start_sequencer(view, leader))
+        .or_else(|| transfer_to_highest_head(view, leader))
+        .unwrap_or_else(|| compare_heads(view))
+}
+
+/// Pauses the voters that are still active, if there are any.
+fn pause_for_manual_start(view: &ClusterView<'_>) -> Option<Action> {
+    let unpaused: Vec<_> = view
+        .voters()
+        .filter(|server| server.is_paused() == Some(false))
+        .collect();
+    (!unpaused.is_empty()).then(|| Action::PauseConductors {
+        servers: server_ids(&unpaused),
+        reason: PauseReason::ManualStart,
+    })
+}
+
+/// Starts the leader's sequencer, if that discards no block of any op-node, and no block that Raft
+/// has on their branch.
+fn start_sequencer(view: &ClusterView<'_>, leader: &ServerObservation) -> Option<Action> {
+    let hash = leader.op_node.status()?.unsafe_head.hash;
+    let has_highest_head =
+        view.observations.chain.branches == Branches::Same && view.blocks_behind(leader) == Some(0);
+    if !are_all_sequencers_stopped(view) || !has_highest_head || leader.op_node_rpc.is_none() {
+        return None;
+    }
+
+    let server = leader.id.clone();
+    let log = leader.local.as_ref()?.log?;
+    let Some(last_block) = log.last_block else {
+        return Some(Action::StartSequencer { server, hash });
+    };
+    let comparison = log
+        .comparison
+        .filter(|comparison| comparison.head.hash == hash)?;
+    match comparison.relation {
+        LogRelation::Behind | LogRelation::AtHead => Some(Action::StartSequencer { server, hash }),
+        LogRelation::OtherBranch => Some(Action::AbandonRaftBranch {
+            server,
+            hash,
+            log_block: last_block.number,
+        }),
+        LogRelation::Ahead | LogRelation::AheadWithGap => None,
+    }
+}
+
+/// Moves leadership to the server with the highest head, while all are paused for a manual start.
+fn transfer_to_highest_head(view: &ClusterView<'_>, leader: &ServerObservation) -> Option<Action> {
+    let are_all_paused = view.voters().all(|server| server.is_paused() == Some(true));
+    let is_one_branch = view.observations.chain.branches == Branches::Same;
+    if !are_all_paused
+        || !are_all_sequencers_stopped(view)
+        || !is_one_branch
+        || view.blocks_behind(leader) == Some(0)
+    {
+        return None;
+    }
+    let has_healthy_voter = view
+        .voters()
+        .any(|server| server.is_healthy() == Some(true));
+    view.voters()
+        .filter(|server| view.blocks_behind(server) == Some(0) && !view.is_down(server))
+        .filter(|server| server.is_healthy() == Some(true) || !has_healthy_voter)
+        .find_map(|target| transfer(leader, target))
+}
+
+/// Returns whether the op-node of every server was seen, and none is sequencing.
+fn are_all_sequencers_stopped(view: &ClusterView<'_>) -> bool {
+    view.servers()
+        .all(|server| server.is_sequencing() == Some(false))
+}
+
+fn compare_heads(view: &ClusterView<'_>) -> Action {
+    let unseen: Vec<_> = view
+        .observations
+        .servers
+        .iter()
+        .filter(|server| server.op_node.status().is_none())
+        .collect();
+    Action::CompareHeads {
+        unseen: server_ids(&unseen),
+    }
+}
+
+// Paused op-conductors.
+
+/// Resumes all paused op-conductors or, if that is not safe, as many as possible.
+fn resume(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+    paused: &[&ServerObservation],
+) -> Vec<Action> {
+    if view.may_leader_extend_shorter_branch() {
+        return vec![Action::ChooseBranch];
+    }
+    // A leader that is resumed while it catches up is unhealthy, and would give up leadership.
+    let chain = &view.observations.chain;
+    if let Some(leader) = view
+        .leader
+        .filter(|leader| leader.is_paused() == Some(true) && leader.is_sequencing() == Some(true))
+        && !view.is_stalled()
+        && chain.is_head_old()
+        && matches!(chain.pace, Pace::Faster | Pace::Unknown)
+    {
+        return vec![Action::WaitForCatchUp {
+            leader: leader.id.clone(),
+        }];
+    }
+
+    let mut actions = Vec::new();
+    if let Some(leader) = view
+        .responding_leader()
+        .filter(|leader| view.is_behind(leader))
+    {
+        actions.extend(transfer_to_highest_head(view, leader));
+    }
+    // `conductor_resume` fails without an op-node, and the command stops at the first failure.
+    let resumable: Vec<_> = paused
+        .iter()
+        .copied()
+        .filter(|server| !view.is_down(server) && !is_op_node_lost(server))
+        .filter(|server| {
+            is_safe(
+                view,
+                status,
+                &Action::ResumeConductors {
+                    servers: vec![server.id.clone()],
+                },
+            )
+        })
+        .collect();
+    if !resumable.is_empty() {
+        actions.push(Action::ResumeConductors {
+            servers: server_ids(&resumable),
+        });
+    }
+    let sequencing_followers: Vec<_> = paused
+        .iter()
+        .copied()
+        .filter(|server| server.is_sequencing() == Some(true) && !view.is_leader(server))
+        .collect();
+    if view.is_leader_sequencing() == Some(true) && !sequencing_followers.is_empty() {
+        actions.extend(stop_extra_sequencers(view, &sequencing_followers));
+    }
+    actions
+}
+
+/// Returns whether a server's op-conductor probably cannot reach its op-node.
+fn is_op_node_lost(server: &ServerObservation) -> bool {
+    matches!(server.op_node, Backend::Failed(_)) && server.is_healthy() != Some(true)
+}
+
+// A leader that cannot sequence.
+
+/// Gets a halted chain going whose leader does not sequence.
+///
+/// A transfer is preferred, because the new leader's op-conductor compares its op-node with Raft
+/// before it starts the sequencer.
+fn restart_sequencing(view: &ClusterView<'_>, status: &ClusterStatus) -> Vec<Action> {
+    let (Some(leader), BlockProduction::Halted) = (view.responding_leader(), status.production)
+    else {
+        return Vec::new();
+    };
+    let mut actions = transfers(view, &standbys(view, status));
+    actions.extend(start_sequencer(view, leader));
+    // A follower's failure or the leader's own host may explain more than the runbook does.
+    let are_all_voters_up = view
+        .voters()
+        .all(|server| view.conductor_state(server).is_up() == Some(true));
+    if leader.local.is_some() && are_all_voters_up {
+        actions.push(compare_heads(view));
+    }
+    actions
+}
+
+/// Moves leadership away from an unhealthy leader. A server that was already unhealthy when it
+/// became the leader does not do so by itself. (op-conductor/conductor/service.go action)
+fn replace_unhealthy_leader(view: &ClusterView<'_>, status: &ClusterStatus) -> Vec<Action> {
+    if view.leader.and_then(ServerObservation::is_healthy) != Some(false) {
+        return Vec::new();
+    }
+    transfers(view, &standbys(view, status))
+}
+
+/// Returns the actions for a failure outside op-conductor. If the leader is affected, a transfer
+/// comes first, because it takes a second and a repair can take hours.
+fn failed_dependency(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+    affected: &[&ServerObservation],
+    dependency: Dependency,
+) -> Vec<Action> {
+    let mut actions = Vec::new();
+    if affected.iter().any(|server| view.is_leader(server)) {
+        let mut targets = standbys(view, status);
+        if targets.is_empty() {
+            targets = standbys_despite_halt(view, status);
+        }
+        // All servers may share the same L1 endpoint.
+        if dependency == Dependency::L1 {
+            targets.retain(|server| server.op_node.status().is_some());
+        }
+        actions = transfers(view, &targets);
+    }
+    actions.push(Action::CheckDependency {
+        servers: server_ids(affected),
+        dependency,
+    });
+    actions
+}
+
+/// Returns the followers that fail no condition. Those whose op-node was seen come first.
+fn standbys<'a>(view: &ClusterView<'a>, status: &ClusterStatus) -> Vec<&'a ServerObservation> {
+    let mut standbys: Vec<_> = possible_successors(view, status)
+        .filter(|server| {
+            status
+                .server(&server.id)
+                .is_some_and(|server| server.is_ready)
+        })
+        .collect();
+    standbys.sort_by_key(|server| server.op_node.status().is_none());
+    standbys
+}
+
+/// Returns the followers of a halted chain that have no problem except for being unhealthy, as a
+/// long halt makes every server.
+fn standbys_despite_halt<'a>(
+    view: &ClusterView<'a>,
+    status: &ClusterStatus,
+) -> Vec<&'a ServerObservation> {
+    if status.production != BlockProduction::Halted
+        || view.is_leadership_rotating()
+        || view
+            .voters()
+            .any(|server| server.is_healthy() == Some(true))
+    {
+        return Vec::new();
+    }
+    possible_successors(view, status)
+        .filter(|server| {
+            status.problems.iter().all(|problem| {
+                problem.cause == Cause::ServerUnhealthy || !problem.affects(server.label())
+            })
+        })
+        .collect()
+}
+
+/// Returns the followers that are not paused, or none if no successor could start.
+fn possible_successors<'a>(
+    view: &ClusterView<'a>,
+    status: &ClusterStatus,
+) -> impl Iterator<Item = &'a ServerObservation> {
+    // A problem that names no server, such as the halt itself, is the reason for the transfer.
+    let is_blocked = status.problems.iter().any(|problem| {
+        view.failover_impact(problem) == FailoverImpact::BlocksFailover
+            && !problem.servers.is_empty()
+    });
+    view.voters().filter(move |server| {
+        !is_blocked && !view.is_leader(server) && server.is_paused() == Some(false)
+    })
+}
+
+/// Returns a leadership transfer to each of the `targets`.
+fn transfers(view: &ClusterView<'_>, targets: &[&ServerObservation]) -> Vec<Action> {
+    targets
+        .iter()
+        .filter_map(|target| transfer(view.responding_leader()?, target))
+        .collect()
+}
+
+fn transfer(leader: &ServerObservation, target: &ServerObservation) -> Option<Action> {
+    if target.identity != Identity::Confirmed || target.id == leader.id {
+        return None;
+    }
+    Some(Action::TransferLeadership {
+        leader: leader.id.clone(),
+        target: target.id.clone(),
+        target_address: target.member.as_ref()?.address.clone(),
+    })
+}
+
+// Servers that have failed.
+
+/// Returns what matters more than the voters that a cluster without a leader lacks.
+fn before_restoring_quorum(view: &ClusterView<'_>, status: &ClusterStatus) -> Option<Action> {
+    if view.leader.is_some() {
+        return None;
+    }
+    let sequencers = view.publishers_outside_raft();
+    if view.is_advancing() && !sequencers.is_empty() {
+        return Some(Action::KeepOverride {
+            servers: server_ids(&sequencers),
+        });
+    }
+    // A recovery keeps only the last block of the log, which the op-nodes could then not reach.
+    let is_log_ahead = status
+        .problems
+        .iter()
+        .any(|problem| matches!(problem.cause, Cause::RaftAheadOfChain { .. }));
+    if is_log_ahead {
+        view.servers().find_map(replay_from)
+    } else {
+        None
+    }
+}
+
+/// Returns the action for a failure of the `affected` servers. A local server comes first, because
+/// only there can the preconditions be observed.
+fn repair(
+    view: &ClusterView<'_>,
+    cause: &Cause,
+    affected: &[&ServerObservation],
+) -> Option<Action> {
+    let Some((server, local)) = affected
+        .iter()
+        .find_map(|server| Some((*server, server.local.as_ref()?)))
+    else {
+        return repair_remote(view, cause, affected);
+    };
+    let id = server.id.clone();
+    Some(match cause {
+        Cause::DatabasesDeleted => restore_databases(id, local),
+        Cause::VolumeUnresponsive => Action::CheckVolume { server: id },
+        Cause::DiskFull => Action::FreeSpace { server: id },
+        Cause::CorruptState { .. } => Action::VerifyStateFiles { server: id },
+        Cause::NoState => replace_server(view, server),
+        Cause::WaitingForLock { holder } => Action::CheckLockHolder {
+            server: id,
+            holder: *holder,
+        },
+        Cause::ServerDown | Cause::ConductorStopped => start_conductor(server, local),
+        _ if local.stage == StartupStage::PermissionDenied => Action::RunStatusAsRoot,
+        _ => read_log(server),
+    })
+}
+
+fn repair_remote(
+    view: &ClusterView<'_>,
+    cause: &Cause,
+    affected: &[&ServerObservation],
+) -> Option<Action> {
+    if *cause == Cause::NoState {
+        return Some(replace_server(view, affected.first()?));
+    }
+    if view.is_quorum_down() {
+        return Some(restore_quorum(view));
+    }
+    if let Some(action) = check_election(view) {
+        return Some(action);
+    }
+    let servers = server_ids(affected);
+    if *cause == Cause::ServerUnreachable {
+        let is_quorum_at_risk = view.leader.is_none() && !view.is_quorum_up();
+        return Some(Action::CheckReachability {
+            servers,
+            is_quorum_at_risk,
+        });
+    }
+    // A server that has lost its state must not simply be started, and only its host shows that.
+    Some(Action::RunStatusOn { servers })
+}
+
+/// Points to the Raft connections if enough voters respond to elect a leader, but there is none.
+fn check_election(view: &ClusterView<'_>) -> Option<Action> {
+    let candidates: Vec<_> = view
+        .voters()
+        .filter(|server| can_stand_for_election(server))
+        .collect();
+    (view.leader.is_none() && candidates.len() >= view.quorum()).then(|| {
+        Action::CheckRaftConnectivity {
+            servers: server_ids(&candidates),
+            leader: None,
+        }
+    })
+}
+
+/// Returns whether a server considers itself a voter. A freshly generated follower does not,
+/// because it waits for the initial leader.
+fn can_stand_for_election(server: &ServerObservation) -> bool {
+    server.response().is_some_and(|response| {
+        response
+            .members
+            .iter()
+            .any(|member| member.id == server.id && member.suffrage == Suffrage::Voter)
+    })
+}
+
+fn restore_quorum(view: &ClusterView<'_>) -> Action {
+    let down: Vec<_> = view
+        .voters()
+        .filter(|server| view.is_down(server))
+        .collect();
+    let survivor = view.voters().find(|server| {
+        server
+            .local
+            .as_ref()
+            .is_some_and(|local| has_state(local) && local.dir.is_some())
+    });
+    Action::RestoreQuorum {
+        down: server_ids(&down),
+        survivor: survivor.map(|server| server.id.clone()),
+    }
+}
+
+/// Copies deleted databases back, if the process can be frozen and could start on the copies.
+fn restore_databases(server: String, local: &LocalServer) -> Action {
+    let reason = match local
+        .deleted_databases
+        .as_ref()
+        .map(|deleted| deleted.state)
+    {
+        Some(DeletedState::SnapshotLost) => KeepRunningReason::SnapshotLost,
+        Some(DeletedState::CanStart) if local.is_process_one => KeepRunningReason::CannotBeFrozen,
+        Some(DeletedState::CanStart) if local.pid.is_some() => {
+            return Action::RestoreDeletedDatabases { server };
+        }
+        _ => KeepRunningReason::Unreadable,
+    };
+    Action::KeepRunning { server, reason }
+}
+
+/// Removes and re-adds a member without state, if the cluster keeps its quorum meanwhile.
+fn replace_server(view: &ClusterView<'_>, server: &ServerObservation) -> Action {
+    if server.identity == Identity::Guessed {
+        return Action::RunStatusOn {
+            servers: vec![server.id.clone()],
+        };
+    }
+    let other_voters = view.voters().filter(|voter| voter.id != server.id);
+    let responding = other_voters
+        .filter(|voter| {
+            !view.is_down(voter)
+                && voter
+                    .response()
+                    .is_some_and(|response| !response.members.is_empty())
+        })
+        .count();
+    let is_known_member = server.member.is_some() && server.identity == Identity::Confirmed;
+    match view.responding_leader() {
+        Some(leader)
+            if is_known_member && leader.id != server.id && responding >= view.quorum() =>
+        {
+            Action::ReplaceServer {
+                server: server.id.clone(),
+                leader: leader.id.clone(),
+            }
+        }
+        None if view.is_quorum_down() => Action::FollowRunbook(Runbook::DisasterRecovery),
+        _ => Action::FollowRunbook(Runbook::ServerWithoutState),
+    }
+}
+
+/// Starts or restarts a local op-conductor, if it can come up and nothing else is starting it.
+fn start_conductor(server: &ServerObservation, local: &LocalServer) -> Action {
+    let id = server.id.clone();
+    if local.stage == StartupStage::PermissionDenied {
+        return Action::RunStatusAsRoot;
+    }
+    if local.unit_activity == UnitActivity::Restarting
+        || local.supervisor == Supervisor::KubernetesPod
+    {
+        return read_log(server);
+    }
+    if !matches!(server.op_node, Backend::Responding(_) | Backend::Reachable) {
+        return Action::CheckDependency {
+            servers: vec![id],
+            dependency: Dependency::OpNode,
+        };
+    }
+    if !has_state(local) {
+        return Action::VerifyStateFiles { server: id };
+    }
+    match local.stage {
+        StartupStage::Stopped => Action::StartConductor { server: id },
+        StartupStage::NotListening => Action::RestartConductor { server: id },
+        _ => read_log(server),
+    }
+}
+
+fn has_state(local: &LocalServer) -> bool {
+    matches!(local.state, StateCondition::Present | StateCondition::Valid)
+        && local.deleted_databases.is_none()
 }
