@@ -1,0 +1,870 @@
+//! Renders the next step for a running cluster in words and as a shell command.
+//!
+//! The text of every step starts with a capitalized verb, so that it can follow a condition.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::commands::{self, Call, Receiver, find_local};
+use crate::cli::render::actions::{ActionId, ConditionId, Instruction, RenderedStep};
+use crate::cli::render::server_lists::join_with_and;
+use crate::cli::render::text::{shell_quote, shell_quote_path};
+use crate::host::Supervisor;
+use crate::payload::Hash;
+use crate::status::cluster_status::{BlockProduction, ClusterStatus};
+use crate::status::next_step::{
+    Action, Dependency, KeepRunningReason, NextStep, PauseReason, Runbook,
+};
+use crate::status::observation::{ChainProgress, NoResponse, Observations};
+use crate::status::observe::NotObserved;
+use crate::status::problem::Cause;
+use crate::text::one_line;
+
+/// The condition for starting a sequencer. Another site whose blocks do not arrive cannot
+/// be detected from here.
+const NO_OTHER_SEQUENCER: &str =
+    "no other sequencer is active for this chain (another site, or a handover in progress)";
+
+const MANUAL_START: &str = "\"Start the sequencer manually\" in docs/runbooks/chain-halted.md";
+const RESOLVE_FORK: &str = "\"Resolve a fork\" in docs/runbooks/chain-halted.md";
+
+/// Renders `step`, which was chosen for `status` and `observations`.
+pub(super) fn render(
+    step: &NextStep,
+    status: &ClusterStatus,
+    observations: &Observations,
+) -> RenderedStep {
+    let mut rendered = render_action(&step.action, status, observations);
+    if !step.needs_confirmation {
+        return rendered;
+    }
+    rendered.text = format!(
+        "Confirm that {NO_OTHER_SEQUENCER}. Then {}",
+        lowercase_initial(&rendered.text)
+    );
+    rendered.with_condition(ConditionId::NoOtherSequencer, NO_OTHER_SEQUENCER)
+}
+
+fn render_action(
+    action: &Action,
+    status: &ClusterStatus,
+    observations: &Observations,
+) -> RenderedStep {
+    match action {
+        Action::PauseConductors { servers, reason } => pause(servers, *reason, observations),
+        Action::ResumeConductors { servers } => resume(servers, observations),
+        Action::TransferLeadership {
+            leader,
+            target,
+            target_address,
+        } => transfer_leadership(leader, target, target_address, observations),
+        Action::StartSequencer { server, hash } => start_sequencer(server, *hash, observations),
+        Action::StopSequencers { servers } => stop_sequencers(servers, observations),
+        Action::AbandonOtherBranches { servers, leader } => {
+            abandon_other_branches(servers, leader, observations)
+        }
+        Action::AbandonRaftBranch {
+            server,
+            hash,
+            log_block,
+        } => abandon_raft_branch(server, *hash, *log_block, observations),
+        Action::ChooseBranch => choose_branch(observations),
+        Action::KeepOverride { servers } => keep_override(servers),
+        Action::CheckUrls { servers } => check_urls(servers),
+        Action::ClearOverride { servers } => clear_override(servers, observations),
+        Action::ReplayBlocks {
+            server,
+            first_block,
+            last_block,
+        } => replay_blocks(server, *first_block, *last_block, observations),
+        Action::StartConductor { server } => start(server, observations),
+        Action::RestartConductor { server } => restart(server, observations),
+        Action::RestoreDeletedDatabases { server } => {
+            restore_deleted_databases(server, observations)
+        }
+        Action::ReplaceServer { server, leader } => replace(server, leader),
+        Action::RestoreQuorum { down, survivor } => {
+            restore_quorum(down, survivor.as_deref(), observations)
+        }
+        Action::KeepRunning { server, reason } => keep_running(server, *reason),
+        Action::VerifyStateFiles { server } => verify_files(server, observations),
+        Action::FreeSpace { server } => free_space(server, observations),
+        Action::CheckVolume { server } => check_volume(server),
+        Action::CheckLockHolder { server, holder } => check_lock_holder(server, *holder),
+        Action::KeepPaused => keep_paused(),
+        Action::WaitForCatchUp { leader } => wait_for_catch_up(leader),
+        Action::CompareHeads { unseen } => compare_heads(unseen),
+        Action::CheckLeaderLog { leader } => check_leader_log(leader.as_deref(), status),
+        Action::RunStatusOn { servers } => run_status_on(servers),
+        Action::RunStatusAsRoot => run_as_root(),
+        Action::CheckReachability {
+            servers,
+            is_quorum_at_risk,
+        } => check_reachability(servers, *is_quorum_at_risk, observations),
+        Action::CheckRaftConnectivity { servers, leader } => {
+            check_raft_connectivity(servers, leader.as_deref(), status)
+        }
+        Action::CheckDependency {
+            servers,
+            dependency,
+        } => check_dependency(servers, *dependency, status),
+        Action::ReadConductorLog { servers, unit } => {
+            read_conductor_log(servers, unit.as_deref(), status)
+        }
+        Action::ExposeOpNode => expose_op_node(),
+        Action::FollowRunbook(runbook) => follow_runbook(*runbook),
+    }
+}
+
+// Steps that send RPC calls to op-conductors and op-nodes.
+
+fn pause(servers: &[String], reason: PauseReason, observations: &Observations) -> RenderedStep {
+    let purpose = match reason {
+        PauseReason::ExternalSequencer => "so that no second sequencer starts and forks the chain",
+        PauseReason::ManualStart => {
+            "so that the leader stays the same for a manual start. Then run `status` again"
+        }
+    };
+    let text = format!(
+        "Pause op-conductor on {}, {purpose}",
+        join_with_and(servers)
+    );
+    let call = Call {
+        receiver: Receiver::Conductor,
+        servers,
+        method: "conductor_pause",
+        params: Vec::new(),
+    };
+    call_step(ActionId::PauseConductors, &text, &call, observations)
+}
+
+fn resume(servers: &[String], observations: &Observations) -> RenderedStep {
+    let text = format!("Resume op-conductor on {}", join_with_and(servers));
+    let call = Call {
+        receiver: Receiver::Conductor,
+        servers,
+        method: "conductor_resume",
+        params: Vec::new(),
+    };
+    call_step(ActionId::ResumeConductors, &text, &call, observations)
+}
+
+fn transfer_leadership(
+    leader: &str,
+    target: &str,
+    target_address: &str,
+    observations: &Observations,
+) -> RenderedStep {
+    let mut text = format!(
+        "Transfer leadership from {} to {}",
+        one_line(leader),
+        one_line(target)
+    );
+    // No server can start if Raft ends at another block than the op-nodes, which no query shows.
+    if observations.chain.progress != ChainProgress::Advancing {
+        text += ". If the chain stays halted, do not repeat the transfer, but run `status` on the \
+                 leader's host";
+    }
+    let call = Call {
+        receiver: Receiver::Conductor,
+        servers: &[leader.to_owned()],
+        method: "conductor_transferLeaderToServer",
+        params: vec![target.into(), target_address.into()],
+    };
+    call_step(ActionId::TransferLeadership, &text, &call, observations)
+}
+
+fn start_sequencer(server: &str, hash: Hash, observations: &Observations) -> RenderedStep {
+    let text = format!("Start the sequencer on the op-node of {}", one_line(server));
+    let call = Call {
+        receiver: Receiver::OpNode,
+        servers: &[server.to_owned()],
+        method: "admin_startSequencer",
+        params: vec![hash.to_string().into()],
+    };
+    call_step(ActionId::StartSequencer, &text, &call, observations)
+}
+
+fn stop_sequencers(servers: &[String], observations: &Observations) -> RenderedStep {
+    // The call waits for a block of this sequencer, which may be unable to build one.
+    let text = format!(
+        "Stop the sequencer on the op-node of {}. Afterwards, restart that op-node with \
+         --conductor.enabled, even if the call times out. That also removes any \
+         admin_overrideLeader",
+        join_with_and(servers)
+    );
+    let call = Call {
+        receiver: Receiver::OpNode,
+        servers,
+        method: "admin_stopSequencer",
+        params: Vec::new(),
+    };
+    call_step(ActionId::StopSequencers, &text, &call, observations)
+}
+
+fn clear_override(servers: &[String], observations: &Observations) -> RenderedStep {
+    let text = format!(
+        "Restart op-node on {}, because it may have an admin_overrideLeader that no query shows. \
+         Only then clear the leader override of op-conductor",
+        join_with_and(servers)
+    );
+    let call = Call {
+        receiver: Receiver::Conductor,
+        servers,
+        method: "conductor_overrideLeader",
+        params: vec![false.into()],
+    };
+    call_step(ActionId::ClearLeaderOverride, &text, &call, observations).with_condition(
+        ConditionId::OpNodeRestarted,
+        &format!("op-node on {} has been restarted", join_with_and(servers)),
+    )
+}
+
+fn replay_blocks(
+    server: &str,
+    first_block: u64,
+    last_block: u64,
+    observations: &Observations,
+) -> RenderedStep {
+    let mut replay = format!(
+        "Replay blocks {first_block} to {last_block} from the Raft log of {} to its op-node",
+        one_line(server)
+    );
+    if observations.leader_changes > 0 {
+        replay += ". Do it now or pause every op-conductor, because each change of leader pushes \
+                   older blocks out of the log";
+    }
+    match commands::replay_blocks(server, first_block, observations) {
+        Some(command) => step(
+            ActionId::ReplayBlocks,
+            &format!("{replay}. Afterwards, run `status` on each of the other hosts"),
+            Some(command),
+        ),
+        None => manual_step(
+            ActionId::ReplayBlocks,
+            &format!("{replay}. Follow \"Replay blocks\" in docs/runbooks/chain-halted.md"),
+        ),
+    }
+}
+
+/// Returns a step that sends `call`. If an address cannot be printed, the step describes the call.
+fn call_step(
+    action: ActionId,
+    text: &str,
+    call: &Call<'_>,
+    observations: &Observations,
+) -> RenderedStep {
+    if let Some(command) = commands::send(call, observations) {
+        return step(action, text, Some(command));
+    }
+    let params: Vec<String> = call.params.iter().map(Value::to_string).collect();
+    let text = format!(
+        "{text}. The RPC call is {}({}). No command is shown, because a URL is not known, or a URL \
+         or header may be secret",
+        call.method,
+        params.join(", ")
+    );
+    manual_step(action, &text)
+}
+
+// Steps in a fork. Each says what the operator's choice discards.
+
+fn choose_branch(observations: &Observations) -> RenderedStep {
+    manual_step(
+        ActionId::ChooseBranch,
+        &format!(
+            "{} Then follow {RESOLVE_FORK}",
+            describe_choice(observations)
+        ),
+    )
+}
+
+fn abandon_other_branches(
+    servers: &[String],
+    leader: &str,
+    observations: &Observations,
+) -> RenderedStep {
+    let choice = format!("{} See {RESOLVE_FORK}.", describe_choice(observations));
+    let condition = format!(
+        "you keep the branch of {}, and discard that of {}",
+        one_line(leader),
+        join_with_and(servers)
+    );
+    after_choice(&choice, &condition, stop_sequencers(servers, observations))
+}
+
+fn abandon_raft_branch(
+    server: &str,
+    hash: Hash,
+    log_block: u64,
+    observations: &Observations,
+) -> RenderedStep {
+    let choice = format!(
+        "Decide whether to keep the branch of Raft or that of the op-nodes. See {RESOLVE_FORK}."
+    );
+    let condition =
+        format!("you discard Raft's branch, with its committed blocks up to {log_block}");
+    after_choice(
+        &choice,
+        &condition,
+        start_sequencer(server, hash, observations),
+    )
+}
+
+/// Puts `step` behind the `condition` that the operator has made a certain `choice`.
+fn after_choice(choice: &str, condition: &str, mut step: RenderedStep) -> RenderedStep {
+    step.text = format!(
+        "{choice} Only if {condition}, {}",
+        lowercase_initial(&step.text)
+    );
+    step.with_condition(ConditionId::BranchChosen, condition)
+}
+
+/// Returns full sentences that give the extent of each server's branch.
+fn describe_choice(observations: &Observations) -> String {
+    let mut heads = Vec::new();
+    let mut overridden = Vec::new();
+    for server in observations.all_servers() {
+        if let Some(op_node) = server.op_node.status() {
+            heads.push(format!(
+                "{} on {}",
+                op_node.unsafe_head.number,
+                one_line(&server.id)
+            ));
+        }
+        if server
+            .conductor
+            .as_ref()
+            .is_ok_and(|response| response.has_override)
+        {
+            overridden.push(server.id.clone());
+        }
+    }
+    let fork = observations
+        .chain
+        .last_common_block
+        .map_or_else(|| "the fork".to_owned(), |number| format!("block {number}"));
+    let mut text = format!(
+        "Decide which branch to keep. Every other branch loses its blocks after {fork}, up to its \
+         unsafe head ({}).",
+        heads.join(", ")
+    );
+    if !overridden.is_empty() {
+        text += &format!(
+            " Users have probably seen the branch of {}, because of its override.",
+            join_with_and(&overridden)
+        );
+    }
+    text
+}
+
+// Steps that concern the process or the files of a server.
+
+fn start(id: &str, observations: &Observations) -> RenderedStep {
+    let command = commands::supervisor_command(supervisor(id, observations), "start");
+    step(
+        ActionId::StartServers,
+        &format!("Start op-conductor on {}", one_line(id)),
+        command,
+    )
+}
+
+fn restart(id: &str, observations: &Observations) -> RenderedStep {
+    let supervisor = supervisor(id, observations);
+    if *supervisor == Supervisor::KubernetesPod {
+        let text = format!(
+            "Terminate the op-conductor process of {}, so that Kubernetes restarts its container. \
+             Do not delete the pod",
+            one_line(id)
+        );
+        let pid = find_local(observations, id).and_then(|server| server.pid);
+        return step(
+            ActionId::RestartConductor,
+            &text,
+            pid.map(|pid| format!("kill {pid}")),
+        );
+    }
+    step(
+        ActionId::RestartConductor,
+        &format!("Restart op-conductor on {}", one_line(id)),
+        commands::supervisor_command(supervisor, "restart"),
+    )
+}
+
+fn restore_deleted_databases(id: &str, observations: &Observations) -> RenderedStep {
+    let restart = match supervisor(id, observations) {
+        Supervisor::SystemdUnit(_) | Supervisor::DockerContainer(_) => "",
+        Supervisor::KubernetesPod => " Kubernetes restarts the container afterwards.",
+        Supervisor::Unknown => " Start op-conductor again afterwards.",
+    };
+    let text = format!(
+        "Copy the databases of {} back with this command, and do not stop op-conductor in any \
+         other way.{restart} If the command fails, resume the process with `kill -CONT`",
+        one_line(id)
+    );
+    step(
+        ActionId::RestoreDeletedDatabases,
+        &text,
+        find_local(observations, id).and_then(commands::restore_deleted_databases),
+    )
+}
+
+fn keep_running(id: &str, reason: KeepRunningReason) -> RenderedStep {
+    let then = match reason {
+        KeepRunningReason::CannotBeFrozen => {
+            "Run `status` as root on the container's host, which prints the command that copies \
+             them back. Process 1 cannot be frozen from inside its container"
+        }
+        KeepRunningReason::Unreadable => {
+            "They cannot be read at the moment, so run `status` again, as root"
+        }
+        KeepRunningReason::SnapshotLost => {
+            "Their snapshot is lost too, so remove the server while it runs, and re-add it. Follow \
+             docs/runbooks/replace-server.md"
+        }
+    };
+    let text = format!(
+        "Do not stop op-conductor on {}, because it has the only copy of its databases. {then}",
+        one_line(id)
+    );
+    manual_step(ActionId::KeepRunning, &text)
+}
+
+fn replace(id: &str, leader: &str) -> RenderedStep {
+    let text = format!(
+        "Remove and re-add {id}, in this order: stop its op-conductor, remove the server on {} \
+         (the leader), move its directory aside, start op-conductor, and add the server. The \
+         commands are in docs/runbooks/replace-server.md",
+        one_line(leader),
+        id = one_line(id),
+    );
+    manual_step(ActionId::RejoinServers, &text)
+}
+
+fn restore_quorum(
+    down: &[String],
+    survivor: Option<&str>,
+    observations: &Observations,
+) -> RenderedStep {
+    let text = format!(
+        "Run `status` on the hosts of {}, which shows how to start them. Only if their disks are \
+         lost, stop every op-conductor and follow docs/runbooks/disaster-recovery.md",
+        join_with_and(down)
+    );
+    let Some(dir) = survivor.and_then(|id| state_dir(id, observations)) else {
+        return manual_step(ActionId::StartServers, &text);
+    };
+    let command = commands::on_directory("recover plan", dir) + " --output plan.json";
+    step(
+        ActionId::CreateRecoveryPlan,
+        &format!("{text}, which begins with"),
+        Some(command),
+    )
+    .with_condition(
+        ConditionId::ServersLost,
+        "their disks are lost, and every op-conductor is stopped",
+    )
+}
+
+fn verify_files(id: &str, observations: &Observations) -> RenderedStep {
+    let command = state_dir(id, observations).map(|dir| commands::on_directory("verify", dir));
+    step(
+        ActionId::VerifyStateFiles,
+        &format!(
+            "Run `verify` on the state files of {}, which prints the repair steps",
+            one_line(id)
+        ),
+        command,
+    )
+}
+
+fn free_space(id: &str, observations: &Observations) -> RenderedStep {
+    let text = format!(
+        "Free up space on the volume of {}, or enlarge it. Do not delete any Raft file",
+        one_line(id)
+    );
+    let command = state_dir(id, observations).map(|dir| format!("df -h {}", shell_quote_path(dir)));
+    step(ActionId::FreeSpace, &text, command)
+}
+
+fn check_volume(id: &str) -> RenderedStep {
+    let text = format!(
+        "Read the kernel's log for errors of the volume of {}",
+        one_line(id)
+    );
+    step(
+        ActionId::CheckVolume,
+        &text,
+        Some("dmesg | tail".to_owned()),
+    )
+}
+
+fn check_lock_holder(id: &str, holder: Option<u32>) -> RenderedStep {
+    let text = format!(
+        "Find out why another process has locked the databases of {}",
+        one_line(id)
+    );
+    step(
+        ActionId::CheckLockHolder,
+        &text,
+        holder.map(|pid| format!("ps -fp {pid}")),
+    )
+}
+
+fn supervisor<'a>(id: &str, observations: &'a Observations) -> &'a Supervisor {
+    find_local(observations, id).map_or(&Supervisor::Unknown, |server| &server.supervisor)
+}
+
+fn state_dir<'a>(id: &str, observations: &'a Observations) -> Option<&'a Path> {
+    find_local(observations, id)?.dir.as_deref()
+}
+
+// Steps that change nothing by themselves: checks, waiting and references to runbooks.
+
+fn keep_paused() -> RenderedStep {
+    let text = "Do not resume op-conductor, because a second sequencer would fork the chain. To \
+                move block production to this cluster, use `handover`";
+    step(
+        ActionId::KeepPaused,
+        text,
+        Some("op-conductor-init handover --help".to_owned()),
+    )
+}
+
+fn keep_override(servers: &[String]) -> RenderedStep {
+    let text = format!(
+        "Keep the sequencer and any override of {}, because the chain depends on them and Raft has \
+         no leader. First bring back a quorum of the voters, and start each op-conductor with \
+         --paused so that it does not fork the chain. Then run `status` again",
+        join_with_and(servers)
+    );
+    manual_step(ActionId::KeepOverride, &text)
+}
+
+fn check_urls(servers: &[String]) -> RenderedStep {
+    let text = format!(
+        "Give `status` the URL of every server, as arguments or with --members. Check that each \
+         URL of {} leads to that server and to no other",
+        join_with_and(servers)
+    );
+    manual_step(ActionId::CheckRunningCluster, &text)
+}
+
+fn wait_for_catch_up(leader: &str) -> RenderedStep {
+    let text = format!(
+        "Wait until the latest block of {} is only a few seconds old, and then run `status` again. \
+         Do not resume op-conductor before that",
+        one_line(leader)
+    );
+    manual_step(ActionId::WaitForCatchUp, &text)
+}
+
+fn compare_heads(unseen: &[String]) -> RenderedStep {
+    let mut text = format!(
+        "Compare unsafe_l2 in optimism_syncStatus on all op-nodes, because the server with the \
+         highest block must start. Follow {MANUAL_START}"
+    );
+    if !unseen.is_empty() {
+        text += &format!(
+            ". The op-node of {} was not seen. Given all op-node URLs, `status --members \
+             config.toml` on this host makes the comparison and prints the command",
+            join_with_and(unseen)
+        );
+    }
+    manual_step(ActionId::CompareUnsafeHeads, &text)
+}
+
+fn check_leader_log(leader: Option<&str>, status: &ClusterStatus) -> RenderedStep {
+    let host = leader.map_or_else(
+        || "the leader's host".to_owned(),
+        |id| format!("the host of {}", one_line(id)),
+    );
+    let text = if status.production == BlockProduction::Producing {
+        format!(
+            "Run `status` again, because a server that has just started may still be catching up. \
+             If the problem remains, run it on {host}, whose log shows where Raft ends"
+        )
+    } else {
+        format!(
+            "Run `status` on {host}, because only the leader's log shows where Raft ends. If the \
+             leader keeps changing, follow {MANUAL_START}"
+        )
+    };
+    manual_step(ActionId::VerifyOtherServers, &text)
+}
+
+fn run_status_on(servers: &[String]) -> RenderedStep {
+    let text = format!(
+        "Run `op-conductor-init status` on {}, where more can be checked",
+        hosts_of(servers)
+    );
+    manual_step(ActionId::VerifyOtherServers, &text)
+}
+
+fn check_reachability(
+    servers: &[String],
+    is_quorum_at_risk: bool,
+    observations: &Observations,
+) -> RenderedStep {
+    let mut text = format!("Check {}, and run `status` there", hosts_of(servers));
+    let silent: Vec<_> = observations
+        .all_servers()
+        .filter(|server| servers.contains(&server.id))
+        .collect();
+    if silent.iter().any(|server| server.rpc.is_derived)
+        || (observations.is_empty() && silent.len() == 1)
+    {
+        text += ". If an RPC server has another address, give `status` the URL of every server";
+    }
+    if silent
+        .iter()
+        .any(|server| !server.rpc.is_derived && server.conductor == Err(NoResponse::Timeout))
+    {
+        text += ". For a slow gateway, raise --timeout";
+    }
+    if silent
+        .iter()
+        .any(|server| server.conductor == Err(NoResponse::Unconfirmed))
+    {
+        text += ". To say which URL belongs to which server, use --members";
+    }
+    if is_quorum_at_risk {
+        text += ". If these servers are lost, follow docs/runbooks/disaster-recovery.md";
+    }
+    manual_step(ActionId::VerifyOtherServers, &text)
+}
+
+fn check_raft_connectivity(
+    servers: &[String],
+    leader: Option<&str>,
+    status: &ClusterStatus,
+) -> RenderedStep {
+    // The id of a server that matches no member is its RPC address.
+    let addresses: Vec<String> = servers
+        .iter()
+        .map(|id| {
+            status
+                .server(id)
+                .and_then(|server| server.address.clone())
+                .unwrap_or_else(|| format!("the server behind {id}"))
+        })
+        .collect();
+    let text = match leader {
+        Some(leader) => format!(
+            "Check that {} can reach {} (Raft)",
+            one_line(leader),
+            join_with_and(&addresses)
+        ),
+        None => format!(
+            "Check that the other servers can reach {} (Raft), and can be reached from there",
+            join_with_and(&addresses)
+        ),
+    };
+    manual_step(ActionId::CheckRaftConnectivity, &text)
+}
+
+fn check_dependency(
+    servers: &[String],
+    dependency: Dependency,
+    status: &ClusterStatus,
+) -> RenderedStep {
+    let ids = join_with_and(servers);
+    if first_cause(status) == Some(&Cause::ConductorStarting) {
+        let text = format!(
+            "Wait for op-conductor on {ids}. If it does not finish starting, check its op-node and \
+             its execution client"
+        );
+        return manual_step(ActionId::WaitForStart, &text);
+    }
+    let text = match dependency {
+        Dependency::OpNode => format!("Check that op-node is running on {ids}, and read its log"),
+        Dependency::ExecutionClient => {
+            format!("Check that the execution client is running on {ids}, and read its log")
+        }
+        Dependency::OpNodeOrExecutionClient => {
+            format!("Find out whether op-node or the execution client hangs on {ids}")
+        }
+        Dependency::OpNodeFlags => format!(
+            "Correct the flags of op-node on {ids}, which needs --conductor.enabled and \
+             --rpc.enable-admin, and no --p2p.disable. Restart it while it is not sequencing"
+        ),
+        Dependency::BlockBuilding => format!(
+            "Check the load of the execution client on {ids}, and of its block builder if it has \
+             one"
+        ),
+        Dependency::L1 => {
+            "Check that L1 is producing blocks, and that op-node can reach its L1 RPC".to_owned()
+        }
+        Dependency::Batcher => {
+            "Check that op-batcher is running, and that its transactions reach L1".to_owned()
+        }
+        Dependency::Peers => format!("Check the peer-to-peer connections of op-node on {ids}"),
+        Dependency::BlockGossip => format!(
+            "Check the block signing key and the peer-to-peer connections of op-node on {ids}"
+        ),
+        Dependency::BlockImport => format!(
+            "Read the log of op-node on {ids}, and check its peers and the JWT secret that it \
+             shares with the execution client"
+        ),
+        Dependency::BlockCommit => format!(
+            "Read the log of op-node on {ids}, whose sequencer is active but completes no block. \
+             Also run `status` on every host, because full or failed disks can keep Raft from \
+             committing blocks"
+        ),
+    };
+    manual_step(ActionId::CheckDependency, &text)
+}
+
+fn read_conductor_log(
+    servers: &[String],
+    unit: Option<&str>,
+    status: &ClusterStatus,
+) -> RenderedStep {
+    let ids = join_with_and(servers);
+    let (action, text) = match first_cause(status) {
+        Some(Cause::ServerUnhealthy) => (
+            ActionId::CheckUnhealthyServer,
+            format!(
+                "Read the log of op-conductor on {ids}, which names the health check that fails. \
+                 The checks can include rollup-boost, its block builder, and the peers of the \
+                 execution client"
+            ),
+        ),
+        _ => (
+            ActionId::CheckLogs,
+            format!("Read the log of op-conductor on {ids}"),
+        ),
+    };
+    step(
+        action,
+        &text,
+        unit.map(|unit| format!("journalctl --no-pager -n 20 -u {}", shell_quote(unit))),
+    )
+}
+
+fn expose_op_node() -> RenderedStep {
+    let text = "Run `status` on a sequencer's host, or give it the op-node URLs with --members, or \
+                start op-conductor with --rpc.enable-proxy";
+    manual_step(ActionId::VerifyOtherServers, text)
+}
+
+fn follow_runbook(runbook: Runbook) -> RenderedStep {
+    let text = match runbook {
+        Runbook::ChainHalted => "Follow docs/runbooks/chain-halted.md",
+        Runbook::ManualStart => &format!("Follow {MANUAL_START}"),
+        Runbook::ReturnToRaft => &format!(
+            "Plan a short halt to return to Raft. Pause every op-conductor, restart the op-node \
+             that bypasses Raft with --conductor.enabled, clear any conductor_overrideLeader, and \
+             follow {MANUAL_START}"
+        ),
+        Runbook::ReplayBlocks => "Follow \"Replay blocks\" in docs/runbooks/chain-halted.md",
+        Runbook::ChangeMembership => {
+            "Follow \"Add a server\" or \"Remove a server\" in docs/guides/operations.md, if the \
+             membership is wrong"
+        }
+        Runbook::ChangeAddress => {
+            "Correct the address on the leader, which needs no halt. Call \
+             conductor_addServerAsVoter for a voter, and conductor_addServerAsNonvoter for a \
+             nonvoter. `status --verbose` shows the addresses, and `explain wrong_raft_address` \
+             has the details"
+        }
+        Runbook::LeaveOtherCluster => {
+            "Check that every URL belongs to this cluster. If a server has left it, stop that \
+             op-conductor, remove its --raft.bootstrap, and follow docs/runbooks/replace-server.md"
+        }
+        Runbook::ServerWithoutState => {
+            "Follow \"Add a server\" in docs/guides/operations.md if the server is new. If it has \
+             lost its state, follow docs/runbooks/replace-server.md or, if the cluster has no \
+             leader, docs/runbooks/disaster-recovery.md"
+        }
+        Runbook::DisasterRecovery => "Follow docs/runbooks/disaster-recovery.md",
+    };
+    manual_step(ActionId::FollowRunbook, text)
+}
+
+/// Returns the most likely root cause.
+fn first_cause(status: &ClusterStatus) -> Option<&Cause> {
+    status.problems.first().map(|problem| &problem.cause)
+}
+
+/// Returns `the host of a`, or `the hosts of a and b`.
+fn hosts_of(servers: &[String]) -> String {
+    let noun = if servers.len() == 1 { "host" } else { "hosts" };
+    format!("the {noun} of {}", join_with_and(servers))
+}
+
+// Steps for a host whose cluster could not be queried.
+
+/// Returns the step for a local op-conductor, with the directory `dir` and the process `pid`, whose
+/// cluster was not queried.
+pub(super) fn for_unobserved_cluster(
+    reason: NotObserved,
+    dir: Option<&Path>,
+    pid: Option<u32>,
+) -> RenderedStep {
+    match reason {
+        NotObserved::OtherNamespace => run_as_root(),
+        NotObserved::PossibleCopy | NotObserved::OtherChain => step(
+            ActionId::VerifyStateFiles,
+            "Check the state files, which may be a copy or an old state",
+            dir.map(|dir| commands::on_directory("verify", dir)),
+        ),
+        NotObserved::UnreadableState => step(
+            ActionId::VerifyStateFiles,
+            "Run `status` as root if you have not. Otherwise, check the state files",
+            dir.map(|dir| commands::on_directory("verify", dir)),
+        ),
+        NotObserved::NoThread => step(
+            ActionId::EnterNetworkNamespace,
+            "Run `status` in the network namespace of op-conductor",
+            pid.map(|pid| format!("nsenter -n -t {pid} op-conductor-init status")),
+        ),
+        NotObserved::Panicked => {
+            manual_step(ActionId::ReportCheckFailure, "Report this failure as a bug")
+        }
+    }
+}
+
+/// Returns the step for a user who may not inspect an op-conductor.
+pub(super) fn run_as_root() -> RenderedStep {
+    step(
+        ActionId::VerifyAsRoot,
+        "Run `status` as root, to inspect the processes of other users",
+        Some("sudo op-conductor-init status".to_owned()),
+    )
+}
+
+/// Returns the step for a host without an op-conductor.
+pub(super) fn name_a_target() -> RenderedStep {
+    manual_step(
+        ActionId::CheckRunningCluster,
+        "Run `status` on a sequencer's host, or give it the URL of an op-conductor. To check state \
+         files, run `op-conductor-init verify DIR`",
+    )
+}
+
+// The form of a step.
+
+/// Returns a step that may have a command. `text` has no final punctuation.
+fn step(action: ActionId, text: &str, command: Option<String>) -> RenderedStep {
+    let instruction = match command {
+        Some(command) => Instruction::with_command(format!("{text}:"), command),
+        None => Instruction::new(format!("{text}.")),
+    };
+    RenderedStep::new(action, instruction)
+}
+
+/// Returns a step without a command. `text` has no final punctuation.
+fn manual_step(action: ActionId, text: &str) -> RenderedStep {
+    step(action, text, None)
+}
+
+/// Returns `text` with its first letter in lower case.
+pub(super) fn lowercase_initial(text: &str) -> String {
+    let mut text = text.to_owned();
+    if let Some(initial) = text.get_mut(..1) {
+        initial.make_ascii_lowercase();
+    }
+    text
+}
