@@ -14,7 +14,7 @@ use crate::payload::Head;
 use crate::raft::Server;
 use crate::report::{Finding, FindingId};
 use crate::status::observation::{Observations, PortState, ServerObservation};
-use crate::status::observe::{Timeouts, observe_leader};
+use crate::status::observe::{StatusTimeouts, observe_leader};
 
 /// A leader on another host, in the cluster of a local server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,7 +65,7 @@ pub(crate) fn find_other_leader(
         .iter()
         .map(|member| Server::clone(member))
         .collect();
-    let observations = observe_leader(&conductors, &fallback_members, Timeouts::default())?;
+    let observations = observe_leader(&conductors, &fallback_members, StatusTimeouts::default())?;
 
     let local = observations
         .servers

@@ -8,14 +8,14 @@ mod log_problems;
 mod server_problems;
 
 use super::cluster_status::{
-    BlockProduction, Check, ClusterStatus, ConductorState, Membership, NotChecked, Quorum, Role,
-    ServerStatus, State, UnsafeHead,
+    BlockProduction, ClassifiedServer, ClusterStatus, ConductorState, HighestHead, MemberKind,
+    NotChecked, OptionalCheck, Quorum, RaftRole, State,
 };
 use super::cluster_view::ClusterView;
 use super::observation::{
     Backend, Branches, ChainProgress, Identity, NoResponse, Observations, ServerObservation,
 };
-use super::problem::{Cause, FailoverImpact, Problem, Scope};
+use super::problem::{FailoverImpact, Problem, ProblemCause, Scope};
 
 /// Returns the state of a cluster, its problems, and the conditions that could not be checked.
 pub(crate) fn classify(observations: &Observations) -> ClusterStatus {
@@ -114,12 +114,12 @@ struct ProblemList {
 
 impl ProblemList {
     /// Records a problem of one server.
-    fn add(&mut self, cause: Cause, server: &ServerObservation) {
+    fn add(&mut self, cause: ProblemCause, server: &ServerObservation) {
         self.add_by_name(cause, server.label());
     }
 
     /// Records a problem of the server with this name, which may not have been observed.
-    fn add_by_name(&mut self, cause: Cause, name: &str) {
+    fn add_by_name(&mut self, cause: ProblemCause, name: &str) {
         match self
             .problems
             .iter_mut()
@@ -135,7 +135,7 @@ impl ProblemList {
     }
 
     /// Records a problem that concerns no particular server.
-    fn add_for_cluster(&mut self, cause: Cause) {
+    fn add_for_cluster(&mut self, cause: ProblemCause) {
         self.problems.push(Problem {
             cause,
             servers: Vec::new(),
@@ -173,7 +173,7 @@ fn relevance(view: &ClusterView<'_>, problem: &Problem) -> Relevance {
 fn state(view: &ClusterView<'_>, production: BlockProduction, problems: &[Problem]) -> State {
     if problems
         .iter()
-        .any(|problem| problem.cause == Cause::MultipleSequencers)
+        .any(|problem| problem.cause == ProblemCause::MultipleSequencers)
     {
         return State::SplitBrain;
     }
@@ -192,7 +192,7 @@ fn state_while_producing(view: &ClusterView<'_>, problems: &[Problem]) -> State 
     if problems.iter().any(|problem| {
         !matches!(
             problem.cause,
-            Cause::ServerUnreachable | Cause::RpcAddressUnknown
+            ProblemCause::ServerUnreachable | ProblemCause::RpcAddressUnknown
         )
     }) {
         return State::Degraded;
@@ -209,9 +209,9 @@ fn state_while_producing(view: &ClusterView<'_>, problems: &[Problem]) -> State 
     }
 }
 
-fn unsafe_head(observations: &Observations) -> Option<UnsafeHead> {
+fn unsafe_head(observations: &Observations) -> Option<HighestHead> {
     let head = observations.highest_op_node()?.unsafe_head;
-    Some(UnsafeHead {
+    Some(HighestHead {
         number: head.number,
         hash: head.hash,
         age_seconds: observations.chain.head_age_seconds.unwrap_or(0),
@@ -222,18 +222,18 @@ fn server_status(
     view: &ClusterView<'_>,
     server: &ServerObservation,
     problems: &[Problem],
-) -> ServerStatus {
+) -> ClassifiedServer {
     let membership = match &server.member {
-        Some(_) if server.is_voter() => Membership::Voter,
-        Some(_) => Membership::Nonvoter,
-        None if view.is_membership_known() => Membership::NotAMember,
-        None => Membership::Unknown,
+        Some(_) if server.is_voter() => MemberKind::Voter,
+        Some(_) => MemberKind::Nonvoter,
+        None if view.is_membership_known() => MemberKind::NotAMember,
+        None => MemberKind::Unknown,
     };
     let conductor = view.conductor_state(server);
     let fails_condition = problems.iter().any(|problem| {
         problem.cause.failover_impact() != FailoverImpact::None && problem.affects(server.label())
     });
-    ServerStatus {
+    ClassifiedServer {
         id: server.id.clone(),
         address: server.member.as_ref().map(|member| member.address.clone()),
         is_local: server.local.is_some(),
@@ -249,21 +249,21 @@ fn server_status(
     }
 }
 
-fn role(view: &ClusterView<'_>, server: &ServerObservation) -> Role {
+fn role(view: &ClusterView<'_>, server: &ServerObservation) -> RaftRole {
     match server.response() {
-        Some(response) if response.has_override => Role::Overridden,
-        Some(response) if response.is_leader => Role::Leader,
-        Some(response) if response.leader_id.is_some() => Role::Follower,
-        Some(_) => Role::NoLeader,
-        None if view.is_leader(server) => Role::Leader,
-        None => Role::Unknown,
+        Some(response) if response.has_override => RaftRole::Overridden,
+        Some(response) if response.is_leader => RaftRole::Leader,
+        Some(response) if response.leader_id.is_some() => RaftRole::Follower,
+        Some(_) => RaftRole::NoLeader,
+        None if view.is_leader(server) => RaftRole::Leader,
+        None => RaftRole::Unknown,
     }
 }
 
 fn quorum(
     view: &ClusterView<'_>,
     state: State,
-    servers: &[ServerStatus],
+    servers: &[ClassifiedServer],
     problems: &[Problem],
 ) -> Option<Quorum> {
     if !view.is_membership_known() {
@@ -272,7 +272,7 @@ fn quorum(
     let required = view.quorum();
     let ready = servers
         .iter()
-        .filter(|server| server.membership == Membership::Voter && server.is_ready)
+        .filter(|server| server.membership == MemberKind::Voter && server.is_ready)
         .count();
 
     let is_failover_blocked = problems
@@ -355,10 +355,10 @@ fn not_checked(view: &ClusterView<'_>) -> Vec<NotChecked> {
 
     let mut not_checked = Vec::new();
     for (check, servers) in [
-        (Check::ConductorState, unchecked_conductors),
-        (Check::Sequencing, unchecked_op_nodes),
-        (Check::Identity, assumed),
-        (Check::L1, without_l1_head),
+        (OptionalCheck::ConductorState, unchecked_conductors),
+        (OptionalCheck::Sequencing, unchecked_op_nodes),
+        (OptionalCheck::Identity, assumed),
+        (OptionalCheck::L1, without_l1_head),
     ] {
         if !servers.is_empty() {
             not_checked.push(NotChecked { check, servers });
@@ -366,7 +366,7 @@ fn not_checked(view: &ClusterView<'_>) -> Vec<NotChecked> {
     }
     if view.observations.chain.branches == Branches::Unknown && view.highest_block().is_some() {
         not_checked.push(NotChecked {
-            check: Check::Branch,
+            check: OptionalCheck::Branch,
             servers: Vec::new(),
         });
     }
@@ -375,7 +375,7 @@ fn not_checked(view: &ClusterView<'_>) -> Vec<NotChecked> {
         .any(|server| log_problems::current_log(view, server).is_some())
     {
         not_checked.push(NotChecked {
-            check: Check::RaftLog,
+            check: OptionalCheck::RaftLog,
             servers: Vec::new(),
         });
     }

@@ -52,9 +52,9 @@ pub(crate) struct ClusterStatus {
     /// The id of the leader, or `None` if there is none, there are several, or it is not known.
     pub leader: Option<String>,
     /// The highest unsafe head of all op-nodes that were seen.
-    pub head: Option<UnsafeHead>,
+    pub head: Option<HighestHead>,
     /// The members in the order of the membership, followed by local servers that are not members.
-    pub servers: Vec<ServerStatus>,
+    pub servers: Vec<ClassifiedServer>,
     /// The count of the voters, or `None` if the membership is not known.
     pub quorum: Option<Quorum>,
     /// The failed conditions. The most likely root cause is first, and symptoms are last.
@@ -70,7 +70,7 @@ impl ClusterStatus {
     }
 
     /// Returns the server with this id.
-    pub(crate) fn server(&self, id: &str) -> Option<&ServerStatus> {
+    pub(crate) fn server(&self, id: &str) -> Option<&ClassifiedServer> {
         self.servers.iter().find(|server| server.id == id)
     }
 }
@@ -104,7 +104,7 @@ impl BlockProduction {
 
 /// The latest block of the chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct UnsafeHead {
+pub(crate) struct HighestHead {
     pub number: u64,
     pub hash: Hash,
     /// The age of the block's timestamp, by the clock of the server that reported it.
@@ -126,14 +126,14 @@ pub(crate) struct Quorum {
 
 /// The status of one server. A field is `None` if its value cannot be seen from here.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ServerStatus {
+pub(crate) struct ClassifiedServer {
     pub id: String,
     /// The Raft address, or `None` for a server that is not a member.
     pub address: Option<String>,
     /// Whether the server is on this host.
     pub is_local: bool,
-    pub membership: Membership,
-    pub role: Role,
+    pub membership: MemberKind,
+    pub role: RaftRole,
     pub conductor: ConductorState,
     pub is_paused: Option<bool>,
     pub is_healthy: Option<bool>,
@@ -144,7 +144,7 @@ pub(crate) struct ServerStatus {
 
 /// The place of a server in the membership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Membership {
+pub(crate) enum MemberKind {
     Voter,
     Nonvoter,
     NotAMember,
@@ -154,7 +154,7 @@ pub(crate) enum Membership {
 
 /// The Raft role of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum RaftRole {
     Leader,
     /// The server names a leader other than itself.
     Follower,
@@ -165,15 +165,15 @@ pub(crate) enum Role {
     Unknown,
 }
 
-impl Role {
+impl RaftRole {
     /// Returns the stable name of the role in JSON output, or `None` if the role is unknown.
     pub(crate) fn id(self) -> Option<&'static str> {
         match self {
-            Role::Leader => Some("leader"),
-            Role::Follower => Some("follower"),
-            Role::NoLeader => Some("no_leader"),
-            Role::Overridden => Some("overridden"),
-            Role::Unknown => None,
+            RaftRole::Leader => Some("leader"),
+            RaftRole::Follower => Some("follower"),
+            RaftRole::NoLeader => Some("no_leader"),
+            RaftRole::Overridden => Some("overridden"),
+            RaftRole::Unknown => None,
         }
     }
 }
@@ -212,14 +212,14 @@ impl ConductorState {
 /// A condition that cannot be seen from here.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct NotChecked {
-    pub check: Check,
+    pub check: OptionalCheck,
     /// The servers for which it was not checked. The list is empty if it concerns the cluster.
     pub servers: Vec<String>,
 }
 
 /// A check that needs more access than `status` may have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Check {
+pub(crate) enum OptionalCheck {
     /// Whether op-conductor is paused, unhealthy, overridden or without contact with the leader.
     ConductorState,
     /// Whether op-node is sequencing, and whether it could take over.
@@ -234,16 +234,16 @@ pub(crate) enum Check {
     L1,
 }
 
-impl Check {
+impl OptionalCheck {
     /// Returns the stable name of the check in JSON output.
     pub(crate) fn id(self) -> &'static str {
         match self {
-            Check::ConductorState => "conductor_state",
-            Check::Sequencing => "sequencing",
-            Check::RaftLog => "raft_log",
-            Check::Identity => "identity",
-            Check::Branch => "branch",
-            Check::L1 => "l1",
+            OptionalCheck::ConductorState => "conductor_state",
+            OptionalCheck::Sequencing => "sequencing",
+            OptionalCheck::RaftLog => "raft_log",
+            OptionalCheck::Identity => "identity",
+            OptionalCheck::Branch => "branch",
+            OptionalCheck::L1 => "l1",
         }
     }
 }

@@ -4,7 +4,7 @@ use super::cluster_status::ConductorState;
 use super::observation::{
     Branches, ChainProgress, NoResponse, Observations, PortState, ServerObservation,
 };
-use super::problem::{Cause, FailoverImpact, Problem};
+use super::problem::{FailoverImpact, Problem, ProblemCause};
 use crate::host::StartupStage;
 use crate::rpc::NodeProgram;
 
@@ -228,7 +228,7 @@ impl<'a> ClusterView<'a> {
 
     /// Returns what `problem` means for a failover, in which no nonvoter has to be reached.
     pub(super) fn failover_impact(&self, problem: &Problem) -> FailoverImpact {
-        if problem.cause == Cause::WrongRaftAddress
+        if problem.cause == ProblemCause::WrongRaftAddress
             && !self.voters().any(|voter| problem.affects(&voter.id))
         {
             return FailoverImpact::None;

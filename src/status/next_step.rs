@@ -19,13 +19,13 @@ use super::observation::{
     Backend, Branches, DeletedState, Identity, LocalServer, LogRelation, Observations, Pace,
     ServerObservation, StateCondition,
 };
-use super::problem::{Cause, FailoverImpact, Problem, Scope};
+use super::problem::{FailoverImpact, Problem, ProblemCause, Scope};
 use crate::host::{StartupStage, Supervisor, UnitActivity};
 use crate::raft::Suffrage;
 
 /// The recommended step.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct NextStep {
+pub(crate) struct ChosenStep {
     pub action: Action,
     /// Whether the operator must first confirm that no other sequencer is active. This is set for
     /// every action that can start a sequencer, unless the leader is seen to produce the blocks.
@@ -37,7 +37,7 @@ pub(crate) struct NextStep {
 pub(crate) fn choose_next_step(
     observations: &Observations,
     status: &ClusterStatus,
-) -> Option<NextStep> {
+) -> Option<ChosenStep> {
     if status.state == State::Healthy {
         return None;
     }
@@ -49,7 +49,7 @@ pub(crate) fn choose_next_step(
         .chain([action_without_cause(&view, status)])
         .find(|action| is_safe(&view, status, action))?;
 
-    Some(NextStep {
+    Some(ChosenStep {
         needs_confirmation: action.can_start_sequencer() && !is_leader_producing(&view, status),
         action,
     })
@@ -80,49 +80,53 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         .collect();
     let servers = server_ids(&affected);
     match &problem.cause {
-        Cause::MultipleSequencers | Cause::FollowerSequencing => {
+        ProblemCause::MultipleSequencers | ProblemCause::FollowerSequencing => {
             stop_extra_sequencers(view, &affected)
         }
-        Cause::WrongUrl | Cause::RpcAddressUnknown => vec![Action::CheckUrls { servers }],
-        Cause::ChainForked { .. } => vec![Action::ChooseBranch],
-        Cause::OwnCluster | Cause::OtherCluster => {
+        ProblemCause::WrongUrl | ProblemCause::RpcAddressUnknown => {
+            vec![Action::CheckUrls { servers }]
+        }
+        ProblemCause::ChainForked { .. } => vec![Action::ChooseBranch],
+        ProblemCause::OwnCluster | ProblemCause::OtherCluster => {
             vec![Action::FollowRunbook(Runbook::LeaveOtherCluster)]
         }
-        Cause::ExternalSequencer => vec![Action::PauseConductors {
+        ProblemCause::ExternalSequencer => vec![Action::PauseConductors {
             servers,
             reason: PauseReason::ExternalSequencer,
         }],
-        Cause::LeaderOverride => vec![
+        ProblemCause::LeaderOverride => vec![
             Action::ClearOverride {
                 servers: servers.clone(),
             },
             return_to_raft(view, servers),
         ],
-        Cause::ConductorDisabled if affected.iter().any(|server| view.can_publish(server)) => {
+        ProblemCause::ConductorDisabled
+            if affected.iter().any(|server| view.can_publish(server)) =>
+        {
             vec![return_to_raft(view, servers)]
         }
-        Cause::WrongRaftAddress => vec![Action::FollowRunbook(Runbook::ChangeAddress)],
-        Cause::RaftAheadOfChain { .. } => vec![replay_blocks(&affected)],
-        Cause::RaftOnOtherBranch { .. }
-        | Cause::RaftBypassed { .. }
-        | Cause::NoUnsafeHead
-        | Cause::LogBehindChain { .. } => vec![
+        ProblemCause::WrongRaftAddress => vec![Action::FollowRunbook(Runbook::ChangeAddress)],
+        ProblemCause::RaftAheadOfChain { .. } => vec![replay_blocks(&affected)],
+        ProblemCause::RaftOnOtherBranch { .. }
+        | ProblemCause::RaftBypassed { .. }
+        | ProblemCause::NoUnsafeHead
+        | ProblemCause::LogBehindChain { .. } => vec![
             reconcile_log(view, &affected),
             Action::FollowRunbook(Runbook::ChainHalted),
         ],
-        Cause::ConductorPaused => resume(view, status, &affected),
-        Cause::CatchingUp { .. } => Vec::from_iter(
+        ProblemCause::ConductorPaused => resume(view, status, &affected),
+        ProblemCause::CatchingUp { .. } => Vec::from_iter(
             status
                 .leader
                 .clone()
                 .map(|leader| Action::WaitForCatchUp { leader }),
         ),
-        Cause::FallingBehind { .. } => match view.leader {
+        ProblemCause::FallingBehind { .. } => match view.leader {
             Some(leader) => failed_dependency(view, status, &[leader], Dependency::BlockBuilding),
             None => Vec::new(),
         },
-        Cause::LeaderNotSequencing => restart_sequencing(view, status),
-        Cause::ServerUnhealthy => {
+        ProblemCause::LeaderNotSequencing => restart_sequencing(view, status),
+        ProblemCause::ServerUnhealthy => {
             let mut actions = replace_unhealthy_leader(view, status);
             // A halt makes every server unhealthy.
             if !view.is_stalled() {
@@ -130,62 +134,72 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             }
             actions
         }
-        Cause::NoLeaderContact | Cause::MultipleLeaders => vec![Action::CheckRaftConnectivity {
-            servers,
-            leader: status.leader.clone(),
-        }],
-        Cause::RaftPortUnreachable => vec![Action::CheckRaftConnectivity {
+        ProblemCause::NoLeaderContact | ProblemCause::MultipleLeaders => {
+            vec![Action::CheckRaftConnectivity {
+                servers,
+                leader: status.leader.clone(),
+            }]
+        }
+        ProblemCause::RaftPortUnreachable => vec![Action::CheckRaftConnectivity {
             servers,
             leader: None,
         }],
-        Cause::LeadershipRotating => {
+        ProblemCause::LeadershipRotating => {
             let mut actions = replace_unhealthy_leader(view, status);
             actions.push(inspect_servers(&Vec::from_iter(view.voters())));
             actions
         }
-        Cause::NoLeader { .. } => Vec::from_iter(check_election(view)),
-        Cause::NotAMember | Cause::MembershipMismatch => {
+        ProblemCause::NoLeader { .. } => Vec::from_iter(check_election(view)),
+        ProblemCause::NotAMember | ProblemCause::MembershipMismatch => {
             vec![Action::FollowRunbook(Runbook::ChangeMembership)]
         }
-        Cause::ProxyDisabled => vec![Action::ExposeOpNode],
-        Cause::ChainHalted { .. } => Vec::new(),
-        Cause::ExecutionClientDown => {
+        ProblemCause::ProxyDisabled => vec![Action::ExposeOpNode],
+        ProblemCause::ChainHalted { .. } => Vec::new(),
+        ProblemCause::ExecutionClientDown => {
             failed_dependency(view, status, &affected, Dependency::ExecutionClient)
         }
-        Cause::OpNodeDown | Cause::OpNodeWithoutHead => {
+        ProblemCause::OpNodeDown | ProblemCause::OpNodeWithoutHead => {
             failed_dependency(view, status, &affected, Dependency::OpNode)
         }
-        Cause::BackendUnresponsive | Cause::ConductorStarting => {
+        ProblemCause::BackendUnresponsive | ProblemCause::ConductorStarting => {
             failed_dependency(view, status, &affected, Dependency::OpNodeOrExecutionClient)
         }
-        Cause::ConductorDisabled | Cause::AdminApiMissing | Cause::P2pDisabled => {
+        ProblemCause::ConductorDisabled
+        | ProblemCause::AdminApiMissing
+        | ProblemCause::P2pDisabled => {
             failed_dependency(view, status, &affected, Dependency::OpNodeFlags)
         }
-        Cause::L1Stalled { .. } => failed_dependency(view, status, &affected, Dependency::L1),
-        Cause::TooFewPeers { .. } => failed_dependency(view, status, &affected, Dependency::Peers),
-        Cause::SafeHeadStalled { .. } => {
+        ProblemCause::L1Stalled { .. } => {
+            failed_dependency(view, status, &affected, Dependency::L1)
+        }
+        ProblemCause::TooFewPeers { .. } => {
+            failed_dependency(view, status, &affected, Dependency::Peers)
+        }
+        ProblemCause::SafeHeadStalled { .. } => {
             failed_dependency(view, status, &affected, Dependency::Batcher)
         }
-        Cause::BlocksNotPropagating => {
+        ProblemCause::BlocksNotPropagating => {
             failed_dependency(view, status, &affected, Dependency::BlockGossip)
         }
-        Cause::OpNodeBehind { .. } => {
+        ProblemCause::OpNodeBehind { .. } => {
             failed_dependency(view, status, &affected, Dependency::BlockImport)
         }
-        Cause::ServerDown | Cause::ServerUnreachable => {
+        ProblemCause::ServerDown | ProblemCause::ServerUnreachable => {
             let mut actions = Vec::from_iter(before_restoring_quorum(view, status));
             actions.extend(repair(view, &problem.cause, &affected));
             actions
         }
-        Cause::DatabasesDeleted
-        | Cause::VolumeUnresponsive
-        | Cause::DiskFull
-        | Cause::CorruptState { .. }
-        | Cause::NoState
-        | Cause::WaitingForLock { .. }
-        | Cause::UnitFailing { .. }
-        | Cause::ConductorStopped
-        | Cause::ConductorFrozen(_) => Vec::from_iter(repair(view, &problem.cause, &affected)),
+        ProblemCause::DatabasesDeleted
+        | ProblemCause::VolumeUnresponsive
+        | ProblemCause::DiskFull
+        | ProblemCause::CorruptState { .. }
+        | ProblemCause::NoState
+        | ProblemCause::WaitingForLock { .. }
+        | ProblemCause::UnitFailing { .. }
+        | ProblemCause::ConductorStopped
+        | ProblemCause::ConductorFrozen(_) => {
+            Vec::from_iter(repair(view, &problem.cause, &affected))
+        }
     }
 }
 
@@ -585,7 +599,7 @@ fn standbys_despite_halt<'a>(
     possible_successors(view, status)
         .filter(|server| {
             status.problems.iter().all(|problem| {
-                problem.cause == Cause::ServerUnhealthy || !problem.affects(server.label())
+                problem.cause == ProblemCause::ServerUnhealthy || !problem.affects(server.label())
             })
         })
         .collect()
@@ -642,7 +656,7 @@ fn before_restoring_quorum(view: &ClusterView<'_>, status: &ClusterStatus) -> Op
     let is_log_ahead = status
         .problems
         .iter()
-        .any(|problem| matches!(problem.cause, Cause::RaftAheadOfChain { .. }));
+        .any(|problem| matches!(problem.cause, ProblemCause::RaftAheadOfChain { .. }));
     if is_log_ahead {
         view.servers().find_map(replay_from)
     } else {
@@ -654,7 +668,7 @@ fn before_restoring_quorum(view: &ClusterView<'_>, status: &ClusterStatus) -> Op
 /// only there can the preconditions be observed.
 fn repair(
     view: &ClusterView<'_>,
-    cause: &Cause,
+    cause: &ProblemCause,
     affected: &[&ServerObservation],
 ) -> Option<Action> {
     let Some((server, local)) = affected
@@ -665,16 +679,16 @@ fn repair(
     };
     let id = server.id.clone();
     Some(match cause {
-        Cause::DatabasesDeleted => restore_databases(id, local),
-        Cause::VolumeUnresponsive => Action::CheckVolume { server: id },
-        Cause::DiskFull => Action::FreeSpace { server: id },
-        Cause::CorruptState { .. } => Action::VerifyStateFiles { server: id },
-        Cause::NoState => replace_server(view, server),
-        Cause::WaitingForLock { holder } => Action::CheckLockHolder {
+        ProblemCause::DatabasesDeleted => restore_databases(id, local),
+        ProblemCause::VolumeUnresponsive => Action::CheckVolume { server: id },
+        ProblemCause::DiskFull => Action::FreeSpace { server: id },
+        ProblemCause::CorruptState { .. } => Action::VerifyStateFiles { server: id },
+        ProblemCause::NoState => replace_server(view, server),
+        ProblemCause::WaitingForLock { holder } => Action::CheckLockHolder {
             server: id,
             holder: *holder,
         },
-        Cause::ServerDown | Cause::ConductorStopped => start_conductor(server, local),
+        ProblemCause::ServerDown | ProblemCause::ConductorStopped => start_conductor(server, local),
         _ if local.stage == StartupStage::PermissionDenied => Action::RunStatusAsRoot,
         _ => read_log(server),
     })
@@ -682,10 +696,10 @@ fn repair(
 
 fn repair_remote(
     view: &ClusterView<'_>,
-    cause: &Cause,
+    cause: &ProblemCause,
     affected: &[&ServerObservation],
 ) -> Option<Action> {
-    if *cause == Cause::NoState {
+    if *cause == ProblemCause::NoState {
         return Some(replace_server(view, affected.first()?));
     }
     if view.is_quorum_down() {
@@ -695,7 +709,7 @@ fn repair_remote(
         return Some(action);
     }
     let servers = server_ids(affected);
-    if *cause == Cause::ServerUnreachable {
+    if *cause == ProblemCause::ServerUnreachable {
         let is_quorum_at_risk = view.leader.is_none() && !view.is_quorum_up();
         return Some(Action::CheckReachability {
             servers,

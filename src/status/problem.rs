@@ -12,7 +12,7 @@ use crate::host::Freeze;
 /// The `Display` form is a clause without a full stop, in which server ids are escaped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Problem {
-    pub cause: Cause,
+    pub cause: ProblemCause,
     /// The ids of the affected servers, or the address of a server whose id is not certain. The
     /// list is empty if the problem concerns the cluster.
     pub servers: Vec<String>,
@@ -35,7 +35,7 @@ impl Problem {
 /// Problems are sorted in the order of the variants: first what endangers the chain or its data,
 /// then causes, and last the symptoms that those causes produce.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Cause {
+pub(crate) enum ProblemCause {
     /// Several op-nodes are sequencing.
     MultipleSequencers,
     /// A running op-conductor's databases were deleted.
@@ -199,180 +199,181 @@ pub(crate) enum Scope {
 
 // The matches are exhaustive, so that a new problem does not compile until it is classified.
 #[deny(clippy::wildcard_enum_match_arm)]
-impl Cause {
+impl ProblemCause {
     /// Returns the stable id of this kind of problem. Ids may be added, but are never renamed.
     pub(crate) fn id(&self) -> &'static str {
         match self {
-            Cause::MultipleSequencers => "multiple_sequencers",
-            Cause::DatabasesDeleted => "databases_deleted",
-            Cause::WrongUrl => "wrong_url",
-            Cause::ChainForked { .. } => "chain_forked",
-            Cause::OwnCluster => "own_cluster",
-            Cause::OtherCluster => "other_cluster",
-            Cause::ExternalSequencer => "external_sequencer",
-            Cause::LeaderOverride => "leader_override",
-            Cause::ConductorDisabled => "conductor_disabled",
-            Cause::WrongRaftAddress => "wrong_raft_address",
-            Cause::VolumeUnresponsive => "volume_unresponsive",
-            Cause::DiskFull => "disk_full",
-            Cause::CorruptState { .. } => "corrupt_state",
-            Cause::NoState => "no_state",
-            Cause::NotAMember => "not_a_member",
-            Cause::WaitingForLock { .. } => "waiting_for_lock",
-            Cause::ExecutionClientDown => "execution_client_down",
-            Cause::OpNodeDown => "op_node_down",
-            Cause::OpNodeWithoutHead => "op_node_without_head",
-            Cause::BackendUnresponsive => "backend_unresponsive",
-            Cause::AdminApiMissing => "admin_api_missing",
-            Cause::UnitFailing { .. } => "unit_failing",
-            Cause::ConductorStopped => "conductor_stopped",
-            Cause::ConductorStarting => "conductor_starting",
-            Cause::ServerDown => "server_down",
-            Cause::ConductorFrozen(_) | Cause::ServerUnreachable => "server_unreachable",
-            Cause::RpcAddressUnknown => "rpc_address_unknown",
-            Cause::NoLeaderContact => "no_leader_contact",
-            Cause::RaftPortUnreachable => "raft_port_unreachable",
-            Cause::L1Stalled { .. } => "l1_stalled",
-            Cause::RaftAheadOfChain { .. } => "raft_ahead_of_chain",
-            Cause::RaftOnOtherBranch { .. } => "raft_on_other_branch",
-            Cause::RaftBypassed { .. } => "raft_bypassed",
-            Cause::NoUnsafeHead => "no_unsafe_head",
-            Cause::LogBehindChain { .. } => "log_behind_chain",
-            Cause::ConductorPaused => "conductor_paused",
-            Cause::CatchingUp { .. } => "catching_up",
-            Cause::FallingBehind { .. } => "falling_behind",
-            Cause::P2pDisabled => "p2p_disabled",
-            Cause::TooFewPeers { .. } => "too_few_peers",
-            Cause::SafeHeadStalled { .. } => "safe_head_stalled",
-            Cause::BlocksNotPropagating => "blocks_not_propagating",
-            Cause::OpNodeBehind { .. } => "op_node_behind",
-            Cause::LeadershipRotating => "leadership_rotating",
-            Cause::MultipleLeaders => "multiple_leaders",
-            Cause::NoLeader { .. } => "no_leader",
-            Cause::FollowerSequencing => "follower_sequencing",
-            Cause::LeaderNotSequencing => "leader_not_sequencing",
-            Cause::ServerUnhealthy => "server_unhealthy",
-            Cause::MembershipMismatch => "membership_mismatch",
-            Cause::ProxyDisabled => "proxy_disabled",
-            Cause::ChainHalted { .. } => "chain_halted",
+            ProblemCause::MultipleSequencers => "multiple_sequencers",
+            ProblemCause::DatabasesDeleted => "databases_deleted",
+            ProblemCause::WrongUrl => "wrong_url",
+            ProblemCause::ChainForked { .. } => "chain_forked",
+            ProblemCause::OwnCluster => "own_cluster",
+            ProblemCause::OtherCluster => "other_cluster",
+            ProblemCause::ExternalSequencer => "external_sequencer",
+            ProblemCause::LeaderOverride => "leader_override",
+            ProblemCause::ConductorDisabled => "conductor_disabled",
+            ProblemCause::WrongRaftAddress => "wrong_raft_address",
+            ProblemCause::VolumeUnresponsive => "volume_unresponsive",
+            ProblemCause::DiskFull => "disk_full",
+            ProblemCause::CorruptState { .. } => "corrupt_state",
+            ProblemCause::NoState => "no_state",
+            ProblemCause::NotAMember => "not_a_member",
+            ProblemCause::WaitingForLock { .. } => "waiting_for_lock",
+            ProblemCause::ExecutionClientDown => "execution_client_down",
+            ProblemCause::OpNodeDown => "op_node_down",
+            ProblemCause::OpNodeWithoutHead => "op_node_without_head",
+            ProblemCause::BackendUnresponsive => "backend_unresponsive",
+            ProblemCause::AdminApiMissing => "admin_api_missing",
+            ProblemCause::UnitFailing { .. } => "unit_failing",
+            ProblemCause::ConductorStopped => "conductor_stopped",
+            ProblemCause::ConductorStarting => "conductor_starting",
+            ProblemCause::ServerDown => "server_down",
+            ProblemCause::ConductorFrozen(_) => "server_unreachable",
+            ProblemCause::ServerUnreachable => "server_unreachable",
+            ProblemCause::RpcAddressUnknown => "rpc_address_unknown",
+            ProblemCause::NoLeaderContact => "no_leader_contact",
+            ProblemCause::RaftPortUnreachable => "raft_port_unreachable",
+            ProblemCause::L1Stalled { .. } => "l1_stalled",
+            ProblemCause::RaftAheadOfChain { .. } => "raft_ahead_of_chain",
+            ProblemCause::RaftOnOtherBranch { .. } => "raft_on_other_branch",
+            ProblemCause::RaftBypassed { .. } => "raft_bypassed",
+            ProblemCause::NoUnsafeHead => "no_unsafe_head",
+            ProblemCause::LogBehindChain { .. } => "log_behind_chain",
+            ProblemCause::ConductorPaused => "conductor_paused",
+            ProblemCause::CatchingUp { .. } => "catching_up",
+            ProblemCause::FallingBehind { .. } => "falling_behind",
+            ProblemCause::P2pDisabled => "p2p_disabled",
+            ProblemCause::TooFewPeers { .. } => "too_few_peers",
+            ProblemCause::SafeHeadStalled { .. } => "safe_head_stalled",
+            ProblemCause::BlocksNotPropagating => "blocks_not_propagating",
+            ProblemCause::OpNodeBehind { .. } => "op_node_behind",
+            ProblemCause::LeadershipRotating => "leadership_rotating",
+            ProblemCause::MultipleLeaders => "multiple_leaders",
+            ProblemCause::NoLeader { .. } => "no_leader",
+            ProblemCause::FollowerSequencing => "follower_sequencing",
+            ProblemCause::LeaderNotSequencing => "leader_not_sequencing",
+            ProblemCause::ServerUnhealthy => "server_unhealthy",
+            ProblemCause::MembershipMismatch => "membership_mismatch",
+            ProblemCause::ProxyDisabled => "proxy_disabled",
+            ProblemCause::ChainHalted { .. } => "chain_halted",
         }
     }
 
     pub(crate) fn failover_impact(&self) -> FailoverImpact {
         match self {
-            Cause::MembershipMismatch
-            | Cause::ProxyDisabled
-            | Cause::CatchingUp { .. }
-            | Cause::FallingBehind { .. }
-            | Cause::SafeHeadStalled { .. } => FailoverImpact::None,
-            Cause::DatabasesDeleted
-            | Cause::OwnCluster
-            | Cause::OtherCluster
-            | Cause::ExternalSequencer
-            | Cause::VolumeUnresponsive
-            | Cause::DiskFull
-            | Cause::CorruptState { .. }
-            | Cause::NoState
-            | Cause::NotAMember
-            | Cause::WaitingForLock { .. }
-            | Cause::UnitFailing { .. }
-            | Cause::ConductorStopped
-            | Cause::ConductorStarting
-            | Cause::ConductorFrozen(_)
-            | Cause::ServerDown
-            | Cause::ServerUnreachable
-            | Cause::RpcAddressUnknown
-            | Cause::NoLeaderContact
-            | Cause::RaftPortUnreachable
-            | Cause::P2pDisabled
-            | Cause::TooFewPeers { .. }
-            | Cause::LeaderNotSequencing
-            | Cause::ServerUnhealthy => FailoverImpact::NoStandby,
-            Cause::ExecutionClientDown
-            | Cause::OpNodeDown
-            | Cause::OpNodeWithoutHead
-            | Cause::BackendUnresponsive
-            | Cause::AdminApiMissing
-            | Cause::OpNodeBehind { .. } => FailoverImpact::CannotStart,
+            ProblemCause::MembershipMismatch
+            | ProblemCause::ProxyDisabled
+            | ProblemCause::CatchingUp { .. }
+            | ProblemCause::FallingBehind { .. }
+            | ProblemCause::SafeHeadStalled { .. } => FailoverImpact::None,
+            ProblemCause::DatabasesDeleted
+            | ProblemCause::OwnCluster
+            | ProblemCause::OtherCluster
+            | ProblemCause::ExternalSequencer
+            | ProblemCause::VolumeUnresponsive
+            | ProblemCause::DiskFull
+            | ProblemCause::CorruptState { .. }
+            | ProblemCause::NoState
+            | ProblemCause::NotAMember
+            | ProblemCause::WaitingForLock { .. }
+            | ProblemCause::UnitFailing { .. }
+            | ProblemCause::ConductorStopped
+            | ProblemCause::ConductorStarting
+            | ProblemCause::ConductorFrozen(_)
+            | ProblemCause::ServerDown
+            | ProblemCause::ServerUnreachable
+            | ProblemCause::RpcAddressUnknown
+            | ProblemCause::NoLeaderContact
+            | ProblemCause::RaftPortUnreachable
+            | ProblemCause::P2pDisabled
+            | ProblemCause::TooFewPeers { .. }
+            | ProblemCause::LeaderNotSequencing
+            | ProblemCause::ServerUnhealthy => FailoverImpact::NoStandby,
+            ProblemCause::ExecutionClientDown
+            | ProblemCause::OpNodeDown
+            | ProblemCause::OpNodeWithoutHead
+            | ProblemCause::BackendUnresponsive
+            | ProblemCause::AdminApiMissing
+            | ProblemCause::OpNodeBehind { .. } => FailoverImpact::CannotStart,
             // Without L1 the sequencer still starts, and op-conductor then waits for it to become
             // healthy. (op-conductor/conductor/service.go action)
-            Cause::L1Stalled { .. }
-            | Cause::LeaderOverride
-            | Cause::ConductorDisabled
-            | Cause::ConductorPaused
-            | Cause::FollowerSequencing => FailoverImpact::KeepsLeadership,
-            Cause::MultipleSequencers
-            | Cause::WrongUrl
-            | Cause::ChainForked { .. }
-            | Cause::WrongRaftAddress
-            | Cause::RaftAheadOfChain { .. }
-            | Cause::RaftOnOtherBranch { .. }
-            | Cause::RaftBypassed { .. }
-            | Cause::NoUnsafeHead
-            | Cause::LogBehindChain { .. }
-            | Cause::BlocksNotPropagating
-            | Cause::LeadershipRotating
-            | Cause::MultipleLeaders
-            | Cause::NoLeader { .. }
-            | Cause::ChainHalted { .. } => FailoverImpact::BlocksFailover,
+            ProblemCause::L1Stalled { .. }
+            | ProblemCause::LeaderOverride
+            | ProblemCause::ConductorDisabled
+            | ProblemCause::ConductorPaused
+            | ProblemCause::FollowerSequencing => FailoverImpact::KeepsLeadership,
+            ProblemCause::MultipleSequencers
+            | ProblemCause::WrongUrl
+            | ProblemCause::ChainForked { .. }
+            | ProblemCause::WrongRaftAddress
+            | ProblemCause::RaftAheadOfChain { .. }
+            | ProblemCause::RaftOnOtherBranch { .. }
+            | ProblemCause::RaftBypassed { .. }
+            | ProblemCause::NoUnsafeHead
+            | ProblemCause::LogBehindChain { .. }
+            | ProblemCause::BlocksNotPropagating
+            | ProblemCause::LeadershipRotating
+            | ProblemCause::MultipleLeaders
+            | ProblemCause::NoLeader { .. }
+            | ProblemCause::ChainHalted { .. } => FailoverImpact::BlocksFailover,
         }
     }
 
     pub(crate) fn scope(&self) -> Scope {
         match self {
-            Cause::MultipleSequencers
-            | Cause::DatabasesDeleted
-            | Cause::WrongUrl
-            | Cause::ChainForked { .. }
-            | Cause::ExternalSequencer
-            | Cause::LeaderOverride
-            | Cause::RaftAheadOfChain { .. }
-            | Cause::RaftOnOtherBranch { .. }
-            | Cause::RaftBypassed { .. }
-            | Cause::NoUnsafeHead
-            | Cause::LogBehindChain { .. }
-            | Cause::ConductorPaused
-            | Cause::CatchingUp { .. }
-            | Cause::FallingBehind { .. }
-            | Cause::SafeHeadStalled { .. }
-            | Cause::BlocksNotPropagating
-            | Cause::LeadershipRotating
-            | Cause::MultipleLeaders
-            | Cause::NoLeader { .. }
-            | Cause::FollowerSequencing
-            | Cause::LeaderNotSequencing => Scope::Cluster,
-            Cause::OwnCluster
-            | Cause::OtherCluster
-            | Cause::ConductorDisabled
-            | Cause::WrongRaftAddress
-            | Cause::VolumeUnresponsive
-            | Cause::DiskFull
-            | Cause::CorruptState { .. }
-            | Cause::NoState
-            | Cause::NotAMember
-            | Cause::WaitingForLock { .. }
-            | Cause::ExecutionClientDown
-            | Cause::OpNodeDown
-            | Cause::OpNodeWithoutHead
-            | Cause::BackendUnresponsive
-            | Cause::AdminApiMissing
-            | Cause::UnitFailing { .. }
-            | Cause::ConductorStopped
-            | Cause::ConductorStarting
-            | Cause::ConductorFrozen(_)
-            | Cause::ServerDown
-            | Cause::ServerUnreachable
-            | Cause::RpcAddressUnknown
-            | Cause::NoLeaderContact
-            | Cause::RaftPortUnreachable
-            | Cause::L1Stalled { .. }
-            | Cause::P2pDisabled
-            | Cause::TooFewPeers { .. }
-            | Cause::OpNodeBehind { .. } => Scope::Server,
-            Cause::ServerUnhealthy
-            | Cause::MembershipMismatch
-            | Cause::ProxyDisabled
-            | Cause::ChainHalted { .. } => Scope::Symptom,
+            ProblemCause::MultipleSequencers
+            | ProblemCause::DatabasesDeleted
+            | ProblemCause::WrongUrl
+            | ProblemCause::ChainForked { .. }
+            | ProblemCause::ExternalSequencer
+            | ProblemCause::LeaderOverride
+            | ProblemCause::RaftAheadOfChain { .. }
+            | ProblemCause::RaftOnOtherBranch { .. }
+            | ProblemCause::RaftBypassed { .. }
+            | ProblemCause::NoUnsafeHead
+            | ProblemCause::LogBehindChain { .. }
+            | ProblemCause::ConductorPaused
+            | ProblemCause::CatchingUp { .. }
+            | ProblemCause::FallingBehind { .. }
+            | ProblemCause::SafeHeadStalled { .. }
+            | ProblemCause::BlocksNotPropagating
+            | ProblemCause::LeadershipRotating
+            | ProblemCause::MultipleLeaders
+            | ProblemCause::NoLeader { .. }
+            | ProblemCause::FollowerSequencing
+            | ProblemCause::LeaderNotSequencing => Scope::Cluster,
+            ProblemCause::OwnCluster
+            | ProblemCause::OtherCluster
+            | ProblemCause::ConductorDisabled
+            | ProblemCause::WrongRaftAddress
+            | ProblemCause::VolumeUnresponsive
+            | ProblemCause::DiskFull
+            | ProblemCause::CorruptState { .. }
+            | ProblemCause::NoState
+            | ProblemCause::NotAMember
+            | ProblemCause::WaitingForLock { .. }
+            | ProblemCause::ExecutionClientDown
+            | ProblemCause::OpNodeDown
+            | ProblemCause::OpNodeWithoutHead
+            | ProblemCause::BackendUnresponsive
+            | ProblemCause::AdminApiMissing
+            | ProblemCause::UnitFailing { .. }
+            | ProblemCause::ConductorStopped
+            | ProblemCause::ConductorStarting
+            | ProblemCause::ConductorFrozen(_)
+            | ProblemCause::ServerDown
+            | ProblemCause::ServerUnreachable
+            | ProblemCause::RpcAddressUnknown
+            | ProblemCause::NoLeaderContact
+            | ProblemCause::RaftPortUnreachable
+            | ProblemCause::L1Stalled { .. }
+            | ProblemCause::P2pDisabled
+            | ProblemCause::TooFewPeers { .. }
+            | ProblemCause::OpNodeBehind { .. } => Scope::Server,
+            ProblemCause::ServerUnhealthy
+            | ProblemCause::MembershipMismatch
+            | ProblemCause::ProxyDisabled
+            | ProblemCause::ChainHalted { .. } => Scope::Symptom,
         }
     }
 }

@@ -11,7 +11,7 @@ use super::members_file;
 use super::secret::{self, Secret};
 use crate::cli::failure::Failure;
 use crate::rpc::RpcError;
-use crate::status::observe::{Target, TargetError};
+use crate::status::observe::{RpcTarget, RpcTargetError};
 use crate::text::redact_url;
 
 const HEADER_FLAG: &str = "--rpc-header";
@@ -21,7 +21,7 @@ const MEMBERS_FLAG: &str = "--members";
 pub(crate) struct RpcTargets {
     /// The name of the cluster in the output: its network, or else its first URL without secrets.
     pub(crate) name: String,
-    pub(crate) targets: Vec<Target>,
+    pub(crate) targets: Vec<RpcTarget>,
 }
 
 /// Returns whether `text` has the scheme of an RPC URL. The rest is not validated.
@@ -87,9 +87,9 @@ pub(crate) fn from_urls(urls: &[&str], headers: &[Secret]) -> Result<RpcTargets,
     let header_lines = resolve_headers(headers)?;
     let headers: Vec<&str> = header_lines.iter().map(Cow::as_ref).collect();
 
-    let mut targets: Vec<Target> = Vec::new();
+    let mut targets: Vec<RpcTarget> = Vec::new();
     for url in urls {
-        targets.push(Target::from_url(url, &headers).map_err(|error| url_failure(url, error))?);
+        targets.push(RpcTarget::from_url(url, &headers).map_err(|error| url_failure(url, error))?);
     }
     Ok(RpcTargets {
         name: first_address(&targets),
@@ -110,9 +110,9 @@ pub(crate) fn from_members_file(
     let list = file
         .find_list_of_network(network)
         .map_err(|error| members_file::to_failure(MEMBERS_FLAG, path, error))?;
-    let mut targets = Target::from_members_file(&file, list, &headers)
+    let mut targets = RpcTarget::from_members_file(&file, list, &headers)
         .map_err(|error| members_failure(path, error))?;
-    for address in targets.iter_mut().flat_map(Target::addresses_mut) {
+    for address in targets.iter_mut().flat_map(RpcTarget::addresses_mut) {
         address.ca_file = file.ca_file(path);
     }
     let name = list
@@ -131,7 +131,7 @@ fn resolve_headers(headers: &[Secret]) -> Result<Vec<Cow<'_, str>>, Failure> {
     Ok(lines)
 }
 
-fn first_address(targets: &[Target]) -> String {
+fn first_address(targets: &[RpcTarget]) -> String {
     targets
         .first()
         .map(|target| target.address().to_string())
@@ -147,11 +147,11 @@ fn url_failure(url: &str, error: RpcError) -> Failure {
 }
 
 /// Returns the failure for a members file whose URLs cannot be used, or for an invalid header.
-fn members_failure(path: &Path, error: TargetError) -> Failure {
+fn members_failure(path: &Path, error: RpcTargetError) -> Failure {
     match error {
-        TargetError::InvalidUrl { cause, .. } if matches!(*cause, RpcError::Header { .. }) => Failure::new(*cause).context(HEADER_FLAG),
-        TargetError::InvalidUrl { .. } => Failure::new(error).context(error_context(MEMBERS_FLAG, path)),
-        TargetError::MissingUrl { .. } => Failure::new(error).context(error_context(MEMBERS_FLAG, path)).hint(
+        RpcTargetError::InvalidUrl { cause, .. } if matches!(*cause, RpcError::Header { .. }) => Failure::new(*cause).context(HEADER_FLAG),
+        RpcTargetError::InvalidUrl { .. } => Failure::new(error).context(error_context(MEMBERS_FLAG, path)),
+        RpcTargetError::MissingUrl { .. } => Failure::new(error).context(error_context(MEMBERS_FLAG, path)).hint(
             "give the config.toml of op-conductor-ops. To compare the membership with another kind of file, use --expect",
         ),
     }

@@ -21,7 +21,9 @@ use crate::cluster::MembersFile;
 use crate::host::{ConductorProcess, Discovery, Processes};
 use crate::raft::Server;
 use crate::status::observation::Observations;
-use crate::status::observe::{LocalCluster, Target, Timeouts, observe_local, observe_targets};
+use crate::status::observe::{
+    LocalCluster, RpcTarget, StatusTimeouts, observe_local, observe_targets,
+};
 use crate::verify::Report;
 
 /// The pause between two checks of `--wait` and `--watch`.
@@ -81,7 +83,7 @@ impl RunningClusterCheck<'_> {
     /// Checks the clusters of the `targets`, writes all requested output, and returns the verdict
     /// of the cluster in the worst state.
     pub(super) fn run(&self, targets: &Targets) -> Result<Verdict, Failure> {
-        self.run_repeatedly(targets, Repetition::Once, Timeouts::default())
+        self.run_repeatedly(targets, Repetition::Once, StatusTimeouts::default())
     }
 
     /// Like [`Self::run`], but returns the verdict of the last of several checks.
@@ -89,7 +91,7 @@ impl RunningClusterCheck<'_> {
         &self,
         targets: &Targets,
         repetition: Repetition,
-        timeouts: Timeouts,
+        timeouts: StatusTimeouts,
     ) -> Result<Verdict, Failure> {
         check_distinct_reports(self.junit, self.html)?;
         let started = Instant::now();
@@ -119,7 +121,7 @@ impl RunningClusterCheck<'_> {
         }
     }
 
-    fn query_local(&self, timeouts: Timeouts) -> Result<Vec<ClusterReport>, Failure> {
+    fn query_local(&self, timeouts: StatusTimeouts) -> Result<Vec<ClusterReport>, Failure> {
         let processes = Processes::for_discovery();
         let Discovery { conductors, gaps } = processes.discover();
         if conductors.is_empty() {
@@ -143,10 +145,10 @@ impl RunningClusterCheck<'_> {
     fn query_remote(
         &self,
         targets: &RpcTargets,
-        timeouts: Timeouts,
+        timeouts: StatusTimeouts,
     ) -> Result<ClusterReport, Failure> {
         let processes = Processes::for_discovery();
-        let local_conductors = if targets.targets.iter().any(Target::is_listed) {
+        let local_conductors = if targets.targets.iter().any(RpcTarget::is_listed) {
             processes.conductors()
         } else {
             Vec::new()
@@ -211,7 +213,7 @@ pub(super) fn query_local_clusters(
     worst_first(observe_local(
         conductors,
         processes.own_netns_id(),
-        Timeouts::default(),
+        StatusTimeouts::default(),
     ))
 }
 

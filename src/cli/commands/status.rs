@@ -14,7 +14,7 @@ use crate::cli::args::rpc_targets;
 use crate::cli::args::values::parse_duration;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::CiFormat;
-use crate::status::observe::Timeouts;
+use crate::status::observe::StatusTimeouts;
 
 const HELP: &str = "\
 Examples:
@@ -150,9 +150,10 @@ impl Options {
             None if self.watch => Repetition::Forever,
             None => Repetition::Once,
         };
-        let timeouts = self
-            .timeout
-            .map_or_else(Timeouts::default, Timeouts::from_request_timeout);
+        let timeouts = self.timeout.map_or_else(
+            StatusTimeouts::default,
+            StatusTimeouts::from_request_timeout,
+        );
         self.checks
             .for_running_cluster(argv, expected, self.format)?
             .run_repeatedly(&targets, repetition, timeouts)

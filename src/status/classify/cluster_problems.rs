@@ -9,7 +9,7 @@ use crate::raft::Configuration;
 use crate::status::cluster_status::BlockProduction;
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{Pace, ProxyState, ServerObservation, Vantage};
-use crate::status::problem::Cause;
+use crate::status::problem::ProblemCause;
 
 /// The age at which the latest L1 block counts as stalled. It is 25 slots of Ethereum, and leaves
 /// time to act before the sequencer drift, which is 10 to 30 minutes, is used up.
@@ -35,13 +35,13 @@ pub(super) fn find(
 
 fn check_leadership(view: &ClusterView<'_>, problems: &mut ProblemList) {
     if view.is_leadership_rotating() {
-        problems.add_for_cluster(Cause::LeadershipRotating);
+        problems.add_for_cluster(ProblemCause::LeadershipRotating);
         return;
     }
     let leaders = view.self_declared_leaders();
     if leaders.len() > 1 {
         for leader in leaders {
-            problems.add(Cause::MultipleLeaders, leader);
+            problems.add(ProblemCause::MultipleLeaders, leader);
         }
         return;
     }
@@ -63,7 +63,7 @@ fn check_leadership(view: &ClusterView<'_>, problems: &mut ProblemList) {
             .filter(|server| server.response().is_some())
             .count();
         // An unidentified server may be one of the voters that have responded at their own address.
-        problems.add_for_cluster(Cause::NoLeader {
+        problems.add_for_cluster(ProblemCause::NoLeader {
             responding: identified.max(unidentified).min(voters),
             voters,
         });
@@ -82,7 +82,7 @@ fn check_sequencers(
         .collect();
     if publishers.len() > 1 {
         for server in publishers {
-            problems.add(Cause::MultipleSequencers, server);
+            problems.add(ProblemCause::MultipleSequencers, server);
         }
         return;
     }
@@ -92,12 +92,12 @@ fn check_sequencers(
     };
     for server in sequencers {
         if !view.is_leader(server) {
-            problems.add(Cause::FollowerSequencing, server);
+            problems.add(ProblemCause::FollowerSequencing, server);
         }
     }
     let should_sequence = production != BlockProduction::External && !view.is_leadership_rotating();
     if should_sequence && leader.is_sequencing() == Some(false) {
-        problems.add(Cause::LeaderNotSequencing, leader);
+        problems.add(ProblemCause::LeaderNotSequencing, leader);
     }
 }
 
@@ -123,7 +123,7 @@ fn check_branches(view: &ClusterView<'_>, problems: &mut ProblemList) {
     if !view.is_forked() {
         return;
     }
-    let cause = Cause::ChainForked {
+    let cause = ProblemCause::ChainForked {
         last_common_block: view.observations.chain.last_common_block,
     };
     problems.add_for_cluster(cause.clone());
@@ -147,8 +147,8 @@ fn check_pace(view: &ClusterView<'_>, production: BlockProduction, problems: &mu
     }
     let age_seconds = chain.head_age_seconds.unwrap_or(0).unsigned_abs();
     match chain.pace {
-        Pace::Faster => problems.add_for_cluster(Cause::CatchingUp { age_seconds }),
-        Pace::Slower => problems.add_for_cluster(Cause::FallingBehind { age_seconds }),
+        Pace::Faster => problems.add_for_cluster(ProblemCause::CatchingUp { age_seconds }),
+        Pace::Slower => problems.add_for_cluster(ProblemCause::FallingBehind { age_seconds }),
         Pace::Steady | Pace::Unknown => {}
     }
 }
@@ -163,7 +163,7 @@ fn check_raft_addresses(view: &ClusterView<'_>, problems: &mut ProblemList) {
             .collect(),
     };
     for (member, _) in unreachable_members(&members) {
-        problems.add_by_name(Cause::WrongRaftAddress, &member.id);
+        problems.add_by_name(ProblemCause::WrongRaftAddress, &member.id);
     }
 
     for server in servers {
@@ -171,7 +171,7 @@ fn check_raft_addresses(view: &ClusterView<'_>, problems: &mut ProblemList) {
             .iter()
             .any(|other| other.id != server.id && share_raft_endpoint(view, server, other))
         {
-            problems.add_by_name(Cause::WrongRaftAddress, &server.id);
+            problems.add_by_name(ProblemCause::WrongRaftAddress, &server.id);
         }
     }
 }
@@ -205,7 +205,7 @@ fn check_l1(view: &ClusterView<'_>, problems: &mut ProblemList) {
         return;
     };
     for (server, _) in stalled {
-        problems.add(Cause::L1Stalled { age_seconds }, server);
+        problems.add(ProblemCause::L1Stalled { age_seconds }, server);
     }
 }
 
@@ -232,7 +232,7 @@ fn check_safe_head(view: &ClusterView<'_>, problems: &mut ProblemList) {
         .filter_map(|server| excessive_safe_head_age(view, server))
         .min()
     {
-        problems.add_for_cluster(Cause::SafeHeadStalled { age_seconds });
+        problems.add_for_cluster(ProblemCause::SafeHeadStalled { age_seconds });
     }
 }
 
@@ -282,7 +282,7 @@ fn check_block_gossip(
         (view.is_behind(server) || is_suspect) && !server.has_failed_backend()
     });
     if followers.len() > 1 && may_all_lag && followers.iter().any(|server| view.is_behind(server)) {
-        problems.add(Cause::BlocksNotPropagating, leader);
+        problems.add(ProblemCause::BlocksNotPropagating, leader);
     }
 }
 
@@ -300,7 +300,7 @@ fn check_membership(view: &ClusterView<'_>, problems: &mut ProblemList) {
         .copied()
         .filter(|member| !expected.contains(member));
     for member in missing.chain(unexpected) {
-        problems.add_by_name(Cause::MembershipMismatch, &member.id);
+        problems.add_by_name(ProblemCause::MembershipMismatch, &member.id);
     }
 }
 
@@ -310,13 +310,13 @@ fn check_chain(view: &ClusterView<'_>, production: BlockProduction, problems: &m
             .servers()
             .filter(|server| server.proxy == ProxyState::Disabled)
         {
-            problems.add(Cause::ProxyDisabled, server);
+            problems.add(ProblemCause::ProxyDisabled, server);
         }
         return;
     };
     if production == BlockProduction::Halted {
         let age = view.observations.chain.head_age_seconds.unwrap_or(0);
-        problems.add_for_cluster(Cause::ChainHalted {
+        problems.add_for_cluster(ProblemCause::ChainHalted {
             block,
             seconds: u64::try_from(age).unwrap_or(0),
         });

@@ -7,7 +7,7 @@ use super::ProblemList;
 use crate::status::cluster_status::BlockProduction;
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{LogObservation, LogRelation, ServerObservation};
-use crate::status::problem::Cause;
+use crate::status::problem::ProblemCause;
 
 /// The number of blocks that may still be on their way to a log while the chain advances.
 const MAX_REPLICATION_LAG: u64 = 2;
@@ -58,7 +58,7 @@ pub(super) fn current_log<'a>(
 
 /// Returns a problem if the log has blocks that every op-node lacks. Blocks that continue the chain
 /// are evidence on any server, because a stale log could only lack blocks.
-fn lost_blocks_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<Cause> {
+fn lost_blocks_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<ProblemCause> {
     let log = server.local.as_ref()?.log?;
     let log_block = log.last_block?.number;
     let chain_block = view.highest_block()?;
@@ -70,21 +70,21 @@ fn lost_blocks_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Opti
     // op-conductor posts a single missing block itself. (op-conductor/conductor/service.go,
     // `startSequencer`)
     let needs_replay = log_block > chain_block.saturating_add(1);
-    (view.is_stalled() && is_ahead && needs_replay).then_some(Cause::RaftAheadOfChain {
+    (view.is_stalled() && is_ahead && needs_replay).then_some(ProblemCause::RaftAheadOfChain {
         log_block,
         chain_block,
     })
 }
 
 /// Returns a problem if a current log does not contain the head of the chain.
-fn missing_head_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<Cause> {
+fn missing_head_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<ProblemCause> {
     let log = current_log(view, server)?;
     let chain_block = view.highest_block()?;
     if let Some(comparison) = log
         .comparison
         .filter(|comparison| comparison.relation == LogRelation::OtherBranch)
     {
-        return Some(Cause::RaftOnOtherBranch {
+        return Some(ProblemCause::RaftOnOtherBranch {
             block: comparison.head.number,
             log_block: log.last_block?.number,
         });
@@ -98,12 +98,12 @@ fn missing_head_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Opt
     let is_leader = view.responding_leader().is_some() && view.is_leader(server);
     match log.last_block.map(|block| block.number) {
         Some(log_block) if log_block.saturating_add(allowed_lag) >= chain_block => None,
-        Some(log_block) if is_leader => Some(Cause::RaftBypassed {
+        Some(log_block) if is_leader => Some(ProblemCause::RaftBypassed {
             log_block,
             chain_block,
         }),
-        None if is_leader => Some(Cause::NoUnsafeHead),
-        log_block => Some(Cause::LogBehindChain {
+        None if is_leader => Some(ProblemCause::NoUnsafeHead),
+        log_block => Some(ProblemCause::LogBehindChain {
             log_block,
             chain_block,
         }),

@@ -8,7 +8,7 @@ use crate::status::observation::{
     Backend, ConductorObservation, LocalServer, NoResponse, NodeApi, PortState, ServerObservation,
     StateCondition, Vantage,
 };
-use crate::status::problem::Cause;
+use crate::status::problem::ProblemCause;
 
 /// Adds the problems of every server.
 pub(super) fn find(
@@ -18,12 +18,12 @@ pub(super) fn find(
 ) {
     for server in view.servers() {
         if server.has_wrong_url {
-            problems.add(Cause::WrongUrl, server);
+            problems.add(ProblemCause::WrongUrl, server);
         }
         if server.conductor == Err(NoResponse::OwnCluster) {
-            problems.add(Cause::OwnCluster, server);
+            problems.add(ProblemCause::OwnCluster, server);
         } else if server.is_in_other_cluster() {
-            problems.add(Cause::OtherCluster, server);
+            problems.add(ProblemCause::OtherCluster, server);
         }
     }
     for server in &view.observations.servers {
@@ -43,7 +43,7 @@ fn unidentified_server_causes(
     view: &ClusterView<'_>,
     production: BlockProduction,
     server: &ServerObservation,
-) -> Vec<Cause> {
+) -> Vec<ProblemCause> {
     let Some(response) = server.response() else {
         return Vec::new();
     };
@@ -51,8 +51,8 @@ fn unidentified_server_causes(
     if is_outside_membership(view, response) {
         // The leader sends nothing to a server that was removed.
         for cause in &mut causes {
-            if *cause == Cause::NoLeaderContact {
-                *cause = Cause::NotAMember;
+            if *cause == ProblemCause::NoLeaderContact {
+                *cause = ProblemCause::NotAMember;
             }
         }
     }
@@ -73,7 +73,7 @@ fn server_causes(
     view: &ClusterView<'_>,
     production: BlockProduction,
     server: &ServerObservation,
-) -> Vec<Cause> {
+) -> Vec<ProblemCause> {
     let mut causes = server.local.as_ref().map(host_causes).unwrap_or_default();
     let is_outsider = server.member.is_none() && view.is_membership_known();
     // A listed server that is silent may have been removed. But the word of a sole member proves
@@ -86,7 +86,7 @@ fn server_causes(
             .count()
             > 1;
     if is_outsider && !may_be_removed {
-        causes.push(Cause::NotAMember);
+        causes.push(ProblemCause::NotAMember);
     }
 
     // A nonvoter is needed neither for the quorum nor for a failover. Its failures count only on
@@ -94,7 +94,7 @@ fn server_causes(
     if is_outsider || (server.member.is_some() && !server.may_be_voter() && server.local.is_none())
     {
         if server.has_override() {
-            causes.push(Cause::LeaderOverride);
+            causes.push(ProblemCause::LeaderOverride);
         }
         return causes;
     }
@@ -110,49 +110,49 @@ fn server_causes(
 }
 
 /// Returns what is wrong with the files of a local server.
-fn host_causes(local: &LocalServer) -> Vec<Cause> {
+fn host_causes(local: &LocalServer) -> Vec<ProblemCause> {
     let mut causes = Vec::new();
     match &local.state {
-        _ if local.deleted_databases.is_some() => causes.push(Cause::DatabasesDeleted),
-        StateCondition::Missing => causes.push(Cause::NoState),
-        StateCondition::Corrupt { message } => causes.push(Cause::CorruptState {
+        _ if local.deleted_databases.is_some() => causes.push(ProblemCause::DatabasesDeleted),
+        StateCondition::Missing => causes.push(ProblemCause::NoState),
+        StateCondition::Corrupt { message } => causes.push(ProblemCause::CorruptState {
             detail: message.clone(),
         }),
-        StateCondition::Unresponsive => causes.push(Cause::VolumeUnresponsive),
+        StateCondition::Unresponsive => causes.push(ProblemCause::VolumeUnresponsive),
         StateCondition::Unknown | StateCondition::Present | StateCondition::Valid => {}
     }
     if local.is_disk_full {
-        causes.push(Cause::DiskFull);
+        causes.push(ProblemCause::DiskFull);
     }
     causes
 }
 
 /// Returns why a server's op-conductor does not respond, unless that is by design.
-fn silence_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<Cause> {
+fn silence_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<ProblemCause> {
     if let Some(local) = &server.local {
         if let Some(freeze) = local.freeze {
-            return Some(Cause::ConductorFrozen(freeze));
+            return Some(ProblemCause::ConductorFrozen(freeze));
         }
         match (local.stage, &local.supervisor) {
             (StartupStage::WaitingForLock(holder), _) => {
-                return Some(Cause::WaitingForLock { holder });
+                return Some(ProblemCause::WaitingForLock { holder });
             }
-            (StartupStage::Starting, _) => return Some(Cause::ConductorStarting),
+            (StartupStage::Starting, _) => return Some(ProblemCause::ConductorStarting),
             (StartupStage::Stopped, Supervisor::SystemdUnit(unit))
                 if local.unit_activity == UnitActivity::Restarting =>
             {
-                return Some(Cause::UnitFailing { unit: unit.clone() });
+                return Some(ProblemCause::UnitFailing { unit: unit.clone() });
             }
             _ => {}
         }
     }
     match view.conductor_state(server) {
-        ConductorState::Stopped => Some(Cause::ConductorStopped),
-        ConductorState::Down => Some(Cause::ServerDown),
+        ConductorState::Stopped => Some(ProblemCause::ConductorStopped),
+        ConductorState::Down => Some(ProblemCause::ServerDown),
         ConductorState::Unreachable if is_rpc_address_unknown(view, server) => {
-            Some(Cause::RpcAddressUnknown)
+            Some(ProblemCause::RpcAddressUnknown)
         }
-        ConductorState::Unreachable => Some(Cause::ServerUnreachable),
+        ConductorState::Unreachable => Some(ProblemCause::ServerUnreachable),
         ConductorState::RaftPortOpen
         | ConductorState::Active
         | ConductorState::Paused
@@ -181,24 +181,24 @@ fn response_causes(
     production: BlockProduction,
     server: &ServerObservation,
     response: &ConductorObservation,
-) -> Vec<Cause> {
+) -> Vec<ProblemCause> {
     let mut causes = Vec::from_iter(backend_cause(view, server));
     if response.has_override {
-        causes.push(Cause::LeaderOverride);
+        causes.push(ProblemCause::LeaderOverride);
     } else if response.members.is_empty() {
-        causes.push(Cause::NoState);
+        causes.push(ProblemCause::NoState);
     } else if has_no_leader_contact(view, response) {
-        causes.push(Cause::NoLeaderContact);
+        causes.push(ProblemCause::NoLeaderContact);
     }
     if response.is_stopped == Some(true) {
-        causes.push(Cause::ConductorStopped);
+        causes.push(ProblemCause::ConductorStopped);
     }
     if let Some(local) = server
         .local
         .as_ref()
         .filter(|local| local.waiting_pid.is_some())
     {
-        causes.push(Cause::WaitingForLock { holder: local.pid });
+        causes.push(ProblemCause::WaitingForLock { holder: local.pid });
     }
 
     // The remaining conditions concern a server's ability to take over, which a nonvoter never
@@ -209,21 +209,21 @@ fn response_causes(
     let is_paused = response.is_paused == Some(true);
     if production == BlockProduction::External {
         if !is_paused {
-            causes.push(Cause::ExternalSequencer);
+            causes.push(ProblemCause::ExternalSequencer);
         }
     } else if is_paused {
-        causes.push(Cause::ConductorPaused);
+        causes.push(ProblemCause::ConductorPaused);
     }
     // Followers connect to each other only in an election, so Raft does not notice this earlier.
     if matches!(
         server.raft_port,
         PortState::Refused | PortState::Unreachable
     ) {
-        causes.push(Cause::RaftPortUnreachable);
+        causes.push(ProblemCause::RaftPortUnreachable);
     }
     causes.extend(op_node_causes(view, server));
     if response.is_healthy == Some(false) {
-        causes.push(Cause::ServerUnhealthy);
+        causes.push(ProblemCause::ServerUnhealthy);
     }
     causes
 }
@@ -239,7 +239,7 @@ fn has_no_leader_contact(view: &ClusterView<'_>, response: &ConductorObservation
 }
 
 /// Returns which of a server's op-node and execution client fails.
-fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<Cause> {
+fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<ProblemCause> {
     let is_remote = view.observations.vantage == Vantage::Remote || server.local.is_none();
     let op_node_failure = match &server.op_node {
         // An op-node's own port may be closed to this host. If its op-conductor is healthy or out
@@ -257,12 +257,12 @@ fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<C
     };
     match (op_node_failure, &server.execution_client) {
         (_, Backend::Failed(NoResponse::Refused | NoResponse::BackendError)) => {
-            Some(Cause::ExecutionClientDown)
+            Some(ProblemCause::ExecutionClientDown)
         }
-        (Some(NoResponse::Refused | NoResponse::BackendError), _) => Some(Cause::OpNodeDown),
-        (Some(NoResponse::NoHead { .. }), _) => Some(Cause::OpNodeWithoutHead),
+        (Some(NoResponse::Refused | NoResponse::BackendError), _) => Some(ProblemCause::OpNodeDown),
+        (Some(NoResponse::NoHead { .. }), _) => Some(ProblemCause::OpNodeWithoutHead),
         (Some(NoResponse::Timeout), _) | (_, Backend::Failed(NoResponse::Timeout)) => {
-            Some(Cause::BackendUnresponsive)
+            Some(ProblemCause::BackendUnresponsive)
         }
         _ => None,
     }
@@ -270,20 +270,20 @@ fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<C
 
 /// Returns what keeps a server's op-node from taking over. op-conductor may call such a server
 /// healthy, because it checks the flags only at its own start, and can tolerate hours of lag.
-fn op_node_causes(view: &ClusterView<'_>, server: &ServerObservation) -> Vec<Cause> {
+fn op_node_causes(view: &ClusterView<'_>, server: &ServerObservation) -> Vec<ProblemCause> {
     let mut causes = Vec::new();
     let Some(op_node) = server.op_node.status() else {
         return causes;
     };
     if op_node.is_conductor_enabled == Some(false) {
-        causes.push(Cause::ConductorDisabled);
+        causes.push(ProblemCause::ConductorDisabled);
     }
     if op_node.missing_apis.contains(&NodeApi::Admin) {
-        causes.push(Cause::AdminApiMissing);
+        causes.push(ProblemCause::AdminApiMissing);
     }
     // A health check that passes has used this API, so a gateway must be hiding it.
     if op_node.missing_apis.contains(&NodeApi::P2p) && server.is_healthy() == Some(false) {
-        causes.push(Cause::P2pDisabled);
+        causes.push(ProblemCause::P2pDisabled);
     }
 
     // op-conductor requires at least one peer, whatever its flags are.
@@ -294,7 +294,7 @@ fn op_node_causes(view: &ClusterView<'_>, server: &ServerObservation) -> Vec<Cau
         .and_then(|local| local.health_check.min_peer_count)
         .unwrap_or(1);
     if let Some(connected) = op_node.peer_count.filter(|connected| *connected < required) {
-        causes.push(Cause::TooFewPeers {
+        causes.push(ProblemCause::TooFewPeers {
             connected,
             required,
         });
@@ -303,7 +303,7 @@ fn op_node_causes(view: &ClusterView<'_>, server: &ServerObservation) -> Vec<Cau
         && let Some(seconds) = view.excessive_lag_seconds(server)
         && let Some(blocks) = view.blocks_behind(server)
     {
-        causes.push(Cause::OpNodeBehind { blocks, seconds });
+        causes.push(ProblemCause::OpNodeBehind { blocks, seconds });
     }
     causes
 }

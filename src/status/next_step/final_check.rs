@@ -14,7 +14,7 @@ use crate::status::observation::{Branches, Identity, NodeApi, ServerObservation}
 
 /// What an action does to the sequencers.
 #[derive(Debug, Clone, Copy)]
-enum Effect<'a> {
+enum SequencerEffect<'a> {
     None,
     /// These op-conductors no longer start or stop their sequencers.
     Pauses(&'a [String]),
@@ -38,31 +38,31 @@ enum Effect<'a> {
 
 impl Action {
     /// The match is exhaustive, so that a new action does not compile until it is classified.
-    fn effect(&self) -> Effect<'_> {
+    fn effect(&self) -> SequencerEffect<'_> {
         match self {
-            Action::PauseConductors { servers, .. } => Effect::Pauses(servers),
-            Action::ResumeConductors { servers } => Effect::Resumes(servers),
+            Action::PauseConductors { servers, .. } => SequencerEffect::Pauses(servers),
+            Action::ResumeConductors { servers } => SequencerEffect::Resumes(servers),
             Action::TransferLeadership { target: server, .. }
             | Action::StartSequencer { server, .. }
-            | Action::AbandonRaftBranch { server, .. } => Effect::Starts(server),
-            Action::StopSequencers { servers } => Effect::Stops(servers),
-            Action::AbandonOtherBranches { servers, .. } => Effect::StopsByChoice(servers),
-            Action::ClearOverride { servers } => Effect::ClearsOverride(servers),
-            Action::RestoreDeletedDatabases { .. } => Effect::Rescues,
+            | Action::AbandonRaftBranch { server, .. } => SequencerEffect::Starts(server),
+            Action::StopSequencers { servers } => SequencerEffect::Stops(servers),
+            Action::AbandonOtherBranches { servers, .. } => SequencerEffect::StopsByChoice(servers),
+            Action::ClearOverride { servers } => SequencerEffect::ClearsOverride(servers),
+            Action::RestoreDeletedDatabases { .. } => SequencerEffect::Rescues,
             Action::ReplayBlocks { .. }
             | Action::StartConductor { .. }
             | Action::RestartConductor { .. }
             | Action::ReplaceServer { .. }
-            | Action::CompareHeads { .. } => Effect::EnablesStart,
+            | Action::CompareHeads { .. } => SequencerEffect::EnablesStart,
             Action::FollowRunbook(runbook) => match runbook {
-                Runbook::ManualStart | Runbook::ReplayBlocks => Effect::EnablesStart,
-                Runbook::ReturnToRaft => Effect::StopsAllAndStarts,
+                Runbook::ManualStart | Runbook::ReplayBlocks => SequencerEffect::EnablesStart,
+                Runbook::ReturnToRaft => SequencerEffect::StopsAllAndStarts,
                 Runbook::ChainHalted
                 | Runbook::ChangeMembership
                 | Runbook::ChangeAddress
                 | Runbook::LeaveOtherCluster
                 | Runbook::ServerWithoutState
-                | Runbook::DisasterRecovery => Effect::None,
+                | Runbook::DisasterRecovery => SequencerEffect::None,
             },
             Action::RestoreQuorum { .. }
             | Action::KeepPaused
@@ -82,23 +82,23 @@ impl Action {
             | Action::FreeSpace { .. }
             | Action::CheckVolume { .. }
             | Action::CheckLockHolder { .. }
-            | Action::ExposeOpNode => Effect::None,
+            | Action::ExposeOpNode => SequencerEffect::None,
         }
     }
 
     /// Returns whether a sequencer may start as a result of this action.
     pub(super) fn can_start_sequencer(&self) -> bool {
         match self.effect() {
-            Effect::Resumes(_)
-            | Effect::Starts(_)
-            | Effect::EnablesStart
-            | Effect::Rescues
-            | Effect::StopsAllAndStarts => true,
-            Effect::None
-            | Effect::Pauses(_)
-            | Effect::Stops(_)
-            | Effect::StopsByChoice(_)
-            | Effect::ClearsOverride(_) => false,
+            SequencerEffect::Resumes(_)
+            | SequencerEffect::Starts(_)
+            | SequencerEffect::EnablesStart
+            | SequencerEffect::Rescues
+            | SequencerEffect::StopsAllAndStarts => true,
+            SequencerEffect::None
+            | SequencerEffect::Pauses(_)
+            | SequencerEffect::Stops(_)
+            | SequencerEffect::StopsByChoice(_)
+            | SequencerEffect::ClearsOverride(_) => false,
         }
     }
 }
@@ -109,29 +109,29 @@ pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &A
         && view.publishers_outside_raft().is_empty()
         && !view.is_forked();
     match action.effect() {
-        Effect::None | Effect::Rescues => true,
-        Effect::EnablesStart => may_start,
-        Effect::Pauses(ids) => holds_for_all(view, ids, |_| true),
-        Effect::Resumes(ids) => {
+        SequencerEffect::None | SequencerEffect::Rescues => true,
+        SequencerEffect::EnablesStart => may_start,
+        SequencerEffect::Pauses(ids) => holds_for_all(view, ids, |_| true),
+        SequencerEffect::Resumes(ids) => {
             may_start && holds_for_all(view, ids, |server| can_resume(view, status, server))
         }
-        Effect::Starts(id) => {
+        SequencerEffect::Starts(id) => {
             may_start
                 && holds_for_all(view, slice::from_ref(id), |server| {
                     can_take_over(view, server)
                 })
         }
-        Effect::Stops(ids) => holds_for_all(view, ids, |server| can_stop(view, server)),
-        Effect::StopsByChoice(ids) => holds_for_all(view, ids, |server| {
+        SequencerEffect::Stops(ids) => holds_for_all(view, ids, |server| can_stop(view, server)),
+        SequencerEffect::StopsByChoice(ids) => holds_for_all(view, ids, |server| {
             does_leader_continue_without(view, server)
         }),
-        Effect::ClearsOverride(ids) => {
+        SequencerEffect::ClearsOverride(ids) => {
             holds_for_all(view, ids, |server| match server.is_sequencing() {
                 Some(is_sequencing) => !is_sequencing,
                 None => does_leader_continue_without(view, server),
             })
         }
-        Effect::StopsAllAndStarts => {
+        SequencerEffect::StopsAllAndStarts => {
             can_raft_commit(view) && !view.is_forked() && does_chain_survive_resume(view, status)
         }
     }

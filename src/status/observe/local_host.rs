@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::Timeouts;
+use super::StatusTimeouts;
 use super::local_server::{LocalConductor, run_beside};
 
 use super::roster::Roster;
@@ -64,7 +64,7 @@ impl LocalCluster {
 pub(crate) fn observe_local(
     conductors: &[ConductorProcess],
     own_netns_id: Option<u64>,
-    timeouts: Timeouts,
+    timeouts: StatusTimeouts,
 ) -> Vec<LocalCluster> {
     let has_several_namespaces = conductors
         .windows(2)
@@ -137,7 +137,7 @@ fn stable_dir(process: &ConductorProcess) -> Option<PathBuf> {
 pub(crate) fn observe_leader(
     conductors: &[ConductorProcess],
     fallback_members: &[Server],
-    timeouts: Timeouts,
+    timeouts: StatusTimeouts,
 ) -> Option<Observations> {
     let mut locals = Vec::new();
     for conductor in conductors {
@@ -223,7 +223,7 @@ fn is_twin(left: &LocalConductor, right: &LocalConductor) -> bool {
 fn observe_cluster(
     locals: &[LocalConductor],
     vantage: Vantage,
-    timeouts: Timeouts,
+    timeouts: StatusTimeouts,
 ) -> Result<Observations, NotObserved> {
     let first = &locals[0];
     let is_running = locals.iter().any(|local| local.process.pid.is_some());
@@ -247,7 +247,7 @@ fn observe_cluster(
 fn observe_without_members(
     local: &LocalConductor,
     vantage: Vantage,
-    timeouts: Timeouts,
+    timeouts: StatusTimeouts,
 ) -> Result<Observations, NotObserved> {
     match local.facts.state {
         StateCondition::Unknown => return Err(NotObserved::UnreadableState),
@@ -301,7 +301,7 @@ fn new_sampler(
     observer: &LocalConductor,
     locals: Vec<LocalConductor>,
     vantage: Vantage,
-    timeouts: Timeouts,
+    timeouts: StatusTimeouts,
 ) -> Sampler<'_> {
     let members = locals
         .iter()
@@ -324,7 +324,7 @@ mod tests {
 
     use super::*;
     use crate::status::observation::LocalServer;
-    use crate::status::observe::network::Network;
+    use crate::status::observe::network::NetworkView;
     use crate::status::tests::builder::{listening_process, voter};
 
     /// Returns a server in a container of its own, in which the members resolve to `endpoint`.
@@ -338,7 +338,7 @@ mod tests {
             process,
             members: vec![voter("a"), voter("b")],
             facts: LocalServer::new(StartupStage::Listening),
-            network: Arc::new(Network::from_system(Duration::ZERO)),
+            network: Arc::new(NetworkView::from_system(Duration::ZERO)),
             member_endpoints: vec![endpoint.parse().unwrap()],
         }
     }

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use super::network::Network;
+use super::network::NetworkView;
 use super::raft_log::LogExtent;
-use super::state_probe::{Request, Response, TimedOut};
-use super::target::{LocalAccess, Target};
-use super::{NotObserved, Timeouts};
+use super::state_probe::{ProbeRequest, ProbeResponse, TimedOut};
+use super::target::{LocalAccess, RpcTarget};
+use super::{NotObserved, StatusTimeouts};
 use crate::durable::temp_dir;
 use crate::host::threads::join;
 use crate::host::{
@@ -35,7 +35,7 @@ pub(super) struct LocalConductor {
     pub(super) members: Vec<Server>,
     pub(super) facts: LocalServer,
     /// The network as this op-conductor sees it.
-    pub(super) network: Arc<Network>,
+    pub(super) network: Arc<NetworkView>,
     /// The addresses of the members as this op-conductor resolves them, without loopback addresses.
     /// They are looked up only if the host has op-conductors in several network namespaces.
     pub(super) member_endpoints: Vec<SocketAddr>,
@@ -77,7 +77,7 @@ pub(super) fn run_beside<T: Send>(
 
 impl LocalConductor {
     /// Inspects the process and its volume, and finds the members of its cluster.
-    pub(super) fn inspect(process: &ConductorProcess, timeouts: Timeouts) -> LocalConductor {
+    pub(super) fn inspect(process: &ConductorProcess, timeouts: StatusTimeouts) -> LocalConductor {
         let (free_space, (network, members)) = join(
             || {
                 Some(free_space_with_timeout(
@@ -86,7 +86,7 @@ impl LocalConductor {
                 ))
             },
             || {
-                let network = Network::from_root(&process.root, timeouts.first_request);
+                let network = NetworkView::from_root(&process.root, timeouts.first_request);
                 let members = query_members(process, &network, timeouts.request);
                 (network, members)
             },
@@ -104,17 +104,17 @@ impl LocalConductor {
             Some(Err(_)) | None => {}
         }
         if local.members.is_empty() {
-            local.members = local.probe(&Request::Members, timeouts.files).members;
+            local.members = local.probe(&ProbeRequest::Members, timeouts.files).members;
         }
         local
     }
 
     /// Looks for deleted databases, and verifies the state unless op-conductor is working on it.
-    pub(super) fn check_state(&mut self, timeouts: Timeouts) {
+    pub(super) fn check_state(&mut self, timeouts: StatusTimeouts) {
         self.facts.deleted_databases = self.find_deleted_databases(timeouts.files);
         let has_deleted_databases = self.facts.deleted_databases.is_some();
         if !has_deleted_databases && (!may_be_listening(&self.process) || self.members.is_empty()) {
-            let request = Request::Verify {
+            let request = ProbeRequest::Verify {
                 user: self.process.user.clone(),
             };
             // Verifying a large state may exceed the timeout on a working volume.
@@ -136,8 +136,8 @@ impl LocalConductor {
 
     /// Returns the addresses of this op-conductor and its op-node, for an observer in the network
     /// namespace `netns_id`.
-    pub(super) fn target(&self, netns_id: Option<u64>) -> Target {
-        Target {
+    pub(super) fn target(&self, netns_id: Option<u64>) -> RpcTarget {
+        RpcTarget {
             listings: Vec::new(),
             local: Some(Arc::new(LocalAccess {
                 process: self.process.clone(),
@@ -185,7 +185,7 @@ impl LocalConductor {
         if self.process.pid.is_none() || self.facts.deleted_databases.is_some() {
             return self.facts.clone();
         }
-        let request = Request::Log { head, extent };
+        let request = ProbeRequest::Log { head, extent };
         match extent {
             LogExtent::Tail => self.facts.log = self.probe(&request, timeout).log,
             // A long log may exceed the timeout on a working volume. The tail then remains.
@@ -205,15 +205,15 @@ impl LocalConductor {
     }
 
     /// Runs `request` on the server's directory. After a timeout, the volume is not accessed again.
-    fn probe(&mut self, request: &Request, timeout: Duration) -> Response {
+    fn probe(&mut self, request: &ProbeRequest, timeout: Duration) -> ProbeResponse {
         let Some(dir) = self.responsive_dir() else {
-            return Response::default();
+            return ProbeResponse::default();
         };
         request
             .run_with_timeout(dir, timeout)
             .unwrap_or_else(|TimedOut| {
                 self.facts.state = StateCondition::Unresponsive;
-                Response::default()
+                ProbeResponse::default()
             })
     }
 
@@ -263,7 +263,7 @@ impl LocalConductor {
             )
             .ok()?;
         }
-        Request::History
+        ProbeRequest::History
             .run_with_timeout(links.path(), timeout)
             .ok()?
             .has_complete_history
@@ -278,7 +278,11 @@ fn may_be_listening(process: &ConductorProcess) -> bool {
 }
 
 /// Returns the members that the process reports, or none if it does not respond.
-fn query_members(process: &ConductorProcess, network: &Network, timeout: Duration) -> Vec<Server> {
+fn query_members(
+    process: &ConductorProcess,
+    network: &NetworkView,
+    timeout: Duration,
+) -> Vec<Server> {
     if !may_be_listening(process) {
         return Vec::new();
     }

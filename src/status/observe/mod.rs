@@ -27,11 +27,11 @@ use std::time::Duration;
 pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_local};
 pub(crate) use remote::observe_targets;
 pub(crate) use state_probe::run_state_probe;
-pub(crate) use target::{Target, TargetError};
+pub(crate) use target::{RpcTarget, RpcTargetError};
 
 /// How long the observer waits.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Timeouts {
+pub(crate) struct StatusTimeouts {
     /// Timeout for a request of the first sample.
     pub first_request: Duration,
     /// Timeout for every other request.
@@ -44,9 +44,9 @@ pub(crate) struct Timeouts {
     pub files: Duration,
 }
 
-impl Default for Timeouts {
-    fn default() -> Timeouts {
-        Timeouts {
+impl Default for StatusTimeouts {
+    fn default() -> StatusTimeouts {
+        StatusTimeouts {
             first_request: Duration::from_millis(500),
             request: Duration::from_secs(1),
             remote_request: Duration::from_secs(2),
@@ -56,14 +56,14 @@ impl Default for Timeouts {
     }
 }
 
-impl Timeouts {
+impl StatusTimeouts {
     /// Returns the default timeouts, except that every request may take `timeout`.
-    pub(crate) fn from_request_timeout(timeout: Duration) -> Timeouts {
-        Timeouts {
+    pub(crate) fn from_request_timeout(timeout: Duration) -> StatusTimeouts {
+        StatusTimeouts {
             first_request: timeout,
             request: timeout,
             remote_request: timeout,
-            ..Timeouts::default()
+            ..StatusTimeouts::default()
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::status::observation::{ConductorObservation, NoResponse, PortState};
 
 /// The network as the user or a local op-conductor sees it.
 #[derive(Debug)]
-pub(super) enum Network {
+pub(super) enum NetworkView {
     /// Names are resolved by the system's resolver.
     System {
         timeout: Duration,
@@ -25,24 +25,24 @@ pub(super) enum Network {
     Conductor(NameResolver),
 }
 
-impl Network {
-    pub(super) fn from_system(timeout: Duration) -> Network {
-        Network::System {
+impl NetworkView {
+    pub(super) fn from_system(timeout: Duration) -> NetworkView {
+        NetworkView::System {
             timeout,
             cache: Mutex::default(),
         }
     }
 
     /// Returns the network of an op-conductor whose file system starts at `root`.
-    pub(super) fn from_root(root: &Path, timeout: Duration) -> Network {
-        Network::Conductor(NameResolver::from_root(root, timeout))
+    pub(super) fn from_root(root: &Path, timeout: Duration) -> NetworkView {
+        NetworkView::Conductor(NameResolver::from_root(root, timeout))
     }
 
     /// Returns the addresses of `host`, or none if the lookup fails. Each name is looked up once.
     pub(super) fn resolve(&self, host: &str) -> Vec<IpAddr> {
         match self {
-            Network::Conductor(resolver) => resolver.lookup(host).unwrap_or_default(),
-            Network::System { timeout, cache } => {
+            NetworkView::Conductor(resolver) => resolver.lookup(host).unwrap_or_default(),
+            NetworkView::System { timeout, cache } => {
                 if let Some(cached) = lock(cache).get(host) {
                     return cached.clone();
                 }

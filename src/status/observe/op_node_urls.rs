@@ -2,7 +2,7 @@
 //!
 //! With a repeated or swapped URL, the only sequencer appears as a second one that must be stopped.
 
-use super::network::Network;
+use super::network::NetworkView;
 use super::roster::Contact;
 use crate::payload::{Ancestry, Relation};
 use crate::rpc::responses::RollupConfig;
@@ -25,7 +25,7 @@ pub(super) fn find_wrong_urls(
     nodes: &[NodeResponses<'_>],
     cluster_config: RollupConfig,
     ancestry: &Ancestry,
-    network: &Network,
+    network: &NetworkView,
 ) -> Vec<bool> {
     let mut results = Vec::new();
     for (index, node) in nodes.iter().enumerate() {
@@ -92,7 +92,11 @@ fn contradicts_proxy(node: &NodeResponses<'_>) -> bool {
     are_different(direct.is_sequencing, proxied.is_sequencing)
 }
 
-fn is_same_op_node(left: &NodeResponses<'_>, right: &NodeResponses<'_>, network: &Network) -> bool {
+fn is_same_op_node(
+    left: &NodeResponses<'_>,
+    right: &NodeResponses<'_>,
+    network: &NetworkView,
+) -> bool {
     if let (Some(left_address), Some(right_address)) =
         (&left.contact.op_node, &right.contact.op_node)
         && right.contact.namespace().is_none()

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use super::Timeouts;
+use super::StatusTimeouts;
 use super::local_host::merge_duplicates;
 use super::local_server::{LocalConductor, run_beside};
-use super::network::Network;
+use super::network::NetworkView;
 use super::roster::Roster;
 use super::sampler::Sampler;
-use super::target::Target;
+use super::target::RpcTarget;
 use super::watch::watch_status;
 use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, StartupStage};
@@ -20,13 +20,13 @@ use crate::status::observation::{Observations, Vantage};
 /// of this process. If a members file lists one of them, it is observed as it is without that file.
 /// Only this combination shows both the leader's log and every op-node.
 pub(crate) fn observe_targets(
-    targets: &[Target],
+    targets: &[RpcTarget],
     local_conductors: &[ConductorProcess],
     own_netns_id: Option<u64>,
-    timeouts: Timeouts,
+    timeouts: StatusTimeouts,
 ) -> Observations {
     // By default, the system repeats a lost DNS query after 5 s, and waits as long again.
-    let network = Network::from_system(timeouts.remote_request.max(Duration::from_secs(10)));
+    let network = NetworkView::from_system(timeouts.remote_request.max(Duration::from_secs(10)));
     let mut targets = distinct_targets(targets, &network);
     let inspected = map_concurrently(local_conductors, |process| {
         let mut local = run_beside(process, own_netns_id, || {
@@ -74,9 +74,9 @@ pub(crate) fn observe_targets(
 /// enough, because another cluster may use the same ids.
 fn find_target(
     local: &LocalConductor,
-    targets: &[Target],
+    targets: &[RpcTarget],
     own_netns_id: Option<u64>,
-    network: &Network,
+    network: &NetworkView,
 ) -> Option<usize> {
     let process = &local.process;
     let is_in_own_namespace = process.netns_id == own_netns_id;
@@ -117,7 +117,7 @@ fn find_target(
 
 /// Returns whether the URL of `target` leads directly to the local `process`. A process that does
 /// not listen must also have the listed id and host, because another program may have its port.
-fn is_served_by(target: &Target, process: &ConductorProcess, network: &Network) -> bool {
+fn is_served_by(target: &RpcTarget, process: &ConductorProcess, network: &NetworkView) -> bool {
     let address = &target.conductor;
     if !address.has_same_port_and_path(&process.rpc) {
         return false;
@@ -139,10 +139,10 @@ fn is_served_by(target: &Target, process: &ConductorProcess, network: &Network) 
 
 /// Merges the URLs that lead to the same server, because each would otherwise count as a member
 /// that is up. The result is sorted, so that nothing depends on the order of the arguments.
-fn distinct_targets(targets: &[Target], network: &Network) -> Vec<Target> {
+fn distinct_targets(targets: &[RpcTarget], network: &NetworkView) -> Vec<RpcTarget> {
     let mut sorted = targets.to_vec();
     sorted.sort_by(|left, right| left.conductor.sort_key().cmp(&right.conductor.sort_key()));
-    let mut distinct: Vec<Target> = Vec::new();
+    let mut distinct: Vec<RpcTarget> = Vec::new();
     for target in sorted {
         match distinct
             .iter_mut()
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn local_process_serves_only_a_url_that_leads_to_it() {
-        let network = Network::from_system(Duration::ZERO);
+        let network = NetworkView::from_system(Duration::ZERO);
         for (rpc_host, url, expected) in [
             ("0.0.0.0", "http://127.0.0.1:8547", true),
             ("127.0.0.2", "http://127.0.0.2:8547", true),
@@ -173,7 +173,7 @@ mod tests {
             // This address is reserved for documentation, so it is not one of this host.
             ("0.0.0.0", "http://203.0.113.1:8547", false),
         ] {
-            let target = Target::from_url(url, &[]).unwrap();
+            let target = RpcTarget::from_url(url, &[]).unwrap();
             let process = listening_process(rpc_host);
             assert_eq!(
                 is_served_by(&target, &process, &network),
@@ -191,8 +191,8 @@ mod tests {
             "http://127.0.0.1:2",
             "http://127.0.0.1:1/n2",
         ];
-        let targets = urls.map(|url| Target::from_url(url, &[]).unwrap());
-        let distinct = distinct_targets(&targets, &Network::from_system(Duration::ZERO));
+        let targets = urls.map(|url| RpcTarget::from_url(url, &[]).unwrap());
+        let distinct = distinct_targets(&targets, &NetworkView::from_system(Duration::ZERO));
         let addresses: Vec<String> = distinct
             .iter()
             .map(|target| target.address().to_string())

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::load_balancer::BalancerDetector;
-use super::network::{Network, raft_host_and_port};
-use super::target::{LocalAccess, Target};
+use super::network::{NetworkView, raft_host_and_port};
+use super::target::{LocalAccess, RpcTarget};
 use crate::host::threads::map_concurrently;
 use crate::raft::Server;
 use crate::rpc::RpcAddress;
@@ -21,7 +21,7 @@ pub(super) type ConductorResponse = Result<ConductorObservation, NoResponse>;
 pub(super) struct Roster {
     members: Vec<Server>,
     /// The op-conductors that the user named, or that are on the local host.
-    targets: Vec<Target>,
+    targets: Vec<RpcTarget>,
     /// For each target, the id with which it has responded as the leader.
     leader_ids: Vec<Option<String>>,
     /// For each target, whether it leads to several servers. It then stands for none of them.
@@ -70,7 +70,7 @@ impl Contact {
 
 impl Roster {
     /// Creates a roster. If `members` is empty, the responses supply them.
-    pub(super) fn new(members: Vec<Server>, targets: Vec<Target>) -> Roster {
+    pub(super) fn new(members: Vec<Server>, targets: Vec<RpcTarget>) -> Roster {
         Roster {
             members,
             leader_ids: vec![None; targets.len()],
@@ -82,7 +82,7 @@ impl Roster {
 
     /// Creates a roster for a stopped server that knows no members. Its RPC port is not queried,
     /// because a response could come from any cluster.
-    pub(super) fn from_stopped_server(target: Target) -> Roster {
+    pub(super) fn from_stopped_server(target: RpcTarget) -> Roster {
         Roster {
             skips_conductors: true,
             ..Roster::new(Vec::new(), vec![target])
@@ -184,7 +184,7 @@ impl Roster {
     }
 
     /// Returns a contact for each member, followed by one for each target that is not a member.
-    pub(super) fn contacts(&self, network: &Network) -> Vec<Contact> {
+    pub(super) fn contacts(&self, network: &NetworkView) -> Vec<Contact> {
         let mut targets = self.identify_targets(network);
         let port_offset = self.port_offset(&targets);
         let misdirected_ids = self.compare_with_listings(&mut targets);
@@ -208,7 +208,7 @@ impl Roster {
     }
 
     /// Returns a contact for each target, with the id that the strongest evidence gives it.
-    fn identify_targets(&self, network: &Network) -> Vec<Contact> {
+    fn identify_targets(&self, network: &NetworkView) -> Vec<Contact> {
         let mut contacts = Vec::new();
         for (index, target) in self.targets.iter().enumerate() {
             contacts.push(Contact {
@@ -325,7 +325,7 @@ impl Roster {
     }
 
     /// Returns the member on the host of `target`, if that host has no other member or target.
-    fn sole_member_on_host(&self, target: &Target, network: &Network) -> Option<&Server> {
+    fn sole_member_on_host(&self, target: &RpcTarget, network: &NetworkView) -> Option<&Server> {
         let host = &target.conductor.host;
         only(
             self.targets
@@ -341,9 +341,9 @@ impl Roster {
     /// Returns the only member whose probable RPC address is that of `target`.
     fn member_at_address(
         &self,
-        target: &Target,
+        target: &RpcTarget,
         port_offset: Option<u16>,
-        network: &Network,
+        network: &NetworkView,
     ) -> Option<&Server> {
         only(self.members.iter().filter(|member| {
             derived_address(member, port_offset)
@@ -514,9 +514,9 @@ mod tests {
 
     /// Returns a roster whose first URL has given `response`.
     fn roster(urls: &[&str], response: &ConductorObservation) -> Roster {
-        let targets: Vec<Target> = urls
+        let targets: Vec<RpcTarget> = urls
             .iter()
-            .map(|url| Target::from_url(url, &["X-Key: secret"]).unwrap())
+            .map(|url| RpcTarget::from_url(url, &["X-Key: secret"]).unwrap())
             .collect();
         let mut roster = Roster::new(Vec::new(), targets);
         roster.learn(&[(contacts(&roster).remove(0), Ok(response.clone()))]);
@@ -524,7 +524,7 @@ mod tests {
     }
 
     fn contacts(roster: &Roster) -> Vec<Contact> {
-        roster.contacts(&Network::from_system(Duration::ZERO))
+        roster.contacts(&NetworkView::from_system(Duration::ZERO))
     }
 
     /// Describes each contact as `ID=ADDRESS`, followed by `?` if its id is assumed.
@@ -562,7 +562,7 @@ mod tests {
     }
 
     /// Returns a roster in which the URL at each index has given the response at that index.
-    fn roster_from(targets: Vec<Target>, responses: &[ConductorObservation]) -> Roster {
+    fn roster_from(targets: Vec<RpcTarget>, responses: &[ConductorObservation]) -> Roster {
         let mut roster = Roster::new(Vec::new(), targets);
         let responses: Vec<_> = contacts(&roster)
             .into_iter()
@@ -572,9 +572,9 @@ mod tests {
         roster
     }
 
-    fn targets_on(hosts: [u8; 3]) -> Vec<Target> {
+    fn targets_on(hosts: [u8; 3]) -> Vec<RpcTarget> {
         hosts
-            .map(|host| Target::from_url(&format!("http://127.0.0.{host}:8547"), &[]).unwrap())
+            .map(|host| RpcTarget::from_url(&format!("http://127.0.0.{host}:8547"), &[]).unwrap())
             .to_vec()
     }
 
@@ -701,9 +701,9 @@ mod tests {
 
     #[test]
     fn rpc_port_of_a_stopped_server_without_members_is_not_queried() {
-        let target = Target {
+        let target = RpcTarget {
             listings: response(&SEPARATE_HOSTS[..1], None).members,
-            ..Target::from_url("http://127.0.0.1:1", &[]).unwrap()
+            ..RpcTarget::from_url("http://127.0.0.1:1", &[]).unwrap()
         };
         assert_eq!(describe(&Roster::from_stopped_server(target)), ["n1="]);
     }

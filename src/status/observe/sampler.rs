@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::Timeouts;
+use super::StatusTimeouts;
 use super::branches::{compare_branches, find_last_common_block};
 use super::lag::confirm_lag;
 use super::leader_changes::{LeaderTracker, named_leaders};
 use super::local_server::{LocalConductor, run_in_namespace};
-use super::network::Network;
+use super::network::NetworkView;
 use super::op_node_urls::{NodeResponses, are_different, find_wrong_urls};
 use super::pace::PaceTracker;
 use super::progress::{DEFAULT_BLOCK_TIME, ProgressTracker};
@@ -45,11 +45,11 @@ struct ServerSample {
 /// Takes samples of one cluster, and remembers what earlier samples have shown.
 #[derive(Debug)]
 pub(super) struct Sampler<'a> {
-    network: &'a Network,
+    network: &'a NetworkView,
     roster: Roster,
     locals: Vec<LocalConductor>,
     vantage: Vantage,
-    timeouts: Timeouts,
+    timeouts: StatusTimeouts,
     request_timeout: Duration,
     started: Instant,
     tracker: ProgressTracker,
@@ -66,11 +66,11 @@ pub(super) struct Sampler<'a> {
 
 impl<'a> Sampler<'a> {
     pub(super) fn new(
-        network: &'a Network,
+        network: &'a NetworkView,
         roster: Roster,
         locals: Vec<LocalConductor>,
         vantage: Vantage,
-        timeouts: Timeouts,
+        timeouts: StatusTimeouts,
     ) -> Sampler<'a> {
         // The user's URLs may lead through a distant gateway.
         let request_timeout = if roster.has_user_targets() {
@@ -100,7 +100,7 @@ impl<'a> Sampler<'a> {
         self.started.elapsed()
     }
 
-    pub(super) fn timeouts(&self) -> Timeouts {
+    pub(super) fn timeouts(&self) -> StatusTimeouts {
         self.timeouts
     }
 
@@ -590,7 +590,7 @@ impl<'a> Sampler<'a> {
     fn with_network<T: Send>(
         &self,
         contact: &Contact,
-        work: impl FnOnce(&Network) -> T + Send,
+        work: impl FnOnce(&NetworkView) -> T + Send,
     ) -> Option<T> {
         match &contact.local {
             Some(local) if local.is_in_other_namespace => {

@@ -21,7 +21,7 @@ use crate::state::{CheckLevel, Node, StateDir, has_state, snapshots};
 use crate::status::observation::{BlockRef, LogObservation, StateCondition};
 use crate::verify::{User, verify};
 
-/// The name of the hidden subcommand. Its arguments are a [`Request`] in JSON and a directory.
+/// The name of the hidden subcommand. Its arguments are a [`ProbeRequest`] in JSON and a directory.
 const SUBCOMMAND: &str = "__probe-state";
 
 /// The volume did not respond within the timeout.
@@ -30,7 +30,7 @@ pub(super) struct TimedOut;
 
 /// A read-only operation on a server directory.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Request {
+pub(super) enum ProbeRequest {
     /// Reads the membership.
     Members,
     /// Reads the blocks of the log, and compares them with `head`.
@@ -44,9 +44,10 @@ pub(super) enum Request {
     History,
 }
 
-/// The result of a [`Request`]. Only the fields for that request are set, unless reading failed.
+/// The result of a [`ProbeRequest`]. Only the fields for that request are set, unless reading
+/// failed.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Response {
+pub(super) struct ProbeResponse {
     pub(super) members: Vec<Server>,
     pub(super) log: Option<LogObservation>,
     pub(super) replaced_dir: Option<PathBuf>,
@@ -54,13 +55,13 @@ pub(super) struct Response {
     pub(super) has_complete_history: Option<bool>,
 }
 
-impl Request {
+impl ProbeRequest {
     /// Runs the request in a subprocess or, if none can be started, on the calling thread.
     pub(super) fn run_with_timeout(
         &self,
         dir: &Path,
         timeout: Duration,
-    ) -> Result<Response, TimedOut> {
+    ) -> Result<ProbeResponse, TimedOut> {
         let request = serde_json::to_string(self).unwrap_or_default();
         match run_self_with_timeout(
             &[
@@ -76,19 +77,19 @@ impl Request {
         }
     }
 
-    fn run(&self, dir: &Path) -> Response {
-        let mut response = Response::default();
+    fn run(&self, dir: &Path) -> ProbeResponse {
+        let mut response = ProbeResponse::default();
         match self {
-            Request::Members => response.members = read_members(dir).unwrap_or_default(),
-            Request::Log { head, extent } => {
+            ProbeRequest::Members => response.members = read_members(dir).unwrap_or_default(),
+            ProbeRequest::Log { head, extent } => {
                 response.log = observe_log(dir, *head, *extent);
                 if *extent == LogExtent::Complete {
                     response.replaced_dir =
                         response.log.and_then(|log| find_replaced_log(dir, log));
                 }
             }
-            Request::Verify { user } => response.condition = check_state(dir, user.as_deref()),
-            Request::History => response.has_complete_history = has_complete_history(dir),
+            ProbeRequest::Verify { user } => response.condition = check_state(dir, user.as_deref()),
+            ProbeRequest::History => response.has_complete_history = has_complete_history(dir),
         }
         response
     }
@@ -103,7 +104,7 @@ pub(crate) fn run_state_probe(args: &[OsString]) -> Option<ExitCode> {
     if subcommand != SUBCOMMAND {
         return None;
     }
-    let request: Request = serde_json::from_str(request.to_str()?).ok()?;
+    let request: ProbeRequest = serde_json::from_str(request.to_str()?).ok()?;
     let is_written = serde_json::to_vec(&request.run(Path::new(dir)))
         .is_ok_and(|response| io::stdout().write_all(&response).is_ok());
     Some(if is_written {

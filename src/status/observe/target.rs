@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::network::Network;
+use super::network::NetworkView;
 use crate::cluster::{MemberList, MembersFile};
 use crate::host::ConductorProcess;
 use crate::raft::Server;
@@ -10,7 +10,7 @@ use crate::rpc::{RpcAddress, RpcError};
 
 /// An op-conductor that the user named. The user's headers are sent only to these addresses.
 #[derive(Debug, Clone)]
-pub(crate) struct Target {
+pub(crate) struct RpcTarget {
     /// The entries of a members file that have this URL. More than one is a mistake in the file.
     pub(super) listings: Vec<Server>,
     /// The process on this host that serves the addresses.
@@ -23,14 +23,14 @@ pub(crate) struct Target {
 #[derive(Debug)]
 pub(super) struct LocalAccess {
     pub(super) process: ConductorProcess,
-    pub(super) network: Arc<Network>,
+    pub(super) network: Arc<NetworkView>,
     /// Whether the cluster is observed from another network namespace than that of `process`.
     pub(super) is_in_other_namespace: bool,
 }
 
 /// The reason why a members file cannot be used to query a cluster.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum TargetError {
+pub(crate) enum RpcTargetError {
     #[error("server {id:?} has no conductor_rpc_url")]
     MissingUrl { id: String },
     #[error("{key} of server {id:?}: {cause}")]
@@ -41,10 +41,10 @@ pub(crate) enum TargetError {
     },
 }
 
-impl Target {
+impl RpcTarget {
     /// Validates the URL of an op-conductor, and headers of the form `Name: value`.
-    pub(crate) fn from_url(url: &str, headers: &[&str]) -> Result<Target, RpcError> {
-        Ok(Target {
+    pub(crate) fn from_url(url: &str, headers: &[&str]) -> Result<RpcTarget, RpcError> {
+        Ok(RpcTarget {
             listings: Vec::new(),
             local: None,
             conductor: RpcAddress::parse(url, headers)?,
@@ -57,15 +57,16 @@ impl Target {
         file: &MembersFile,
         list: &MemberList,
         headers: &[&str],
-    ) -> Result<Vec<Target>, TargetError> {
+    ) -> Result<Vec<RpcTarget>, RpcTargetError> {
         let mut targets = Vec::new();
         for server in &list.servers {
             let id = &server.id;
             let conductor = parse_member_url(file, id, "conductor_rpc_url", headers)?;
-            targets.push(Target {
+            targets.push(RpcTarget {
                 listings: vec![Server::clone(server)],
                 local: None,
-                conductor: conductor.ok_or_else(|| TargetError::MissingUrl { id: id.clone() })?,
+                conductor: conductor
+                    .ok_or_else(|| RpcTargetError::MissingUrl { id: id.clone() })?,
                 op_node: parse_member_url(file, id, "node_rpc_url", headers)?,
             });
         }
@@ -94,13 +95,13 @@ fn parse_member_url(
     id: &str,
     key: &'static str,
     headers: &[&str],
-) -> Result<Option<RpcAddress>, TargetError> {
+) -> Result<Option<RpcAddress>, RpcTargetError> {
     let Some(url) = file.sequencer_setting(id, key) else {
         return Ok(None);
     };
     match RpcAddress::parse(url, headers) {
         Ok(address) => Ok(Some(address)),
-        Err(cause) => Err(TargetError::InvalidUrl {
+        Err(cause) => Err(RpcTargetError::InvalidUrl {
             id: id.to_owned(),
             key,
             cause: Box::new(cause),
@@ -112,13 +113,13 @@ fn parse_member_url(
 mod tests {
     use super::*;
 
-    fn parse_targets(settings: &str) -> Result<Vec<Target>, TargetError> {
+    fn parse_targets(settings: &str) -> Result<Vec<RpcTarget>, RpcTargetError> {
         let text = format!(
             "[networks.a]\nsequencers = ['n1']\n[sequencers.n1]\nraft_addr = 'n1:50050'\n{settings}"
         );
         let file = MembersFile::parse(&text).unwrap();
         assert!(!format!("{file:?}").contains("secret"));
-        Target::from_members_file(&file, file.list_of_network(None).unwrap(), &[])
+        RpcTarget::from_members_file(&file, file.list_of_network(None).unwrap(), &[])
     }
 
     #[test]
@@ -138,11 +139,11 @@ mod tests {
     fn missing_or_invalid_url_is_refused() {
         assert!(matches!(
             parse_targets(""),
-            Err(TargetError::MissingUrl { .. })
+            Err(RpcTargetError::MissingUrl { .. })
         ));
         assert!(matches!(
             parse_targets("conductor_rpc_url = 'http://a:85470'"),
-            Err(TargetError::InvalidUrl { .. })
+            Err(RpcTargetError::InvalidUrl { .. })
         ));
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{Target, Timeouts, observe_targets};
+use super::{RpcTarget, StatusTimeouts, observe_targets};
 use crate::http_server::{Response, serve};
 use crate::payload::Hash;
 use crate::status::classify::classify;
@@ -82,12 +82,12 @@ impl MockCluster {
             });
             cluster.lock().unwrap().addresses[position] = address.to_string();
             let url = format!("http://{address}");
-            Target::from_url(&url, &[]).unwrap()
+            RpcTarget::from_url(&url, &[]).unwrap()
         });
-        let timeouts = Timeouts {
+        let timeouts = StatusTimeouts {
             remote_request: LONG_TIMEOUT,
             failover,
-            ..Timeouts::default()
+            ..StatusTimeouts::default()
         };
         let observations = observe_targets(&targets, &[], None, timeouts);
         let refused_calls = cluster.lock().unwrap().refused_calls;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Cause, Problem};
+use super::{Problem, ProblemCause};
 use crate::host::Freeze;
 use crate::text::one_line;
 
@@ -17,13 +17,15 @@ impl fmt::Display for Problem {
         };
 
         match &self.cause {
-            Cause::MultipleSequencers => write!(f, "several sequencers are active: {ids}"),
-            Cause::DatabasesDeleted => write!(
+            ProblemCause::MultipleSequencers => write!(f, "several sequencers are active: {ids}"),
+            ProblemCause::DatabasesDeleted => write!(
                 f,
                 "the databases of {ids} were deleted while op-conductor has them open"
             ),
-            Cause::WrongUrl => write!(f, "a URL of {ids} leads to a program of another server"),
-            Cause::ChainForked { last_common_block } => {
+            ProblemCause::WrongUrl => {
+                write!(f, "a URL of {ids} leads to a program of another server")
+            }
+            ProblemCause::ChainForked { last_common_block } => {
                 write!(f, "the chain has forked")?;
                 if let Some(number) = last_common_block {
                     write!(f, " after block {number}")?;
@@ -33,80 +35,82 @@ impl fmt::Display for Problem {
                 }
                 Ok(())
             }
-            Cause::OwnCluster => write!(f, "{ids} {has} bootstrapped a separate cluster"),
-            Cause::OtherCluster => write!(f, "{ids} {is} in a cluster with other members"),
-            Cause::ExternalSequencer => write!(
+            ProblemCause::OwnCluster => write!(f, "{ids} {has} bootstrapped a separate cluster"),
+            ProblemCause::OtherCluster => write!(f, "{ids} {is} in a cluster with other members"),
+            ProblemCause::ExternalSequencer => write!(
                 f,
                 "a sequencer outside this cluster is active, and {ids} {is} not paused"
             ),
-            Cause::LeaderOverride => write!(
+            ProblemCause::LeaderOverride => write!(
                 f,
                 "{ids} {has} a leader override (conductor_overrideLeader)"
             ),
-            Cause::ConductorDisabled => {
+            ProblemCause::ConductorDisabled => {
                 write!(f, "the op-node of {ids} runs without --conductor.enabled")
             }
-            Cause::WrongRaftAddress => write!(
+            ProblemCause::WrongRaftAddress => write!(
                 f,
                 "the Raft address of {ids} is invalid, on loopback or shared"
             ),
-            Cause::VolumeUnresponsive => write!(f, "the volume of {ids} does not respond"),
-            Cause::DiskFull => write!(f, "the disk of {ids} is full"),
-            Cause::CorruptState { detail } => write!(
+            ProblemCause::VolumeUnresponsive => write!(f, "the volume of {ids} does not respond"),
+            ProblemCause::DiskFull => write!(f, "the disk of {ids} is full"),
+            ProblemCause::CorruptState { detail } => write!(
                 f,
                 "op-conductor cannot use the Raft state of {ids}: {}",
                 one_line(detail)
             ),
-            Cause::NoState => write!(f, "{ids} {has} no Raft state"),
-            Cause::NotAMember => write!(f, "{ids} {is} not in the cluster's membership"),
-            Cause::WaitingForLock { holder: Some(pid) } => {
+            ProblemCause::NoState => write!(f, "{ids} {has} no Raft state"),
+            ProblemCause::NotAMember => write!(f, "{ids} {is} not in the cluster's membership"),
+            ProblemCause::WaitingForLock { holder: Some(pid) } => {
                 write!(f, "the databases of {ids} are locked by process {pid}")
             }
-            Cause::WaitingForLock { holder: None } => {
+            ProblemCause::WaitingForLock { holder: None } => {
                 write!(f, "the databases of {ids} are locked by another process")
             }
-            Cause::ExecutionClientDown => {
+            ProblemCause::ExecutionClientDown => {
                 write!(f, "the execution client of {ids} does not respond")
             }
-            Cause::OpNodeDown => write!(f, "the op-node of {ids} does not respond"),
-            Cause::OpNodeWithoutHead => write!(f, "the op-node of {ids} reports no unsafe head"),
-            Cause::BackendUnresponsive => write!(
+            ProblemCause::OpNodeDown => write!(f, "the op-node of {ids} does not respond"),
+            ProblemCause::OpNodeWithoutHead => {
+                write!(f, "the op-node of {ids} reports no unsafe head")
+            }
+            ProblemCause::BackendUnresponsive => write!(
                 f,
                 "requests to the op-node or the execution client of {ids} time out"
             ),
-            Cause::AdminApiMissing => write!(f, "the op-node of {ids} has no admin API"),
-            Cause::UnitFailing { unit } => {
+            ProblemCause::AdminApiMissing => write!(f, "the op-node of {ids} has no admin API"),
+            ProblemCause::UnitFailing { unit } => {
                 write!(f, "the unit {} of {ids} keeps failing", one_line(unit))
             }
-            Cause::ConductorStopped => write!(
+            ProblemCause::ConductorStopped => write!(
                 f,
                 "op-conductor on {ids} is still running, although it has stopped serving \
                  (conductor_stop)"
             ),
-            Cause::ConductorStarting => {
+            ProblemCause::ConductorStarting => {
                 write!(f, "op-conductor on {ids} has not finished starting")
             }
-            Cause::ConductorFrozen(Freeze::Signal) => write!(
+            ProblemCause::ConductorFrozen(Freeze::Signal) => write!(
                 f,
                 "op-conductor on {ids} is frozen by a signal such as SIGSTOP"
             ),
-            Cause::ConductorFrozen(Freeze::Cgroup) => write!(
+            ProblemCause::ConductorFrozen(Freeze::Cgroup) => write!(
                 f,
                 "op-conductor on {ids} is frozen by docker pause or systemctl freeze"
             ),
-            Cause::ServerDown => write!(f, "{ids} {is} down"),
-            Cause::ServerUnreachable => write!(f, "{ids} {is} unreachable"),
-            Cause::RpcAddressUnknown => write!(f, "the RPC address of {ids} is not known"),
-            Cause::NoLeaderContact => write!(f, "{ids} {has} no contact with the leader"),
-            Cause::RaftPortUnreachable => {
+            ProblemCause::ServerDown => write!(f, "{ids} {is} down"),
+            ProblemCause::ServerUnreachable => write!(f, "{ids} {is} unreachable"),
+            ProblemCause::RpcAddressUnknown => write!(f, "the RPC address of {ids} is not known"),
+            ProblemCause::NoLeaderContact => write!(f, "{ids} {has} no contact with the leader"),
+            ProblemCause::RaftPortUnreachable => {
                 write!(f, "this host cannot connect to the Raft port of {ids}")
             }
-            Cause::L1Stalled { age_seconds } => write!(
+            ProblemCause::L1Stalled { age_seconds } => write!(
                 f,
                 "L1 is stalled or unreachable: the latest L1 block on {ids} is {} old",
                 Age(*age_seconds)
             ),
-            Cause::RaftAheadOfChain {
+            ProblemCause::RaftAheadOfChain {
                 log_block,
                 chain_block,
             } => write!(
@@ -114,12 +118,12 @@ impl fmt::Display for Problem {
                 "the Raft log of {ids} has blocks up to {log_block}, but the op-nodes are at block \
                  {chain_block}"
             ),
-            Cause::RaftOnOtherBranch { block, log_block } => write!(
+            ProblemCause::RaftOnOtherBranch { block, log_block } => write!(
                 f,
                 "block {block} in the Raft log of {ids}, which ends at block {log_block}, is not \
                  on the op-nodes' branch"
             ),
-            Cause::RaftBypassed {
+            ProblemCause::RaftBypassed {
                 log_block,
                 chain_block,
             } => write!(
@@ -127,8 +131,8 @@ impl fmt::Display for Problem {
                 "blocks bypass Raft: the leader's log ends at block {log_block}, while the chain \
                  is at block {chain_block}"
             ),
-            Cause::NoUnsafeHead => write!(f, "the leader's Raft log has no unsafe head"),
-            Cause::LogBehindChain {
+            ProblemCause::NoUnsafeHead => write!(f, "the leader's Raft log has no unsafe head"),
+            ProblemCause::LogBehindChain {
                 log_block: Some(log_block),
                 chain_block,
             } => write!(
@@ -136,78 +140,80 @@ impl fmt::Display for Problem {
                 "the Raft log of {ids} ends at block {log_block}, while the chain is at block \
                  {chain_block}"
             ),
-            Cause::LogBehindChain {
+            ProblemCause::LogBehindChain {
                 log_block: None,
                 chain_block,
             } => write!(
                 f,
                 "the Raft log of {ids} has no block, while the chain is at block {chain_block}"
             ),
-            Cause::ConductorPaused => write!(f, "{ids} {is} paused"),
-            Cause::CatchingUp { age_seconds } => write!(
+            ProblemCause::ConductorPaused => write!(f, "{ids} {is} paused"),
+            ProblemCause::CatchingUp { age_seconds } => write!(
                 f,
                 "the chain is catching up, and is still {} behind",
                 Age(*age_seconds)
             ),
-            Cause::FallingBehind { age_seconds } => write!(
+            ProblemCause::FallingBehind { age_seconds } => write!(
                 f,
                 "the chain is {} behind the clock, and the delay is growing",
                 Age(*age_seconds)
             ),
-            Cause::P2pDisabled => write!(
+            ProblemCause::P2pDisabled => write!(
                 f,
                 "the op-node of {ids} has no peer-to-peer API (--p2p.disable)"
             ),
-            Cause::TooFewPeers {
+            ProblemCause::TooFewPeers {
                 connected,
                 required,
             } => write!(
                 f,
                 "the op-node of {ids} has too few peers ({connected} of {required} required)"
             ),
-            Cause::SafeHeadStalled { age_seconds } => write!(
+            ProblemCause::SafeHeadStalled { age_seconds } => write!(
                 f,
                 "the safe head does not advance (it is {} old)",
                 Age(*age_seconds)
             ),
-            Cause::BlocksNotPropagating => {
+            ProblemCause::BlocksNotPropagating => {
                 write!(f, "no follower is seen to receive the blocks of {ids}")
             }
-            Cause::OpNodeBehind { blocks, seconds } => {
+            ProblemCause::OpNodeBehind { blocks, seconds } => {
                 write!(
                     f,
                     "the op-node of {ids} is {blocks} blocks ({}) behind",
                     Age(*seconds)
                 )
             }
-            Cause::LeadershipRotating => {
+            ProblemCause::LeadershipRotating => {
                 write!(f, "leadership keeps passing from one server to another")
             }
-            Cause::MultipleLeaders => write!(f, "several servers claim to be the leader: {ids}"),
-            Cause::NoLeader {
+            ProblemCause::MultipleLeaders => {
+                write!(f, "several servers claim to be the leader: {ids}")
+            }
+            ProblemCause::NoLeader {
                 responding: 1,
                 voters,
             } => write!(f, "there is no leader, and 1 of {voters} voters responds"),
-            Cause::NoLeader { responding, voters } => write!(
+            ProblemCause::NoLeader { responding, voters } => write!(
                 f,
                 "there is no leader, and {responding} of {voters} voters respond"
             ),
-            Cause::FollowerSequencing => write!(
+            ProblemCause::FollowerSequencing => write!(
                 f,
                 "the sequencer is active on {ids}, which {is} not the leader"
             ),
-            Cause::LeaderNotSequencing => {
+            ProblemCause::LeaderNotSequencing => {
                 write!(f, "the sequencer is stopped on the leader, {ids}")
             }
-            Cause::ServerUnhealthy => write!(f, "{ids} {is} unhealthy"),
-            Cause::MembershipMismatch => {
+            ProblemCause::ServerUnhealthy => write!(f, "{ids} {is} unhealthy"),
+            ProblemCause::MembershipMismatch => {
                 write!(f, "the membership differs from the expected one for {ids}")
             }
-            Cause::ProxyDisabled => write!(
+            ProblemCause::ProxyDisabled => write!(
                 f,
                 "the RPC proxy of {ids} is disabled (--rpc.enable-proxy), so no op-node can be seen"
             ),
-            Cause::ChainHalted { block, seconds } => write!(
+            ProblemCause::ChainHalted { block, seconds } => write!(
                 f,
                 "no new block has reached this cluster for {} (unsafe head {block})",
                 Age(*seconds)

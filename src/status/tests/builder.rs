@@ -7,7 +7,7 @@ use crate::host::{ConductorProcess, Processes, StartupStage, Supervisor, UnitAct
 use crate::payload::Hash;
 use crate::raft::{Server, Suffrage};
 use crate::status::cluster_status::{ClusterStatus, State};
-use crate::status::next_step::{Action, Dependency, NextStep};
+use crate::status::next_step::{Action, ChosenStep, Dependency};
 use crate::status::observation::{
     Backend, BlockRef, Branches, ChainObservation, ChainProgress, ConductorObservation,
     LocalServer, LogComparison, LogObservation, LogRelation, NoResponse, Observations,
@@ -350,7 +350,7 @@ impl Cluster {
     }
 
     /// Returns the recommended step.
-    pub(super) fn step(&self) -> Option<NextStep> {
+    pub(super) fn step(&self) -> Option<ChosenStep> {
         choose_next_step(&self.0, &self.status())
     }
 
@@ -375,7 +375,7 @@ impl Cluster {
     pub(super) fn assert_step(&self, action: Action) {
         assert_eq!(
             self.step(),
-            Some(NextStep {
+            Some(ChosenStep {
                 action,
                 needs_confirmation: false
             })
@@ -387,7 +387,7 @@ impl Cluster {
     pub(super) fn assert_confirmed_step(&self, action: Action) {
         assert_eq!(
             self.step(),
-            Some(NextStep {
+            Some(ChosenStep {
                 action,
                 needs_confirmation: true
             })

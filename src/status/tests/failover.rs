@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::builder::{ALL, Cluster, HEAD, NOW, block};
 use crate::rpc::NodeProgram;
-use crate::status::cluster_status::{Check, State};
+use crate::status::cluster_status::{OptionalCheck, State};
 use crate::status::observation::{
     Backend, Branches, ChainProgress, NoResponse, NodeApi, Pace, PortState,
 };
@@ -219,6 +219,6 @@ fn unknown_branch_and_l1_head_are_listed_as_not_checked() {
         .status()
         .not_checked;
     let checks: Vec<_> = not_checked.iter().map(|entry| entry.check).collect();
-    assert_eq!(checks, [Check::L1, Check::Branch]);
+    assert_eq!(checks, [OptionalCheck::L1, OptionalCheck::Branch]);
     assert_eq!(not_checked[0].servers, ["e"]);
 }

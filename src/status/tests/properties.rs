@@ -8,7 +8,7 @@ use super::random_cluster::RandomClusters;
 use crate::host::{StartupStage, UnitActivity};
 use crate::raft::Suffrage;
 use crate::status::cluster_status::{ClusterStatus, State};
-use crate::status::next_step::{Action, NextStep, PauseReason};
+use crate::status::next_step::{Action, ChosenStep, PauseReason};
 use crate::status::observation::{
     Backend, Branches, ChainProgress, ConductorObservation, DeletedState, Identity, LogRelation,
     NoResponse, Observations, OpNodeObservation, PortState, ServerObservation, StateCondition,
@@ -240,7 +240,7 @@ fn is_fault_tolerance_proven(observations: &Observations, status: &ClusterStatus
 
 /// Returns whether a step that can start a sequencer asks for a confirmation, unless the leader is
 /// seen to sequence.
-fn is_guarded(observations: &Observations, status: &ClusterStatus, step: &NextStep) -> bool {
+fn is_guarded(observations: &Observations, status: &ClusterStatus, step: &ChosenStep) -> bool {
     let description = format!("{:?}", step.action);
     let never_starts = [
         "ClearOverride",

@@ -3,7 +3,7 @@
 use super::builder::{ALL, Cluster, NOW, block, check, ids, transfer_from_a_to, voter};
 use crate::host::{Freeze, StartupStage, Supervisor, UnitActivity};
 use crate::raft::Suffrage;
-use crate::status::cluster_status::{Check, Membership, NotChecked, Role, State};
+use crate::status::cluster_status::{MemberKind, NotChecked, OptionalCheck, RaftRole, State};
 use crate::status::next_step::{Action, Dependency, KeepRunningReason, Runbook};
 use crate::status::observation::{
     Backend, ChainProgress, DeletedDatabases, DeletedState, Identity, LogRelation, NoResponse,
@@ -25,14 +25,14 @@ fn healthy_cluster_has_no_step_and_lists_what_was_not_checked() {
         .assert_tolerance(Some(1));
     assert_eq!(by_url.step(), None);
     let log = NotChecked {
-        check: Check::RaftLog,
+        check: OptionalCheck::RaftLog,
         servers: Vec::new(),
     };
     assert_eq!(
         by_url.status().not_checked,
         [
             NotChecked {
-                check: Check::Sequencing,
+                check: OptionalCheck::Sequencing,
                 servers: ids(&["b", "c"])
             },
             log
@@ -44,7 +44,7 @@ fn healthy_cluster_has_no_step_and_lists_what_was_not_checked() {
     assert_eq!(
         on_follower.status().not_checked,
         [NotChecked {
-            check: Check::Sequencing,
+            check: OptionalCheck::Sequencing,
             servers: ids(&["c"])
         }]
     );
@@ -126,7 +126,7 @@ fn follower_without_raft_contact_is_no_reserve() {
             servers: ids(&["c"]),
             leader: Some("a".to_owned()),
         });
-    assert_eq!(cluster.status().servers[2].role, Role::NoLeader);
+    assert_eq!(cluster.status().servers[2].role, RaftRole::NoLeader);
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn private_rpc_is_healthy_if_the_raft_ports_are_open() {
     assert_eq!(
         cluster.status().not_checked[0],
         NotChecked {
-            check: Check::ConductorState,
+            check: OptionalCheck::ConductorState,
             servers: ids(&["a", "c"])
         }
     );
@@ -319,7 +319,7 @@ fn frozen_local_process_is_named_as_the_cause() {
         .assert_step(read_unit_log("c"));
     assert_eq!(
         cluster.status().problems[0].cause,
-        crate::status::problem::Cause::ConductorFrozen(Freeze::Signal)
+        crate::status::problem::ProblemCause::ConductorFrozen(Freeze::Signal)
     );
 }
 
@@ -599,9 +599,9 @@ fn server_is_not_a_member_only_if_the_members_are_known() {
     cluster.0.servers[0].member = None;
     assert_eq!(
         cluster.status().servers[0].membership,
-        Membership::NotAMember
+        MemberKind::NotAMember
     );
 
     cluster.0.servers.truncate(1);
-    assert_eq!(cluster.status().servers[0].membership, Membership::Unknown);
+    assert_eq!(cluster.status().servers[0].membership, MemberKind::Unknown);
 }

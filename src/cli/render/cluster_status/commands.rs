@@ -20,7 +20,7 @@ pub(super) enum Receiver {
 }
 
 /// An RPC call to one program on each of several servers.
-pub(super) struct Call<'a> {
+pub(super) struct ServerCall<'a> {
     pub(super) receiver: Receiver,
     pub(super) servers: &'a [String],
     pub(super) method: &'static str,
@@ -28,7 +28,7 @@ pub(super) struct Call<'a> {
 }
 
 /// Returns the command that sends `call` to all of its servers. It never omits a server.
-pub(super) fn send(call: &Call<'_>, observations: &Observations) -> Option<String> {
+pub(super) fn send(call: &ServerCall<'_>, observations: &Observations) -> Option<String> {
     let mut urls_by_namespace: BTreeMap<Option<u32>, Vec<String>> = BTreeMap::new();
     for id in call.servers {
         let server = find_server(observations, id)?;

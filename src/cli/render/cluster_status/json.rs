@@ -8,7 +8,7 @@ use crate::cli::render::actions::RenderedStep;
 use crate::cli::render::verbosity::Verbosity;
 use crate::payload::Hash;
 use crate::status::cluster_status::{
-    BlockProduction, ClusterStatus, Membership, NotChecked, ServerStatus, UnsafeHead,
+    BlockProduction, ClassifiedServer, ClusterStatus, HighestHead, MemberKind, NotChecked,
 };
 use crate::status::problem::Problem;
 
@@ -106,7 +106,7 @@ fn cluster_json(report: &ClusterReport) -> ClusterJson<'_> {
     }
 }
 
-fn block_json(head: UnsafeHead) -> BlockJson {
+fn block_json(head: HighestHead) -> BlockJson {
     BlockJson {
         number: head.number,
         hash: head.hash,
@@ -114,15 +114,15 @@ fn block_json(head: UnsafeHead) -> BlockJson {
     }
 }
 
-fn server_json(server: &ServerStatus) -> ServerJson<'_> {
+fn server_json(server: &ClassifiedServer) -> ServerJson<'_> {
     ServerJson {
         id: &server.id,
         address: server.address.as_deref().unwrap_or_default(),
         role: server.role.id(),
         suffrage: match server.membership {
-            Membership::Voter => Some("voter"),
-            Membership::Nonvoter => Some("nonvoter"),
-            Membership::NotAMember | Membership::Unknown => None,
+            MemberKind::Voter => Some("voter"),
+            MemberKind::Nonvoter => Some("nonvoter"),
+            MemberKind::NotAMember | MemberKind::Unknown => None,
         },
         is_up: server.conductor.is_up(),
         paused: server.is_paused,

@@ -30,7 +30,7 @@ use crate::status::{choose_next_step, classify};
 pub(crate) struct ClusterReport {
     /// The state directory of a local server, the network of a members file, or the first URL.
     name: String,
-    outcome: Outcome,
+    outcome: CheckOutcome,
     step: Option<RenderedStep>,
     /// Whether there is a cluster at all. The JSON output lists only those that were found.
     is_found: bool,
@@ -38,7 +38,7 @@ pub(crate) struct ClusterReport {
 
 /// The result of checking one cluster.
 #[derive(Debug)]
-enum Outcome {
+enum CheckOutcome {
     Checked {
         status: Box<ClusterStatus>,
         observations: Box<Observations>,
@@ -55,7 +55,7 @@ impl ClusterReport {
             .map(|step| steps::render(&step, &status, &observations));
         ClusterReport {
             name,
-            outcome: Outcome::Checked {
+            outcome: CheckOutcome::Checked {
                 status: Box::new(status),
                 observations: Box::new(observations),
             },
@@ -68,7 +68,7 @@ impl ClusterReport {
     fn unchecked(name: String, reason: String, step: Option<RenderedStep>) -> ClusterReport {
         ClusterReport {
             name,
-            outcome: Outcome::Unchecked { reason },
+            outcome: CheckOutcome::Unchecked { reason },
             step,
             is_found: true,
         }
@@ -126,15 +126,15 @@ impl ClusterReport {
     /// Returns the status, or `None` if the cluster could not be queried.
     pub(crate) fn status(&self) -> Option<&ClusterStatus> {
         match &self.outcome {
-            Outcome::Checked { status, .. } => Some(status),
-            Outcome::Unchecked { .. } => None,
+            CheckOutcome::Checked { status, .. } => Some(status),
+            CheckOutcome::Unchecked { .. } => None,
         }
     }
 
     fn observations(&self) -> Option<&Observations> {
         match &self.outcome {
-            Outcome::Checked { observations, .. } => Some(observations),
-            Outcome::Unchecked { .. } => None,
+            CheckOutcome::Checked { observations, .. } => Some(observations),
+            CheckOutcome::Unchecked { .. } => None,
         }
     }
 
@@ -159,7 +159,7 @@ impl ClusterReport {
     /// Returns the id of the leader and its RPC address for printed commands, if the leader
     /// responds.
     pub(crate) fn leader_rpc(&self) -> Option<(&str, &str)> {
-        let Outcome::Checked {
+        let CheckOutcome::Checked {
             status,
             observations,
         } = &self.outcome

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::ClusterReport;
 use crate::cli::render::prometheus::Gauge;
-use crate::status::cluster_status::{ClusterStatus, Role, ServerStatus, State};
+use crate::status::cluster_status::{ClassifiedServer, ClusterStatus, RaftRole, State};
 
 /// Renders all gauges. `now` is the time of the check.
 pub(crate) fn render_gauges(reports: &[ClusterReport], now: Timestamp) -> String {
@@ -50,7 +50,7 @@ pub(crate) fn render_gauges(reports: &[ClusterReport], now: Timestamp) -> String
             reports,
             "server_leader",
             "Whether the server is known to be the Raft leader.",
-            |server| Some(server.role == Role::Leader),
+            |server| Some(server.role == RaftRole::Leader),
         ),
         info_gauge(reports),
         problem_gauge(reports),
@@ -96,7 +96,7 @@ fn server_gauge(
     reports: &[ClusterReport],
     name: &'static str,
     help: &'static str,
-    value: impl Fn(&ServerStatus) -> Option<bool>,
+    value: impl Fn(&ClassifiedServer) -> Option<bool>,
 ) -> Gauge {
     let mut gauge = Gauge::new(name, help);
     for (cluster, status) in statuses(reports) {

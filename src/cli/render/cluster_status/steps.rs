@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::commands::{self, Call, Receiver, find_local};
+use super::commands::{self, Receiver, ServerCall, find_local};
 use crate::cli::render::actions::{ActionId, ConditionId, Instruction, RenderedStep};
 use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
@@ -14,11 +14,11 @@ use crate::host::Supervisor;
 use crate::payload::Hash;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{
-    Action, Dependency, KeepRunningReason, NextStep, PauseReason, Runbook,
+    Action, ChosenStep, Dependency, KeepRunningReason, PauseReason, Runbook,
 };
 use crate::status::observation::{ChainProgress, NoResponse, Observations};
 use crate::status::observe::NotObserved;
-use crate::status::problem::Cause;
+use crate::status::problem::ProblemCause;
 use crate::text::one_line;
 
 /// The condition for starting a sequencer. Another site whose blocks do not arrive cannot
@@ -31,7 +31,7 @@ const RESOLVE_FORK: &str = "\"Resolve a fork\" in docs/runbooks/chain-halted.md"
 
 /// Renders `step`, which was chosen for `status` and `observations`.
 pub(super) fn render(
-    step: &NextStep,
+    step: &ChosenStep,
     status: &ClusterStatus,
     observations: &Observations,
 ) -> RenderedStep {
@@ -130,7 +130,7 @@ fn pause(servers: &[String], reason: PauseReason, observations: &Observations) -
         "Pause op-conductor on {}, {purpose}",
         join_with_and(servers)
     );
-    let call = Call {
+    let call = ServerCall {
         receiver: Receiver::Conductor,
         servers,
         method: "conductor_pause",
@@ -141,7 +141,7 @@ fn pause(servers: &[String], reason: PauseReason, observations: &Observations) -
 
 fn resume(servers: &[String], observations: &Observations) -> RenderedStep {
     let text = format!("Resume op-conductor on {}", join_with_and(servers));
-    let call = Call {
+    let call = ServerCall {
         receiver: Receiver::Conductor,
         servers,
         method: "conductor_resume",
@@ -166,7 +166,7 @@ fn transfer_leadership(
         text += ". If the chain stays halted, do not repeat the transfer, but run `status` on the \
                  leader's host";
     }
-    let call = Call {
+    let call = ServerCall {
         receiver: Receiver::Conductor,
         servers: &[leader.to_owned()],
         method: "conductor_transferLeaderToServer",
@@ -177,7 +177,7 @@ fn transfer_leadership(
 
 fn start_sequencer(server: &str, hash: Hash, observations: &Observations) -> RenderedStep {
     let text = format!("Start the sequencer on the op-node of {}", one_line(server));
-    let call = Call {
+    let call = ServerCall {
         receiver: Receiver::OpNode,
         servers: &[server.to_owned()],
         method: "admin_startSequencer",
@@ -194,7 +194,7 @@ fn stop_sequencers(servers: &[String], observations: &Observations) -> RenderedS
          admin_overrideLeader",
         join_with_and(servers)
     );
-    let call = Call {
+    let call = ServerCall {
         receiver: Receiver::OpNode,
         servers,
         method: "admin_stopSequencer",
@@ -209,7 +209,7 @@ fn clear_override(servers: &[String], observations: &Observations) -> RenderedSt
          Only then clear the leader override of op-conductor",
         join_with_and(servers)
     );
-    let call = Call {
+    let call = ServerCall {
         receiver: Receiver::Conductor,
         servers,
         method: "conductor_overrideLeader",
@@ -252,7 +252,7 @@ fn replay_blocks(
 fn call_step(
     action: ActionId,
     text: &str,
-    call: &Call<'_>,
+    call: &ServerCall<'_>,
     observations: &Observations,
 ) -> RenderedStep {
     if let Some(command) = commands::send(call, observations) {
@@ -670,7 +670,7 @@ fn check_dependency(
     status: &ClusterStatus,
 ) -> RenderedStep {
     let ids = join_with_and(servers);
-    if first_cause(status) == Some(&Cause::ConductorStarting) {
+    if first_cause(status) == Some(&ProblemCause::ConductorStarting) {
         let text = format!(
             "Wait for op-conductor on {ids}. If it does not finish starting, check its op-node and \
              its execution client"
@@ -723,7 +723,7 @@ fn read_conductor_log(
 ) -> RenderedStep {
     let ids = join_with_and(servers);
     let (action, text) = match first_cause(status) {
-        Some(Cause::ServerUnhealthy) => (
+        Some(ProblemCause::ServerUnhealthy) => (
             ActionId::CheckUnhealthyServer,
             format!(
                 "Read the log of op-conductor on {ids}, which names the health check that fails. \
@@ -784,7 +784,7 @@ fn follow_runbook(runbook: Runbook) -> RenderedStep {
 }
 
 /// Returns the most likely root cause.
-fn first_cause(status: &ClusterStatus) -> Option<&Cause> {
+fn first_cause(status: &ClusterStatus) -> Option<&ProblemCause> {
     status.problems.first().map(|problem| &problem.cause)
 }
 

@@ -2,17 +2,17 @@
 //! problems, the quorum and the next step.
 
 use super::steps::lowercase_initial;
-use super::{ClusterReport, Outcome};
+use super::{CheckOutcome, ClusterReport};
 use crate::cli::render::actions::RenderedStep;
 use crate::cli::render::server_lists::{ids_with_verb, join_with_and};
 use crate::cli::render::text::{narrow_table, paragraph, pluralize, wrap};
 use crate::cli::render::verbosity::Verbosity;
 use crate::status::cluster_status::{
-    BlockProduction, Check, ClusterStatus, ConductorState, Membership, NotChecked, Quorum, Role,
-    ServerStatus, State,
+    BlockProduction, ClassifiedServer, ClusterStatus, ConductorState, MemberKind, NotChecked,
+    OptionalCheck, Quorum, RaftRole, State,
 };
 use crate::status::observation::{Identity, NoResponse, Observations, ServerObservation};
-use crate::status::problem::{Age, Cause, Problem};
+use crate::status::problem::{Age, Problem, ProblemCause};
 
 /// The number of problems that are listed below the table without `--verbose`.
 const MAX_LISTED_PROBLEMS: usize = 2;
@@ -51,11 +51,11 @@ fn status_sections(
         String::new()
     };
     let (status, observations) = match &report.outcome {
-        Outcome::Checked {
+        CheckOutcome::Checked {
             status,
             observations,
         } => (status, observations),
-        Outcome::Unchecked { reason } => {
+        CheckOutcome::Unchecked { reason } => {
             return vec![paragraph(&format!("{word}: {reason}")) + &name_line];
         }
     };
@@ -75,7 +75,7 @@ fn status_sections(
     } else if let Some(branch) = status
         .not_checked
         .iter()
-        .find(|entry| entry.check == Check::Branch)
+        .find(|entry| entry.check == OptionalCheck::Branch)
     {
         // An unseen fork changes what the next step discards.
         details += &not_checked_line(std::slice::from_ref(branch));
@@ -106,7 +106,7 @@ fn summarize(status: &ClusterStatus) -> (String, Vec<&Problem>) {
     let (halts, mut problems): (Vec<&Problem>, Vec<&Problem>) = status
         .problems
         .iter()
-        .partition(|problem| matches!(problem.cause, Cause::ChainHalted { .. }));
+        .partition(|problem| matches!(problem.cause, ProblemCause::ChainHalted { .. }));
     let production = halts
         .first()
         .map_or_else(|| describe_production(status), ToString::to_string);
@@ -123,7 +123,7 @@ fn summarize(status: &ClusterStatus) -> (String, Vec<&Problem>) {
         (_, BlockProduction::Producing | BlockProduction::BeforeGenesis { .. }) => {
             format!("{production}, but {first}")
         }
-        (_, BlockProduction::External) if first.cause == Cause::ExternalSequencer => {
+        (_, BlockProduction::External) if first.cause == ProblemCause::ExternalSequencer => {
             first.to_string()
         }
         _ => format!("{production}, and {first}"),
@@ -164,7 +164,7 @@ fn head_suffix(status: &ClusterStatus, halts: &[&Problem]) -> String {
     }
 }
 
-fn server_table(servers: &[ServerStatus], verbosity: Verbosity) -> String {
+fn server_table(servers: &[ClassifiedServer], verbosity: Verbosity) -> String {
     if servers.is_empty() {
         return String::new();
     }
@@ -196,19 +196,19 @@ fn server_table(servers: &[ServerStatus], verbosity: Verbosity) -> String {
     narrow_table(&header, rows)
 }
 
-fn role_cell(server: &ServerStatus) -> String {
+fn role_cell(server: &ClassifiedServer) -> String {
     let role = match server.role {
-        Role::Leader => "leader",
-        Role::Follower => "follower",
-        Role::NoLeader => "no leader",
-        Role::Overridden => "overridden",
-        Role::Unknown => UNKNOWN,
+        RaftRole::Leader => "leader",
+        RaftRole::Follower => "follower",
+        RaftRole::NoLeader => "no leader",
+        RaftRole::Overridden => "overridden",
+        RaftRole::Unknown => UNKNOWN,
     };
     match (server.membership, server.role) {
-        (Membership::Voter | Membership::Unknown, _) => role.to_owned(),
-        (Membership::Nonvoter, Role::Follower | Role::Unknown) => "nonvoter".to_owned(),
-        (Membership::Nonvoter, _) => format!("nonvoter, {role}"),
-        (Membership::NotAMember, _) => "not a member".to_owned(),
+        (MemberKind::Voter | MemberKind::Unknown, _) => role.to_owned(),
+        (MemberKind::Nonvoter, RaftRole::Follower | RaftRole::Unknown) => "nonvoter".to_owned(),
+        (MemberKind::Nonvoter, _) => format!("nonvoter, {role}"),
+        (MemberKind::NotAMember, _) => "not a member".to_owned(),
     }
 }
 
@@ -373,7 +373,7 @@ fn quorum_line(quorum: Quorum, status: &ClusterStatus) -> String {
     let unchecked = status
         .not_checked
         .iter()
-        .find(|entry| entry.check == Check::ConductorState)
+        .find(|entry| entry.check == OptionalCheck::ConductorState)
         .map(|entry| format!(", {} not checked", entry.servers.len()))
         .unwrap_or_default();
     let voters = pluralize(quorum.voters as u64, "voter", "voters");
@@ -381,7 +381,7 @@ fn quorum_line(quorum: Quorum, status: &ClusterStatus) -> String {
         .fault_tolerance
         .map_or_else(|| "unknown".to_owned(), |count| count.to_string());
     let has_unseen_standby = status.servers.iter().any(|server| {
-        server.is_ready && server.membership == Membership::Voter && server.is_sequencing.is_none()
+        server.is_ready && server.membership == MemberKind::Voter && server.is_sequencing.is_none()
     });
     let caveat = if has_unseen_standby && quorum.fault_tolerance > Some(0) {
         ", if the standbys'\n  op-nodes are ready. To check them, use --members."
@@ -406,12 +406,18 @@ fn not_checked_line(not_checked: &[NotChecked]) -> String {
 fn describe_check(not_checked: &NotChecked) -> String {
     let servers = &not_checked.servers;
     match not_checked.check {
-        Check::ConductorState => format!("the state of op-conductor on {}", join_with_and(servers)),
-        Check::Sequencing => format!("whether {} sequencing", ids_with_verb(servers, "is", "are")),
-        Check::Identity => format!("whether the URLs really lead to {}", join_with_and(servers)),
-        Check::Branch => "whether the op-nodes are on one branch".to_owned(),
-        Check::L1 => format!("whether L1 blocks reach {}", join_with_and(servers)),
-        Check::RaftLog => "whether blocks are committed to Raft".to_owned(),
+        OptionalCheck::ConductorState => {
+            format!("the state of op-conductor on {}", join_with_and(servers))
+        }
+        OptionalCheck::Sequencing => {
+            format!("whether {} sequencing", ids_with_verb(servers, "is", "are"))
+        }
+        OptionalCheck::Identity => {
+            format!("whether the URLs really lead to {}", join_with_and(servers))
+        }
+        OptionalCheck::Branch => "whether the op-nodes are on one branch".to_owned(),
+        OptionalCheck::L1 => format!("whether L1 blocks reach {}", join_with_and(servers)),
+        OptionalCheck::RaftLog => "whether blocks are committed to Raft".to_owned(),
     }
 }
 
