@@ -39,7 +39,7 @@ impl<'a> ClusterView<'a> {
     pub(super) fn self_declared_leaders(&self) -> Vec<&'a ServerObservation> {
         let servers = self.observations.servers.iter();
         servers
-            .filter(|server| server.response().is_some_and(|response| response.is_leader))
+            .filter(|server| server.responds_as_leader())
             .collect()
     }
 
@@ -109,8 +109,7 @@ impl<'a> ClusterView<'a> {
 
     /// Returns the leader if it confirms its role itself, so that it accepts a leader's calls.
     pub(super) fn responding_leader(&self) -> Option<&'a ServerObservation> {
-        self.leader
-            .filter(|leader| leader.response().is_some_and(|response| response.is_leader))
+        self.leader.filter(|leader| leader.responds_as_leader())
     }
 
     /// Returns whether the leader's op-node is sequencing, or `None` if that was not seen.

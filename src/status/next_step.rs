@@ -11,7 +11,7 @@ mod action;
 mod final_check;
 
 pub(crate) use action::{Action, Dependency, KeepRunningReason, PauseReason, Runbook};
-use final_check::{can_raft_commit, is_safe};
+use final_check::{can_raft_commit, can_start_sequencer, is_safe};
 
 use super::cluster_status::{BlockProduction, ClusterStatus, State};
 use super::cluster_view::{ClusterView, server_ids};
@@ -50,7 +50,7 @@ pub(crate) fn choose_next_step(
         .find(|action| is_safe(&view, status, action))?;
 
     Some(ChosenStep {
-        needs_confirmation: action.can_start_sequencer() && !is_leader_producing(&view, status),
+        needs_confirmation: can_start_sequencer(&action) && !is_leader_producing(&view, status),
         action,
     })
 }
@@ -106,7 +106,10 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             vec![return_to_raft(view, servers)]
         }
         ProblemCause::WrongRaftAddress => vec![Action::FollowRunbook(Runbook::ChangeAddress)],
-        ProblemCause::RaftAheadOfChain { .. } => vec![replay_blocks(&affected)],
+        ProblemCause::RaftAheadOfChain { .. } => {
+            let replay = affected.iter().find_map(|server| replay_blocks(server));
+            vec![replay.unwrap_or(Action::FollowRunbook(Runbook::ReplayBlocks))]
+        }
         ProblemCause::RaftOnOtherBranch { .. }
         | ProblemCause::RaftBypassed { .. }
         | ProblemCause::NoUnsafeHead
@@ -114,7 +117,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             reconcile_log(view, &affected),
             Action::FollowRunbook(Runbook::ChainHalted),
         ],
-        ProblemCause::ConductorPaused => resume(view, status, &affected),
+        ProblemCause::ConductorPaused => resume_conductors(view, status, &affected),
         ProblemCause::CatchingUp { .. } => Vec::from_iter(
             status
                 .leader
@@ -122,7 +125,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
                 .map(|leader| Action::WaitForCatchUp { leader }),
         ),
         ProblemCause::FallingBehind { .. } => match view.leader {
-            Some(leader) => failed_dependency(view, status, &[leader], Dependency::BlockBuilding),
+            Some(leader) => repair_dependency(view, status, &[leader], Dependency::BlockBuilding),
             None => Vec::new(),
         },
         ProblemCause::LeaderNotSequencing => restart_sequencing(view, status),
@@ -156,37 +159,37 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::ProxyDisabled => vec![Action::ExposeOpNode],
         ProblemCause::ChainHalted { .. } => Vec::new(),
         ProblemCause::ExecutionClientDown => {
-            failed_dependency(view, status, &affected, Dependency::ExecutionClient)
+            repair_dependency(view, status, &affected, Dependency::ExecutionClient)
         }
         ProblemCause::OpNodeDown | ProblemCause::OpNodeWithoutHead => {
-            failed_dependency(view, status, &affected, Dependency::OpNode)
+            repair_dependency(view, status, &affected, Dependency::OpNode)
         }
         ProblemCause::BackendUnresponsive | ProblemCause::ConductorStarting => {
-            failed_dependency(view, status, &affected, Dependency::OpNodeOrExecutionClient)
+            repair_dependency(view, status, &affected, Dependency::OpNodeOrExecutionClient)
         }
         ProblemCause::ConductorDisabled
         | ProblemCause::AdminApiMissing
         | ProblemCause::P2pDisabled => {
-            failed_dependency(view, status, &affected, Dependency::OpNodeFlags)
+            repair_dependency(view, status, &affected, Dependency::OpNodeFlags)
         }
         ProblemCause::L1Stalled { .. } => {
-            failed_dependency(view, status, &affected, Dependency::L1)
+            repair_dependency(view, status, &affected, Dependency::L1)
         }
         ProblemCause::TooFewPeers { .. } => {
-            failed_dependency(view, status, &affected, Dependency::Peers)
+            repair_dependency(view, status, &affected, Dependency::Peers)
         }
         ProblemCause::SafeHeadStalled { .. } => {
-            failed_dependency(view, status, &affected, Dependency::Batcher)
+            repair_dependency(view, status, &affected, Dependency::Batcher)
         }
         ProblemCause::BlocksNotPropagating => {
-            failed_dependency(view, status, &affected, Dependency::BlockGossip)
+            repair_dependency(view, status, &affected, Dependency::BlockGossip)
         }
         ProblemCause::OpNodeBehind { .. } => {
-            failed_dependency(view, status, &affected, Dependency::BlockImport)
+            repair_dependency(view, status, &affected, Dependency::BlockImport)
         }
         ProblemCause::ServerDown | ProblemCause::ServerUnreachable => {
             let mut actions = Vec::from_iter(before_restoring_quorum(view, status));
-            actions.extend(repair(view, &problem.cause, &affected));
+            actions.extend(repair_servers(view, &problem.cause, &affected));
             actions
         }
         ProblemCause::DatabasesDeleted
@@ -198,7 +201,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         | ProblemCause::UnitFailing { .. }
         | ProblemCause::ConductorStopped
         | ProblemCause::ConductorFrozen(_) => {
-            Vec::from_iter(repair(view, &problem.cause, &affected))
+            Vec::from_iter(repair_servers(view, &problem.cause, &affected))
         }
     }
 }
@@ -236,7 +239,7 @@ fn action_without_cause(view: &ClusterView<'_>, status: &ClusterStatus) -> Actio
 /// Returns where to find out more about servers whose problem has no visible cause.
 fn inspect_servers(servers: &[&ServerObservation]) -> Action {
     match servers.iter().find(|server| server.local.is_some()) {
-        Some(server) => read_log(server),
+        Some(server) => read_conductor_log(server),
         None => Action::RunStatusOn {
             servers: server_ids(servers),
         },
@@ -244,7 +247,7 @@ fn inspect_servers(servers: &[&ServerObservation]) -> Action {
 }
 
 /// Returns the action that shows the log of a server's op-conductor.
-fn read_log(server: &ServerObservation) -> Action {
+fn read_conductor_log(server: &ServerObservation) -> Action {
     let unit = match server.local.as_ref().map(|local| &local.supervisor) {
         Some(Supervisor::SystemdUnit(unit)) => Some(unit.clone()),
         _ => None,
@@ -310,14 +313,7 @@ fn return_to_raft(view: &ClusterView<'_>, servers: Vec<String>) -> Action {
 // A Raft log that disagrees with the chain.
 
 /// Replays blocks from a log that continues the head of the same server's op-node without a gap.
-fn replay_blocks(servers: &[&ServerObservation]) -> Action {
-    servers
-        .iter()
-        .find_map(|server| replay_from(server))
-        .unwrap_or(Action::FollowRunbook(Runbook::ReplayBlocks))
-}
-
-fn replay_from(server: &ServerObservation) -> Option<Action> {
+fn replay_blocks(server: &ServerObservation) -> Option<Action> {
     let local = server.local.as_ref()?;
     let log = local.log?;
     let comparison = log.comparison?;
@@ -369,7 +365,10 @@ fn pause_for_manual_start(view: &ClusterView<'_>) -> Option<Action> {
         .voters()
         .filter(|server| server.is_paused() == Some(false))
         .collect();
-    (!unpaused.is_empty()).then(|| Action::PauseConductors {
+    if unpaused.is_empty() {
+        return None;
+    }
+    Some(Action::PauseConductors {
         servers: server_ids(&unpaused),
         reason: PauseReason::ManualStart,
     })
@@ -445,7 +444,7 @@ fn compare_heads(view: &ClusterView<'_>) -> Action {
 // Paused op-conductors.
 
 /// Resumes all paused op-conductors or, if that is not safe, as many as possible.
-fn resume(
+fn resume_conductors(
     view: &ClusterView<'_>,
     status: &ClusterStatus,
     paused: &[&ServerObservation],
@@ -521,7 +520,7 @@ fn restart_sequencing(view: &ClusterView<'_>, status: &ClusterStatus) -> Vec<Act
     else {
         return Vec::new();
     };
-    let mut actions = transfers(view, &standbys(view, status));
+    let mut actions = transfer_to_each(view, &standbys(view, status));
     actions.extend(start_sequencer(view, leader));
     // A follower's failure or the leader's own host may explain more than the runbook does.
     let are_all_voters_up = view
@@ -539,12 +538,12 @@ fn replace_unhealthy_leader(view: &ClusterView<'_>, status: &ClusterStatus) -> V
     if view.leader.and_then(ServerObservation::is_healthy) != Some(false) {
         return Vec::new();
     }
-    transfers(view, &standbys(view, status))
+    transfer_to_each(view, &standbys(view, status))
 }
 
 /// Returns the actions for a failure outside op-conductor. If the leader is affected, a transfer
 /// comes first, because it takes a second and a repair can take hours.
-fn failed_dependency(
+fn repair_dependency(
     view: &ClusterView<'_>,
     status: &ClusterStatus,
     affected: &[&ServerObservation],
@@ -560,7 +559,7 @@ fn failed_dependency(
         if dependency == Dependency::L1 {
             targets.retain(|server| server.op_node.status().is_some());
         }
-        actions = transfers(view, &targets);
+        actions = transfer_to_each(view, &targets);
     }
     actions.push(Action::CheckDependency {
         servers: server_ids(affected),
@@ -621,7 +620,7 @@ fn possible_successors<'a>(
 }
 
 /// Returns a leadership transfer to each of the `targets`.
-fn transfers(view: &ClusterView<'_>, targets: &[&ServerObservation]) -> Vec<Action> {
+fn transfer_to_each(view: &ClusterView<'_>, targets: &[&ServerObservation]) -> Vec<Action> {
     targets
         .iter()
         .filter_map(|target| transfer(view.responding_leader()?, target))
@@ -658,7 +657,7 @@ fn before_restoring_quorum(view: &ClusterView<'_>, status: &ClusterStatus) -> Op
         .iter()
         .any(|problem| matches!(problem.cause, ProblemCause::RaftAheadOfChain { .. }));
     if is_log_ahead {
-        view.servers().find_map(replay_from)
+        view.servers().find_map(replay_blocks)
     } else {
         None
     }
@@ -666,7 +665,7 @@ fn before_restoring_quorum(view: &ClusterView<'_>, status: &ClusterStatus) -> Op
 
 /// Returns the action for a failure of the `affected` servers. A local server comes first, because
 /// only there can the preconditions be observed.
-fn repair(
+fn repair_servers(
     view: &ClusterView<'_>,
     cause: &ProblemCause,
     affected: &[&ServerObservation],
@@ -675,7 +674,7 @@ fn repair(
         .iter()
         .find_map(|server| Some((*server, server.local.as_ref()?)))
     else {
-        return repair_remote(view, cause, affected);
+        return repair_remote_servers(view, cause, affected);
     };
     let id = server.id.clone();
     Some(match cause {
@@ -690,11 +689,11 @@ fn repair(
         },
         ProblemCause::ServerDown | ProblemCause::ConductorStopped => start_conductor(server, local),
         _ if local.stage == StartupStage::PermissionDenied => Action::RunStatusAsRoot,
-        _ => read_log(server),
+        _ => read_conductor_log(server),
     })
 }
 
-fn repair_remote(
+fn repair_remote_servers(
     view: &ClusterView<'_>,
     cause: &ProblemCause,
     affected: &[&ServerObservation],
@@ -726,11 +725,12 @@ fn check_election(view: &ClusterView<'_>) -> Option<Action> {
         .voters()
         .filter(|server| can_stand_for_election(server))
         .collect();
-    (view.leader.is_none() && candidates.len() >= view.quorum()).then(|| {
-        Action::CheckRaftConnectivity {
-            servers: server_ids(&candidates),
-            leader: None,
-        }
+    if view.leader.is_some() || candidates.len() < view.quorum() {
+        return None;
+    }
+    Some(Action::CheckRaftConnectivity {
+        servers: server_ids(&candidates),
+        leader: None,
     })
 }
 
@@ -819,7 +819,7 @@ fn start_conductor(server: &ServerObservation, local: &LocalServer) -> Action {
     if local.unit_activity == UnitActivity::Restarting
         || local.supervisor == Supervisor::KubernetesPod
     {
-        return read_log(server);
+        return read_conductor_log(server);
     }
     if !matches!(server.op_node, Backend::Responding(_) | Backend::Reachable) {
         return Action::CheckDependency {
@@ -833,7 +833,7 @@ fn start_conductor(server: &ServerObservation, local: &LocalServer) -> Action {
     match local.stage {
         StartupStage::Stopped => Action::StartConductor { server: id },
         StartupStage::NotListening => Action::RestartConductor { server: id },
-        _ => read_log(server),
+        _ => read_conductor_log(server),
     }
 }
 

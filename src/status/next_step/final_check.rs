@@ -36,10 +36,10 @@ enum SequencerEffect<'a> {
     StopsAllAndStarts,
 }
 
-impl Action {
+impl<'a> SequencerEffect<'a> {
     /// The match is exhaustive, so that a new action does not compile until it is classified.
-    fn effect(&self) -> SequencerEffect<'_> {
-        match self {
+    fn from_action(action: &'a Action) -> SequencerEffect<'a> {
+        match action {
             Action::PauseConductors { servers, .. } => SequencerEffect::Pauses(servers),
             Action::ResumeConductors { servers } => SequencerEffect::Resumes(servers),
             Action::TransferLeadership { target: server, .. }
@@ -85,21 +85,21 @@ impl Action {
             | Action::ExposeOpNode => SequencerEffect::None,
         }
     }
+}
 
-    /// Returns whether a sequencer may start as a result of this action.
-    pub(super) fn can_start_sequencer(&self) -> bool {
-        match self.effect() {
-            SequencerEffect::Resumes(_)
-            | SequencerEffect::Starts(_)
-            | SequencerEffect::EnablesStart
-            | SequencerEffect::Rescues
-            | SequencerEffect::StopsAllAndStarts => true,
-            SequencerEffect::None
-            | SequencerEffect::Pauses(_)
-            | SequencerEffect::Stops(_)
-            | SequencerEffect::StopsByChoice(_)
-            | SequencerEffect::ClearsOverride(_) => false,
-        }
+/// Returns whether a sequencer may start as a result of `action`.
+pub(super) fn can_start_sequencer(action: &Action) -> bool {
+    match SequencerEffect::from_action(action) {
+        SequencerEffect::Resumes(_)
+        | SequencerEffect::Starts(_)
+        | SequencerEffect::EnablesStart
+        | SequencerEffect::Rescues
+        | SequencerEffect::StopsAllAndStarts => true,
+        SequencerEffect::None
+        | SequencerEffect::Pauses(_)
+        | SequencerEffect::Stops(_)
+        | SequencerEffect::StopsByChoice(_)
+        | SequencerEffect::ClearsOverride(_) => false,
     }
 }
 
@@ -108,7 +108,7 @@ pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &A
     let may_start = status.production != BlockProduction::External
         && view.publishers_outside_raft().is_empty()
         && !view.is_forked();
-    match action.effect() {
+    match SequencerEffect::from_action(action) {
         SequencerEffect::None | SequencerEffect::Rescues => true,
         SequencerEffect::EnablesStart => may_start,
         SequencerEffect::Pauses(ids) => holds_for_all(view, ids, |_| true),

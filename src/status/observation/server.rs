@@ -93,6 +93,11 @@ impl ServerObservation {
         }
     }
 
+    /// Returns whether op-conductor itself reports that it is the Raft leader.
+    pub(crate) fn responds_as_leader(&self) -> bool {
+        self.response().is_some_and(|response| response.is_leader)
+    }
+
     /// Returns whether op-conductor reports a leader override.
     pub(crate) fn has_override(&self) -> bool {
         self.response()

@@ -20,8 +20,8 @@ use crate::host::{
 use crate::raft::{SNAPSHOTS_DIR, Server};
 use crate::rpc::{RpcAddress, is_loopback};
 use crate::status::observation::{
-    BlockRef, ConductorObservation, DeletedDatabase, DeletedDatabases, DeletedState,
-    HealthCheckSettings, LocalServer, NoResponse, StateCondition,
+    BlockRef, DeletedDatabase, DeletedDatabases, DeletedState, HealthCheckSettings, LocalServer,
+    StateCondition,
 };
 
 /// A volume with less free space than this counts as full.
@@ -164,26 +164,27 @@ impl LocalConductor {
             || own_entry.is_some_and(|member| self.network.is_local_address(member))
     }
 
-    /// Returns the facts for a sample in which op-conductor gave `response`, and reads the log to
-    /// compare it with `head`.
-    pub(super) fn observe(
+    /// Records that op-conductor has responded. It may have finished its start since its process
+    /// was inspected.
+    pub(super) fn mark_listening(&mut self) {
+        if matches!(
+            self.facts.stage,
+            StartupStage::Starting | StartupStage::NotListening
+        ) {
+            self.facts.stage = StartupStage::Listening;
+        }
+    }
+
+    /// Reads the log into the facts, and compares it with `head`.
+    pub(super) fn read_log(
         &mut self,
-        response: &Result<ConductorObservation, NoResponse>,
         head: Option<BlockRef>,
         extent: LogExtent,
         timeout: Duration,
-    ) -> LocalServer {
-        if response.is_ok()
-            && matches!(
-                self.facts.stage,
-                StartupStage::Starting | StartupStage::NotListening
-            )
-        {
-            self.facts.stage = StartupStage::Listening;
-        }
+    ) {
         // The log of a stopped server lacks the entries that were committed since.
         if self.process.pid.is_none() || self.facts.deleted_databases.is_some() {
-            return self.facts.clone();
+            return;
         }
         let request = ProbeRequest::Log { head, extent };
         match extent {
@@ -201,7 +202,6 @@ impl LocalConductor {
         if self.facts.log.is_some() && self.facts.state == StateCondition::Unknown {
             self.facts.state = StateCondition::Present;
         }
-        self.facts.clone()
     }
 
     /// Runs `request` on the server's directory. After a timeout, the volume is not accessed again.

@@ -165,7 +165,7 @@ impl<'a> Sampler<'a> {
         );
         let view = ClusterView::new(observations);
         let results = map_concurrently(&observations.servers, |server| {
-            let is_unhealthy = server.conductor.as_ref().ok()?.is_healthy == Some(false);
+            let is_unhealthy = server.response()?.is_healthy == Some(false);
             if server.proxy != ProxyState::Unknown
                 || !(is_unhealthy || view.is_stalled() || view.is_behind(server))
             {
@@ -507,8 +507,11 @@ impl<'a> Sampler<'a> {
                 .status()
                 .map(|op_node| op_node.unsafe_head)
                 .or(highest_head);
-            server.local =
-                Some(local.observe(&server.conductor, head, extent, self.timeouts.files));
+            if server.response().is_some() {
+                local.mark_listening();
+            }
+            local.read_log(head, extent, self.timeouts.files);
+            server.local = Some(local.facts.clone());
         }
     }
 

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use super::progress::DEFAULT_BLOCK_TIME;
 use super::sampler::Sampler;
-use crate::raft::Suffrage;
 use crate::status::classify::classify;
 use crate::status::cluster_status::State;
 use crate::status::cluster_view::ClusterView;
@@ -69,12 +68,10 @@ fn may_have_resumed(earlier_log_heads: &[BlockRef], observations: &Observations)
 pub(super) fn watch_for_leader(sampler: &mut Sampler<'_>) -> Observations {
     loop {
         let observations = sampler.sample();
-        let has_leader = observations.servers.iter().any(|server| {
-            server
-                .conductor
-                .as_ref()
-                .is_ok_and(|conductor| conductor.is_leader)
-        });
+        let has_leader = observations
+            .servers
+            .iter()
+            .any(ServerObservation::responds_as_leader);
         let is_working = has_leader && observations.chain.progress == ChainProgress::Advancing;
         if is_working
             || is_quorum_impossible(&observations)
@@ -89,12 +86,10 @@ pub(super) fn watch_for_leader(sampler: &mut Sampler<'_>) -> Observations {
 /// Returns whether so many voters refuse connections that the others are no quorum. A timeout
 /// proves nothing, because that server may be reachable from other hosts.
 fn is_quorum_impossible(observations: &Observations) -> bool {
-    let voters = observations.servers.iter().filter(|server| {
-        server
-            .member
-            .as_ref()
-            .is_some_and(|member| member.suffrage == Suffrage::Voter)
-    });
+    let voters = observations
+        .servers
+        .iter()
+        .filter(|server| server.is_voter());
     let stopped_count = voters
         .clone()
         .filter(|server| server.raft_port == PortState::Refused)
@@ -162,6 +157,7 @@ fn do_servers_agree_on_leader(observations: &Observations) -> bool {
 mod tests {
     use super::*;
     use crate::host::StartupStage;
+    use crate::raft::Suffrage;
     use crate::status::observation::{LocalServer, LogObservation, RpcEndpoint};
 
     /// Returns whether the last of the samples, each of the form (second, problems), ends the

@@ -52,8 +52,10 @@ fn render_action(
     observations: &Observations,
 ) -> RenderedStep {
     match action {
-        Action::PauseConductors { servers, reason } => pause(servers, *reason, observations),
-        Action::ResumeConductors { servers } => resume(servers, observations),
+        Action::PauseConductors { servers, reason } => {
+            pause_conductors(servers, *reason, observations)
+        }
+        Action::ResumeConductors { servers } => resume_conductors(servers, observations),
         Action::TransferLeadership {
             leader,
             target,
@@ -61,6 +63,12 @@ fn render_action(
         } => transfer_leadership(leader, target, target_address, observations),
         Action::StartSequencer { server, hash } => start_sequencer(server, *hash, observations),
         Action::StopSequencers { servers } => stop_sequencers(servers, observations),
+        Action::ClearOverride { servers } => clear_override(servers, observations),
+        Action::ReplayBlocks {
+            server,
+            first_block,
+            last_block,
+        } => replay_blocks(server, *first_block, *last_block, observations),
         Action::AbandonOtherBranches { servers, leader } => {
             abandon_other_branches(servers, leader, observations)
         }
@@ -70,29 +78,23 @@ fn render_action(
             log_block,
         } => abandon_raft_branch(server, *hash, *log_block, observations),
         Action::ChooseBranch => choose_branch(observations),
-        Action::KeepOverride { servers } => keep_override(servers),
-        Action::CheckUrls { servers } => check_urls(servers),
-        Action::ClearOverride { servers } => clear_override(servers, observations),
-        Action::ReplayBlocks {
-            server,
-            first_block,
-            last_block,
-        } => replay_blocks(server, *first_block, *last_block, observations),
-        Action::StartConductor { server } => start(server, observations),
-        Action::RestartConductor { server } => restart(server, observations),
+        Action::StartConductor { server } => start_conductor(server, observations),
+        Action::RestartConductor { server } => restart_conductor(server, observations),
         Action::RestoreDeletedDatabases { server } => {
             restore_deleted_databases(server, observations)
         }
-        Action::ReplaceServer { server, leader } => replace(server, leader),
+        Action::ReplaceServer { server, leader } => replace_server(server, leader),
         Action::RestoreQuorum { down, survivor } => {
             restore_quorum(down, survivor.as_deref(), observations)
         }
         Action::KeepRunning { server, reason } => keep_running(server, *reason),
-        Action::VerifyStateFiles { server } => verify_files(server, observations),
+        Action::VerifyStateFiles { server } => verify_state_files(server, observations),
         Action::FreeSpace { server } => free_space(server, observations),
         Action::CheckVolume { server } => check_volume(server),
         Action::CheckLockHolder { server, holder } => check_lock_holder(server, *holder),
         Action::KeepPaused => keep_paused(),
+        Action::KeepOverride { servers } => keep_override(servers),
+        Action::CheckUrls { servers } => check_urls(servers),
         Action::WaitForCatchUp { leader } => wait_for_catch_up(leader),
         Action::CompareHeads { unseen } => compare_heads(unseen),
         Action::CheckLeaderLog { leader } => check_leader_log(leader.as_deref(), status),
@@ -119,7 +121,11 @@ fn render_action(
 
 // Steps that send RPC calls to op-conductors and op-nodes.
 
-fn pause(servers: &[String], reason: PauseReason, observations: &Observations) -> RenderedStep {
+fn pause_conductors(
+    servers: &[String],
+    reason: PauseReason,
+    observations: &Observations,
+) -> RenderedStep {
     let purpose = match reason {
         PauseReason::ExternalSequencer => "so that no second sequencer starts and forks the chain",
         PauseReason::ManualStart => {
@@ -139,7 +145,7 @@ fn pause(servers: &[String], reason: PauseReason, observations: &Observations) -
     call_step(ActionId::PauseConductors, &text, &call, observations)
 }
 
-fn resume(servers: &[String], observations: &Observations) -> RenderedStep {
+fn resume_conductors(servers: &[String], observations: &Observations) -> RenderedStep {
     let text = format!("Resume op-conductor on {}", join_with_and(servers));
     let call = ServerCall {
         receiver: Receiver::Conductor,
@@ -333,11 +339,7 @@ fn describe_choice(observations: &Observations) -> String {
                 one_line(&server.id)
             ));
         }
-        if server
-            .conductor
-            .as_ref()
-            .is_ok_and(|response| response.has_override)
-        {
+        if server.has_override() {
             overridden.push(server.id.clone());
         }
     }
@@ -361,7 +363,7 @@ fn describe_choice(observations: &Observations) -> String {
 
 // Steps that concern the process or the files of a server.
 
-fn start(id: &str, observations: &Observations) -> RenderedStep {
+fn start_conductor(id: &str, observations: &Observations) -> RenderedStep {
     let command = commands::supervisor_command(supervisor(id, observations), "start");
     step(
         ActionId::StartServers,
@@ -370,7 +372,7 @@ fn start(id: &str, observations: &Observations) -> RenderedStep {
     )
 }
 
-fn restart(id: &str, observations: &Observations) -> RenderedStep {
+fn restart_conductor(id: &str, observations: &Observations) -> RenderedStep {
     let supervisor = supervisor(id, observations);
     if *supervisor == Supervisor::KubernetesPod {
         let text = format!(
@@ -431,7 +433,7 @@ fn keep_running(id: &str, reason: KeepRunningReason) -> RenderedStep {
     manual_step(ActionId::KeepRunning, &text)
 }
 
-fn replace(id: &str, leader: &str) -> RenderedStep {
+fn replace_server(id: &str, leader: &str) -> RenderedStep {
     let text = format!(
         "Remove and re-add {id}, in this order: stop its op-conductor, remove the server on {} \
          (the leader), move its directory aside, start op-conductor, and add the server. The \
@@ -467,7 +469,7 @@ fn restore_quorum(
     )
 }
 
-fn verify_files(id: &str, observations: &Observations) -> RenderedStep {
+fn verify_state_files(id: &str, observations: &Observations) -> RenderedStep {
     let command = state_dir(id, observations).map(|dir| commands::on_directory("verify", dir));
     step(
         ActionId::VerifyStateFiles,
