@@ -84,6 +84,8 @@ fn is_halt_proven(view: &ClusterView<'_>) -> bool {
         .filter(|server| server.is_voter() || !view.is_membership_known())
         .filter(|server| server.response().is_none() && !view.is_down(server))
         .collect();
+    // The silent voters can have a leader of their own only if they are a quorum. Even then, its
+    // blocks would show on their op-nodes.
     silent_voters.len() < view.quorum()
         || silent_voters
             .iter()
@@ -113,7 +115,6 @@ struct ProblemList {
 }
 
 impl ProblemList {
-    /// Records a problem of one server.
     fn add(&mut self, cause: ProblemCause, server: &ServerObservation) {
         self.add_by_name(cause, server.label());
     }
@@ -144,6 +145,8 @@ impl ProblemList {
 
     /// Returns the problems, with the most likely root cause first.
     fn into_sorted(mut self, view: &ClusterView<'_>) -> Vec<Problem> {
+        // This order also selects the next step. Equally relevant problems are in the order of the
+        // variants of `ProblemCause`.
         self.problems
             .sort_by_cached_key(|problem| (relevance(view, problem), problem.cause.clone()));
         self.problems
@@ -189,6 +192,7 @@ fn state(view: &ClusterView<'_>, production: BlockProduction, problems: &[Proble
 }
 
 fn state_while_producing(view: &ClusterView<'_>, problems: &[Problem]) -> State {
+    // A missing response may be the fault of this host. Any other problem lies in the cluster.
     if problems.iter().any(|problem| {
         !matches!(
             problem.cause,
@@ -281,6 +285,7 @@ fn quorum(
     let fault_tolerance = match state {
         State::Unknown => None,
         State::Halted | State::SplitBrain => Some(0),
+        // A known obstacle decides the result, whatever the unchecked voters would add.
         _ if is_failover_blocked => Some(0),
         _ if view
             .voters()

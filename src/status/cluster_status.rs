@@ -69,7 +69,6 @@ impl ClusterStatus {
         self.quorum?.fault_tolerance
     }
 
-    /// Returns the server with this id.
     pub(crate) fn server(&self, id: &str) -> Option<&ClassifiedServer> {
         self.servers.iter().find(|server| server.id == id)
     }

@@ -70,7 +70,6 @@ impl<'a> ClusterView<'a> {
         self.observations.all_servers()
     }
 
-    /// Returns the voters of the membership.
     pub(super) fn voters(&self) -> impl Iterator<Item = &'a ServerObservation> + use<'a> {
         self.observations
             .servers
@@ -102,7 +101,6 @@ impl<'a> ClusterView<'a> {
             >= self.quorum()
     }
 
-    /// Returns whether `server` is the leader.
     pub(super) fn is_leader(&self, server: &ServerObservation) -> bool {
         self.leader.is_some_and(|leader| leader.id == server.id)
     }
@@ -161,9 +159,11 @@ impl<'a> ClusterView<'a> {
             .timestamp
             .abs_diff(op_node.unsafe_head.timestamp);
         let mut tolerated = self.tolerated_lag_seconds();
+        // The two heads may have been read as far apart as the slower response took.
         if !op_node.is_lag_confirmed {
             tolerated += highest.response_time.max(op_node.response_time).as_secs();
         }
+        // No block is on its way in a stalled chain, so no lag is tolerated there.
         (self.is_stalled() || seconds > tolerated).then_some(seconds)
     }
 
@@ -203,7 +203,8 @@ impl<'a> ClusterView<'a> {
     /// there first. kona-node publishes the block even if that fails. A program that is not
     /// recognized is taken for op-node, unless it is seen to extend another branch.
     pub(super) fn can_publish(&self, server: &ServerObservation) -> bool {
-        // A paused op-conductor leaves its sequencer active after a transfer, but refuses its blocks.
+        // A paused op-conductor leaves its sequencer active after a transfer, but refuses its
+        // blocks.
         let is_superseded = server.is_paused() == Some(true)
             && !server.has_override()
             && self.is_leader_sequencing() == Some(true);
@@ -240,7 +241,8 @@ impl<'a> ClusterView<'a> {
         self.conductor_state(server).is_up() == Some(false)
     }
 
-    /// Returns the state of a server's op-conductor.
+    /// Returns the state that op-conductor reports or, without a response, that its process or its
+    /// Raft port shows.
     pub(super) fn conductor_state(&self, server: &ServerObservation) -> ConductorState {
         if let Some(response) = server.response() {
             return match (response.is_stopped, response.is_paused) {
@@ -283,7 +285,6 @@ impl<'a> ClusterView<'a> {
     }
 }
 
-/// Returns the ids of `servers`.
 pub(super) fn server_ids(servers: &[&ServerObservation]) -> Vec<String> {
     servers.iter().map(|server| server.id.clone()).collect()
 }

@@ -5,6 +5,9 @@
 //! [`classify()`] and [`choose_next_step`] turn them into a [`cluster_status::ClusterStatus`] and
 //! at most one next step. Both health and the precondition of a step must be proven by the
 //! observations.
+//!
+//! To find out why a step is printed, read [`mod@classify`] for the problems and their order, and
+//! then [`next_step`]. The step's words and command are in `cli::render::cluster_status::steps`.
 
 mod classify;
 pub(crate) mod cluster_status;

@@ -13,6 +13,7 @@ mod final_check;
 pub(crate) use action::{Action, Dependency, KeepRunningReason, PauseReason, Runbook};
 use final_check::{can_raft_commit, can_start_sequencer, is_safe};
 
+use super::classify::classify;
 use super::cluster_status::{BlockProduction, ClusterStatus, State};
 use super::cluster_view::{ClusterView, server_ids};
 use super::observation::{
@@ -23,7 +24,7 @@ use super::problem::{FailoverImpact, Problem, ProblemCause, Scope};
 use crate::host::{StartupStage, Supervisor, UnitActivity};
 use crate::raft::Suffrage;
 
-/// The recommended step.
+/// An action that has passed the final check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ChosenStep {
     pub action: Action,
@@ -38,10 +39,12 @@ pub(crate) fn choose_next_step(
     observations: &Observations,
     status: &ClusterStatus,
 ) -> Option<ChosenStep> {
+    debug_assert_eq!(*status, classify(observations));
     if status.state == State::Healthy {
         return None;
     }
     let view = ClusterView::new(observations);
+    // The last candidate changes nothing, so it passes the check and there is always a step.
     let action = status
         .problems
         .iter()
@@ -50,6 +53,7 @@ pub(crate) fn choose_next_step(
         .find(|action| is_safe(&view, status, action))?;
 
     Some(ChosenStep {
+        // A sequencer at another site cannot be seen from here, so the operator must rule it out.
         needs_confirmation: can_start_sequencer(&action) && !is_leader_producing(&view, status),
         action,
     })
@@ -94,6 +98,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             servers,
             reason: PauseReason::ExternalSequencer,
         }],
+        // The final check rejects the first candidate if the chain may depend on the override.
         ProblemCause::LeaderOverride => vec![
             Action::ClearOverride {
                 servers: servers.clone(),
@@ -157,6 +162,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             vec![Action::FollowRunbook(Runbook::ChangeMembership)]
         }
         ProblemCause::ProxyDisabled => vec![Action::ExposeOpNode],
+        // A halt is only a symptom. If no problem explains it, `action_without_cause` decides.
         ProblemCause::ChainHalted { .. } => Vec::new(),
         ProblemCause::ExecutionClientDown => {
             repair_dependency(view, status, &affected, Dependency::ExecutionClient)
@@ -246,7 +252,6 @@ fn inspect_servers(servers: &[&ServerObservation]) -> Action {
     }
 }
 
-/// Returns the action that shows the log of a server's op-conductor.
 fn read_conductor_log(server: &ServerObservation) -> Action {
     let unit = match server.local.as_ref().map(|local| &local.supervisor) {
         Some(Supervisor::SystemdUnit(unit)) => Some(unit.clone()),
@@ -264,6 +269,8 @@ fn read_conductor_log(server: &ServerObservation) -> Action {
 fn stop_extra_sequencers(view: &ClusterView<'_>, sequencers: &[&ServerObservation]) -> Vec<Action> {
     let mut actions = Vec::new();
     if let Some(leader) = view.leader {
+        // The one sequencer that was seen may be the only one. The leader's host shows whether the
+        // leader sequences too.
         if leader.is_sequencing().is_none() && leader.local.is_none() && sequencers.len() == 1 {
             return vec![Action::RunStatusOn {
                 servers: vec![leader.id.clone()],
@@ -318,6 +325,8 @@ fn replay_blocks(server: &ServerObservation) -> Option<Action> {
     let log = local.log?;
     let comparison = log.comparison?;
     let head = server.op_node.status()?.unsafe_head;
+    // If the log has a gap, the state from before a recovery may still have the blocks. The
+    // comparison counts only if it was made with the head that this op-node has.
     let has_blocks = comparison.relation == LogRelation::Ahead || local.replaced_dir.is_some();
     if !has_blocks || comparison.head.hash != head.hash {
         return None;
@@ -353,6 +362,7 @@ fn reconcile_log(view: &ClusterView<'_>, servers: &[&ServerObservation]) -> Acti
         return Action::FollowRunbook(Runbook::ManualStart);
     }
 
+    // These are the stages of a manual start. Each run of `status` prints the first that applies.
     pause_for_manual_start(view)
         .or_else(|| start_sequencer(view, leader))
         .or_else(|| transfer_to_highest_head(view, leader))
@@ -377,14 +387,17 @@ fn pause_for_manual_start(view: &ClusterView<'_>) -> Option<Action> {
 /// Starts the leader's sequencer, if that discards no block of any op-node, and no block that Raft
 /// has on their branch.
 fn start_sequencer(view: &ClusterView<'_>, leader: &ServerObservation) -> Option<Action> {
+    debug_assert!(view.is_leader(leader));
     let hash = leader.op_node.status()?.unsafe_head.hash;
     let has_highest_head =
         view.observations.chain.branches == Branches::Same && view.blocks_behind(leader) == Some(0);
+    // op-conductor does not forward `admin_startSequencer`, so op-node's own address is needed.
     if !are_all_sequencers_stopped(view) || !has_highest_head || leader.op_node_rpc.is_none() {
         return None;
     }
 
     let server = leader.id.clone();
+    // Only the leader's log shows which blocks Raft has, so the leader must be on this host.
     let log = leader.local.as_ref()?.log?;
     let Some(last_block) = log.last_block else {
         return Some(Action::StartSequencer { server, hash });
@@ -399,12 +412,14 @@ fn start_sequencer(view: &ClusterView<'_>, leader: &ServerObservation) -> Option
             hash,
             log_block: last_block.number,
         }),
+        // A start would discard the committed blocks above the head.
         LogRelation::Ahead | LogRelation::AheadWithGap => None,
     }
 }
 
 /// Moves leadership to the server with the highest head, while all are paused for a manual start.
 fn transfer_to_highest_head(view: &ClusterView<'_>, leader: &ServerObservation) -> Option<Action> {
+    debug_assert!(view.is_leader(leader));
     let are_all_paused = view.voters().all(|server| server.is_paused() == Some(true));
     let is_one_branch = view.observations.chain.branches == Branches::Same;
     if !are_all_paused
@@ -414,6 +429,7 @@ fn transfer_to_highest_head(view: &ClusterView<'_>, leader: &ServerObservation) 
     {
         return None;
     }
+    // A long halt makes every server unhealthy, so health counts only if some voter still has it.
     let has_healthy_voter = view
         .voters()
         .any(|server| server.is_healthy() == Some(true));
@@ -619,7 +635,8 @@ fn possible_successors<'a>(
     })
 }
 
-/// Returns a leadership transfer to each of the `targets`.
+/// Returns a leadership transfer to each of the `targets`. There is none unless the leader
+/// responds, because it must receive the call.
 fn transfer_to_each(view: &ClusterView<'_>, targets: &[&ServerObservation]) -> Vec<Action> {
     targets
         .iter()
@@ -628,6 +645,8 @@ fn transfer_to_each(view: &ClusterView<'_>, targets: &[&ServerObservation]) -> V
 }
 
 fn transfer(leader: &ServerObservation, target: &ServerObservation) -> Option<Action> {
+    // The call names the target by id, but an uncertain id may belong to another server than the
+    // one that was checked.
     if target.identity != Identity::Confirmed || target.id == leader.id {
         return None;
     }
@@ -698,6 +717,7 @@ fn repair_remote_servers(
     cause: &ProblemCause,
     affected: &[&ServerObservation],
 ) -> Option<Action> {
+    // An empty membership in the response shows this without access to the host.
     if *cause == ProblemCause::NoState {
         return Some(replace_server(view, affected.first()?));
     }
@@ -786,6 +806,7 @@ fn replace_server(view: &ClusterView<'_>, server: &ServerObservation) -> Action 
             servers: vec![server.id.clone()],
         };
     }
+    // A voter that lists no members has no state either, and does not count for the quorum.
     let other_voters = view.voters().filter(|voter| voter.id != server.id);
     let responding = other_voters
         .filter(|voter| {
@@ -816,11 +837,13 @@ fn start_conductor(server: &ServerObservation, local: &LocalServer) -> Action {
     if local.stage == StartupStage::PermissionDenied {
         return Action::RunStatusAsRoot;
     }
+    // The supervisor already restarts op-conductor, so only the log shows why it does not stay up.
     if local.unit_activity == UnitActivity::Restarting
         || local.supervisor == Supervisor::KubernetesPod
     {
         return read_conductor_log(server);
     }
+    // op-conductor cannot finish its start without op-node.
     if !matches!(server.op_node, Backend::Responding(_) | Backend::Reachable) {
         return Action::CheckDependency {
             servers: vec![id],

@@ -46,6 +46,7 @@ fn check_leadership(view: &ClusterView<'_>, problems: &mut ProblemList) {
         return;
     }
 
+    // A server with an override or without state names no leader even if there is one.
     let would_know_leader = view
         .servers()
         .filter_map(ServerObservation::response)

@@ -95,6 +95,7 @@ fn missing_head_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Opt
     } else {
         MAX_REPLICATION_LAG
     };
+    // A leader that only its followers name may have been replaced, so its log may be stale.
     let is_leader = view.responding_leader().is_some() && view.is_leader(server);
     match log.last_block.map(|block| block.number) {
         Some(log_block) if log_block.saturating_add(allowed_lag) >= chain_block => None,

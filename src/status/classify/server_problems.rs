@@ -113,6 +113,8 @@ fn server_causes(
 fn host_causes(local: &LocalServer) -> Vec<ProblemCause> {
     let mut causes = Vec::new();
     match &local.state {
+        // A directory whose databases were deleted looks empty, but the process still has the
+        // state.
         _ if local.deleted_databases.is_some() => causes.push(ProblemCause::DatabasesDeleted),
         StateCondition::Missing => causes.push(ProblemCause::NoState),
         StateCondition::Corrupt { message } => causes.push(ProblemCause::CorruptState {
@@ -255,6 +257,7 @@ fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<P
         Backend::Failed(reason) => Some(reason),
         _ => None,
     };
+    // The execution client comes first, because op-node depends on it and may fail with it.
     match (op_node_failure, &server.execution_client) {
         (_, Backend::Failed(NoResponse::Refused | NoResponse::BackendError)) => {
             Some(ProblemCause::ExecutionClientDown)

@@ -131,7 +131,6 @@ pub(crate) enum Action {
     FollowRunbook(Runbook),
 }
 
-/// The reason for pausing op-conductors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PauseReason {
     /// An op-conductor that starts its sequencer beside the external one would fork the chain.

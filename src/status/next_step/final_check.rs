@@ -105,12 +105,16 @@ pub(super) fn can_start_sequencer(action: &Action) -> bool {
 
 /// Returns whether the state that `action` leads to is safe, according to all that was seen.
 pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &Action) -> bool {
+    // No sequencer may start beside one that Raft does not control. In a fork, a start would choose
+    // a branch for the operator.
     let may_start = status.production != BlockProduction::External
         && view.publishers_outside_raft().is_empty()
         && !view.is_forked();
     match SequencerEffect::from_action(action) {
+        // A rescue is never withheld, but it needs the same confirmation as any other start.
         SequencerEffect::None | SequencerEffect::Rescues => true,
         SequencerEffect::EnablesStart => may_start,
+        // A pause stops no sequencer, so it only has to reach the right servers.
         SequencerEffect::Pauses(ids) => holds_for_all(view, ids, |_| true),
         SequencerEffect::Resumes(ids) => {
             may_start && holds_for_all(view, ids, |server| can_resume(view, status, server))
@@ -125,6 +129,7 @@ pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &A
         SequencerEffect::StopsByChoice(ids) => holds_for_all(view, ids, |server| {
             does_leader_continue_without(view, server)
         }),
+        // The restart of op-node stops its sequencer, so the chain must not depend on that one.
         SequencerEffect::ClearsOverride(ids) => {
             holds_for_all(view, ids, |server| match server.is_sequencing() {
                 Some(is_sequencing) => !is_sequencing,
@@ -143,6 +148,11 @@ fn holds_for_all(
     ids: &[String],
     condition: impl Fn(&ServerObservation) -> bool,
 ) -> bool {
+    // Actions take their ids from the view. Any other id would pass without being checked.
+    debug_assert!(
+        ids.iter()
+            .all(|id| view.servers().any(|server| server.id == *id))
+    );
     view.servers()
         .filter(|server| ids.contains(&server.id))
         .all(|server| {
@@ -163,6 +173,7 @@ fn can_stop(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
         && (is_one_branch || is_idle)
 }
 
+/// Returns whether resuming an op-conductor neither abandons blocks nor halts a running chain.
 fn can_resume(view: &ClusterView<'_>, status: &ClusterStatus, server: &ServerObservation) -> bool {
     if view.is_leader_sequencing() != Some(true) {
         // The server may start on its own head, if Raft lacks the later blocks too.
@@ -186,6 +197,7 @@ fn does_chain_survive_resume(view: &ClusterView<'_>, status: &ClusterStatus) -> 
     !stops_chain || status.quorum.is_some_and(|quorum| quorum.ready > 0)
 }
 
+/// Returns whether a server can start its sequencer on the highest head, as the only one.
 fn can_take_over(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
     // The former leader stops its sequencer only if it is not paused, and has the API to do so.
     let keeps_old_sequencer = view.leader.is_some_and(|leader| {

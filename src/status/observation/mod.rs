@@ -60,7 +60,7 @@ impl Observations {
         })
     }
 
-    /// Returns the server with this id.
+    /// Returns the server with this id, which is never an unidentified one.
     pub(crate) fn server(&self, id: &str) -> Option<&ServerObservation> {
         self.servers.iter().find(|server| server.id == id)
     }

@@ -32,6 +32,7 @@ pub(super) fn compare_branches(
             .any(|other| ancestry.relation(tip.head, other.head) == Relation::Diverged)
     });
     if !has_evident_fork && !to_highest.contains(&Branches::Diverged) {
+        // An active sequencer that reports no head may be building any branch.
         let has_unseen_branch = observations.all_servers().any(|server| {
             server.is_sequencing() == Some(true) && server.op_node.status().is_none()
         });
@@ -44,6 +45,7 @@ pub(super) fn compare_branches(
         return;
     }
 
+    // `tips` has one entry for each responding op-node, in the order of this loop.
     let mut to_main = compare_all(&tips, main, ancestry, &block_hash).into_iter();
     observations.chain.branches = Branches::Diverged;
     for server in observations.all_servers_mut() {
@@ -51,6 +53,7 @@ pub(super) fn compare_branches(
             op_node.is_on_other_branch = to_main.next() == Some(Branches::Diverged);
         }
     }
+    debug_assert!(to_main.next().is_none());
 }
 
 /// Returns the number of the last block that all branches share with the main one.
@@ -83,6 +86,7 @@ fn search_last_common(mut differing: u64, is_common: impl Fn(u64) -> Option<bool
         } else if number + 1 == differing {
             return Some(number);
         } else {
+            // The step may have passed the fork, so the search continues below `differing`.
             step = 1;
         }
     }

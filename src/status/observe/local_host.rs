@@ -139,6 +139,12 @@ pub(crate) fn observe_leader(
     fallback_members: &[Server],
     timeouts: StatusTimeouts,
 ) -> Option<Observations> {
+    debug_assert!(
+        conductors
+            .windows(2)
+            .all(|pair| pair[0].netns_id == pair[1].netns_id),
+        "no other network namespace is entered here"
+    );
     let mut locals = Vec::new();
     for conductor in conductors {
         let mut local = LocalConductor::inspect(conductor, timeouts);

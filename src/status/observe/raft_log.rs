@@ -102,6 +102,7 @@ fn summarize(
     snapshot: Option<BlockRef>,
     head: Option<BlockRef>,
 ) -> LogObservation {
+    // `max_by_key` returns the last of equal blocks, which in reverse order is the first.
     let last_block = snapshot
         .iter()
         .chain(blocks)
@@ -138,6 +139,7 @@ fn relation(blocks: &[BlockRef], last_block: &BlockRef, head: &BlockRef) -> LogR
         .collect();
     // A sequencer commits a block again if its first attempt timed out.
     later_blocks.dedup();
+    // All of these blocks are above the head, so subtracting 1 cannot overflow.
     let mut children = later_blocks
         .iter()
         .copied()

@@ -174,9 +174,8 @@ impl Roster {
             Ok(response)
         } else if response.members.len() == 1 {
             Err(NoResponse::OwnCluster)
-        }
-        // A second leader among the same servers is reported as such.
-        else if have_common_member(&self.members, &response.members) && contact.member.is_some() {
+        } else if have_common_member(&self.members, &response.members) && contact.member.is_some() {
+            // A second leader among the same servers is reported as such.
             Ok(response)
         } else {
             Err(NoResponse::OtherCluster)
@@ -371,6 +370,7 @@ impl Roster {
     /// Notes where the members file differs from the ids of the `contacts`. Returns the ids of the
     /// members whose listed URL leads to another server.
     fn compare_with_listings(&self, contacts: &mut [Contact]) -> Vec<&String> {
+        debug_assert_eq!(contacts.len(), self.targets.len());
         let mut misdirected_ids = Vec::new();
         for (contact, target) in contacts.iter_mut().zip(&self.targets) {
             for listing in &target.listings {
@@ -395,6 +395,8 @@ impl Roster {
     /// Returns the distance from a Raft port to its RPC port, on the assumption that all servers
     /// are deployed alike. A response confirms that assumption, and its absence proves nothing.
     fn port_offset(&self, targets: &[Contact]) -> Option<u16> {
+        // The arithmetic wraps here and in `derived_address`, because the RPC port may be the
+        // lower.
         for member in &self.members {
             let target = targets
                 .iter()

@@ -153,6 +153,7 @@ impl<'a> Sampler<'a> {
         confirm_lag(&mut observations, |server| self.query_head(server));
         observations.leader_changes = self.leaders.record(named_leaders(&observations));
         self.observe_local_servers(&mut observations, LogExtent::Tail);
+        // Only the first sample uses the short timeout. A slow server gets more time in the next.
         self.request_timeout = self.request_timeout.max(self.timeouts.request);
         observations
     }
@@ -196,6 +197,7 @@ impl<'a> Sampler<'a> {
         for local in &mut self.locals {
             local.find_supervisor();
         }
+        // The entire log is needed only to find blocks that a halted chain has lost.
         if is_advancing {
             self.update_local_facts(observations);
         } else {
@@ -330,9 +332,12 @@ impl<'a> Sampler<'a> {
         let Ok(response) = &server.conductor else {
             return;
         };
+        // Without members, nothing shows that the guessed port belongs to this server.
         if server.rpc.is_derived && response.members.is_empty() {
             server.identity = Identity::Guessed;
         }
+        // The URL may be a load balancer, so its response counts only if the member is seen to be
+        // up at its own address.
         if let Some(address) = &contact.own_address
             && server.raft_port != PortState::Open
             && self
@@ -348,6 +353,8 @@ impl<'a> Sampler<'a> {
     /// Combines the direct and the proxied responses of each server, without those that come from
     /// another server or chain.
     fn reconcile(&mut self, samples: Vec<ServerSample>) -> Vec<ServerObservation> {
+        debug_assert_eq!(samples.len(), self.contacts.len());
+        // An op-node URL may be wrong, so the op-node behind an op-conductor defines the chain.
         let proxied_config = samples
             .iter()
             .filter(|sample| sample.server.conductor.is_ok())

@@ -36,6 +36,8 @@ pub(super) fn watch_status(sampler: &mut Sampler<'_>, first_sample: Observations
         history.record(status.problems.iter().map(Problem::id), now);
         if history.is_conclusive(&observations, sampler.timeouts().failover, now) {
             sampler.diagnose(&mut observations);
+            // The diagnosis is repeated only once, so that the watch ends even if the log keeps
+            // growing.
             if is_repeating_diagnosis || !may_have_resumed(&earlier_log_heads, &observations) {
                 return observations;
             }

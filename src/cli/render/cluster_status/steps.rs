@@ -850,6 +850,8 @@ pub(super) fn name_a_target() -> RenderedStep {
 
 /// Returns a step that may have a command. `text` has no final punctuation.
 fn step(action: ActionId, text: &str, command: Option<String>) -> RenderedStep {
+    // `text` begins with fixed words. Its end is not checked, because that may be a server's id.
+    debug_assert!(text.starts_with(char::is_uppercase), "{text}");
     let instruction = match command {
         Some(command) => Instruction::with_command(format!("{text}:"), command),
         None => Instruction::new(format!("{text}.")),

@@ -117,6 +117,7 @@ fn summarize(status: &ClusterStatus) -> (String, Vec<&Problem>) {
     let first = problems.remove(0);
     let summary = match (status.state, status.production) {
         (State::SplitBrain, _) => {
+            // Several sequencers matter more than the halt, which moves to the list below.
             problems.extend(halts);
             first.to_string()
         }
