@@ -171,7 +171,7 @@ pub(crate) enum ProblemCause {
     },
 }
 
-/// What happens in a failover while a problem exists.
+/// The effect of a problem on a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FailoverImpact {
     None,
@@ -186,7 +186,7 @@ pub(crate) enum FailoverImpact {
     BlocksFailover,
 }
 
-/// What a problem can explain.
+/// The extent to which a problem can explain a halt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
     /// The problem can endanger or halt the chain, whichever server has it.

@@ -56,7 +56,7 @@ pub(crate) enum Action {
     /// Freeze the op-conductor of a local server, verify that it is frozen, copy its deleted
     /// databases back from /proc, and restart it.
     RestoreDeletedDatabases { server: String },
-    /// Stop the server, remove it on `leader`, move its directory away, start it and add it again.
+    /// Stop the server, remove it on `leader`, move its directory away, start it and re-add it.
     /// A quorum of the voters responds without it.
     ReplaceServer { server: String, leader: String },
     /// Run `status` on the hosts of the servers that are `down`, and start them. Only if their
