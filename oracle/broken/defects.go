@@ -209,8 +209,14 @@ var defects = map[string]func(*release){
 	"acknowledges-as-follower":     func(r *release) { r.hideCommitError("node is not the leader") },
 	"acknowledges-without-quorum":  func(r *release) { r.hideCommitError("leadership lost") },
 	"ignores-pause":                func(r *release) { r.ignoreCalls("conductor_pause") },
-	"ignores-promotion":            func(r *release) { r.ignoreCalls("conductor_addServerAsVoter") },
 	"ignores-transfer-to-a-server": func(r *release) { r.ignoreCalls("conductor_transferLeaderToServer") },
+	"ignores-promotion": func(r *release) {
+		// The real server still checks the configuration version, so only the promotion is wrong.
+		r.interceptAPI("conductor_addServerAsVoter", func(c call) reply {
+			c.Method = "conductor_addServerAsNonvoter"
+			return c.forward()
+		})
+	},
 	"hangs-without-quorum": func(r *release) {
 		r.interceptAPI(commitMethod, func(c call) reply {
 			response := c.forward()
