@@ -44,8 +44,8 @@
 //! # Stability
 //!
 //! Documented items keep working from release to release. A renamed item keeps its old name as a
-//! deprecated alias. Items that are hidden from this documentation exist for the project's own
-//! tests, or for programs that were written for earlier releases.
+//! deprecated alias, which this documentation does not show. Other hidden items exist for the
+//! project's own tests, or for programs that were written for earlier releases.
 //!
 //! # How the modules fit together
 //!

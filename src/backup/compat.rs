@@ -33,6 +33,7 @@ impl BackupFormat {
 
 impl Backup {
     /// The former name of [`Backup::format`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `format`")]
     pub fn form(&self) -> BackupFormat {
         self.format()

@@ -21,6 +21,7 @@ pub type Survey = PageMap;
 
 impl Retry {
     /// The former name of [`Retry::retry_count`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `retry_count`")]
     pub fn earlier(&self) -> u32 {
         self.retry_count()
@@ -29,6 +30,7 @@ impl Retry {
 
 impl<R: ReadAt> Reader<R> {
     /// The former name of [`Reader::page_map`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `page_map`")]
     pub fn survey(&self) -> Result<PageMap, Error> {
         self.page_map()

@@ -12,6 +12,7 @@ use super::{Error, IoError, LockRequest, Recovery, Root, Staging, Volume};
 
 impl IoError {
     /// The former name of [`IoError::context`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `context`")]
     pub fn when(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> IoError {
         IoError::context(doing, path)
@@ -20,12 +21,14 @@ impl IoError {
 
 impl Root {
     /// The former name of [`Root::contains`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `contains`")]
     pub fn has(&self, name: &str) -> Result<bool, Error> {
         self.contains(name)
     }
 
     /// The former name of [`Root::recover`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `recover`")]
     pub fn settle<E: From<Error>>(
         &mut self,
@@ -37,12 +40,14 @@ impl Root {
 
 impl Staging {
     /// The former name of [`Staging::staged_path`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `staged_path`")]
     pub fn staged(&self, path: impl AsRef<Path>) -> PathBuf {
         self.staged_path(path)
     }
 
     /// The former name of [`Staging::pinned_path`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `pinned_path`")]
     pub fn held(&self, path: impl AsRef<Path>) -> PathBuf {
         self.pinned_path(path)
@@ -51,6 +56,7 @@ impl Staging {
 
 impl Volume {
     /// The former name of [`Volume::from_path`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `from_path`")]
     pub fn of(path: &Path) -> Result<Volume, IoError> {
         Volume::from_path(path)

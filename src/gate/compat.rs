@@ -68,6 +68,7 @@ pub async fn docker_answers() -> Result<(), Error> {
 
 impl Image {
     /// The former name of [`Image::for_target`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `for_target`")]
     pub async fn of(target: &Target, progress: OnProgress<'_>) -> Result<Image, Error> {
         Image::for_target(target, progress).await
@@ -76,6 +77,7 @@ impl Image {
 
 impl ConductorImage {
     /// The former name of [`ConductorImage::from_image`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `from_image`")]
     pub async fn of(image: Image, network: &Network) -> Result<ConductorImage, Error> {
         ConductorImage::from_image(image, network).await
@@ -84,6 +86,7 @@ impl ConductorImage {
 
 impl Job {
     /// The former name of [`Job::initial_target`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `initial_target`")]
     pub fn from(&self) -> &Target {
         self.initial_target()
@@ -92,6 +95,7 @@ impl Job {
 
 impl Status {
     /// The former name of [`Status::as_str`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `as_str`")]
     pub const fn word(self) -> &'static str {
         self.as_str()
@@ -100,12 +104,14 @@ impl Status {
 
 impl TargetReport {
     /// The former name of [`TargetReport::upgrade_passed`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `upgrade_passed`")]
     pub fn went_forward(&self) -> bool {
         self.upgrade_passed()
     }
 
     /// The former name of [`TargetReport::failure_reason`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `failure_reason`")]
     pub fn why(&self) -> Option<&str> {
         self.failure_reason()
@@ -114,6 +120,7 @@ impl TargetReport {
 
 impl Network {
     /// The former name of [`Network::tear_down`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `tear_down`")]
     pub async fn end(self) -> Result<(), Error> {
         self.tear_down().await
@@ -122,18 +129,21 @@ impl Network {
 
 impl Cluster {
     /// The former name of [`Cluster::network`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `network`")]
     pub fn site(&self) -> &Network {
         self.network()
     }
 
     /// The former name of [`Cluster::stop_and_remove`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `stop_and_remove`")]
     pub async fn take_away(&mut self, id: &str, directory: &Path) -> Result<(), Error> {
         self.stop_and_remove(id, directory).await
     }
 
     /// The former name of [`Cluster::tear_down`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `tear_down`")]
     pub async fn end(self) -> Result<(), Error> {
         self.tear_down().await
@@ -142,6 +152,7 @@ impl Cluster {
 
 impl ConductorCluster {
     /// The former name of [`ConductorCluster::start_in_place`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `start_in_place`")]
     pub async fn start_on(
         &mut self,
@@ -154,12 +165,14 @@ impl ConductorCluster {
     }
 
     /// The former name of [`ConductorCluster::sequencer_starts`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `sequencer_starts`")]
     pub async fn sequencing(&self) -> Result<Vec<SequencerStart>, Error> {
         self.sequencer_starts().await
     }
 
     /// The former name of [`ConductorCluster::tear_down`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `tear_down`")]
     pub async fn end(self) -> Result<(), Error> {
         self.tear_down().await
@@ -168,18 +181,21 @@ impl ConductorCluster {
 
 impl StackConfig<'_> {
     /// The former name of [`StackConfig::l1_arguments`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `l1_arguments`")]
     pub fn l1(&self) -> Vec<String> {
         self.l1_arguments()
     }
 
     /// The former name of [`StackConfig::execution_client_arguments`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `execution_client_arguments`")]
     pub fn client(&self) -> Vec<String> {
         self.execution_client_arguments()
     }
 
     /// The former name of [`StackConfig::op_node_arguments`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `op_node_arguments`")]
     pub fn node(
         &self,

@@ -50,6 +50,8 @@ pub use boot_or_upgrade::{Job, ParseUpgradeError, Upgrade};
 pub(crate) use check_selection::CheckSelection;
 pub(crate) use checks::CheckKind;
 pub(crate) use cleanup::{list_own_networks, remove_abandoned_runs, remove_all};
+#[doc(hidden)]
+#[deprecated(since = "0.5.0")]
 #[allow(deprecated)]
 pub use compat::{CallError, Happened, Moment, NoImage, StateCopyError, docker_answers};
 pub use docker::check_docker;
@@ -73,6 +75,8 @@ use tokio::time::{Instant, sleep};
 /// Building blocks for custom tests: create a [`Network`](testing::Network), and start Raft-only
 /// nodes or op-conductors in it.
 pub mod testing {
+    #[doc(hidden)]
+    #[deprecated(since = "0.5.0")]
     #[allow(deprecated)]
     pub use super::compat::{Call, Conductors, Event, Place, Site, Started, State, What};
     pub use super::conductor_cluster::{ConductorCluster, SequencerStart};

@@ -26,6 +26,7 @@ pub fn look(nodes: &Nodes) -> Result<PlannedCalls, Error> {
 
 impl SequencingStatus {
     /// The former name of [`SequencingStatus::query`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `query`")]
     pub fn of(nodes: &Nodes) -> SequencingStatus {
         SequencingStatus::query(nodes)

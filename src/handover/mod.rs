@@ -20,6 +20,7 @@ mod sequencing_status;
 
 use std::time::Duration;
 
+#[doc(hidden)]
 #[allow(deprecated)]
 pub use compat::{Calls, Done, Limits, Now, look};
 pub use error::{Cause, Error};

@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 
 use block_identity::check_is_requested_block;
 pub(crate) use block_identity::fetch_head;
+#[doc(hidden)]
+#[deprecated(since = "0.5.0")]
 #[allow(deprecated)]
 pub use compat::ExchangeError;
 use file_format::decode_file;

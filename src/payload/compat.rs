@@ -12,6 +12,7 @@ use super::{Release, TestStatus, Version};
 
 impl TestStatus {
     /// The former name of [`TestStatus::description`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `description`")]
     pub fn words(&self) -> String {
         self.description()
@@ -20,6 +21,7 @@ impl TestStatus {
 
 impl Release {
     /// The former name of [`Release::describe_readers`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `describe_readers`")]
     pub fn that_read(version: Version) -> String {
         Release::describe_readers(version)

@@ -29,6 +29,8 @@ pub(crate) use ancestry::{Ancestry, BlockRef, Relation};
 pub(crate) use block::{Block, Header, MAX_TRANSACTIONS, Withdrawal};
 pub(crate) use block_hash::{BlockHasher, withdrawals_root};
 pub use check::{PayloadChecker, StoredHead};
+#[doc(hidden)]
+#[deprecated(since = "0.5.0")]
 #[allow(deprecated)]
 pub use compat::{RightHash, Tried};
 pub use envelope::{Envelope, EnvelopeError, HashMatch, PayloadError};

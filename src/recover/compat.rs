@@ -43,6 +43,7 @@ pub fn compare(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>, Error> {
 
 impl PlanFile {
     /// The former name of [`PlanFile::is_plan`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `is_plan`")]
     pub fn is_one(bytes: &[u8]) -> bool {
         PlanFile::is_plan(bytes)
@@ -51,6 +52,7 @@ impl PlanFile {
 
 impl ServerFacts {
     /// The former name of [`ServerFacts::last_log_id`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `last_log_id`")]
     pub fn rank(&self) -> Option<(Term, Index)> {
         self.last_log_id()

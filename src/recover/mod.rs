@@ -72,6 +72,8 @@ pub(crate) use client_checks::ClientFit;
 pub use clients::ClientAddress;
 pub(crate) use clients::{ClientKind, ObservedClient};
 pub use collect::{CollectedFile, collect};
+#[doc(hidden)]
+#[deprecated(since = "0.5.0")]
 #[allow(deprecated)]
 pub use compat::{Applied, Base, Change, Client, Facts, Planned, compare};
 #[doc(hidden)]

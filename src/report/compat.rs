@@ -12,6 +12,7 @@ pub type Newer = UnsupportedVersion;
 
 impl Findings {
     /// The former name of [`Findings::try_extend_range`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `try_extend_range`")]
     pub fn extend(&mut self, id: &str, index: u64) -> bool {
         self.try_extend_range(id, index)

@@ -18,6 +18,7 @@ use std::error::Error;
 use std::path::Path;
 
 pub use collector::Findings;
+#[doc(hidden)]
 #[allow(deprecated)]
 pub use compat::{Newer, Place};
 pub use finding::{Finding, Location, Severity};

@@ -34,11 +34,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub(crate) use backup_choice::{BackupChoice, LatestBackup, choose_backup};
-#[allow(deprecated)]
-pub use compat::Prepared;
 #[doc(hidden)]
 #[allow(deprecated)]
-pub use compat::{Options, Plan, PreparedPath, discard};
+pub use compat::{Options, Plan, Prepared, PreparedPath, discard};
 pub(crate) use destination::is_replaced;
 pub use error::Error;
 pub use plan::{FileChange, NodeChange, RestorePlan};

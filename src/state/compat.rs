@@ -117,24 +117,28 @@ impl Node {
     }
 
     /// The former name of [`Node::load`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `load`")]
     pub fn look(dir: &StateDir, level: CheckLevel) -> Result<Node, Error> {
         Node::load(dir, level)
     }
 
     /// The former name of [`Node::read_failure`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `read_failure`")]
     pub fn unreadable(&self, file: &str) -> Option<&Finding> {
         self.read_failure(file)
     }
 
     /// The former name of [`Node::is_freshly_generated`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `is_freshly_generated`")]
     pub fn is_untouched(&self) -> bool {
         self.is_freshly_generated()
     }
 
     /// The former name of [`Node::has_been_used`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `has_been_used`")]
     pub fn has_run(&self) -> bool {
         self.has_been_used()
@@ -183,18 +187,21 @@ pub fn stable(term: Term, file: File, page_size: usize) -> Result<(), bolt::Erro
 
 impl PathKind {
     /// The former name of [`PathKind::from_path`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `from_path`")]
     pub fn of(path: impl AsRef<Path>) -> PathKind {
         PathKind::from_path(path)
     }
 
     /// The former name of [`PathKind::is_state_file`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `is_state_file`")]
     pub fn is_file(self) -> bool {
         self.is_state_file()
     }
 
     /// The former name of [`PathKind::is_state_directory`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `is_state_directory`")]
     pub fn is_directory(self) -> bool {
         self.is_state_directory()
@@ -203,6 +210,7 @@ impl PathKind {
 
 impl ServerDirs {
     /// The former name of [`ServerDirs::is_single_server`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `is_single_server`")]
     pub fn is_one(&self) -> bool {
         self.is_single_server()
@@ -211,12 +219,14 @@ impl ServerDirs {
 
 impl StateDir {
     /// The former name of [`StateDir::foreign_store`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `foreign_store`")]
     pub fn other_store(&self) -> Option<ForeignStore> {
         self.foreign_store()
     }
 
     /// The former name of [`StateDir::real_path`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `real_path`")]
     pub fn real(&self) -> &Path {
         self.real_path()
@@ -225,6 +235,7 @@ impl StateDir {
 
 impl StateLock {
     /// The former name of [`StateLock::lock_before_move`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `lock_before_move`")]
     pub fn hold(&mut self, dirs: &[StateDir], moved: Moved<'_>) -> Result<(), dir::Error> {
         self.lock_before_move(dirs, moved)
@@ -233,6 +244,7 @@ impl StateLock {
 
 impl Entries {
     /// The former name of [`Entries::with_small_first_chunk`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `with_small_first_chunk`")]
     #[must_use]
     pub fn few(self) -> Entries {
@@ -240,6 +252,7 @@ impl Entries {
     }
 
     /// The former name of [`Entries::with_single_entry_first_chunk`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `with_single_entry_first_chunk`")]
     #[must_use]
     pub fn one(self) -> Entries {
@@ -249,6 +262,7 @@ impl Entries {
 
 impl Indexes {
     /// The former name of [`Indexes::to_range`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `to_range`")]
     pub fn within(&self, bounds: Bounds) -> RangeInclusive<Index> {
         self.to_range(bounds)
@@ -257,12 +271,14 @@ impl Indexes {
 
 impl WantedBlock {
     /// The former name of [`WantedBlock::matches`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `matches`")]
     pub fn is(&self, head: &Head) -> bool {
         self.matches(head)
     }
 
     /// The former name of [`WantedBlock::disambiguate`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `disambiguate`")]
     #[must_use]
     pub fn decided(self, is_number: bool) -> WantedBlock {
@@ -272,6 +288,7 @@ impl WantedBlock {
 
 impl Filter {
     /// The former name of [`Filter::matches`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `matches`")]
     pub fn wants(&self, log: &Log<'_>) -> bool {
         self.matches(log)
@@ -280,6 +297,7 @@ impl Filter {
 
 impl Scratch {
     /// The former name of [`Scratch::visit_sorted`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `visit_sorted`")]
     pub fn each<E: From<TransferError>>(
         self,

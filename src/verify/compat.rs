@@ -58,6 +58,7 @@ pub type Unseen = UncheckedMembers;
 
 impl HostEnvironment {
     /// The former name of [`HostEnvironment::local`].
+    #[doc(hidden)]
     #[deprecated(since = "0.5.0", note = "renamed to `local`")]
     pub fn here(nodes: &[Node], user: Option<User>) -> Result<HostEnvironment, IoError> {
         HostEnvironment::local(nodes, user)

@@ -47,10 +47,9 @@ pub(crate) use checks::permissions::owner_of;
 pub(crate) use checks::replaced_state::replaced_state;
 #[doc(hidden)]
 #[allow(deprecated)]
-pub use compat::Expected;
-#[allow(deprecated)]
 pub use compat::{
-    Client, Course, Needed, Newest, OneLost, OnlyOn, Outlook, Site, Start, Unreached, Unseen,
+    Client, Course, Expected, Needed, Newest, OneLost, OnlyOn, Outlook, Site, Start, Unreached,
+    Unseen,
 };
 pub(crate) use execution_clients::{blocks_for_clients, has_client_passed};
 pub(crate) use forecast::VolumeFault;
