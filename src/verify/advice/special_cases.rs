@@ -91,8 +91,7 @@ impl ClusterModel<'_> {
     /// Returns a repair that must come before a remedy that discards any state. It applies if
     /// a recovery or restore is incomplete, or if it is unclear which cluster the state belongs to.
     fn clarify_before_discarding_state(&self, remedy: Remedy) -> Option<Repair> {
-        let discards_state = matches!(remedy, Remedy::Rejoin | Remedy::Recover);
-        if !discards_state {
+        if !remedy.discards_state() {
             return None;
         }
         // The plan of a minority may have the latest block, so a new plan must see all servers.
