@@ -29,6 +29,10 @@ fn cluster_with_corrupt_c() -> Cluster {
 /// Verifies `cluster` on a host whose stopped service `op-conductor-main` runs server c in
 /// `storage_dir`. With `--preflight`, `verify` does not query the other members.
 fn verify_beside_service(cluster: &Cluster, storage_dir: &Path) -> Value {
+    verify_beside_service_with(cluster, storage_dir, &[])
+}
+
+fn verify_beside_service_with(cluster: &Cluster, storage_dir: &Path, flags: &[&str]) -> Value {
     let programs = temp_dir();
     let systemctl = programs.path().join("systemctl");
     let script = format!(
@@ -41,6 +45,7 @@ fn verify_beside_service(cluster: &Cluster, storage_dir: &Path) -> Value {
 
     let output = program()
         .args(["verify", ".", "--preflight", "--format", "json"])
+        .args(flags)
         .env("PATH", programs.path())
         .current_dir(cluster.path())
         .output()
@@ -89,6 +94,28 @@ fn service_is_stopped_before_its_databases_are_renamed() {
         commands(&report)[0].starts_with("systemctl stop op-conductor-main && "),
         "{report:#}"
     );
+}
+
+#[test]
+fn service_is_stopped_before_a_plan_is_applied_to_its_directory() {
+    let cluster = healthy_cluster();
+    let plans = temp_dir();
+    let plan = plans.path().join("plan.json");
+    let output = program()
+        .args(["recover", "plan", ".", "--output"])
+        .arg(&plan)
+        .current_dir(cluster.path())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    let flags = ["--expect", plan.to_str().unwrap()];
+    let report = verify_beside_service_with(&cluster, cluster.path(), &flags);
+    let stops_service: Vec<bool> = commands(&report)
+        .iter()
+        .map(|command| command.starts_with("systemctl stop op-conductor-main && "))
+        .collect();
+    assert_eq!(stops_service, [false, false, true], "{report:#}");
 }
 
 #[test]

@@ -252,6 +252,7 @@ pub(crate) fn cut_log(dir: &ServerDir, index: Index) -> RepairStep {
         index.0.saturating_sub(1),
         FindingId::CutMayLoseEntries.code()
     );
+    let command = dir.stop_and_run(&command);
     RepairStep::new(ActionId::CutLog, Starts::NoServer, text).command(command)
 }
 

@@ -225,6 +225,7 @@ pub(crate) fn apply_expected_plan(
     if before == BeforeApply::MoveDirectoryAside {
         command = format!("{} && {command}", dir.move_aside_command());
     }
+    let command = dir.stop_and_run(&command);
     RepairStep::new(ActionId::ApplyRecoveryPlan, Starts::NoServer, text).command(command)
 }
 
