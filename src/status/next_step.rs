@@ -170,7 +170,10 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::OpNodeDown | ProblemCause::OpNodeWithoutHead => {
             repair_dependency(view, status, &affected, Dependency::OpNode)
         }
-        ProblemCause::BackendUnresponsive | ProblemCause::ConductorStarting => {
+        ProblemCause::ConductorStarting => {
+            repair_dependency(view, status, &affected, Dependency::ConductorStartup)
+        }
+        ProblemCause::BackendUnresponsive => {
             repair_dependency(view, status, &affected, Dependency::OpNodeOrExecutionClient)
         }
         ProblemCause::ConductorDisabled

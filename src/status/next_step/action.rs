@@ -159,6 +159,8 @@ pub(crate) enum Dependency {
     ExecutionClient,
     /// One of op-node and the execution client hangs.
     OpNodeOrExecutionClient,
+    /// op-conductor's own start, which waits for op-node and the execution client.
+    ConductorStartup,
     /// The flags that op-conductor requires of op-node.
     OpNodeFlags,
     /// The L1 chain, and op-node's connection to it.

@@ -110,7 +110,7 @@ fn render_action(
         Action::CheckDependency {
             servers,
             dependency,
-        } => check_dependency(servers, *dependency, status),
+        } => check_dependency(servers, *dependency),
         Action::ReadConductorLog { servers, unit } => {
             read_conductor_log(servers, unit.as_deref(), status)
         }
@@ -666,20 +666,16 @@ fn check_raft_connectivity(
     manual_step(ActionId::CheckRaftConnectivity, &text)
 }
 
-fn check_dependency(
-    servers: &[String],
-    dependency: Dependency,
-    status: &ClusterStatus,
-) -> RenderedStep {
+fn check_dependency(servers: &[String], dependency: Dependency) -> RenderedStep {
     let ids = join_with_and(servers);
-    if first_cause(status) == Some(&ProblemCause::ConductorStarting) {
-        let text = format!(
-            "Wait for op-conductor on {ids}. If it does not finish starting, check its op-node and \
-             its execution client"
-        );
-        return manual_step(ActionId::WaitForStart, &text);
-    }
     let text = match dependency {
+        Dependency::ConductorStartup => {
+            let text = format!(
+                "Wait for op-conductor on {ids}. If it does not finish starting, check its op-node \
+                 and its execution client"
+            );
+            return manual_step(ActionId::WaitForStart, &text);
+        }
         Dependency::OpNode => format!("Check that op-node is running on {ids}, and read its log"),
         Dependency::ExecutionClient => {
             format!("Check that the execution client is running on {ids}, and read its log")
