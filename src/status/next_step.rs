@@ -44,13 +44,14 @@ pub(crate) fn choose_next_step(
         return None;
     }
     let view = ClusterView::new(observations);
-    // The last candidate changes nothing, so it passes the check and there is always a step.
     let action = status
         .problems
         .iter()
         .flat_map(|problem| actions_for(&view, status, problem))
-        .chain([action_without_cause(&view, status)])
-        .find(|action| is_safe(&view, status, action))?;
+        .find(|action| is_safe(&view, status, action))
+        .unwrap_or_else(|| action_without_cause(&view, status));
+    // An action without a cause changes nothing, so it passes the check too.
+    debug_assert!(is_safe(&view, status, &action));
 
     Some(ChosenStep {
         // A sequencer at another site cannot be seen from here, so the operator must rule it out.
