@@ -17,8 +17,8 @@ use crate::verify::{RecoveryHead, Report, UnreachableMember, User, replaced_stat
 pub(crate) struct Invocation<'a> {
     /// The checked directories and the flags, as the operator gave them.
     pub command: VerifyCommand<'a>,
-    /// The user that op-conductor runs as.
-    pub user: Option<&'a User>,
+    /// The user that op-conductor runs as, whether it was given or detected.
+    pub conductor_user: Option<&'a User>,
     /// Whether the unsafe head was compared with execution clients.
     pub has_clients: bool,
     /// The RPC address of a leader that has responded, and whose state has no known error.

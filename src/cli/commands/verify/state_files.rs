@@ -302,7 +302,7 @@ fn plan_state_repair(
 ) -> RenderedPlan {
     let invocation = Invocation {
         command: options.repeat_command(state_dirs),
-        user: state.host.user.as_ref(),
+        conductor_user: state.host.user.as_ref(),
         has_clients: state.has_clients,
         leader_rpc: clusters
             .iter()

@@ -47,7 +47,11 @@ pub(super) fn fix_permissions(context: &RepairContext<'_>) -> Vec<RepairStep> {
                 finding.severity == Severity::Error && finding.place.node.as_ref() == Some(&node.id)
             });
         if is_inaccessible
-            && let Some(owner) = context.invocation.user.cloned().or_else(|| owner_of(node))
+            && let Some(owner) = context
+                .invocation
+                .conductor_user
+                .cloned()
+                .or_else(|| owner_of(node))
         {
             steps.push(step::change_owner(&context.server_dir(&node.id), &owner));
         }

@@ -206,5 +206,6 @@ pub(crate) fn rule_out_cause(cause: &Cause) -> RepairStep {
              servers ran on this host."
         ),
     };
-    RepairStep::new(ActionId::RuleOutCause, Starts::NoServer, text)
+    // A harmless cause makes the whole repair unnecessary.
+    RepairStep::new(ActionId::RuleOutCause, Starts::NoServer, text).always_printed()
 }

@@ -3,6 +3,10 @@
 //!
 //! A value that only the operator knows appears in a command as an upper-case placeholder, such as
 //! `URL`.
+//!
+//! The files group the steps by what they affect: nothing (`inspection`), the `host`, the
+//! op-conductor `process`, one `directory`, the `membership`, the state of all servers (`recovery`
+//! and `new_state`), or `sequencing`.
 
 mod arguments;
 mod directory;
@@ -49,6 +53,8 @@ pub(crate) struct RepairStep {
     conditions: Vec<Condition>,
     /// Whether the step is only a precaution, or addresses a failure of which there is no sign.
     is_optional: bool,
+    /// Whether the step is printed even if a summary replaces the rest of its branch.
+    is_always_printed: bool,
 }
 
 /// How a step is carried out.
@@ -66,7 +72,7 @@ enum Starts<'a> {
     NoServer,
     Servers(&'a [String]),
     /// The text asks for a start that needs a decision or a changed flag, so the JSON output lists
-    /// no server.
+    /// no server, as for `NoServer`.
     Manually,
 }
 
@@ -84,6 +90,7 @@ impl RepairStep {
             started_servers,
             conditions: Vec::new(),
             is_optional: false,
+            is_always_printed: false,
         }
     }
 
@@ -96,6 +103,11 @@ impl RepairStep {
     /// Sets the call to the leader that carries out the step.
     fn rpc(mut self, call: RpcCall) -> RepairStep {
         self.means = Means::Rpc(call);
+        self
+    }
+
+    fn always_printed(mut self) -> RepairStep {
+        self.is_always_printed = true;
         self
     }
 
@@ -117,8 +129,7 @@ impl RepairStep {
 
     /// Converts the step to the form that `verify` and `status` print.
     pub(super) fn render(self) -> RenderedStep {
-        // A harmless cause makes the whole repair unnecessary, so its check is always printed.
-        let fallback_line = if self.action == ActionId::RuleOutCause {
+        let fallback_line = if self.is_always_printed {
             None
         } else {
             fallback_line(&self.conditions)
