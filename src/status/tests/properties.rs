@@ -319,12 +319,44 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
         Action::ResumeConductors { servers } | Action::ClearOverride { servers } => {
             all_respond(observations, servers)
         }
-        Action::StopSequencers { servers } => {
+        Action::AbandonRaftBranch { server, hash, .. } => {
+            let leader = find(observations, server);
+            let comparison = leader
+                .local
+                .as_ref()
+                .and_then(|local| local.log?.comparison);
+            is_leader(observations, server)
+                && sequencer_count(observations) == 0
+                && comparison.is_some_and(|comparison| {
+                    comparison.relation == LogRelation::OtherBranch && comparison.head.hash == *hash
+                })
+        }
+        Action::StopSequencers { servers } | Action::AbandonOtherBranches { servers, .. } => {
             sequencer_count(observations) > servers.len()
                 && !servers.is_empty()
                 && !servers.iter().any(|id| is_leader(observations, id))
         }
-        _ => true,
+        // These actions change nothing, or leave the preconditions to a runbook.
+        Action::KeepPaused
+        | Action::KeepOverride { .. }
+        | Action::ChooseBranch
+        | Action::CheckUrls { .. }
+        | Action::KeepRunning { .. }
+        | Action::WaitForCatchUp { .. }
+        | Action::CompareHeads { .. }
+        | Action::CheckLeaderLog { .. }
+        | Action::RunStatusOn { .. }
+        | Action::RunStatusAsRoot
+        | Action::CheckReachability { .. }
+        | Action::CheckRaftConnectivity { .. }
+        | Action::CheckDependency { .. }
+        | Action::ReadConductorLog { .. }
+        | Action::VerifyStateFiles { .. }
+        | Action::FreeSpace { .. }
+        | Action::CheckVolume { .. }
+        | Action::CheckLockHolder { .. }
+        | Action::ExposeOpNode
+        | Action::FollowRunbook(_) => true,
     }
 }
 
