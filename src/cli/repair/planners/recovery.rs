@@ -291,8 +291,7 @@ fn flags_without_quorum(context: &RepairContext<'_>) -> PlanFlags {
 /// Returns whether a server would start an election, and has an unsafe head in its log. A head that
 /// is only in a snapshot may be outdated.
 fn is_electable_with_head_in_log(node: &Node) -> bool {
-    let starts_elections = node.candidacy().will;
-    starts_elections && node.head.is_some_and(|head| !head.in_snapshot)
+    node.candidacy().starts_elections() && node.head.is_some_and(|head| !head.in_snapshot)
 }
 
 /// Returns the steps for a cluster without any usable state. The execution clients have the chain.
