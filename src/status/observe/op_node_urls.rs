@@ -85,11 +85,17 @@ fn do_heads_move_together(
     }
 }
 
+/// Returns whether the URL and the proxy of one server lead to different op-nodes.
 fn contradicts_proxy(node: &NodeResponses<'_>) -> bool {
     let (Some(direct), Some(proxied)) = (node.direct.status(), node.proxied) else {
         return false;
     };
-    are_different(direct.is_sequencing, proxied.is_sequencing)
+    // One op-node can advance between two responses. It reports a head below an earlier one only
+    // after a reorg, which the proxy would show too.
+    let is_behind_proxy = node.earlier_number.is_some_and(|earlier| {
+        direct.unsafe_head.number < earlier && earlier <= proxied.unsafe_head.number
+    });
+    is_behind_proxy || are_different(direct.is_sequencing, proxied.is_sequencing)
 }
 
 fn is_same_op_node(

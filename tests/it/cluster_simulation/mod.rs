@@ -29,7 +29,7 @@ use crate::common::env_number;
 const ORDINARY_SEEDS: &[u64] = &[
     0, 2, 6, 10, 13, 19, 28, 54, 56, 60, 64, 72, 75, 82, 102, 111, 122, 123, 156, 162, 167, 178,
     211, 280, 356, 372, 454, 468, 559, 637, 643, 789, 3144, 4634, 5274, 5328, 10333, 11874,
-    1000593, 5001316, 6001597, 7000437, 8000404,
+    1000593, 5001316, 6001597, 7000437, 8000404, 9000421,
 ];
 /// How often a seed is tried before a result counts that a timeout could explain.
 const MAX_ATTEMPTS: usize = 3;
