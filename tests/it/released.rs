@@ -91,6 +91,17 @@ fn gate_accepts_the_flags_added_in_0_4_0() {
     );
 }
 
+#[cfg(feature = "gate")]
+#[test]
+fn gate_accepts_the_flags_added_in_0_6_0() {
+    let dir = crate::common::temp_dir();
+    let released = "gate --checks restart --user 1000:1000 --read-only --leader a --help";
+    let output = replay::parse_command(PROGRAM, dir.path(), released)
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+}
+
 /// Replays the `.commands` file of a release with the current program, and returns the regressions.
 fn check_release(version: &str) -> Vec<String> {
     let path = format!("{}/tests/released/{version}", env!("CARGO_MANIFEST_DIR"));

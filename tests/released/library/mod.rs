@@ -13,6 +13,8 @@ mod backup_0_2_0;
 mod bolt_0_1_0;
 #[path = "0.2.0/bolt.rs"]
 mod bolt_0_2_0;
+#[path = "0.6.0/client_checks.rs"]
+mod client_checks_0_6_0;
 #[path = "0.5.0/deprecated_names.rs"]
 mod deprecated_names_0_5_0;
 #[path = "0.4.0/discriminants.rs"]
@@ -47,6 +49,8 @@ mod outlook_0_3_0;
 mod page_0_2_0;
 #[path = "0.2.0/recover.rs"]
 mod recover_0_2_0;
+#[path = "0.6.0/repair.rs"]
+mod repair_0_6_0;
 #[path = "0.3.0/shapes.rs"]
 mod shapes_0_3_0;
 #[path = "0.1.0/transfer.rs"]
@@ -57,7 +61,7 @@ mod undo_0_4_0;
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 25] = [
+pub(crate) const PROGRAMS: [(&str, Main); 27] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -83,4 +87,6 @@ pub(crate) const PROGRAMS: [(&str, Main); 25] = [
     ("0.5.0/discriminants.rs", discriminants_0_5_0::main),
     ("0.5.0/handover.rs", handover_0_5_0::main),
     ("0.5.0/lifecycle.rs", lifecycle_0_5_0::main),
+    ("0.6.0/client_checks.rs", client_checks_0_6_0::main),
+    ("0.6.0/repair.rs", repair_0_6_0::main),
 ];
