@@ -33,7 +33,7 @@ use std::process::ExitCode;
 use args::argv::Argv;
 use args::default_directory::{self, DefaultDirectory};
 use args::env::{self, Environment};
-use args::{aliases, help, help_definition, normalize, op_cdtr, redact};
+use args::{aliases, help, help_definition, normalize, op_cdtr, redact, standard_streams};
 use clap::{CommandFactory, FromArgMatches, Parser};
 #[cfg(feature = "gate")]
 use commands::gate;
@@ -42,7 +42,7 @@ use commands::{
     recover, restore, salvage, snapshot, status, undo, verify,
 };
 use failure::{Failure, Verdict};
-use render::output::{self, notice};
+use render::output::{self, StdoutContent, notice};
 
 use crate::host::{Processes, run_hidden_subcommand};
 use crate::status::observe::run_state_probe;
@@ -78,7 +78,7 @@ struct Cli {
     #[command(subcommand)]
     subcommand: Subcommand,
 
-    /// Print only errors
+    /// Print only errors and data, such as log entries or metrics
     #[arg(long, short, global = true)]
     quiet: bool,
 }
@@ -219,11 +219,13 @@ fn run(args: &[OsString]) -> ExitCode {
 
     let resolved =
         op_cdtr::reject_subcommand(args).and_then(|()| resolve(&mut argv, &mut warnings));
+    let stdout_content = standard_streams::stdout_content(&argv);
+    output::set_stdout_content(stdout_content);
     let default_dir = match resolved {
         Ok(default_dir) => default_dir,
         Err(failure) => return failure_report::report(failure, &argv),
     };
-    let cli = match parse(&argv) {
+    let cli = match parse(&argv, stdout_content) {
         Ok(cli) => cli,
         Err(error) => return usage_error::report(error, &argv, &warnings),
     };
@@ -281,13 +283,13 @@ fn assign_positionals(argv: &mut Argv<'_>, environment: &Environment) -> Result<
 }
 
 /// Lets clap validate `argv` and convert it to typed options.
-fn parse(argv: &Argv<'_>) -> Result<Cli, clap::Error> {
+fn parse(argv: &Argv<'_>, stdout_content: StdoutContent) -> Result<Cli, clap::Error> {
     let cli = parse_as_given(argv)?;
-    if !cli.quiet {
+    if !cli.quiet || stdout_content == StdoutContent::Data {
         return Ok(cli);
     }
 
-    // A quiet run prints its result only if it fails, and then to stderr, where people read it.
+    // A quiet run prints its report only if it fails, and then to stderr, where people read it.
     let mut with_text_format = argv.clone();
     with_text_format.replace_value("--format", "json", "text");
     Ok(parse_as_given(&with_text_format).unwrap_or(cli))

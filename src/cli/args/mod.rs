@@ -34,6 +34,7 @@ pub(crate) mod rpc_targets;
 pub(crate) mod secret;
 pub(crate) mod shared;
 mod special_flags;
+pub(crate) mod standard_streams;
 pub(crate) mod state_source;
 pub(crate) mod unsafe_head;
 pub(crate) mod values;

@@ -1,10 +1,10 @@
-//! Tests of `--quiet`, which suppresses everything except errors.
+//! Tests of `--quiet`, which suppresses everything except data and errors.
 
 use std::fs;
 
 use crate::common::command::{command, format_output};
 use crate::common::temp_dir;
-use crate::fixtures::command_line::{run_line, stderr_text};
+use crate::fixtures::command_line::{run_line, stderr_text, stdout_text};
 use crate::fixtures::sample_state::run_generate;
 
 /// The result of [`format_output`] for a command that succeeds and prints nothing.
@@ -78,6 +78,41 @@ fn quiet_keeps_the_exit_status_and_errors() {
         "{}",
         stderr_text(&failed)
     );
+}
+
+#[test]
+fn quiet_keeps_the_data_that_a_command_produces() {
+    let dir = temp_dir();
+    run_generate(dir.path(), &[]);
+    for line in [
+        "log export raft-state/sequencer-1",
+        "log raft-state/sequencer-1",
+        "log raft-state/sequencer-1 --format json",
+        "completions bash",
+    ] {
+        let data = stdout_text(&run_line(dir.path(), line));
+        assert!(!data.is_empty(), "{line}");
+        assert_eq!(
+            format_output(&run_line(dir.path(), &format!("{line} -q"))),
+            format!("exit 0\n-- stdout\n{data}-- stderr\n"),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn quiet_keeps_the_metrics() {
+    let dir = temp_dir();
+    run_generate(dir.path(), &[]);
+    run_line(dir.path(), "backup raft-state backups");
+    for subcommand in ["backups list backups", "backups verify backups", "status"] {
+        let output = run_line(dir.path(), &format!("{subcommand} -q --format prometheus"));
+        assert!(
+            stdout_text(&output).contains("\n# TYPE op_conductor_init_"),
+            "{subcommand}: {}",
+            format_output(&output)
+        );
+    }
 }
 
 #[test]

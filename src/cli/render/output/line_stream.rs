@@ -5,7 +5,7 @@ use std::io::{self, BufWriter, StdoutLock, Write};
 use serde::Serialize;
 
 use super::escape::escape_text;
-use super::quiet::is_quiet;
+use super::quiet::withholds_results;
 use super::{PipeReader, Versioned, check_stdout_write};
 use crate::cli::failure::Failure;
 
@@ -14,13 +14,13 @@ const BUFFER_LEN: usize = 64 << 10;
 /// A buffered writer of lines. Each method returns whether the pipe still has a reader, so that the
 /// caller can stop early.
 pub(crate) struct LineStream {
-    /// The locked stdout, or `None` in a quiet run, which discards the lines.
+    /// The locked stdout, or `None` if the lines are a report that a quiet run discards.
     stdout: Option<BufWriter<StdoutLock<'static>>>,
 }
 
 impl LineStream {
     pub(crate) fn new() -> LineStream {
-        if is_quiet() {
+        if withholds_results() {
             return LineStream { stdout: None };
         }
         LineStream {
@@ -51,7 +51,7 @@ impl LineStream {
         check_stdout_write(self.stdout.as_mut().map_or(Ok(()), Write::flush))
     }
 
-    /// Calls `write_content` and ends the line, unless the run is quiet.
+    /// Calls `write_content` and ends the line, unless the lines are discarded.
     fn write_line(
         &mut self,
         write_content: impl FnOnce(&mut BufWriter<StdoutLock<'static>>) -> io::Result<()>,

@@ -8,6 +8,7 @@
 mod escape;
 mod line_stream;
 mod quiet;
+mod stdout_content;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -17,9 +18,10 @@ use anyhow::Context;
 pub(crate) use escape::escape_legacy_commands;
 use escape::escape_text;
 pub(crate) use line_stream::LineStream;
-use quiet::is_quiet;
+use quiet::{is_quiet, withholds_results};
 pub(crate) use quiet::{set_quiet, set_quiet_summary};
 use serde::Serialize;
+pub(crate) use stdout_content::{StdoutContent, set_stdout_content};
 
 use super::color;
 use super::text::wrap;
@@ -54,9 +56,9 @@ pub(crate) enum PipeReader {
     Gone,
 }
 
-/// Prints a text result to stdout. A quiet run withholds it.
+/// Prints a text result to stdout. A quiet run withholds a report.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    if is_quiet() {
+    if withholds_results() {
         quiet::withhold(text);
         return Ok(());
     }
@@ -75,7 +77,7 @@ pub(crate) fn print_even_if_quiet(text: &str) -> Result<(), Failure> {
 /// Prints the GitHub workflow commands that the `github` module has rendered, unless the run is
 /// quiet.
 pub(crate) fn print_workflow_commands(commands: &str) -> Result<(), Failure> {
-    if is_quiet() {
+    if withholds_results() {
         return Ok(());
     }
     write_stdout(&escape_legacy_commands(commands))
@@ -83,7 +85,7 @@ pub(crate) fn print_workflow_commands(commands: &str) -> Result<(), Failure> {
 
 /// Prints a result as one JSON object with `format_version`, unless the run is quiet.
 pub(crate) fn print_json(result: &impl Serialize) -> Result<(), Failure> {
-    if is_quiet() {
+    if withholds_results() {
         return Ok(());
     }
     let json = serde_json::to_string_pretty(&Versioned::new(result))

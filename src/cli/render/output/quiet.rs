@@ -1,6 +1,8 @@
-//! The state of `--quiet`, which withholds the output and prints it only if the command fails.
+//! The state of `--quiet`, which withholds the report and prints it only if the command fails.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use super::stdout_content::{StdoutContent, stdout_content};
 
 /// The withheld output. It is `None` without `--quiet`.
 static WITHHELD: Mutex<Option<WithheldOutput>> = Mutex::new(None);
@@ -18,13 +20,19 @@ fn lock_withheld() -> MutexGuard<'static, Option<WithheldOutput>> {
     WITHHELD.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Turns quiet mode on or off. A quiet run prints only errors, and the text before a prompt.
+/// Turns quiet mode on or off. A quiet run prints only data, errors and the text before a prompt.
 pub(crate) fn set_quiet(is_quiet: bool) {
     *lock_withheld() = is_quiet.then(WithheldOutput::default);
 }
 
 pub(super) fn is_quiet() -> bool {
     lock_withheld().is_some()
+}
+
+/// Returns whether the command's results are withheld. Data never is, because a redirection would
+/// then produce an empty file with exit status 0.
+pub(super) fn withholds_results() -> bool {
+    is_quiet() && stdout_content() != StdoutContent::Data
 }
 
 /// Sets the text that a quiet run prints instead of its full report if it fails.
