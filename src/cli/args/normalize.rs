@@ -7,17 +7,21 @@
 use std::path::Path;
 
 use anyhow::anyhow;
-use clap::Arg;
+use clap::{Arg, Command};
 
 use super::argv::{Argv, takes_path};
 use super::path_url::url_to_local_path;
 use super::rpc_targets::is_http_url;
 use super::secret::takes_secret;
-use crate::cli::failure::Failure;
+use super::standard_streams::{STREAM_PATH, StreamSupport, stream_support};
+use crate::backup::NoBackup;
+use crate::cli::failure::{Failure, Message};
 use crate::text::{find_placeholder, is_invisible, redact_url, split_list, trim_pasted};
 
 /// The subcommands that refer to existing members, whose ids may look like placeholders.
 const SUBCOMMANDS_WITH_EXISTING_IDS: [&str; 4] = ["plan", "apply", "restore", "undo"];
+
+const STREAM_HINT: &str = "pass the path of a file or directory. If its name is -, write ./-";
 
 /// Normalizes all values of a command line.
 ///
@@ -36,8 +40,9 @@ pub(crate) fn normalize_values(argv: &mut Argv<'_>) -> Result<(), Failure> {
         match normalizer.normalize(arg, text) {
             Ok(normalized) => token.text = Some(normalized.into()),
             Err(reason) => {
-                first_failure
-                    .get_or_insert_with(|| invalid_value(arg, &reason, token.origin.as_deref()));
+                first_failure.get_or_insert_with(|| {
+                    normalizer.invalid_value(arg, reason, token.origin.as_deref())
+                });
                 // A value with credentials is kept, so that they can be redacted from messages.
                 if takes_path(arg) && redact_url(text) == text {
                     token.text = None;
@@ -48,17 +53,35 @@ pub(crate) fn normalize_values(argv: &mut Argv<'_>) -> Result<(), Failure> {
     first_failure.map_or(Ok(()), Err)
 }
 
+/// The reason why a value is invalid.
+#[derive(Debug)]
+enum InvalidValue {
+    /// The path is `-`, but the argument cannot be a standard stream.
+    Stream,
+    /// The path is `-`, but the argument is a backup.
+    BackupStream,
+    Other(String),
+}
+
+impl From<String> for InvalidValue {
+    fn from(reason: String) -> InvalidValue {
+        InvalidValue::Other(reason)
+    }
+}
+
 /// The normalization rules that depend on the subcommand.
-struct Normalizer {
+struct Normalizer<'a> {
+    command: &'a Command,
     /// Whether values other than paths may look like placeholders.
     allows_placeholders: bool,
     /// Whether `--state-dir` may be the URL of an op-conductor.
     state_dir_may_be_url: bool,
 }
 
-impl Normalizer {
-    fn new(argv: &Argv<'_>) -> Normalizer {
+impl<'a> Normalizer<'a> {
+    fn new(argv: &Argv<'a>) -> Normalizer<'a> {
         Normalizer {
+            command: argv.invoked_command(),
             allows_placeholders: SUBCOMMANDS_WITH_EXISTING_IDS
                 .contains(&argv.invoked_command().get_name()),
             state_dir_may_be_url: matches!(argv.subcommand_name(), Some("verify" | "status")),
@@ -67,14 +90,11 @@ impl Normalizer {
 
     /// Returns the normalized value of `arg`, or the reason why it is invalid. The items of a list
     /// are joined with commas, at which clap splits them again.
-    fn normalize(&self, arg: &Arg, text: &str) -> Result<String, String> {
-        if self.state_dir_may_be_url && is_state_dir(arg) {
-            return normalize_path_or_rpc_url(text);
-        }
+    fn normalize(&self, arg: &Arg, text: &str) -> Result<String, InvalidValue> {
         let items = if arg.get_value_delimiter().is_some() {
             split_flag_value(arg, text)
         } else if takes_path(arg) {
-            return normalize_path(text);
+            return self.normalize_path_arg(arg, text);
         } else {
             vec![trim_pasted(text)]
         };
@@ -87,18 +107,62 @@ impl Normalizer {
     }
 
     /// Normalizes a single value or list item that has already been trimmed.
-    fn normalize_item(&self, arg: &Arg, item: &str) -> Result<String, String> {
+    fn normalize_item(&self, arg: &Arg, item: &str) -> Result<String, InvalidValue> {
         if takes_free_text(arg) {
             return Ok(item.to_owned());
         }
         if takes_path(arg) {
             refuse_unexpanded_glob(item)?;
-            return normalize_path(item);
+            return self.normalize_path_arg(arg, item);
         }
         if !self.allows_placeholders {
             refuse_placeholder(item)?;
         }
         Ok(canonical_choice(arg, item))
+    }
+
+    /// Normalizes one value of an argument that takes paths.
+    fn normalize_path_arg(&self, arg: &Arg, text: &str) -> Result<String, InvalidValue> {
+        let path = if self.state_dir_may_be_url && is_state_dir(arg) {
+            normalize_path_or_rpc_url(text)?
+        } else {
+            normalize_path(text)?
+        };
+        if path != STREAM_PATH {
+            return Ok(path);
+        }
+        match stream_support(self.command, arg) {
+            StreamSupport::Supported => Ok(path),
+            StreamSupport::BackupNeedsFile => Err(InvalidValue::BackupStream),
+            StreamSupport::Unsupported => Err(InvalidValue::Stream),
+        }
+    }
+
+    /// Returns the failure for a value of `arg`. `origin` is the environment variable or the config
+    /// key that set it.
+    fn invalid_value(&self, arg: &Arg, reason: InvalidValue, origin: Option<&str>) -> Failure {
+        let name = match arg.get_long() {
+            Some(long) => format!("--{long}"),
+            None => arg.get_id().as_str().to_uppercase(),
+        };
+        let mut hints: Vec<Message> = Vec::new();
+        let failure = match reason {
+            InvalidValue::Stream => {
+                hints.push(STREAM_HINT.into());
+                Failure::new(anyhow!("cannot use standard input or output (-) here"))
+            }
+            InvalidValue::BackupStream => {
+                hints.push(STREAM_HINT.into());
+                Failure::refused(NoBackup::Stream)
+            }
+            InvalidValue::Other(reason) => Failure::new(anyhow!(reason)),
+        };
+        if let Some(origin) = origin {
+            hints.push(format!("the value comes from {origin}").into());
+        }
+        failure
+            .context(name)
+            .optional_hint(Message::from_hints(hints))
     }
 }
 
@@ -110,17 +174,6 @@ fn is_state_dir(arg: &Arg) -> bool {
 /// repeat, or the log lines that `explain` looks up.
 fn takes_free_text(arg: &Arg) -> bool {
     takes_secret(arg) || arg.get_id() == "words"
-}
-
-/// Returns the failure for a value of `arg`. `origin` is the environment variable or the config key
-/// that set it.
-fn invalid_value(arg: &Arg, reason: &str, origin: Option<&str>) -> Failure {
-    let name = match arg.get_long() {
-        Some(long) => format!("--{long}"),
-        None => arg.get_id().as_str().to_uppercase(),
-    };
-    let hint = origin.map(|origin| format!("the value comes from {origin}"));
-    Failure::new(anyhow!("{name}: {reason}")).optional_hint(hint)
 }
 
 /// Returns the possible value of `arg` that `value` names in any case, or else `value` itself.

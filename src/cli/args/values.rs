@@ -119,22 +119,10 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     Err("expected a duration with a unit, such as 1s or 500ms, of at most 24h".to_owned())
 }
 
-/// Returns a parser for the path of a report that is written in addition to stdout.
-pub(crate) fn report_path() -> impl TypedValueParser<Value = PathBuf> {
-    PathBufValueParser::new().try_map(|path| {
-        if path.as_os_str() == "-" {
-            return Err(
-                "expected a file path, because standard output is used for the command's result",
-            );
-        }
-        Ok(path)
-    })
-}
-
-/// Returns a parser like [`report_path`] that also requires the parent directory to exist, so that
+/// Returns a parser for the path of a report. It requires the parent directory to exist, so that
 /// the subcommand fails before its work and not after it.
 pub(crate) fn report_path_in_existing_dir() -> impl TypedValueParser<Value = PathBuf> {
-    report_path().try_map(|path| {
+    PathBufValueParser::new().try_map(|path| {
         if !parent(&path).is_dir() {
             return Err("the parent directory of this file does not exist");
         }

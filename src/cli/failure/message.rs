@@ -33,6 +33,17 @@ impl Message {
         Message { lines: errors }
     }
 
+    /// Joins hints, or returns `None` if there is none. The first has no `hint: ` prefix, because a
+    /// [`Failure`](super::Failure) adds it.
+    pub(crate) fn from_hints(mut hints: Vec<Message>) -> Option<Message> {
+        for hint in hints.iter_mut().skip(1) {
+            if let Some(first_line) = hint.lines.first_mut() {
+                first_line.insert_str(0, "hint: ");
+            }
+        }
+        hints.into_iter().reduce(Message::followed_by)
+    }
+
     /// Creates an instruction that is followed by an indented shell command.
     pub(crate) fn with_command(instruction: &str, command: &str) -> Message {
         Message {

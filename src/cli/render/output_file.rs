@@ -16,7 +16,7 @@ use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::text::one_line;
 
 /// The names that an output file must not have.
-const RESERVED_NAMES: [&str; 4] = [LOG_FILE, STABLE_FILE, CLUSTER_FILE, "-"];
+const RESERVED_NAMES: [&str; 3] = [LOG_FILE, STABLE_FILE, CLUSTER_FILE];
 
 /// Replaces a file atomically. A symbolic link is replaced, not followed.
 pub(crate) fn write_file(path: &Path, content: &[u8]) -> anyhow::Result<()> {
@@ -142,7 +142,7 @@ fn replace_atomically(path: &Path, content: &[u8]) -> anyhow::Result<()> {
         .file_name()
         .context("the path does not end in a file name")?;
     if RESERVED_NAMES.iter().any(|reserved| name == *reserved) {
-        bail!("this file name is reserved for Raft state or standard output");
+        bail!("this file name is reserved for Raft state");
     }
     if path
         .symlink_metadata()

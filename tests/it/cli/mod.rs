@@ -6,6 +6,7 @@ mod closed_pipe;
 mod completions;
 mod control_characters;
 mod dash_ids;
+mod dash_paths;
 mod environment_variables;
 mod file_permissions;
 mod help;

@@ -59,19 +59,6 @@ fn missing_required_flags_are_listed() {
 }
 
 #[test]
-fn junit_report_cannot_be_sent_to_dash() {
-    let dir = temp_dir();
-    run_generate(dir.path(), &[]);
-    let output = run_line(dir.path(), "verify --state-dir raft-state --junit -");
-    assert_eq!(output.status.code(), Some(2));
-    assert!(
-        stderr_text(&output).contains("'-' for '--junit"),
-        "{}",
-        stderr_text(&output)
-    );
-}
-
-#[test]
 fn hidden_flags_are_not_suggested_for_an_unknown_flag() {
     for flag in ["--log.levels", "--log.colour"] {
         let output = run(temp_dir().path(), &["info", flag]);

@@ -167,11 +167,11 @@ pub(crate) struct Options {
     checks: CheckSelection,
 
     /// Also write a JUnit report to this file
-    #[arg(long, value_name = "FILE", value_parser = values::report_path())]
+    #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
 
     /// Also write an HTML report to this file
-    #[arg(long, value_name = "FILE", value_parser = values::report_path())]
+    #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 
     #[command(flatten)]

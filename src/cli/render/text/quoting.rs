@@ -19,7 +19,7 @@ pub(crate) fn shell_quote(argument: &(impl AsRef<OsStr> + ?Sized)) -> String {
 
 /// Quotes a path like [`shell_quote`], and prefixes `./` if it could be mistaken for a flag.
 pub(crate) fn shell_quote_path(path: &Path) -> String {
-    let is_stdin = path == "-" && !path.is_dir();
+    let is_stdin = path.as_os_str() == "-";
     if path.as_os_str().as_bytes().starts_with(b"-") && !is_stdin {
         shell_quote(&Path::new(".").join(path))
     } else {

@@ -1,0 +1,96 @@
+//! The path `-` is a standard stream or is refused. It never names a file.
+
+use std::fs::{self, File};
+
+use tempfile::TempDir;
+
+use crate::common::command::{command, format_output};
+use crate::common::state::{create_test_cluster, read_file_tree};
+use crate::common::temp_dir;
+use crate::fixtures::command_line::{run_line, split_args, stderr_text};
+
+/// Creates a directory with the cluster `state`, its `backups`, and the recovery plan `plan.json`.
+fn working_dir() -> TempDir {
+    let dir = temp_dir();
+    create_test_cluster(dir.path());
+    for line in [
+        "backup state backups",
+        "recover plan state --allow RECOVER-001 --output plan.json",
+    ] {
+        let output = run_line(dir.path(), line);
+        assert!(output.status.success(), "{}", format_output(&output));
+    }
+    dir
+}
+
+#[test]
+fn dash_is_refused_as_an_output_and_creates_nothing() {
+    let dir = working_dir();
+    let before = read_file_tree(dir.path());
+    for line in [
+        "generate --nodes a:1 --server-ids a --initial-leader a --output-dir -",
+        "compact state --output-dir -",
+        "salvage state/a --output-dir -",
+        "restore backups - --force",
+        "log export state/a --payloads -",
+        "log import --state-dir - plan.json",
+        "recover collect state --output -",
+        "recover plan state -o -",
+        "recover apply plan.json --output-dir '-'",
+        "verify state --junit -",
+        "status --html -",
+    ] {
+        let output = run_line(dir.path(), line);
+        assert_eq!(output.status.code(), Some(2), "{line}");
+        assert!(stderr_text(&output).contains("./-"), "{line}");
+        assert!(read_file_tree(dir.path()) == before, "{line}");
+    }
+}
+
+/// Release 0.6.0 created such a directory for `backup DIR -`.
+#[test]
+fn directory_named_dash_is_read_only_with_an_explicit_relative_path() {
+    let dir = working_dir();
+    fs::rename(dir.path().join("backups"), dir.path().join("-")).unwrap();
+    for (line, refusal_status) in [
+        ("backups list PATH", 2),
+        ("verify PATH", 2),
+        ("backups verify PATH", 1),
+        ("restore PATH restored --force", 1),
+    ] {
+        let refused = run_line(dir.path(), &line.replace("PATH", "-"));
+        assert_eq!(refused.status.code(), Some(refusal_status), "{line}");
+        assert!(stderr_text(&refused).contains("./-"), "{line}");
+
+        let output = run_line(dir.path(), &line.replace("PATH", "./-"));
+        assert!(output.status.success(), "{}", format_output(&output));
+    }
+}
+
+#[test]
+fn dash_is_standard_input_for_every_input_file() {
+    let dir = working_dir();
+    let exported = run_line(dir.path(), "log export state/a").stdout;
+    fs::write(dir.path().join("log.ndjson"), exported).unwrap();
+    run_line(dir.path(), "recover collect state --output facts.json");
+    for (line, input) in [
+        ("verify state --expect -", "state/cluster.json"),
+        ("recover plan - --allow RECOVER-001", "facts.json"),
+        (
+            "recover plan state --members - --allow RECOVER-001",
+            "state/cluster.json",
+        ),
+        ("recover apply - --output-dir recovered", "plan.json"),
+        ("log import imported/a -", "log.ndjson"),
+    ] {
+        let output = command(dir.path(), &split_args(line))
+            .stdin(File::open(dir.path().join(input)).unwrap())
+            .output()
+            .unwrap();
+        assert!(
+            output.status.success(),
+            "{line}: {}",
+            format_output(&output)
+        );
+    }
+}
