@@ -26,7 +26,8 @@ pub(super) fn stream_support(command: &Command, arg: &Arg) -> StreamSupport {
         | ("gate", "rollup_config" | "conductor_settings")
         | ("plan", "inputs" | "op_nodes")
         | ("apply", "plan")
-        | ("import", "file") => StreamSupport::Supported,
+        | ("import", "file")
+        | ("backup", "backup_dir") => StreamSupport::Supported,
         ("restore", "backup_dir") | ("verify", "backup") => StreamSupport::BackupNeedsFile,
         _ => StreamSupport::Unsupported,
     }
@@ -35,7 +36,9 @@ pub(super) fn stream_support(command: &Command, arg: &Arg) -> StreamSupport {
 /// Returns what the command writes to stdout. The command line need not be valid.
 pub(crate) fn stdout_content(argv: &Argv<'_>) -> StdoutContent {
     let prints_metrics = argv.values_of("--format").contains(&"prometheus".into());
+    let has_stream_destination = argv.values_of("--backup-dir").contains(&STREAM_PATH.into());
     match argv.invoked_command().get_name() {
+        "backup" if has_stream_destination && !argv.requests_help => StdoutContent::Archive,
         "log" | "export" | "completions" => StdoutContent::Data,
         _ if prints_metrics => StdoutContent::Data,
         _ => StdoutContent::Report,

@@ -9,6 +9,7 @@ mod refusals;
 mod result_word;
 mod running_servers;
 mod selection;
+mod standard_output;
 mod verify;
 mod verify_many;
 

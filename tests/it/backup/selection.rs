@@ -21,7 +21,7 @@ pub(super) fn cluster_at(head: usize) -> Cluster {
 }
 
 /// Gives block 100 a wrong hash on every server.
-fn with_corrupt_block(cluster: Cluster) -> Cluster {
+pub(super) fn with_corrupt_block(cluster: Cluster) -> Cluster {
     let (_, (_, payload)) = &block_chain(0)[0];
     for id in ABC {
         corrupt_block(&cluster.0.path().join(id).join("raft-log.db"), payload);

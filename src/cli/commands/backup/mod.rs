@@ -1,13 +1,16 @@
 //! The `backup` subcommand, which creates a verified copy of one or more servers' state.
 
+mod stdout;
 pub(super) mod text;
 
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::backup::{self, BackupFormat, Error};
+use crate::backup::{self, BackupFormat, Error, NewBackup};
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption};
+use crate::cli::args::standard_streams::STREAM_PATH;
 use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::interruption;
@@ -15,6 +18,7 @@ use crate::cli::render::json::backup::BackupOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::limited_lines;
+use crate::report::Finding;
 use crate::state::Validity;
 
 /// The note for freshly generated state, which may mean that the wrong directory was backed up.
@@ -30,6 +34,9 @@ Examples:
   Back up a running server to a single archive file:
     op-conductor-init backup /data/raft/sequencer-1 /backups --archive
 
+  Write an archive to standard output:
+    op-conductor-init backup /data/raft/sequencer-1 - > backup.tar.zst
+
 op-conductor can keep running during a backup. Back up all servers of a cluster
 together if you can, because `restore` refuses to restore a single server if
 that could lose blocks.
@@ -38,10 +45,14 @@ The backup is named <TO>/raft-backup-<UTC time>. The name of a single
 server's backup ends with the server id. In the output, \"rebuilt\" means that a
 busy database was copied entry by entry instead of byte for byte.
 
+With - as <TO>, the archive is first completed and verified in TMPDIR, and the
+report goes to standard error. Nothing is written if the state has an error.
+In a pipe, use `set -o pipefail`, and rename the upload only after it succeeded.
+
 Exit status:
   0  the backup is complete and verified
   1  refused: the state is corrupt, or another command is modifying it
-  2  failed: invalid usage, a full disk or an I/O error; no backup was created";
+  2  failed: invalid usage, a full disk, a broken pipe or an I/O error";
 
 /// Back up the Raft state of one or more servers, and verify the backup
 ///
@@ -56,7 +67,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DIR", required = true)]
     state_dir: Vec<PathBuf>,
 
-    /// Directory in which to create the backup. It must be outside the state directory
+    /// Directory in which to create the backup, or - to write an archive to standard output. The
+    /// directory must be outside the state directory
     #[arg(long, value_name = "TO")]
     backup_dir: PathBuf,
 
@@ -74,25 +86,11 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let backup_format = if self.archive {
-            BackupFormat::Archive
+        let (created, is_state_used) = if self.backup_dir.as_os_str() == STREAM_PATH {
+            self.back_up_to_stdout()?
         } else {
-            BackupFormat::Directory
+            self.back_up_to_directory()?
         };
-        let state_dirs: Vec<&Path> = self.state_dir.iter().map(PathBuf::as_path).collect();
-        interruption::print_on_ctrl_c(format!(
-            "note: the backup was interrupted. Its files may remain in a hidden directory in {}, \
-             which the next backup removes",
-            self.backup_dir.display()
-        ));
-        let (created, is_state_used) = backup::backup_all(
-            &state_dirs,
-            &self.backup_dir,
-            backup_format,
-            self.lock_timeout.get(),
-            &ProgressBar::bytes("backup"),
-        )
-        .map_err(backup_failure)?;
 
         for path in limited_lines(&created.left_out, |path| path.display().to_string()) {
             notice(format_args!(
@@ -115,6 +113,32 @@ impl Options {
             .map_err(|failure| failure.after_success(&completed_action))?;
         Ok(Verdict::Passed)
     }
+
+    /// Creates a backup in `--backup-dir`. Returns it, and whether the state has been used.
+    fn back_up_to_directory(&self) -> Result<(NewBackup, bool), Failure> {
+        let backup_format = if self.archive {
+            BackupFormat::Archive
+        } else {
+            BackupFormat::Directory
+        };
+        interruption::print_on_ctrl_c(format!(
+            "note: the backup was interrupted. Its files may remain in a hidden directory in {}, \
+             which the next backup removes",
+            self.backup_dir.display()
+        ));
+        backup::backup_all(
+            &self.state_dirs(),
+            &self.backup_dir,
+            backup_format,
+            self.lock_timeout.get(),
+            &ProgressBar::bytes("backup"),
+        )
+        .map_err(backup_failure)
+    }
+
+    fn state_dirs(&self) -> Vec<&Path> {
+        self.state_dir.iter().map(PathBuf::as_path).collect()
+    }
 }
 
 /// Converts an error into a failure. If the copy failed verification, the message includes the
@@ -123,7 +147,11 @@ fn backup_failure(error: Error) -> Failure {
     let Error::NotSound { findings } = &error else {
         return error.into();
     };
+    refusal_with_findings(&error, findings).optional_hint(error.hint())
+}
+
+fn refusal_with_findings(error: &impl Display, findings: &[Finding]) -> Failure {
     let details = findings_text(findings);
     let message = Message::from_rendered(&format!("{error}\n\n{}", details.trim_end()));
-    Failure::refused(message).optional_hint(error.hint())
+    Failure::refused(message)
 }

@@ -1,6 +1,7 @@
 //! The text output of `backup`.
 
 use crate::backup::{NewBackup, NodeEntry};
+use crate::cli::args::standard_streams::STREAM_PATH;
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::text::{
     ResultWord, format_bytes, narrow_table, or_dash, pluralize, result_line,
@@ -21,9 +22,14 @@ pub(super) fn render(backup: &NewBackup) -> String {
         ResultWord::Ok
     };
     let server_count = pluralize(manifest.nodes.len() as u64, "server", "servers");
+    let destination = if backup.path.as_os_str() == STREAM_PATH {
+        "standard output".into()
+    } else {
+        backup.path.to_string_lossy()
+    };
     let mut text = result_line(
         result_word,
-        &format!("backed up {server_count} to {}", backup.path.display()),
+        &format!("backed up {server_count} to {destination}"),
     );
     text += &format!("\n{}\n", server_table(&manifest.nodes));
 

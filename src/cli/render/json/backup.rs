@@ -9,7 +9,7 @@ use crate::report::Finding;
 /// The output of `backup`.
 #[derive(Serialize)]
 pub(crate) struct BackupOutput<'a> {
-    /// The path of the new backup.
+    /// The path of the new backup, or `-` for stdout.
     backup: String,
     manifest: ManifestJson<'a>,
     findings: &'a [Finding],

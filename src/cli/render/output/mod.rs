@@ -21,6 +21,7 @@ pub(crate) use line_stream::LineStream;
 use quiet::{is_quiet, withholds_results};
 pub(crate) use quiet::{set_quiet, set_quiet_summary};
 use serde::Serialize;
+use stdout_content::stdout_content;
 pub(crate) use stdout_content::{StdoutContent, set_stdout_content};
 
 use super::color;
@@ -71,7 +72,7 @@ pub(crate) fn print_even_if_quiet(text: &str) -> Result<(), Failure> {
     if io::stdout().is_terminal() && color::is_allowed() {
         text = color::highlight(&text);
     }
-    write_stdout(&text)
+    write_result(&text)
 }
 
 /// Prints the GitHub workflow commands that the `github` module has rendered, unless the run is
@@ -80,7 +81,7 @@ pub(crate) fn print_workflow_commands(commands: &str) -> Result<(), Failure> {
     if withholds_results() {
         return Ok(());
     }
-    write_stdout(&escape_legacy_commands(commands))
+    write_result(&escape_legacy_commands(commands))
 }
 
 /// Prints a result as one JSON object with `format_version`, unless the run is quiet.
@@ -92,7 +93,7 @@ pub(crate) fn print_json(result: &impl Serialize) -> Result<(), Failure> {
         .context("cannot encode the output as JSON")
         .map_err(Failure::new)?;
     // JSON needs no further escaping, because it has no raw control characters.
-    write_stdout(&(json + "\n"))
+    write_result(&(json + "\n"))
 }
 
 /// Prints an error to stdout as one line of JSON, after any earlier output.
@@ -100,11 +101,17 @@ pub(crate) fn print_json_error(error: &impl Serialize) {
     let object = BTreeMap::from([("error", error)]);
     if let Ok(json) = serde_json::to_string(&Versioned::new(&object)) {
         // If this fails, the exit status still reports the failure.
-        _ = write_stdout(&(json + "\n"));
+        _ = write_result(&(json + "\n"));
     }
 }
 
-fn write_stdout(text: &str) -> Result<(), Failure> {
+/// Writes a result to stdout, or to stderr if stdout carries an archive.
+fn write_result(text: &str) -> Result<(), Failure> {
+    if stdout_content() == StdoutContent::Archive {
+        // There is no way to report that stderr is gone.
+        _ = io::stderr().lock().write_all(text.as_bytes());
+        return Ok(());
+    }
     check_stdout_write(io::stdout().lock().write_all(text.as_bytes()))?;
     Ok(())
 }

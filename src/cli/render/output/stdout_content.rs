@@ -12,6 +12,8 @@ pub(crate) enum StdoutContent {
     Report,
     /// The data that the command exists to produce, such as log entries. `--quiet` keeps it.
     Data,
+    /// An archive, which the command writes itself. The report goes to stderr instead.
+    Archive,
 }
 
 /// Sets the content for the rest of the process. Only the first call has an effect.

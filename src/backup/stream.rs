@@ -1,0 +1,105 @@
+//! A backup that is written to a stream, such as a pipe to another host.
+//!
+//! The reader of a stream cannot take back what it has received, so the archive is completed and
+//! verified in `TMPDIR` before its first byte is written.
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::create::{NewBackup, backup_all};
+use super::error::Error;
+use super::open::BackupFormat;
+use crate::durable::{IoError, open_file, temp_dir};
+use crate::report::{Finding, Progress};
+use crate::state::Validity;
+
+/// A verified archive that has no name, so that the kernel frees it however the process ends.
+pub(crate) struct StagedArchive {
+    file: File,
+    /// The description of the archive. Its path no longer exists.
+    pub(crate) backup: NewBackup,
+    /// Whether any of the servers has ever run.
+    pub(crate) has_run: bool,
+}
+
+/// The reason why an archive cannot be staged.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StagingError {
+    #[error(transparent)]
+    Backup(Error),
+    #[error("the temporary directory {} is inside the state directory {}", temp_dir.display(), state_dir.display())]
+    TempDirInsideState {
+        temp_dir: PathBuf,
+        state_dir: PathBuf,
+    },
+    /// Raft could start from the archive, but it would not pass `backups verify`.
+    #[error("no backup was written, because the state has errors")]
+    Invalid { findings: Vec<Finding> },
+}
+
+impl StagedArchive {
+    /// Backs up the servers in all `state_dirs` to an archive in `TMPDIR`, and removes what killed
+    /// processes have left there.
+    ///
+    /// # Errors
+    /// Unlike a backup to a directory, this fails for any finding of severity error. In a
+    /// directory, `backups prune` keeps the latest valid backup, but nothing protects that backup
+    /// at the other end of a stream.
+    pub(crate) fn create(
+        state_dirs: &[&Path],
+        lock_timeout: Duration,
+        progress: &dyn Progress,
+    ) -> Result<StagedArchive, StagingError> {
+        let stage = temp_dir("stream").map_err(Error::from)?;
+        let (backup, has_run) = backup_all(
+            state_dirs,
+            stage.path(),
+            BackupFormat::Archive,
+            lock_timeout,
+            progress,
+        )?;
+        if !Validity::new(&backup.findings).passes() {
+            return Err(StagingError::Invalid {
+                findings: backup.findings,
+            });
+        }
+
+        let file = open_file(&backup.path)
+            .map_err(IoError::context("opening", &backup.path))
+            .map_err(Error::from)?;
+        Ok(StagedArchive {
+            file,
+            backup,
+            has_run,
+        })
+    }
+
+    /// Writes the archive to `stream`. If that is a regular file, it is also synced to disk.
+    pub(crate) fn write_to(&mut self, stream: &mut File) -> io::Result<()> {
+        io::copy(&mut self.file, stream)?;
+        if stream.metadata()?.is_file() {
+            stream.sync_all()?;
+        }
+        Ok(())
+    }
+}
+
+impl From<Error> for StagingError {
+    /// Makes the errors about the backup directory refer to `TMPDIR`, which the user can change.
+    fn from(error: Error) -> StagingError {
+        match error {
+            Error::NoSpace { needed, free, .. } => StagingError::Backup(Error::NoTempSpace {
+                path: std::env::temp_dir(),
+                needed,
+                free,
+            }),
+            Error::Inside { state_dir, .. } => StagingError::TempDirInsideState {
+                temp_dir: std::env::temp_dir(),
+                state_dir,
+            },
+            other => StagingError::Backup(other),
+        }
+    }
+}
