@@ -27,7 +27,7 @@ mod input_file;
 pub(crate) mod members_file;
 pub(crate) mod normalize;
 pub(crate) mod op_cdtr;
-mod path_url;
+pub(crate) mod path_url;
 mod positional_directories;
 pub(crate) mod redact;
 pub(crate) mod rpc_targets;

@@ -10,12 +10,12 @@ use anyhow::anyhow;
 use clap::{Arg, Command};
 
 use super::argv::{Argv, takes_path};
-use super::path_url::url_to_local_path;
-use super::rpc_targets::is_http_url;
+use super::path_url::{file_url_to_path, is_remote, path_exists};
+use super::rpc_targets::{as_bare_address, is_http_url};
 use super::secret::takes_secret;
 use super::standard_streams::{STREAM_PATH, StreamSupport, stream_support};
 use crate::backup::NoBackup;
-use crate::cli::failure::{Failure, Message};
+use crate::cli::failure::{Failure, Message, upload_hint};
 use crate::text::{find_placeholder, is_invisible, redact_url, split_list, trim_pasted};
 
 /// The subcommands that refer to existing members, whose ids may look like placeholders.
@@ -60,6 +60,9 @@ enum InvalidValue {
     Stream,
     /// The path is `-`, but the argument is a backup.
     BackupStream,
+    /// The path is a URL or a remote path. The message does not repeat it, because it may contain a
+    /// password.
+    Remote,
     Other(String),
 }
 
@@ -155,6 +158,15 @@ impl<'a> Normalizer<'a> {
                 hints.push(STREAM_HINT.into());
                 Failure::refused(NoBackup::Stream)
             }
+            InvalidValue::Remote => {
+                hints.push("if you mean a local path with this name, prefix it with ./".into());
+                if self.command.get_name() == "backup" && arg.get_id() == "backup_dir" {
+                    hints.push(upload_hint());
+                }
+                Failure::new(anyhow!(
+                    "expected a local path, found a URL or a remote path such as HOST:PATH"
+                ))
+            }
             InvalidValue::Other(reason) => Failure::new(anyhow!(reason)),
         };
         if let Some(origin) = origin {
@@ -215,37 +227,44 @@ pub(super) fn split_flag_value<'a>(arg: &Arg, text: &'a str) -> Vec<&'a str> {
     }
 }
 
-/// Returns whether anything exists at `path`, including a broken symbolic link.
-fn path_exists(path: &str) -> bool {
-    Path::new(path).symlink_metadata().is_ok()
-}
-
 /// Normalizes an argument of `verify` or `status`, which is a path or the URL of an op-conductor.
-/// The subcommand validates the rest of an HTTP URL, so that its error can name that URL.
-fn normalize_path_or_rpc_url(text: &str) -> Result<String, String> {
+/// The subcommand validates the rest of an HTTP URL, and reports a missing scheme, so that its
+/// error can name that URL.
+fn normalize_path_or_rpc_url(text: &str) -> Result<String, InvalidValue> {
     let url = trim_pasted(text);
-    if !url.contains("://") || url.to_ascii_lowercase().starts_with("file:") {
+    let has_scheme = url.contains("://") && !url.to_ascii_lowercase().starts_with("file:");
+    if !has_scheme && as_bare_address(Path::new(url)).is_none() {
         return normalize_path(text);
     }
     refuse_placeholder(url)?;
-    if !is_http_url(url) {
+    if has_scheme && !is_http_url(url) {
         return Err(format!(
             "expected a directory, or a URL of the form http://host:port or https://host, found {}",
             redact_url(url)
-        ));
+        )
+        .into());
     }
     Ok(url.to_owned())
 }
 
 /// Normalizes a path. A path that exists is left unchanged, unless it is also a URL.
-fn normalize_path(text: &str) -> Result<String, String> {
-    let from_url = url_to_local_path(trim_pasted(text))?;
+fn normalize_path(text: &str) -> Result<String, InvalidValue> {
+    if is_remote(trim_pasted(text)) {
+        return Err(InvalidValue::Remote);
+    }
+    let from_url = file_url_to_path(trim_pasted(text))?;
     if from_url.is_none() && (text.is_empty() || path_exists(text)) {
         return Ok(text.to_owned());
     }
 
     let path = from_url.as_deref().unwrap_or(trim_pasted(text));
     refuse_placeholder(path)?;
+    refuse_unusual_characters(path)?;
+    Ok(path.to_owned())
+}
+
+/// Refuses a path with an unexpanded `~`, a quotation mark or an invisible character.
+fn refuse_unusual_characters(path: &str) -> Result<(), String> {
     if path == "~" || path.starts_with("~/") {
         return Err(format!(
             "{path:?} starts with a ~ that the shell did not expand. Use $HOME for the home \
@@ -262,7 +281,7 @@ fn normalize_path(text: &str) -> Result<String, String> {
             ));
         }
     }
-    Ok(path.to_owned())
+    Ok(())
 }
 
 /// Refuses a path with a `*`, unless a file has that name.

@@ -75,7 +75,7 @@ fn split_urls(list: &str) -> Vec<&str> {
 }
 
 /// Returns `argument` if it has the form `host:port`, and no file has that name.
-fn as_bare_address(argument: &Path) -> Option<&str> {
+pub(super) fn as_bare_address(argument: &Path) -> Option<&str> {
     let text = argument.to_str()?;
     let (host, port) = text.rsplit_once(':')?;
     let is_address = !host.contains(['/', '@', '?', '#']) && port.parse::<u16>().is_ok();

@@ -1,4 +1,5 @@
-//! A URL that is given where a path is expected is either a local `file:` URL, or refused.
+//! A URL that is given where a path is expected is either a local `file:` URL, or refused. So is
+//! a remote path in the syntax of scp or rclone.
 
 use std::fs;
 
@@ -25,7 +26,7 @@ fn every_form_of_a_local_file_url_names_its_path() {
 }
 
 #[test]
-fn any_other_url_is_refused_and_creates_nothing() {
+fn any_other_url_or_remote_path_is_refused_and_creates_nothing() {
     let dir = temp_dir();
     create_test_cluster(dir.path());
     let before = read_file_tree(dir.path());
@@ -35,6 +36,14 @@ fn any_other_url_is_refused_and_creates_nothing() {
         "s3://bucket/raft",
         "s3:/bucket",
         "https://127.0.0.1/raft",
+        "root@backup.example:/var/backups/raft",
+        "backup.example:",
+        "nas1:2026/raft",
+        "root@192.0.2.1:22/raft",
+        "[::1]:raft",
+        "offsite:bucket/raft",
+        "my_remote:raft",
+        ":s3,secret_access_key=hunter2:bucket",
     ] {
         for line in [
             "backup state",
@@ -45,6 +54,7 @@ fn any_other_url_is_refused_and_creates_nothing() {
             let args: Vec<&str> = line.split(' ').chain([url]).collect();
             let (code, _, stderr) = run_in(dir.path(), &args);
             assert_eq!(code, 2, "{args:?}: {stderr}");
+            assert!(!stderr.contains("hunter2"), "{args:?}: {stderr}");
         }
     }
     assert!(
@@ -63,4 +73,29 @@ fn directory_named_like_a_url_is_used_only_with_an_explicit_relative_path() {
     assert_eq!(code, 2, "{stderr}");
     let (code, _, stderr) = run_in(dir.path(), &["backup", "state", "./s3:/bucket"]);
     assert_eq!(code, 0, "{stderr}");
+}
+
+#[test]
+fn local_name_with_a_colon_is_a_backup_directory() {
+    let dir = temp_dir();
+    create_test_cluster(dir.path());
+    fs::create_dir(dir.path().join("op:mainnet")).unwrap();
+    for (destination, is_ambiguous) in [
+        ("backups-2026-12-29T03:00:00+00:00", false),
+        ("Tue Dec 29 3:00 UTC 2026/raft", false),
+        ("raft@03:00", false),
+        ("backups/offsite:bucket", false),
+        ("./offsite:bucket", false),
+        ("op:mainnet", true),
+        ("op:mainnet/new", true),
+    ] {
+        let (code, _, stderr) = run_in(dir.path(), &["backup", "state", destination]);
+        assert_eq!(code, 0, "{destination}: {stderr}");
+        assert!(dir.path().join(destination).is_dir(), "{destination}");
+        assert_eq!(
+            stderr.contains("warning"),
+            is_ambiguous,
+            "{destination}: {stderr}"
+        );
+    }
 }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use crate::backup::{self, BackupFormat, Error, NewBackup};
+use crate::cli::args::path_url::looks_remote;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption};
 use crate::cli::args::standard_streams::STREAM_PATH;
 use crate::cli::failure::{Failure, Message, Verdict};
@@ -121,6 +122,15 @@ impl Options {
         } else {
             BackupFormat::Directory
         };
+        // A new destination of this form has been refused, but an existing one may also be the
+        // result of that mistake.
+        if self.backup_dir.to_str().is_some_and(looks_remote) {
+            notice(format_args!(
+                "warning: {} is a local directory, so the backup stays on this host. If you intend \
+                 that, prefix the name with ./",
+                self.backup_dir.display()
+            ));
+        }
         interruption::print_on_ctrl_c(format!(
             "note: the backup was interrupted. Its files may remain in a hidden directory in {}, \
              which the next backup removes",
