@@ -1,5 +1,5 @@
-# The cluster members at the first start. To add or remove members later, use op-conductor's RPC API, and leave this
-# ConfigMap unchanged.
+# The cluster members at the first start. To add or remove members later, use op-conductor's RPC API. Update this
+# ConfigMap only when none of these members keeps both its id and its address.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -11,6 +11,7 @@ use crate::cluster::{CLUSTER_FILE, ClusterSpec, canonical_address, have_common_m
 use crate::durable::{self, JournalState, Presence, presence};
 use crate::raft::{Configuration, Suffrage};
 use crate::report::{Finding, Severity};
+use crate::state::copy_mark::is_unused_copy;
 use crate::state::{
     self, CheckLevel, Node, PathKind, ServerDirs, StateDir, StoredClusterFile, has_state,
     is_server, read_cluster_file,
@@ -317,8 +318,9 @@ impl Configurations<'_> {
         ))
     }
 
-    /// Refuses state that lists this server at another address than the flags do, unless the same
-    /// cluster has run. Its leader may have changed the address since.
+    /// Refuses state that lists this server at another address than the flags do, unless it shares
+    /// a member with them. The flags describe the first start, and a leader, a recovery or a restore
+    /// may have changed the address since.
     fn check_address(&self, node: &Node) -> Result<(), Error> {
         let id = &node.id;
         let (Some(stored), Some(specified)) =
@@ -331,18 +333,33 @@ impl Configurations<'_> {
         }
         let is_same_cluster = have_common_member(self.latest_stored, self.from_flags)
             || have_common_member(self.first_stored, self.from_flags);
-        if node.has_been_used() && is_same_cluster {
+        // Nothing has changed the addresses in state that comes straight from `generate`, so that
+        // state was generated from other flags.
+        let is_from_generate =
+            node.is_freshly_generated() && !is_unused_copy(&StateDir::new(&node.path));
+        if is_same_cluster && !is_from_generate {
             return Ok(());
         }
-        Err(Error::refusal(
+
+        let stored_members: Vec<String> = self
+            .latest_stored
+            .servers
+            .iter()
+            .map(|server| format!("{}={}", server.id, server.address))
+            .collect();
+        Err(Error::refusal_with_details(
             &format!(
-                "the state in {} lists server {id} at {}, but the flags specify {}",
+                "the state in {} lists server {id} at {}, but the flags specify {}. Its members \
+                 are:",
                 node.path.display(),
                 stored.address,
                 specified.address
             ),
-            "mount this server's own volume, or correct the flags. If the addresses have changed \
-             permanently, update the state of all servers with `recover plan --set ID=HOST:PORT`",
+            &stored_members,
+            "if these are the members of this cluster, update the flags to list them (state.env \
+             with systemd, cluster.yaml on Kubernetes). If they are another cluster, mount this \
+             server's own volume. If only the flags have the current addresses, write those to \
+             the state of all servers with `recover plan --set ID=HOST:PORT`",
         ))
     }
 }

@@ -1,6 +1,7 @@
 //! Tests of `generate --if-absent`, which the init container of a pod runs at every start. It must
 //! never change used state, and never suggest a step that loses data.
 
+mod changed_addresses;
 mod deployment;
 mod local_state;
 mod peers;
