@@ -15,6 +15,7 @@ need useradd passwd
 need pgrep procps
 need curl
 need jq
+need rclone
 
 if [ -z "${PROGRAM:-}" ]; then
     need_rust

@@ -13,6 +13,7 @@ source tests/systemd/hosts.sh
 
 STATE_DIR=/var/lib/op-conductor
 BACKUP_DIR=/var/lib/op-conductor-backups
+OFFSITE_DIR=/var/lib/offsite/example-bucket/op-conductor
 
 # follow_guide HOST HEADING: runs the commands in a section of the guide.
 follow_guide() {
@@ -136,6 +137,16 @@ timer_makes_up_for_a_missed_backup() {
     wait_until has_backup 2
 }
 
+offsite_backup_reaches_another_host() {
+    on_host 1 mkdir -p "$OFFSITE_DIR"
+    on_host 1 systemd-run --quiet --unit=offsite rclone serve webdav --addr :8080 /var/lib/offsite
+    wait_until on_host 3 curl -fsS -o /dev/null http://seq-1.example:8080
+    on_host 3 rclone config create --config rclone.conf offsite webdav url http://seq-1.example:8080
+    follow_guide 3 "Schedule backups off the host"
+    on_host 3 systemctl --quiet is-active op-conductor-offsite-backup.timer
+    on_host 1 op-conductor-init backups verify "$OFFSITE_DIR/$(on_host 1 ls "$OFFSITE_DIR")"
+}
+
 server_with_an_empty_disk_rejoins() {
     on_host 2 systemctl stop op-conductor
     on_host 2 rm -r "$STATE_DIR/sequencer-2"
@@ -156,6 +167,11 @@ corrupt_server_is_neither_started_nor_backed_up() {
     expect_status 1 on_host 3 systemctl start op-conductor-backup
     on_host 3 systemctl --quiet is-failed op-conductor-backup
     expect_equal "$backups" "$(list_backups 3)"
+
+    backups=$(on_host 1 find "$OFFSITE_DIR" -name '*.tar.zst' -ls)
+    expect_status 1 on_host 3 systemctl start op-conductor-offsite-backup
+    on_host 3 systemctl --quiet is-failed op-conductor-offsite-backup
+    expect_equal "$backups" "$(on_host 1 find "$OFFSITE_DIR" -name '*.tar.zst' -ls)"
 }
 
 # follow_step HOST STEP: carries out one step from the JSON output of `verify`.
@@ -217,6 +233,29 @@ status_names_a_unit_that_keeps_failing() {
     expect_contains no-number "$(follow_guide 3 "Read the log")"
 }
 
+units_start_after_a_recovery_that_changes_an_address() {
+    local host
+    on_host 3 sed -i '/_HEALTHCHECK_INTERVAL=/s/=.*/=1/' /etc/op-conductor/op-conductor.env
+    on_host 1 sed -i "/_ADVERTISED=/s/seq-1.example/$SUBNET.1/" /etc/op-conductor/op-conductor.env
+    for host in "${HOSTS[@]}"; do
+        on_host "$host" systemctl stop op-conductor
+        on_host "$host" op-conductor-init recover collect "$STATE_DIR" --output facts.json
+        on_host "$host" cat facts.json | on_host 1 tee "sequencer-$host.json" >/dev/null
+    done
+    on_host 1 op-conductor-init recover plan sequencer-{1,2,3}.json --set "sequencer-1=$SUBNET.1:50050" \
+        --initial-leader sequencer-1 --output plan.json
+    # state.env still has the address of the first start.
+    for host in "${HOSTS[@]}"; do
+        on_host 1 cat plan.json | on_host "$host" op-conductor-init recover apply - "$STATE_DIR" --only "sequencer-$host"
+    done
+    for host in "${HOSTS[@]}"; do
+        on_host "$host" systemctl start op-conductor
+    done
+    for host in "${HOSTS[@]}"; do
+        wait_until follows_initial_leader "$host"
+    done
+}
+
 trap 'stop_hosts; clean_up' EXIT
 # The first process of a PID namespace ignores the signals for which it has no handler.
 trap 'exit 130' INT TERM
@@ -229,11 +268,13 @@ for scenario in \
     backup_service_keeps_the_latest_14_backups \
     backup_that_hangs_fails_and_deletes_nothing \
     timer_makes_up_for_a_missed_backup \
+    offsite_backup_reaches_another_host \
     server_with_an_empty_disk_rejoins \
     corrupt_server_is_neither_started_nor_backed_up \
     printed_steps_repair_a_corrupt_server \
     verify_names_the_unit_of_a_running_server \
-    status_names_a_unit_that_keeps_failing; do
+    status_names_a_unit_that_keeps_failing \
+    units_start_after_a_recovery_that_changes_an_address; do
     test_step "$scenario"
 done
 

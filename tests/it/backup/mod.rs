@@ -10,6 +10,7 @@ mod result_word;
 mod running_servers;
 mod selection;
 mod standard_output;
+mod upload;
 mod verify;
 mod verify_many;
 

@@ -1,0 +1,98 @@
+//! The shell commands that send a backup to another host: those of the hint, the guide and the
+//! systemd unit. Stand-ins for rclone and ssh keep the remote files in a local directory.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Output;
+
+use super::{Verification, set_file_len, verify_backup};
+use crate::common::program::{launcher, search_path};
+use crate::common::state::{create_test_cluster, read_file_tree, run_in};
+use crate::common::temp_dir;
+
+const RCLONE: &str = r#"#!/bin/sh
+cd remote || exit
+case $1 in
+rcat) cat >"${2##*/}" ;;
+moveto) mv "${2##*/}" "${3##*/}" ;;
+*) exit 1 ;;
+esac
+"#;
+const SSH: &str = "#!/bin/sh\ncd remote && shift && eval \"$*\"\n";
+
+fn run_script(dir: &Path, script: &str) -> Output {
+    launcher("bash")
+        .args(["-c", script])
+        .current_dir(dir)
+        .env("PATH", search_path(&[dir]))
+        .output()
+        .unwrap()
+}
+
+/// Asserts that `script` uploads a valid backup of `./state`. Once that state is corrupt, the script
+/// must fail, and leave the uploaded archives as they are.
+fn assert_uploads_safely(script: &str) {
+    let dir = temp_dir();
+    let state = create_test_cluster(dir.path());
+    let remote = dir.path().join("remote");
+    fs::create_dir(&remote).unwrap();
+    for (name, content) in [("rclone", RCLONE), ("ssh", SSH)] {
+        let path = dir.path().join(name);
+        fs::write(&path, content).unwrap();
+        fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+    }
+
+    let output = run_script(dir.path(), script);
+    assert!(output.status.success(), "{script}\n{output:?}");
+    let uploaded = read_file_tree(&remote);
+    let names: Vec<&String> = uploaded.keys().collect();
+    assert!(
+        matches!(names[..], [name] if name.ends_with(".tar.zst")),
+        "{names:?}"
+    );
+    assert_eq!(verify_backup(&remote.join(names[0])), Verification::CLEAN);
+
+    set_file_len(&state.join("b/raft-log.db"), 9000);
+    let output = run_script(dir.path(), script);
+    assert_eq!(output.status.code(), Some(1), "{script}\n{output:?}");
+    let mut after_failure = read_file_tree(&remote);
+    after_failure.retain(|name, _| name.ends_with(".tar.zst"));
+    assert!(after_failure == uploaded, "{:?}", after_failure.keys());
+}
+
+#[test]
+fn hint_for_a_remote_destination_uploads_safely() {
+    for destination in ["offsite:bucket", "host:/backups", "s3://bucket"] {
+        let (code, _, stderr) = run_in(temp_dir().path(), &["backup", "state", destination]);
+        assert_eq!(code, 2, "{stderr}");
+        assert!(stderr.contains("./"), "{stderr}");
+        let commands: Vec<&str> = stderr
+            .lines()
+            .filter(|line| line.starts_with(' '))
+            .collect();
+        assert_uploads_safely(&commands.join("\n").replace("DIR", "state"));
+    }
+}
+
+#[test]
+fn pipe_of_the_guide_uploads_safely() {
+    let guide = fs::read_to_string("docs/guides/backup-restore.md").unwrap();
+    let mut blocks = guide
+        .split("```")
+        .filter_map(|block| block.strip_prefix("sh\n"));
+    let commands = blocks.find(|block| block.contains("ssh")).unwrap();
+    assert_uploads_safely(&commands.replace("raft-state", "state"));
+}
+
+#[test]
+fn systemd_service_uploads_safely() {
+    let unit = fs::read_to_string("deploy/systemd/op-conductor-offsite-backup.service").unwrap();
+    let command = unit
+        .lines()
+        .find_map(|line| line.strip_prefix("ExecStart=/usr/local/bin/"))
+        .unwrap()
+        .replace("/var/lib/op-conductor", "state");
+    let deploy_dir = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/systemd");
+    assert_uploads_safely(&format!("'{deploy_dir}'/{command}"));
+}
