@@ -10,7 +10,7 @@ use anyhow::anyhow;
 use clap::{Arg, Command};
 
 use super::argv::{Argv, takes_path};
-use super::path_url::{file_url_to_path, is_remote, path_exists};
+use super::path_url::{file_url_to_path, is_remote, looks_remote, path_exists};
 use super::rpc_targets::{as_bare_address, is_http_url};
 use super::secret::takes_secret;
 use super::standard_streams::{STREAM_PATH, StreamSupport, stream_support};
@@ -126,6 +126,11 @@ impl<'a> Normalizer<'a> {
 
     /// Normalizes one value of an argument that takes paths.
     fn normalize_path_arg(&self, arg: &Arg, text: &str) -> Result<String, InvalidValue> {
+        // A backup needs more than an existing parent, which an earlier mistake may have created.
+        let trimmed = trim_pasted(text);
+        if self.is_backup_destination(arg) && looks_remote(trimmed) && !path_exists(trimmed) {
+            return Err(InvalidValue::Remote);
+        }
         let path = if self.state_dir_may_be_url && is_state_dir(arg) {
             normalize_path_or_rpc_url(text)?
         } else {
@@ -139,6 +144,10 @@ impl<'a> Normalizer<'a> {
             StreamSupport::BackupNeedsFile => Err(InvalidValue::BackupStream),
             StreamSupport::Unsupported => Err(InvalidValue::Stream),
         }
+    }
+
+    fn is_backup_destination(&self, arg: &Arg) -> bool {
+        self.command.get_name() == "backup" && arg.get_id() == "backup_dir"
     }
 
     /// Returns the failure for a value of `arg`. `origin` is the environment variable or the config
@@ -160,7 +169,7 @@ impl<'a> Normalizer<'a> {
             }
             InvalidValue::Remote => {
                 hints.push("if you mean a local path with this name, prefix it with ./".into());
-                if self.command.get_name() == "backup" && arg.get_id() == "backup_dir" {
+                if self.is_backup_destination(arg) {
                     hints.push(upload_hint());
                 }
                 Failure::new(anyhow!(

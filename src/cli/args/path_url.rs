@@ -6,12 +6,14 @@
 use std::net::Ipv4Addr;
 use std::path::Path;
 
+use jiff::civil::Date;
+
 use crate::text::percent_decode;
 
 /// Returns the local path that a `file:` URL names, or `None` if `text` is no such URL.
 pub(super) fn file_url_to_path(text: &str) -> Result<Option<String>, String> {
     match text.split_once(':') {
-        Some((scheme, rest)) if is_file_scheme(scheme) && !has_local_meaning(text) => {
+        Some((scheme, rest)) if is_file_scheme(scheme) && !matches_local_file(text) => {
             decode_file_url(rest).map(Some)
         }
         _ => Ok(None),
@@ -20,14 +22,14 @@ pub(super) fn file_url_to_path(text: &str) -> Result<Option<String>, String> {
 
 /// Returns whether `text` [looks remote](looks_remote), and nothing on this host has that name.
 pub(super) fn is_remote(text: &str) -> bool {
-    looks_remote(text) && !has_local_meaning(text)
+    looks_remote(text) && !matches_local_file(text)
 }
 
 /// Returns whether `text` has a colon before its first slash, which is how scp and rclone recognize
 /// a remote path. A `file:` URL and a name with a time of day do not count.
 pub(crate) fn looks_remote(text: &str) -> bool {
     text.split_once(':').is_some_and(|(prefix, rest)| {
-        !prefix.contains('/') && !is_file_scheme(prefix) && !is_time_of_day(prefix, rest)
+        !prefix.contains('/') && !is_file_scheme(prefix) && !is_in_timestamp(prefix, rest)
     })
 }
 
@@ -35,19 +37,37 @@ fn is_file_scheme(text: &str) -> bool {
     text.eq_ignore_ascii_case("file")
 }
 
-/// Returns whether the colon between `before` and `after` separates hours and minutes, as in the
-/// output of `date`. A remote path such as `nas01:30/raft` cannot be told apart from such a name.
-fn is_time_of_day(before: &str, after: &str) -> bool {
-    let is_digit = char::is_ascii_digit;
-    let ends_with_hour = before.chars().next_back().as_ref().is_some_and(is_digit);
-    let minute_len = after.chars().take_while(is_digit).count();
+/// Returns whether the colon between `before` and `after` is part of a time, as in `03:00` or
+/// `2026-12-29:0300`. A remote path such as `nas01:30/raft` cannot be told apart from such a name.
+fn is_in_timestamp(before: &str, after: &str) -> bool {
     let host = before.rsplit('@').next().unwrap_or(before);
-    ends_with_hour && minute_len == 2 && host.parse::<Ipv4Addr>().is_err()
+    if host.starts_with('[') || host.parse::<Ipv4Addr>().is_ok() {
+        return false;
+    }
+    let digit_count = after.bytes().take_while(u8::is_ascii_digit).count();
+    let starts_with_minute = digit_count == 2 && after < "60";
+    (ends_with_hour(before) && starts_with_minute) || (ends_with_date(before) && digit_count > 0)
+}
+
+/// Returns whether `text` ends in an hour. A digit that follows a letter is none, as in `s3`.
+fn ends_with_hour(text: &str) -> bool {
+    match text.as_bytes() {
+        [.., b'0' | b'1', b'0'..=b'9'] | [.., b'2', b'0'..=b'3'] | [b'0'..=b'9'] => true,
+        [.., previous, b'0'..=b'9'] => !previous.is_ascii_alphanumeric(),
+        _ => false,
+    }
+}
+
+fn ends_with_date(text: &str) -> bool {
+    ["YYYY-MM-DD", "YYYYMMDD"].iter().any(|form| {
+        text.get(text.len().saturating_sub(form.len())..)
+            .is_some_and(|end| end.parse::<Date>().is_ok())
+    })
 }
 
 /// Returns whether a file with a colon in its name explains `text`: `a:b` for `a:b/c`, or the whole
 /// path for `a:/b`. No file explains `a://b`.
-fn has_local_meaning(text: &str) -> bool {
+fn matches_local_file(text: &str) -> bool {
     let Some((name, rest)) = text.split_once('/') else {
         return path_exists(text);
     };

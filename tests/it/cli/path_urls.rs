@@ -40,7 +40,9 @@ fn any_other_url_or_remote_path_is_refused_and_creates_nothing() {
         "backup.example:",
         "nas1:2026/raft",
         "root@192.0.2.1:22/raft",
-        "[::1]:raft",
+        "root@[2001:41::1]:/raft",
+        "s3:01-backups",
+        "nas01:99/raft",
         "offsite:bucket/raft",
         "my_remote:raft",
         ":s3,secret_access_key=hunter2:bucket",
@@ -84,12 +86,13 @@ fn local_name_with_a_colon_is_a_backup_directory() {
         ("backups-2026-12-29T03:00:00+00:00", false),
         ("Tue Dec 29 3:00 UTC 2026/raft", false),
         ("raft@03:00", false),
+        ("backups-2026-12-29:0300", false),
+        ("20261229:03:00:00", false),
         ("backups/offsite:bucket", false),
         ("./offsite:bucket", false),
         ("op:mainnet", true),
-        ("op:mainnet/new", true),
     ] {
-        let (code, _, stderr) = run_in(dir.path(), &["backup", "state", destination]);
+        let (code, _, stderr) = run_in(dir.path(), &["backup", "-q", "state", destination]);
         assert_eq!(code, 0, "{destination}: {stderr}");
         assert!(dir.path().join(destination).is_dir(), "{destination}");
         assert_eq!(
@@ -97,5 +100,19 @@ fn local_name_with_a_colon_is_a_backup_directory() {
             is_ambiguous,
             "{destination}: {stderr}"
         );
+    }
+}
+
+#[test]
+fn directory_named_like_a_remote_can_hold_new_files_but_no_new_backup_directory() {
+    let dir = temp_dir();
+    create_test_cluster(dir.path());
+    fs::create_dir(dir.path().join("offsite:bucket")).unwrap();
+    for (args, expected_status) in [
+        (&["backup", "state", "offsite:bucket/today"][..], 2),
+        (&["verify", "state", "--junit", "offsite:bucket/report"], 0),
+    ] {
+        let (code, _, stderr) = run_in(dir.path(), args);
+        assert_eq!(code, expected_status, "{args:?}: {stderr}");
     }
 }

@@ -16,11 +16,12 @@ use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::findings::findings_text;
 use crate::cli::render::interruption;
 use crate::cli::render::json::backup::BackupOutput;
-use crate::cli::render::output::notice;
+use crate::cli::render::output::{notice, print_error};
 use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::limited_lines;
 use crate::report::Finding;
 use crate::state::Validity;
+use crate::text::one_line;
 
 /// The note for freshly generated state, which may mean that the wrong directory was backed up.
 pub(super) const UNUSED_STATE_NOTE: &str = "note: op-conductor has not used this state yet. If \
@@ -122,13 +123,15 @@ impl Options {
         } else {
             BackupFormat::Directory
         };
-        // A new destination of this form has been refused, but an existing one may also be the
-        // result of that mistake.
-        if self.backup_dir.to_str().is_some_and(looks_remote) {
-            notice(format_args!(
+        // A new destination of this form has been refused, but an existing one may be the result of
+        // the same mistake. A quiet run warns too, because it is typically a scheduled job.
+        if let Some(path) = self.backup_dir.to_str()
+            && looks_remote(path)
+        {
+            print_error(format_args!(
                 "warning: {} is a local directory, so the backup stays on this host. If you intend \
                  that, prefix the name with ./",
-                self.backup_dir.display()
+                one_line(path)
             ));
         }
         interruption::print_on_ctrl_c(format!(
