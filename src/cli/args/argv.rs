@@ -105,6 +105,13 @@ impl<'a> Argv<'a> {
         self.commands.get(1).map(|command| command.get_name())
     }
 
+    /// Returns the names of all invoked subcommands, such as `log search`.
+    pub(super) fn full_subcommand_name(&self) -> String {
+        let subcommands = self.commands.iter().skip(1);
+        let names: Vec<&str> = subcommands.map(|command| command.get_name()).collect();
+        names.join(" ")
+    }
+
     /// Returns the arguments of the invoked command, followed by the global flags of its parents.
     pub(super) fn declared_args(&self) -> impl Iterator<Item = &'a Arg> {
         let parents = self.commands.iter().rev().skip(1);

@@ -7,7 +7,7 @@
 use std::path::Path;
 
 use anyhow::anyhow;
-use clap::{Arg, Command};
+use clap::Arg;
 
 use super::argv::{Argv, takes_path};
 use super::path_url::{file_url_to_path, is_remote, looks_remote, path_exists};
@@ -73,18 +73,19 @@ impl From<String> for InvalidValue {
 }
 
 /// The normalization rules that depend on the subcommand.
-struct Normalizer<'a> {
-    command: &'a Command,
+struct Normalizer {
+    /// The full name of the subcommand, such as `recover plan`.
+    subcommand: String,
     /// Whether values other than paths may look like placeholders.
     allows_placeholders: bool,
     /// Whether `--state-dir` may be the URL of an op-conductor.
     state_dir_may_be_url: bool,
 }
 
-impl<'a> Normalizer<'a> {
-    fn new(argv: &Argv<'a>) -> Normalizer<'a> {
+impl Normalizer {
+    fn new(argv: &Argv<'_>) -> Normalizer {
         Normalizer {
-            command: argv.invoked_command(),
+            subcommand: argv.full_subcommand_name(),
             allows_placeholders: SUBCOMMANDS_WITH_EXISTING_IDS
                 .contains(&argv.invoked_command().get_name()),
             state_dir_may_be_url: matches!(argv.subcommand_name(), Some("verify" | "status")),
@@ -136,18 +137,19 @@ impl<'a> Normalizer<'a> {
         } else {
             normalize_path(text)?
         };
-        if path != STREAM_PATH {
+        // This comparison of paths also finds `-/`.
+        if Path::new(&path) != Path::new(STREAM_PATH) {
             return Ok(path);
         }
-        match stream_support(self.command, arg) {
-            StreamSupport::Supported => Ok(path),
+        match stream_support(&self.subcommand, arg) {
+            StreamSupport::Supported if path == STREAM_PATH => Ok(path),
             StreamSupport::BackupNeedsFile => Err(InvalidValue::BackupStream),
-            StreamSupport::Unsupported => Err(InvalidValue::Stream),
+            StreamSupport::Supported | StreamSupport::Unsupported => Err(InvalidValue::Stream),
         }
     }
 
     fn is_backup_destination(&self, arg: &Arg) -> bool {
-        self.command.get_name() == "backup" && arg.get_id() == "backup_dir"
+        self.subcommand == "backup" && arg.get_id() == "backup_dir"
     }
 
     /// Returns the failure for a value of `arg`. `origin` is the environment variable or the config

@@ -1,6 +1,6 @@
 //! Decides from the command line how a command uses the standard streams.
 
-use clap::{Arg, Command};
+use clap::Arg;
 
 use super::argv::Argv;
 use crate::cli::render::output::StdoutContent;
@@ -18,17 +18,17 @@ pub(super) enum StreamSupport {
     Unsupported,
 }
 
-/// Returns whether the path `arg` of `command` can be a standard stream. An argument that is not
+/// Returns whether the path `arg` of `subcommand` can be a standard stream. An argument that is not
 /// listed here cannot, so that a new flag never creates a file named `-`.
-pub(super) fn stream_support(command: &Command, arg: &Arg) -> StreamSupport {
-    match (command.get_name(), arg.get_id().as_str()) {
+pub(super) fn stream_support(subcommand: &str, arg: &Arg) -> StreamSupport {
+    match (subcommand, arg.get_id().as_str()) {
         (_, "members" | "expect" | "unsafe_head")
         | ("gate", "rollup_config" | "conductor_settings")
-        | ("plan", "inputs" | "op_nodes")
-        | ("apply", "plan")
-        | ("import", "file")
+        | ("recover plan", "inputs" | "op_nodes")
+        | ("recover apply", "plan")
+        | ("log import", "file")
         | ("backup", "backup_dir") => StreamSupport::Supported,
-        ("restore", "backup_dir") | ("verify", "backup") => StreamSupport::BackupNeedsFile,
+        ("restore", "backup_dir") | ("backups verify", "backup") => StreamSupport::BackupNeedsFile,
         _ => StreamSupport::Unsupported,
     }
 }
@@ -37,9 +37,10 @@ pub(super) fn stream_support(command: &Command, arg: &Arg) -> StreamSupport {
 pub(crate) fn stdout_content(argv: &Argv<'_>) -> StdoutContent {
     let prints_metrics = argv.values_of("--format").contains(&"prometheus".into());
     let has_stream_destination = argv.values_of("--backup-dir").contains(&STREAM_PATH.into());
-    match argv.invoked_command().get_name() {
+    match argv.full_subcommand_name().as_str() {
         "backup" if has_stream_destination && !argv.requests_help => StdoutContent::Archive,
-        "log" | "export" | "completions" => StdoutContent::Data,
+        // `log search` is not listed, because a quiet search only tests for a match, like `grep -q`.
+        "log" | "log export" | "completions" => StdoutContent::Data,
         _ if prints_metrics => StdoutContent::Data,
         _ => StdoutContent::Report,
     }

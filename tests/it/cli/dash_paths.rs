@@ -30,6 +30,7 @@ fn dash_is_refused_as_an_output_and_creates_nothing() {
     for line in [
         "generate --nodes a:1 --server-ids a --initial-leader a --output-dir -",
         "compact state --output-dir -",
+        "backup state --backup-dir=-/",
         "salvage state/a --output-dir -",
         "restore backups - --force",
         "log export state/a --payloads -",
