@@ -24,14 +24,14 @@ pub(crate) const RUN_VERIFY_HINT: &str =
 /// The commands that send a backup to another host. The upload gets its final name only if both
 /// sides of the pipe succeed, so that an empty or partial archive never replaces a good one.
 const UPLOAD_COMMANDS: &str = "  set -o pipefail
-  op-conductor-init backup DIR - | rclone rcat REMOTE:PATH/NAME.partial &&
-    rclone moveto REMOTE:PATH/NAME.partial REMOTE:PATH/NAME.tar.zst";
+  op-conductor-init backup DIR - | rclone rcat REMOTE:PATH/partial &&
+    rclone moveto REMOTE:PATH/partial REMOTE:PATH/$(date +%Y%m%d-%H%M%S).tar.zst";
 
 /// Returns the hint for a backup that is meant to leave this host.
 pub(crate) fn upload_hint() -> Message {
     Message::from_rendered(&format!(
         "to send the backup to another host, pipe it to a tool such as rclone or ssh. Replace \
-         DIR, REMOTE:PATH and NAME in:\n{UPLOAD_COMMANDS}"
+         DIR and REMOTE:PATH in:\n{UPLOAD_COMMANDS}"
     ))
 }
 
