@@ -356,10 +356,11 @@ impl Configurations<'_> {
                 specified.address
             ),
             &stored_members,
-            "if these are the members of this cluster, update the flags to list them (state.env \
-             with systemd, cluster.yaml on Kubernetes). If they are another cluster, mount this \
-             server's own volume. If only the flags have the current addresses, write those to \
-             the state of all servers with `recover plan --set ID=HOST:PORT`",
+            "if these are the members of this cluster, update the flags to list them, with one of \
+             them as the initial leader (state.env with systemd, cluster.yaml on Kubernetes). If \
+             they are another cluster, mount this server's own volume. If only the flags have the \
+             current addresses, write those to the state of all servers with `recover plan --set \
+             ID=HOST:PORT`",
         ))
     }
 }
