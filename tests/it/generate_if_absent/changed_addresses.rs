@@ -14,7 +14,7 @@ const NEW_ADDRESSES: [&str; 2] = ["--nodes", "a.new:50050,b.new:50050,c.new:5005
 /// parent directory.
 fn volume_after(commands: &[&str]) -> Volume {
     let volume = Volume::new();
-    volume.generate(&["--unsafe-head", V3_PAYLOAD_PATH]);
+    volume.generate(&["--unsafe-head", V3_PAYLOAD_PATH, "--network", "mainnet"]);
     for command in commands {
         run_ok(volume.dir.path(), &split_args(command));
     }
@@ -74,6 +74,15 @@ fn recovered_state_of_another_server_is_refused() {
     let (code, output) = volume.start("a", &[]);
     assert_eq!(code, 1, "{output}");
     assert!(output.contains("for server b"), "{output}");
+}
+
+#[test]
+fn recovered_state_of_another_network_is_refused() {
+    let volume = recovered_volume("--set a=a.new:50050");
+    for (network, expected_status) in [("mainnet", 0), ("sepolia", 1)] {
+        let (code, output) = volume.start("a", &["--network", network]);
+        assert_eq!(code, expected_status, "{network}: {output}");
+    }
 }
 
 #[test]
