@@ -2,15 +2,15 @@
 
 /// The signatures of other file types, each given as its offset, its magic bytes and a description.
 const MAGICS: [(usize, &[u8], &str); 9] = [
-    (0, b"SQLite format 3\0", "an SQLite database"),
-    (0, &[0x1f, 0x8b], "a gzip file"),
-    (0, &[0x28, 0xb5, 0x2f, 0xfd], "a zstd file"),
-    (0, b"PK\x03\x04", "a zip archive"),
-    (257, b"ustar", "a tar archive"),
-    (0, b"\x7fELF", "an ELF binary"),
-    (16, &[0xef, 0xcd, 0xab, 0x00], "an LMDB or jammdb file"),
-    (32, &[0xef, 0xcd, 0xab, 0x00], "a jammdb file"),
-    (0, b"{", "JSON text"),
+    (0, b"SQLite format 3\0", "an SQLite header"),
+    (0, &[0x1f, 0x8b], "a gzip header"),
+    (0, &[0x28, 0xb5, 0x2f, 0xfd], "a zstd header"),
+    (0, b"PK\x03\x04", "a zip header"),
+    (257, b"ustar", "a tar header"),
+    (0, b"\x7fELF", "an ELF header"),
+    (16, &[0xef, 0xcd, 0xab, 0x00], "an LMDB or jammdb header"),
+    (32, &[0xef, 0xcd, 0xab, 0x00], "a jammdb header"),
+    (0, b"{", "an opening brace, like JSON"),
 ];
 
 /// Returns whether `prefix` is the start of an archive or a compressed file. The first 262 bytes
@@ -24,10 +24,12 @@ pub(crate) fn is_archive(prefix: &[u8]) -> bool {
         .any(|name| description.contains(name))
 }
 
-/// Describes the type of the file that starts with `prefix`. The first 262 bytes are sufficient.
+/// Describes what a file starts with, given its `prefix`. The first 262 bytes are sufficient.
+///
+/// The description says nothing about the rest of the file, which may still hold all entries.
 pub(super) fn guess_file_type(prefix: &[u8]) -> Option<&'static str> {
     if !prefix.is_empty() && prefix.iter().all(|byte| *byte == 0) {
-        return Some("nothing but zeros");
+        return Some("zeros");
     }
     for (offset, magic, description) in MAGICS {
         if prefix

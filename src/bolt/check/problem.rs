@@ -229,9 +229,9 @@ fn join_pages(pages: &[PageId]) -> String {
     ids.join(" > ")
 }
 
-/// Returns the clause that names the detected file type, or an empty string if none was detected.
+/// Returns the clause that says what the file starts with, or an empty string if that is unknown.
 fn file_type_suffix(format: &Option<&'static str>) -> String {
     format.map_or_else(String::new, |format| {
-        format!(", and the file appears to be {format}")
+        format!(", and the file starts with {format}")
     })
 }

@@ -8,6 +8,8 @@ use crate::report::{Finding, FindingId};
 
 /// Every page size is a multiple of this.
 const MIN_PAGE_SIZE: u64 = 1024;
+/// The length of a page header, which is never all zeros.
+const PAGE_HEADER_LEN: usize = 16;
 /// This many bytes from the start of a file are inspected.
 const SAMPLE_LEN: u64 = 1 << 20;
 
@@ -168,9 +170,11 @@ fn detect_text_change(sample: &[u8]) -> Option<TextChange> {
     if line_feeds > 0 && line_feeds == crlf_pairs {
         return Some(TextChange::CarriageReturns);
     }
-    // An unchanged database is never valid UTF-8, because its magic number is not.
-    let is_all_zeros = decode_sample(sample)?.bytes().all(|byte| byte == 0);
-    if is_all_zeros {
+    // An unchanged database is never valid UTF-8, because its magic number is not. A database whose
+    // first pages were zeroed has lost that number, and the rest of it can be valid by chance.
+    let text = decode_sample(sample)?;
+    let starts_with_zeros = text.bytes().take(PAGE_HEADER_LEN).all(|byte| byte == 0);
+    if starts_with_zeros {
         None
     } else {
         Some(TextChange::Reencoded)
@@ -214,6 +218,11 @@ mod tests {
             detect_text_change(&[0; 9]),
             None,
             "a page of zeros was not copied as text"
+        );
+        assert_eq!(
+            detect_text_change(&[&[0; 8192], &b"CurrentTerm"[..]].concat()),
+            None,
+            "a database whose first pages are zeroed was not copied as text"
         );
         assert_eq!(detect_text_change(b""), None);
     }

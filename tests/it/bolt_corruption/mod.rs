@@ -184,8 +184,8 @@ fn problems_carry_the_offending_values() {
 fn format_of_a_non_bolt_file_is_guessed() {
     assert_eq!(
         guessed_format(b"SQLite format 3\0 and so on"),
-        Some("an SQLite database")
+        Some("an SQLite header")
     );
-    assert_eq!(guessed_format(&[0; 8192]), Some("nothing but zeros"));
+    assert_eq!(guessed_format(&[0; 8192]), Some("zeros"));
     assert_eq!(guessed_format(b"hello"), None);
 }

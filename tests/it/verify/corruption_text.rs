@@ -160,3 +160,16 @@ fn recovery_is_one_conditional_line_while_the_other_servers_may_run() {
     }
     assert!(fallback_count > 1);
 }
+
+/// An operator might discard a log that is described as all zeros, although it has every entry.
+#[test]
+fn zeroed_first_pages_are_described_as_the_start_of_the_file() {
+    let dir = temp_dir();
+    let log = create_test_cluster(dir.path()).join("a").join(LOG_FILE);
+    let mut bytes = fs::read(&log).unwrap();
+    bytes[..2 * PAGE_SIZE].fill(0);
+    fs::write(&log, bytes).unwrap();
+
+    let text = output(dir.path(), &["verify", "state/a"]);
+    assert!(text.contains("the file starts with zeros"), "{text}");
+}
