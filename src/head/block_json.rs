@@ -179,8 +179,8 @@ fn decode_block(block: &JsonObject<'_>) -> Result<JsonBlock, Error> {
     JsonBlock::new(header, body, beacon_root)
 }
 
-/// Decodes the `executionPayload` of `engine_getPayload`. It has a withdrawals root only since
-/// Isthmus. (op-geth beacon/engine/types.go BlockToExecutableData)
+/// Decodes the `executionPayload` of `engine_getPayload`. Before Isthmus, its withdrawals root is
+/// absent or empty. (op-geth beacon/engine/types.go BlockToExecutableData)
 fn decode_execution_payload(
     payload: &JsonObject<'_>,
     beacon_root: Option<&RawValue>,

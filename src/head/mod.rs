@@ -111,16 +111,17 @@ pub fn load(source: &Source, check_hash: bool) -> Result<UnsafeHead, Error> {
         Source::Stdin => decode_file(&read_input(Path::new("-"), MAX_FILE_LEN)?)?,
         Source::Rpc(endpoint, block) => fetch_block(endpoint, *block)?,
     };
+
+    // op-conductor does not store an empty withdrawals root, which some clients also return for a
+    // block from before Isthmus. The hash and the head therefore come from the stored bytes.
+    let bytes = envelope.encode();
+    let stored = Envelope::decode(&bytes)?;
     let hash = if check_hash {
-        Some(envelope.check_hash()?)
+        Some(stored.check_hash()?)
     } else {
         None
     };
-
-    let bytes = envelope.encode();
-    // A V4 envelope with an empty withdrawals root is encoded as V3, so the head is read from the
-    // encoded bytes.
-    let head = Head::peek(&bytes).map_err(EnvelopeError::from)?;
+    let head = stored.head();
     Ok(UnsafeHead { bytes, head, hash })
 }
 

@@ -138,7 +138,7 @@ pub enum JsonError {
     /// The block lists transaction hashes instead of transactions.
     #[error(
         "the block contains only transaction hashes. To get full transactions, call \
-         eth_getBlockByNumber with true as the second parameter"
+         eth_getBlockByNumber with true as the second parameter, or pass --full to `cast block`"
     )]
     HashesOnly,
     /// The named part of the document cannot be decoded.
@@ -159,6 +159,9 @@ pub enum JsonError {
     /// The result of a request for a raw transaction is empty.
     #[error("the node does not have this transaction")]
     NoTransaction,
+    /// The input is the output of a `cast --json` command that failed.
+    #[error("cast reported an error instead of a block: {message}")]
+    CastFailed { message: String },
 }
 
 /// The reason why one call of a batch has no result.

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Output;
 use std::sync::Mutex;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::common::http_server::{Response, serve, serve_tls};
@@ -332,6 +332,80 @@ fn block_that_op_conductor_cannot_store_completely_is_accepted_with_a_warning() 
         let stderr = stderr_text(&output);
         assert!(output.status.success(), "{extension}: {stderr}");
         assert!(stderr.starts_with("warning: "), "{extension}: {stderr}");
+    }
+}
+
+/// Runs `generate --dry-run` with `document` as the file of the unsafe head.
+fn dry_run_with_json(document: &Value) -> Output {
+    let dir = temp_dir();
+    let path = dir.path().join("head.json");
+    fs::write(&path, document.to_string()).unwrap();
+    dry_run(
+        &["--unsafe-head", path.to_str().unwrap(), "--format", "json"],
+        &[],
+    )
+}
+
+fn read_json_vector(name: &str) -> Value {
+    serde_json::from_str(&read_vector(name)).unwrap()
+}
+
+#[test]
+fn block_in_the_output_of_cast_is_read() {
+    let output = dry_run_with_json(&json!({
+        "schema_version": 1,
+        "success": true,
+        "data": read_json_vector("v3.block.json"),
+        "errors": [],
+        "warnings": [],
+    }));
+    assert!(stdout_text(&output).contains(BLOCK_100_HASH), "{output:?}");
+}
+
+#[test]
+fn failure_of_cast_is_refused_with_its_reason() {
+    for data in [Value::Null, read_json_vector("v3.block.json")] {
+        let output = dry_run_with_json(&json!({
+            "schema_version": 1,
+            "success": false,
+            "data": data,
+            "errors": [{"level": "error", "code": "cast.error", "message": "block 7 not found"}],
+            "warnings": [],
+        }));
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        assert!(
+            stderr_text(&output).contains("block 7 not found"),
+            "{output:?}"
+        );
+    }
+}
+
+/// Returns the result of `engine_getPayload` in a vector, with the empty withdrawals root.
+fn payload_with_empty_withdrawals_root(block: &str) -> Value {
+    let mut result = read_json_vector(&format!("{block}.engine.json"));
+    result["executionPayload"]["withdrawalsRoot"] =
+        read_json_vector("v3.block.json")["withdrawalsRoot"].take();
+    result
+}
+
+#[test]
+fn empty_withdrawals_root_in_a_payload_is_the_same_as_none() {
+    for block in ["v3", "v3-isthmus"] {
+        let with_root = dry_run_with_json(&payload_with_empty_withdrawals_root(block));
+        let without_root = dry_run_with_json(&read_json_vector(&format!("{block}.engine.json")));
+        assert!(with_root.status.success(), "{block}: {with_root:?}");
+        assert_eq!(with_root, without_root, "{block}");
+    }
+}
+
+#[test]
+fn modified_payload_with_an_empty_withdrawals_root_is_refused() {
+    let mut other_gas = payload_with_empty_withdrawals_root("v3");
+    other_gas["executionPayload"]["gasUsed"] = json!("0x1");
+    let other_root = payload_with_empty_withdrawals_root("v4");
+    for payload in [other_gas, other_root] {
+        let output = dry_run_with_json(&payload);
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
     }
 }
 
