@@ -86,7 +86,7 @@ impl Processes {
     }
 
     /// Describes the process `pid`, or returns `None` if it is not an op-conductor.
-    fn inspect_conductor(&self, pid: u32) -> Option<ConductorProcess> {
+    pub(super) fn inspect_conductor(&self, pid: u32) -> Option<ConductorProcess> {
         let process = self.process(pid);
         if !process.command_name().starts_with("op-conductor") {
             return None;

@@ -4,6 +4,7 @@
 mod accounts;
 mod conductor_flags;
 mod conductor_process;
+mod database_lock;
 mod directory_id;
 mod discovery;
 #[cfg(test)]
@@ -22,6 +23,7 @@ mod wildcard;
 
 pub(crate) use accounts::{UserAccount, find_group_id};
 pub(crate) use conductor_process::{ConductorProcess, StartupStage};
+pub(crate) use database_lock::DatabaseLock;
 pub(crate) use discovery::{Discovery, VisibilityGap};
 pub(crate) use file_probe::{FileError, free_space_with_timeout, run_hidden_subcommand};
 pub(crate) use open_stores::StoreUser;

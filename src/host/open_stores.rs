@@ -52,30 +52,32 @@ impl Processes {
         &self,
         server_dirs: impl IntoIterator<Item = &'a Path>,
     ) -> Option<StoreUser> {
-        self.find_store_user(server_dirs, |store| store.is_writable)
+        self.store_users(server_dirs)
+            .find(|user| user.store.is_writable)
     }
 
-    /// Returns a process that holds the lock of a database in one of `server_dirs`. op-conductor
+    /// Returns the processes that hold the lock of a database in one of `server_dirs`. op-conductor
     /// waits for that lock when it starts.
-    pub(crate) fn find_lock_holder<'a>(
+    pub(crate) fn lock_holders<'a>(
         &self,
         server_dirs: impl IntoIterator<Item = &'a Path>,
-    ) -> Option<StoreUser> {
-        self.find_store_user(server_dirs, |store| store.is_locked)
+    ) -> impl Iterator<Item = StoreUser> {
+        self.store_users(server_dirs)
+            .filter(|user| user.store.is_locked)
     }
 
-    /// Returns the first process with an open database in `server_dirs` that satisfies `predicate`.
-    fn find_store_user<'a>(
+    /// Returns each open database in `server_dirs` with its process, in the order of the pids.
+    fn store_users<'a>(
         &self,
         server_dirs: impl IntoIterator<Item = &'a Path>,
-        predicate: fn(&OpenStore) -> bool,
-    ) -> Option<StoreUser> {
+    ) -> impl Iterator<Item = StoreUser> {
         let server_dirs: Vec<DirectoryId> = server_dirs
             .into_iter()
             .filter_map(DirectoryId::from_path)
             .collect();
         let own_executable = self.own_process().read_link("exe");
 
+        let mut users = Vec::new();
         for pid in self.pids() {
             let process = self.process(pid);
             // Another invocation of this program may have a database open while it waits for the
@@ -84,8 +86,8 @@ impl Processes {
                 continue;
             }
             for store in self.open_stores(pid).unwrap_or_default() {
-                if predicate(&store) && store.is_in_any(&server_dirs) {
-                    return Some(StoreUser {
+                if store.is_in_any(&server_dirs) {
+                    users.push(StoreUser {
                         pid,
                         name: process.command_name(),
                         store,
@@ -93,7 +95,7 @@ impl Processes {
                 }
             }
         }
-        None
+        users.into_iter()
     }
 
     /// Returns the databases that a process has open, or `None` if its open files are hidden.

@@ -1,10 +1,16 @@
 //! Reads the process table in /proc: names, arguments, namespaces, sockets and file locks.
 
 use std::collections::BTreeSet;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
+use rustix::fs::{Mode, OFlags};
+use rustix::io::Errno;
+
+/// The target of `/proc/PID/ns/pid` outside any container. (Linux proc_ns.h PROC_PID_INIT_INO)
+const INITIAL_PID_NAMESPACE: &str = "pid:[4026531836]";
 /// The state of a listening socket in /proc/net/tcp.
 const TCP_LISTEN: &str = "0A";
 /// The environment variable that tests/common/program.rs sets. It is not meant for users.
@@ -146,16 +152,41 @@ impl Processes {
     ///
     /// This needs Linux 5.14 or later, where `fdinfo` includes the inode.
     pub(super) fn flock_owner(&self, pid: u32, fd: u32) -> Option<u32> {
-        let file_id = self.process(pid).lock_table_id(fd)?;
+        self.flock_owners(&self.process(pid), fd)?.first().copied()
+    }
+
+    /// Returns the processes that hold a `flock` on the file at `path`, or `None` if the lock table
+    /// cannot tell. The table omits the processes outside this PID namespace.
+    pub(super) fn flock_owners_of(&self, path: &Path) -> Option<Vec<u32>> {
+        // Without NONBLOCK, opening a named pipe would block.
+        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let file = match rustix::fs::open(path, flags, Mode::empty()) {
+            Err(Errno::NOENT) => return Some(Vec::new()),
+            result => result.ok()?,
+        };
+        self.flock_owners(&self.own_process(), file.as_raw_fd().try_into().ok()?)
+    }
+
+    /// Returns the processes that /proc/locks lists for the file that `process` has open as `fd`.
+    fn flock_owners(&self, process: &ProcessDir, fd: u32) -> Option<Vec<u32>> {
+        let file_id = process.lock_table_id(fd)?;
         let locks = fs::read_to_string(self.proc_root.join("locks")).ok()?;
-        locks.lines().find_map(|line| {
+        let owners = locks.lines().filter_map(|line| {
             let fields: Vec<&str> = line.split_whitespace().collect();
             // The line of a process that only waits for the lock has `->` as its second field.
             match fields[..] {
                 [_, "FLOCK", _, _, owner, file, ..] if file == file_id => owner.parse().ok(),
                 _ => None,
             }
-        })
+        });
+        Some(owners.collect())
+    }
+
+    /// Returns whether this process is in the PID namespace that contains all processes.
+    pub(super) fn is_in_initial_pid_namespace(&self) -> bool {
+        self.own_process()
+            .read_link("ns/pid")
+            .is_some_and(|namespace| namespace == Path::new(INITIAL_PID_NAMESPACE))
     }
 }
 

@@ -11,7 +11,7 @@ use super::execution_clients;
 use super::forecast::{ClientHead, StartupForecast};
 use super::history::ServerLogs;
 use super::node_queries::{current_configuration, members_of, without_foreign};
-use super::preflight::{HostCheck, HostEnvironment, HostProblem};
+use super::preflight::{DatabaseLocks, HostCheck, HostEnvironment, HostProblem};
 use super::term_history::TermHistory;
 use crate::payload::Release;
 use crate::raft::{Configuration, ConfigurationAt};
@@ -107,7 +107,11 @@ impl Report {
 
     /// Adds findings about the problems that the servers would have when they start on `host`.
     pub fn preflight(&mut self, host: &HostEnvironment) {
-        self.add_host_check(HostCheck::preflight(host, &self.nodes, None));
+        self.add_host_check(HostCheck::preflight(
+            host,
+            &self.nodes,
+            &DatabaseLocks::new(),
+        ));
     }
 
     /// Adds the errors that [`HostCheck::local_errors`] finds.

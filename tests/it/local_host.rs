@@ -1,6 +1,6 @@
-//! Tests how the built program inspects its host: systemd units, hidden processes, user accounts
-//! and name resolution. Each test runs in new namespaces, so it sees no process, mount or network
-//! of the machine.
+//! Tests how the built program inspects its host: systemd units, hidden processes, database locks,
+//! user accounts and name resolution. Each test runs in new namespaces, so it sees no process,
+//! mount or network of the machine.
 
 use crate::common::command::format_output;
 use crate::common::program::{HIDE_CONDUCTORS, PROGRAM, launcher};
@@ -270,4 +270,113 @@ fn first_start_is_refused_while_the_name_server_is_unreachable() {
         "#,
     );
     assert_contains(&output, &["no name server confirmed", "status 1"]);
+}
+
+/// Shell functions for the tests of database locks.
+///
+/// `hold FILE COMMAND...` starts a command that holds the lock of a file in `state`. `conductor ID`
+/// prints such a command, which looks like the op-conductor of a server. `preflight DIR WRAPPER...`
+/// prints the findings of `verify --preflight` about locks and permissions.
+const LOCK_FUNCTIONS: &str = r#"
+    cp "$(command -v sleep)" op-conductor && cp "$BINARY" bin/op-conductor-init
+    AS_SERVICE_USER="setpriv --reuid 4711 --regid 4711 --clear-groups"
+    conductor() {
+        echo env OP_CONDUCTOR_RAFT_SERVER_ID="$1" OP_CONDUCTOR_RAFT_STORAGE_DIR="${2-$PWD/state}" \
+            ./op-conductor 600
+    }
+    wait_for_start() { until grep -qx 'op-conductor\|sleep' "/proc/$!/comm"; do sleep 0.01; done; }
+    hold() { file=$1 && shift; flock --no-fork "state/$file" "$@" & wait_for_start; }
+    preflight() {
+        dir=$1 && shift
+        "$@" bin/op-conductor-init verify "$dir" --preflight --format json |
+            jq -r --arg dir "$dir" '
+            [.findings[] | select(.id | test("NODE-0(07|32|36)")) | .severity + " " + .id]
+            | "\($dir): \(sort | join(", "));"'
+    }
+"#;
+
+#[test]
+#[ignore = "extended: needs root, unshare and jq"]
+fn only_the_lock_of_the_servers_own_conductor_is_no_warning() {
+    let script = r"
+        hold a/raft-log.db $(conductor a)
+        hold b/raft-log.db $(conductor b)
+        hold b/raft-stable.db sleep 600
+        hold c/raft-log.db $(conductor a /elsewhere)
+        for dir in state/a state/b state/c state; do preflight $dir; done
+    ";
+    assert_contains(
+        &run_on_new_host(&format!("{LOCK_FUNCTIONS}{script}")),
+        &[
+            "state/a: note NODE-032;",
+            "state/b: warning NODE-032;",
+            "state/c: warning NODE-032;",
+            "state: note NODE-032, warning NODE-032, warning NODE-032;",
+        ],
+    );
+}
+
+#[test]
+#[ignore = "extended: needs root, unshare and jq"]
+fn conductor_that_blocks_a_second_one_is_a_warning() {
+    let script = r"
+        hold a/raft-log.db $(conductor a)
+        preflight state/a
+        $(conductor a) 3<>state/a/raft-log.db & wait_for_start
+        preflight state/a
+    ";
+    assert_contains(
+        &run_on_new_host(&format!("{LOCK_FUNCTIONS}{script}")),
+        &["state/a: note NODE-032; state/a: warning NODE-032;"],
+    );
+}
+
+#[test]
+#[ignore = "extended: needs root, unshare and jq"]
+fn service_user_sees_the_locks_of_other_users() {
+    let script = r"
+        chown -R 4711:4711 state
+        hold a/raft-log.db $AS_SERVICE_USER $(conductor a)
+        hold b/raft-log.db sleep 600
+        hold c/raft-log.db $(conductor c)
+        for dir in state/a state/b state/c; do preflight $dir $AS_SERVICE_USER; done
+    ";
+    assert_contains(
+        &run_on_new_host(&format!("{LOCK_FUNCTIONS}{script}")),
+        &[
+            "state/a: note NODE-032;",
+            "state/b: warning NODE-032;",
+            "state/c: note NODE-036;",
+        ],
+    );
+}
+
+#[test]
+#[ignore = "extended: needs root, unshare and jq"]
+fn lock_outside_the_pid_namespace_is_reported_as_not_checked() {
+    let script = r"
+        hold a/raft-log.db sleep 600
+        preflight state/a unshare --pid --fork --mount-proc
+    ";
+    assert_contains(
+        &run_on_new_host(&format!("{LOCK_FUNCTIONS}{script}")),
+        &["state/a: note NODE-036;"],
+    );
+}
+
+/// Only root can enter the directory in which Docker keeps its volumes.
+#[test]
+#[ignore = "extended: needs root, unshare and jq"]
+fn conductor_in_a_container_needs_no_access_to_the_parent_directories_on_the_host() {
+    let script = r#"
+        mkdir -m 700 volumes && mkdir data && chown -R 4711:4711 state && mv state volumes
+        preflight volumes/state/a
+        unshare --mount sh -c "mount --bind volumes/state data &&
+            exec flock --no-fork data/a/raft-log.db $(conductor a "$PWD/data")" & wait_for_start
+        preflight volumes/state/a
+    "#;
+    assert_contains(
+        &run_on_new_host(&format!("{LOCK_FUNCTIONS}{script}")),
+        &["warning NODE-007; volumes/state/a: note NODE-032;"],
+    );
 }

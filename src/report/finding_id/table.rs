@@ -185,6 +185,7 @@ finding_ids! {
     CopyNotWritable = "NODE-033", ServerDirectory, Other;
     UnknownFileNewerThanLog = "NODE-034", ServerDirectory, Other;
     EarlyGoToolState = "NODE-035", ServerDirectory, Other;
+    LocksNotChecked = "NODE-036", ServerDirectory, Other;
 
     LogsDiverge = "CLUSTER-001", Cluster, Other;
     ConfigurationsDiffer = "CLUSTER-002", Cluster, Other;

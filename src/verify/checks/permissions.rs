@@ -3,6 +3,7 @@
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 
 use crate::raft::{META_FILE, STATE_FILE};
 use crate::report::{Finding, FindingId, Severity};
@@ -83,12 +84,12 @@ pub(crate) fn check_as_directory_owner(node: &Node) -> Vec<Finding> {
 }
 
 /// Reports files that `user` cannot open, and a parent directory that `user` cannot enter.
-pub(crate) fn check_as_user(user: &User, node: &Node) -> Vec<Finding> {
+/// `conductor_path` is the path by which op-conductor reaches the server's directory.
+pub(crate) fn check_as_user(user: &User, node: &Node, conductor_path: &Path) -> Vec<Finding> {
     let process = format!("op-conductor running as {}", user.uid_and_gid());
     let mut findings = check_required_access(user, node, Severity::Error, &process);
 
-    let real_path = node.path.canonicalize().unwrap_or_default();
-    let blocking = real_path.ancestors().skip(1).find(|ancestor| {
+    let blocking = conductor_path.ancestors().skip(1).find(|ancestor| {
         ancestor
             .metadata()
             .is_ok_and(|metadata| !user.has_access(SEARCH, &metadata))
@@ -215,7 +216,6 @@ fn required_access(node: &Node) -> Vec<(String, u32)> {
 mod tests {
     use std::fs::{self, File, Permissions};
     use std::os::unix::fs::{PermissionsExt, chown};
-    use std::path::Path;
 
     use super::*;
     use crate::state::{CheckLevel, StateDir};
@@ -233,7 +233,7 @@ mod tests {
             uid,
             gids: gids.to_vec(),
         };
-        check_as_user(&user, node)
+        check_as_user(&user, node, &node.path)
             .into_iter()
             .map(|finding| finding.severity)
             .collect()

@@ -8,9 +8,12 @@ use std::collections::BTreeMap;
 use super::checks::permissions::{self, User};
 use super::forecast::VolumeFault;
 use crate::durable::{IoError, Volume};
-use crate::host::StoreUser;
+use crate::host::DatabaseLock;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::{Growth, Node};
+
+/// The state of each server's database locks, by server id.
+pub(crate) type DatabaseLocks = BTreeMap<String, DatabaseLock>;
 
 /// A problem of the host that affects the start of some servers.
 pub(crate) struct HostProblem {
@@ -120,7 +123,7 @@ impl HostEnvironment {
     }
 
     /// Returns the problems that `nodes` would have on this host.
-    fn find_problems(&self, nodes: &[Node]) -> Vec<HostProblem> {
+    fn find_problems(&self, nodes: &[Node], locks: &DatabaseLocks) -> Vec<HostProblem> {
         let mut problems = Vec::new();
         for forecast in self.forecast(nodes) {
             let VolumeForecast {
@@ -147,17 +150,29 @@ impl HostEnvironment {
             for (finding, fault) in free_space::check_server_directory(node) {
                 problems.push(HostProblem::new(servers, finding, Some(fault)));
             }
-            for finding in self.check_permissions(node) {
+            let lock = locks.get(&node.id);
+            for finding in self.check_permissions(node, lock) {
                 problems.push(HostProblem::new(servers, finding, None));
+            }
+            if let Some(finding) = lock.and_then(|lock| check_lock(&node.id, lock)) {
+                problems.push(HostProblem::new(&[], finding, None));
             }
         }
         problems
     }
 
     /// Checks that op-conductor's user, or the best guess for that user, can open the files.
-    fn check_permissions(&self, node: &Node) -> Vec<Finding> {
+    fn check_permissions(&self, node: &Node, lock: Option<&DatabaseLock>) -> Vec<Finding> {
+        // An op-conductor in a container does not pass through the parent directories on the host.
+        let conductor_path = match lock {
+            Some(DatabaseLock::HeldByServer {
+                container_dir: Some(dir),
+                ..
+            }) => dir.clone(),
+            _ => node.path.canonicalize().unwrap_or_default(),
+        };
         match self.user.clone().or_else(|| permissions::owner_of(node)) {
-            Some(user) => permissions::check_as_user(&user, node),
+            Some(user) => permissions::check_as_user(&user, node, &conductor_path),
             None => permissions::check_as_parent_owner(node)
                 .into_iter()
                 .collect(),
@@ -173,19 +188,14 @@ pub(crate) struct HostCheck {
 }
 
 impl HostCheck {
-    /// Finds all problems that `nodes` would have on `host`. `lock_holder` is a process that has
-    /// their databases open.
+    /// Finds all problems that `nodes` would have on `host`.
     pub(crate) fn preflight(
         host: &HostEnvironment,
         nodes: &[Node],
-        lock_holder: Option<&StoreUser>,
+        locks: &DatabaseLocks,
     ) -> HostCheck {
-        let mut problems = host.find_problems(nodes);
-        if let Some(holder) = lock_holder {
-            problems.push(HostProblem::new(&[], databases_in_use(holder), None));
-        }
         HostCheck {
-            problems,
+            problems: host.find_problems(nodes, locks),
             is_complete: true,
         }
     }
@@ -202,7 +212,7 @@ impl HostCheck {
     ) -> Option<HostCheck> {
         let host = HostEnvironment::local(nodes, user).ok()?;
         let mut problems = Vec::new();
-        for mut problem in host.find_problems(nodes) {
+        for mut problem in host.find_problems(nodes, &DatabaseLocks::new()) {
             if problem.finding.severity != Severity::Error {
                 continue;
             }
@@ -251,12 +261,31 @@ impl HostCheck {
     }
 }
 
-/// Returns the preflight warning that another process holds the locks of the databases.
-fn databases_in_use(holder: &StoreUser) -> Finding {
-    let message = format!(
-        "{holder} has the databases open, so a second op-conductor would wait for them without \
-         logging anything"
-    );
-    Finding::warning(FindingId::DatabasesInUse, message)
-        .hint("if that process should not be running, stop it")
+/// Reports who holds the database locks of the server `id`, unless they are known to be free.
+fn check_lock(id: &str, lock: &DatabaseLock) -> Option<Finding> {
+    let finding = match lock {
+        DatabaseLock::Free => return None,
+        DatabaseLock::HeldByServer { pid, .. } => Finding::note(
+            FindingId::DatabasesInUse,
+            format!(
+                "{id} is running, and its op-conductor (process {pid}) has locked the databases"
+            ),
+        ),
+        DatabaseLock::HeldByOther { pid, name } => Finding::warning(
+            FindingId::DatabasesInUse,
+            format!(
+                "process {pid} ({name}) has locked the databases of {id}, so an op-conductor that \
+                 starts waits for them without logging anything"
+            ),
+        )
+        .hint("if that process should not be running, stop it"),
+        DatabaseLock::Unknown => Finding::note(
+            FindingId::LocksNotChecked,
+            format!(
+                "the database locks of {id} were not checked, because some processes are hidden"
+            ),
+        )
+        .hint("run the command as root on the host, outside any container"),
+    };
+    Some(finding)
 }

@@ -175,7 +175,9 @@ fn inspect_host(
     conductors: &[ConductorProcess],
     processes: &Processes,
 ) -> Result<(HostFacts, Option<HostCheck>), Failure> {
-    let lock_holder = processes.find_lock_holder(nodes.iter().map(|node| node.path.as_path()));
+    let lock_holder = processes
+        .lock_holders(nodes.iter().map(|node| node.path.as_path()))
+        .next();
     let user = options
         .user
         .clone()
@@ -185,7 +187,16 @@ fn inspect_host(
     let check = if options.preflight {
         let host = HostEnvironment::local(nodes, options.user.clone()).map_err(Failure::new)?;
         volumes = Some(host.forecast(nodes));
-        Some(HostCheck::preflight(&host, nodes, lock_holder.as_ref()))
+        let locks = nodes
+            .iter()
+            .map(|node| {
+                (
+                    node.id.clone(),
+                    processes.database_lock(&node.id, &node.path),
+                )
+            })
+            .collect();
+        Some(HostCheck::preflight(&host, nodes, &locks))
     } else if sources.iter().any(StateSource::is_unpacked) {
         // No server will start on the temporary directory of an unpacked backup.
         None
