@@ -3,6 +3,10 @@
 use std::io::Write;
 use std::process::{Command, Stdio};
 
+use serde_json::{Value, json};
+
+const ALERT_RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/prometheus/alerts.yml");
+
 /// Runs `promtool` with `input` on stdin, and asserts that it succeeds.
 pub(crate) fn assert_promtool_succeeds(args: &[&str], input: &str) {
     let mut child = Command::new("promtool")
@@ -28,11 +32,7 @@ pub(crate) fn assert_promtool_succeeds(args: &[&str], input: &str) {
 pub(crate) fn assert_metrics_serve_alert_group(metrics: &str, group: &str) {
     assert_promtool_succeeds(&["check", "metrics"], metrics);
 
-    let rules = std::fs::read_to_string(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/deploy/prometheus/alerts.yml"
-    ))
-    .unwrap();
+    let rules = std::fs::read_to_string(ALERT_RULES).unwrap();
     let group_rules = rules
         .split("- name: ")
         .find(|rules| rules.starts_with(group))
@@ -48,4 +48,28 @@ pub(crate) fn assert_metrics_serve_alert_group(metrics: &str, group: &str) {
             "{name} is missing:\n{metrics}"
         );
     }
+}
+
+/// Asserts that exactly the `expected` alerts are pending or firing after one scrape of `metrics`.
+pub(crate) fn assert_active_alerts(metrics: &str, expected: &[&str]) {
+    let input_series: Vec<Value> = metrics
+        .lines()
+        .filter(|line| !line.starts_with('#'))
+        .filter_map(|line| line.rsplit_once(' '))
+        .map(|(series, value)| json!({"series": series, "values": value}))
+        .collect();
+    let expected_samples: Vec<Value> = expected
+        .iter()
+        .map(|name| json!({"labels": format!("{{alertname=\"{name}\"}}"), "value": 1}))
+        .collect();
+    let query = json!({
+        "expr": "group by (alertname) (ALERTS)",
+        "eval_time": "0m",
+        "exp_samples": expected_samples,
+    });
+    let test = json!({
+        "rule_files": [ALERT_RULES],
+        "tests": [{"interval": "1m", "input_series": input_series, "promql_expr_test": [query]}],
+    });
+    assert_promtool_succeeds(&["test", "rules", "/dev/stdin"], &test.to_string());
 }

@@ -7,6 +7,7 @@
 mod cluster;
 mod conformance;
 mod environments;
+mod guides;
 mod incidents;
 mod operator;
 mod report;
@@ -69,6 +70,24 @@ async fn simulated_cluster_answers_like_the_real_programs() {
     run_alone(
         "simulated_cluster_answers_like_the_real_programs",
         conformance::compare_all_events,
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn monitoring_commands_of_the_guides_are_quiet_until_their_fault_occurs() {
+    run_alone(
+        "monitoring_commands_of_the_guides_are_quiet_until_their_fault_occurs",
+        guides::check_monitoring_commands,
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn conductor_starts_with_the_example_settings_of_the_guides() {
+    run_alone(
+        "conductor_starts_with_the_example_settings_of_the_guides",
+        guides::check_example_lease_timeouts,
     )
     .await;
 }
