@@ -261,3 +261,32 @@ fn syntax_that_zsh_interprets_differently_is_detected() {
         assert!(compare_shells(&format!("{line}\n")).is_err(), "{line}");
     }
 }
+
+/// Appends the files in `directory` and below it to `files`.
+fn collect_files(directory: &Path, files: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        // The Compose deployment keeps its state in docker/work.
+        if !path.is_dir() {
+            files.push(path);
+        } else if !path.ends_with("work") {
+            collect_files(&path, files);
+        }
+    }
+}
+
+/// `--raft.round-robin-leader-transfer` avoids one halt and causes another.
+#[test]
+fn round_robin_transfer_is_named_only_as_a_known_issue() {
+    let mut files = vec![PathBuf::from("README.md")];
+    for directory in ["deploy", "docker", "docs"] {
+        collect_files(Path::new(directory), &mut files);
+    }
+    files.retain(|path| {
+        // The flag and its environment variable differ only in case and separators.
+        let text = String::from_utf8_lossy(&fs::read(path).unwrap()).to_lowercase();
+        text.replace('_', "-")
+            .contains("round-robin-leader-transfer")
+    });
+    assert_eq!(files, [Path::new("docs/reference/compatibility.md")]);
+}
