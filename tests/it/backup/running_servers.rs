@@ -122,6 +122,17 @@ fn received_snapshot_beyond_the_end_of_the_log_is_copied() {
     assert!(created.join("a/snapshots/4-9-1/state.bin").is_file());
 }
 
+#[test]
+fn zeroed_database_of_a_running_server_leads_to_verify() {
+    let (_dir, state, backups) = cluster_with_snapshots();
+    let node = state.join("a");
+    let _locks = lock(&[StateDir::new(&node)], Duration::ZERO).unwrap();
+    fs::write(node.join("raft-stable.db"), [0; 16384]).unwrap();
+
+    let error = try_back_up_while(&node, &backups, || {}).unwrap_err();
+    assert!(error.hint().unwrap().contains("`verify`"), "{error:?}");
+}
+
 /// Appends an entry of term 4 at `next_index`, and increments that index.
 fn append_next(node: &Path, next_index: &AtomicU64) {
     let index = next_index.fetch_add(1, Ordering::Relaxed);
