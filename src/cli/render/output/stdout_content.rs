@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 static CONTENT: OnceLock<StdoutContent> = OnceLock::new();
 
-/// What a command writes to stdout.
+/// The kind of output that a command writes to stdout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum StdoutContent {
     /// A report on what the command found or did, in any format. `--quiet` withholds it.
