@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use super::conductor_process::{ConductorProcess, StartupStage};
+use super::directory_id::DirectoryId;
+use super::open_stores::StoreUser;
 use super::processes::Processes;
 use crate::raft::{LOG_FILE, STABLE_FILE};
 
@@ -26,11 +28,19 @@ pub(crate) enum DatabaseLock {
 
 impl Processes {
     /// Returns the state of the locks in `server_dir`, which is the directory of the server `id`.
-    pub(crate) fn database_lock(&self, id: &str, server_dir: &Path) -> DatabaseLock {
+    /// `lock_holders` is the result of [`Processes::lock_holders`] for this and any other servers.
+    pub(crate) fn database_lock(
+        &self,
+        id: &str,
+        server_dir: &Path,
+        lock_holders: &[StoreUser],
+    ) -> DatabaseLock {
+        let dir_id = DirectoryId::from_path(server_dir);
         // The lock table also names the processes of other users, whose open files are hidden. It
         // comes second, because it does not name a process that has inherited a lock.
-        let mut holders: Vec<u32> = self
-            .lock_holders([server_dir])
+        let mut holders: Vec<u32> = lock_holders
+            .iter()
+            .filter(|holder| holder.store.is_in_any(dir_id.as_slice()))
             .map(|holder| holder.pid)
             .collect();
         let mut is_table_complete = self.is_in_initial_pid_namespace();

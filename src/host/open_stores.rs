@@ -61,9 +61,10 @@ impl Processes {
     pub(crate) fn lock_holders<'a>(
         &self,
         server_dirs: impl IntoIterator<Item = &'a Path>,
-    ) -> impl Iterator<Item = StoreUser> {
+    ) -> Vec<StoreUser> {
         self.store_users(server_dirs)
             .filter(|user| user.store.is_locked)
+            .collect()
     }
 
     /// Returns each open database in `server_dirs` with its process, in the order of the pids.
@@ -157,7 +158,7 @@ impl Processes {
 
 impl OpenStore {
     /// Returns whether the database is directly in one of `dirs`.
-    fn is_in_any(&self, dirs: &[DirectoryId]) -> bool {
+    pub(super) fn is_in_any(&self, dirs: &[DirectoryId]) -> bool {
         let parent = self.path.parent().and_then(DirectoryId::from_path);
         parent.is_some_and(|parent| dirs.contains(&parent))
     }

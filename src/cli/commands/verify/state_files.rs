@@ -175,9 +175,7 @@ fn inspect_host(
     conductors: &[ConductorProcess],
     processes: &Processes,
 ) -> Result<(HostFacts, Option<HostCheck>), Failure> {
-    let lock_holder = processes
-        .lock_holders(nodes.iter().map(|node| node.path.as_path()))
-        .next();
+    let lock_holders = processes.lock_holders(nodes.iter().map(|node| node.path.as_path()));
     let user = options
         .user
         .clone()
@@ -190,10 +188,8 @@ fn inspect_host(
         let locks = nodes
             .iter()
             .map(|node| {
-                (
-                    node.id.clone(),
-                    processes.database_lock(&node.id, &node.path),
-                )
+                let lock = processes.database_lock(&node.id, &node.path, &lock_holders);
+                (node.id.clone(), lock)
             })
             .collect();
         Some(HostCheck::preflight(&host, nodes, &locks))
@@ -209,7 +205,7 @@ fn inspect_host(
     };
     let facts = HostFacts {
         user,
-        lock_holder,
+        lock_holder: lock_holders.into_iter().next(),
         services: services_by_server(conductors),
         volumes,
     };
