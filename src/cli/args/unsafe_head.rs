@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::anyhow;
 
 use super::secret::{self, Secret};
+use super::standard_streams::STREAM_PATH;
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
 use crate::head::{
@@ -340,7 +341,7 @@ fn fetch_latest_head(endpoint: &Endpoint) -> Result<Head, Failure> {
 
 /// Returns the source for the value of `--unsafe-head`.
 fn file_source(path: &Path) -> Result<Source, Failure> {
-    if path.as_os_str() == "-" {
+    if path.as_os_str() == STREAM_PATH {
         return Ok(Source::Stdin);
     }
     // Opening a named pipe would block until it has a writer. The shell's `<(command)` is accepted,

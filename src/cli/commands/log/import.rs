@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, anyhow};
 
 use crate::cli::args::shared::FormatOption;
+use crate::cli::args::standard_streams::STREAM_PATH;
 use crate::cli::args::values;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::log::ImportOutput;
@@ -42,7 +43,7 @@ pub(crate) struct Options {
 
     /// File with the output of `log export`, or with a JSON array of those entries as `jq -s`
     /// writes it [default: - for standard input]
-    #[arg(value_name = "FILE", default_value = "-", hide_default_value = true)]
+    #[arg(value_name = "FILE", default_value = STREAM_PATH, hide_default_value = true)]
     file: PathBuf,
 
     /// Directory with the payload files that `log export --payloads` wrote
@@ -85,7 +86,7 @@ impl Options {
             return Err(already_exists(directory));
         }
 
-        if self.file.as_os_str() == "-" && io::stdin().is_terminal() {
+        if self.file.as_os_str() == STREAM_PATH && io::stdin().is_terminal() {
             notice("note: no file was given, so the entries are read from the terminal");
         }
         let lines = open_input(&self.file)
@@ -120,7 +121,7 @@ impl Options {
 
     /// Returns the name of the input for error messages.
     fn input_name(&self) -> String {
-        if self.file.as_os_str() == "-" {
+        if self.file.as_os_str() == STREAM_PATH {
             "standard input".to_owned()
         } else {
             self.file.display().to_string()
