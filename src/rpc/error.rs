@@ -11,6 +11,8 @@ use crate::payload::Hash;
 
 /// A follower's error for a proxied call. (op-conductor/rpc/execution_proxy.go)
 const NOT_LEADER_MESSAGE: &str = "refusing to proxy request to non-leader sequencer";
+/// The code that JSON-RPC 2.0 reserves for a method that does not exist or is not available.
+const METHOD_NOT_FOUND_CODE: i64 = -32601;
 /// The most characters of foreign text that an error message quotes.
 const MAX_MESSAGE_CHARS: usize = 200;
 
@@ -174,10 +176,20 @@ pub(crate) enum CallError {
     UnknownMethod,
     /// Another RPC server, such as kona-node's or a gateway's, lacks the method.
     MethodNotFound,
+    /// A gateway does not pass the method on, which says nothing about the program behind it.
+    Filtered,
     Other,
 }
 
 impl CallError {
+    /// Classifies a JSON-RPC error object.
+    pub(super) fn new(code: Option<i64>, message: &str) -> CallError {
+        match CallError::from_message(message) {
+            CallError::Other if code == Some(METHOD_NOT_FOUND_CODE) => CallError::Filtered,
+            error => error,
+        }
+    }
+
     pub(super) fn from_message(message: &str) -> CallError {
         if message == NOT_LEADER_MESSAGE {
             CallError::NotLeader
@@ -185,10 +197,20 @@ impl CallError {
             CallError::UnknownMethod
         } else if message == "Method not found" {
             CallError::MethodNotFound
+        } else if is_filter_message(message) {
+            CallError::Filtered
         } else {
             CallError::Other
         }
     }
+}
+
+/// Returns whether a message forbids a method. Gateways use various codes for that: proxyd says
+/// "rpc method is not whitelisted" with -32601, and with -32001 in older releases.
+fn is_filter_message(message: &str) -> bool {
+    let message = message.to_ascii_lowercase();
+    let refusals = ["whitelist", "allow", "permit", "forbidden", "blocked"];
+    message.contains("method") && refusals.iter().any(|word| message.contains(word))
 }
 
 impl RpcError {

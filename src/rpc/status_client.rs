@@ -131,9 +131,10 @@ impl BatchResponse {
             let id = usize::try_from(response.get("id")?.as_u64()?).ok()?;
             let query = *queries.get(id)?;
             if let Some(message) = response.pointer("/error/message").and_then(Value::as_str) {
+                let code = response.pointer("/error/code").and_then(Value::as_i64);
                 decoded
                     .calls
-                    .insert(query, Err(CallError::from_message(message)));
+                    .insert(query, Err(CallError::new(code, message)));
             } else if let Some(result) = response.get_mut("result") {
                 decoded.calls.insert(query, Ok(result.take()));
             }
@@ -308,6 +309,22 @@ mod tests {
             assert!(
                 read_only_methods.contains(&call["method"].as_str().unwrap()),
                 "{call}"
+            );
+        }
+    }
+
+    #[test]
+    fn method_filter_is_recognized_by_its_code_or_its_words() {
+        for (code, message) in [
+            (-32601, "denied"),
+            (-32001, "rpc method is not whitelisted"),
+            (-32000, "Method not allowed"),
+        ] {
+            let body = json!([{"id": 0, "error": {"code": code, "message": message}}]).to_string();
+            let response = BatchResponse::decode(&[Query::LatestBlock], body.as_bytes()).unwrap();
+            assert_eq!(
+                response.error(Query::LatestBlock),
+                Some(CallError::Filtered)
             );
         }
     }

@@ -230,7 +230,10 @@ fn proxied_backend<T>(status: Option<T>, error: Option<CallError>) -> Backend<T>
     match (status, error) {
         (Some(status), _) => Backend::Responding(status),
         (None, Some(CallError::NotLeader)) => Backend::Reachable,
-        (None, Some(CallError::UnknownMethod | CallError::MethodNotFound)) => Backend::NotVisible,
+        (
+            None,
+            Some(CallError::UnknownMethod | CallError::MethodNotFound | CallError::Filtered),
+        ) => Backend::NotVisible,
         (None, Some(CallError::Other)) => Backend::Failed(NoResponse::BackendError),
         (None, None) => Backend::Failed(NoResponse::InvalidResponse),
     }
