@@ -13,7 +13,8 @@ use super::cluster_status::{
 };
 use super::cluster_view::ClusterView;
 use super::observation::{
-    Backend, Branches, ChainProgress, Identity, NoResponse, Observations, ServerObservation,
+    Backend, Branches, ChainProgress, Identity, NoResponse, Observations, ServerKey,
+    ServerObservation,
 };
 use super::problem::{FailoverImpact, Problem, ProblemCause, Scope};
 
@@ -116,21 +117,25 @@ struct ProblemList {
 
 impl ProblemList {
     fn add(&mut self, cause: ProblemCause, server: &ServerObservation) {
-        self.add_by_name(cause, server.label());
+        self.add_by_key(cause, server.key());
     }
 
-    /// Records a problem of the server with this name, which may not have been observed.
-    fn add_by_name(&mut self, cause: ProblemCause, name: &str) {
+    /// Records a problem of an entry in a membership, whose server may not have been observed.
+    fn add_for_member(&mut self, cause: ProblemCause, id: &str) {
+        self.add_by_key(cause, ServerKey::Id(id.to_owned()));
+    }
+
+    fn add_by_key(&mut self, cause: ProblemCause, key: ServerKey) {
         match self
             .problems
             .iter_mut()
             .find(|problem| problem.cause == cause)
         {
-            Some(problem) if problem.affects(name) => {}
-            Some(problem) => problem.servers.push(name.to_owned()),
+            Some(problem) if problem.servers.contains(&key) => {}
+            Some(problem) => problem.servers.push(key),
             None => self.problems.push(Problem {
                 cause,
-                servers: vec![name.to_owned()],
+                servers: vec![key],
             }),
         }
     }
@@ -163,9 +168,7 @@ enum Relevance {
 }
 
 fn relevance(view: &ClusterView<'_>, problem: &Problem) -> Relevance {
-    let spares_leader = view
-        .leader
-        .is_some_and(|leader| !problem.affects(leader.label()));
+    let spares_leader = view.leader.is_some_and(|leader| !problem.affects(leader));
     match problem.cause.scope() {
         Scope::Server if view.is_stalled() && spares_leader => Relevance::SideIssue,
         Scope::Server | Scope::Cluster => Relevance::Cause,
@@ -235,9 +238,10 @@ fn server_status(
     };
     let conductor = view.conductor_state(server);
     let fails_condition = problems.iter().any(|problem| {
-        problem.cause.failover_impact() != FailoverImpact::None && problem.affects(server.label())
+        problem.cause.failover_impact() != FailoverImpact::None && problem.affects(server)
     });
     ClassifiedServer {
+        key: server.key(),
         id: server.id.clone(),
         address: server.member.as_ref().map(|member| member.address.clone()),
         is_local: server.local.is_some(),
@@ -306,9 +310,7 @@ fn quorum(
 /// Returns whether a single failure can halt the chain because of `problem`, however many other
 /// voters are ready. Any voter that runs can win the election.
 fn can_defeat_failover(view: &ClusterView<'_>, problem: &Problem) -> bool {
-    let mut affected = view
-        .servers()
-        .filter(|server| problem.affects(server.label()));
+    let mut affected = view.servers().filter(|server| problem.affects(server));
     match view.failover_impact(problem) {
         FailoverImpact::None => false,
         // A voter that is taken for a nonvoter is still counted as ready.

@@ -1,5 +1,6 @@
 //! The status of a running cluster, which is the result of classifying the observations.
 
+use super::observation::ServerKey;
 use super::problem::Problem;
 use crate::payload::Hash;
 
@@ -69,8 +70,8 @@ impl ClusterStatus {
         self.quorum?.fault_tolerance
     }
 
-    pub(crate) fn server(&self, id: &str) -> Option<&ClassifiedServer> {
-        self.servers.iter().find(|server| server.id == id)
+    pub(crate) fn server(&self, key: &ServerKey) -> Option<&ClassifiedServer> {
+        self.servers.iter().find(|server| server.key == *key)
     }
 }
 
@@ -126,6 +127,7 @@ pub(crate) struct Quorum {
 /// The status of one server. A field is `None` if its value cannot be seen from here.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ClassifiedServer {
+    pub key: ServerKey,
     pub id: String,
     /// The Raft address, or `None` for a server that is not a member.
     pub address: Option<String>,

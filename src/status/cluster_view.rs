@@ -2,7 +2,7 @@
 
 use super::cluster_status::ConductorState;
 use super::observation::{
-    Branches, ChainProgress, NoResponse, Observations, PortState, ServerObservation,
+    Branches, ChainProgress, NoResponse, Observations, PortState, ServerKey, ServerObservation,
 };
 use super::problem::{FailoverImpact, Problem, ProblemCause};
 use crate::host::StartupStage;
@@ -228,8 +228,9 @@ impl<'a> ClusterView<'a> {
 
     /// Returns what `problem` means for a failover, in which no nonvoter has to be reached.
     pub(super) fn failover_impact(&self, problem: &Problem) -> FailoverImpact {
+        let mut voter_ids = self.voters().map(|voter| ServerKey::Id(voter.id.clone()));
         if problem.cause == ProblemCause::WrongRaftAddress
-            && !self.voters().any(|voter| problem.affects(&voter.id))
+            && !voter_ids.any(|id| problem.servers.contains(&id))
         {
             return FailoverImpact::None;
         }
@@ -285,6 +286,6 @@ impl<'a> ClusterView<'a> {
     }
 }
 
-pub(super) fn server_ids(servers: &[&ServerObservation]) -> Vec<String> {
-    servers.iter().map(|server| server.id.clone()).collect()
+pub(super) fn server_keys(servers: &[&ServerObservation]) -> Vec<ServerKey> {
+    servers.iter().map(|server| server.key()).collect()
 }

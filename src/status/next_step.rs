@@ -15,10 +15,10 @@ use final_check::{can_raft_commit, can_start_sequencer, is_safe};
 
 use super::classify::classify;
 use super::cluster_status::{BlockProduction, ClusterStatus, State};
-use super::cluster_view::{ClusterView, server_ids};
+use super::cluster_view::{ClusterView, server_keys};
 use super::observation::{
     Backend, Branches, DeletedState, Identity, LocalServer, LogRelation, Observations, Pace,
-    ServerObservation, StateCondition,
+    ServerKey, ServerObservation, StateCondition,
 };
 use super::problem::{FailoverImpact, Problem, ProblemCause, Scope};
 use crate::host::{StartupStage, Supervisor, UnitActivity};
@@ -69,7 +69,7 @@ fn is_leader_producing(view: &ClusterView<'_>, status: &ClusterStatus) -> bool {
     let may_be_stuck = status
         .problems
         .iter()
-        .any(|problem| problem.cause.scope() == Scope::Server && problem.affects(leader.label()));
+        .any(|problem| problem.cause.scope() == Scope::Server && problem.affects(leader));
     status.production == BlockProduction::Producing
         && view.is_leader_sequencing() == Some(true)
         && !may_be_stuck
@@ -81,9 +81,9 @@ fn is_leader_producing(view: &ClusterView<'_>, status: &ClusterStatus) -> bool {
 fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem) -> Vec<Action> {
     let affected: Vec<_> = view
         .servers()
-        .filter(|server| problem.affects(server.label()))
+        .filter(|server| problem.affects(server))
         .collect();
-    let servers = server_ids(&affected);
+    let servers = server_keys(&affected);
     match &problem.cause {
         ProblemCause::MultipleSequencers | ProblemCause::FollowerSequencing => {
             stop_extra_sequencers(view, &affected)
@@ -124,12 +124,11 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             Action::FollowRunbook(Runbook::ChainHalted),
         ],
         ProblemCause::ConductorPaused => resume_conductors(view, status, &affected),
-        ProblemCause::CatchingUp { .. } => Vec::from_iter(
-            status
-                .leader
-                .clone()
-                .map(|leader| Action::WaitForCatchUp { leader }),
-        ),
+        ProblemCause::CatchingUp { .. } => {
+            Vec::from_iter(view.leader.map(|leader| Action::WaitForCatchUp {
+                leader: leader.key(),
+            }))
+        }
         ProblemCause::FallingBehind { .. } => match view.leader {
             Some(leader) => repair_dependency(view, status, &[leader], Dependency::BlockBuilding),
             None => Vec::new(),
@@ -146,7 +145,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::NoLeaderContact | ProblemCause::MultipleLeaders => {
             vec![Action::CheckRaftConnectivity {
                 servers,
-                leader: status.leader.clone(),
+                leader: view.leader.map(ServerObservation::key),
             }]
         }
         ProblemCause::RaftPortUnreachable => vec![Action::CheckRaftConnectivity {
@@ -220,7 +219,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
 fn action_without_cause(view: &ClusterView<'_>, status: &ClusterStatus) -> Action {
     if view.observations.is_empty() {
         return Action::CheckReachability {
-            servers: server_ids(&Vec::from_iter(view.servers())),
+            servers: server_keys(&Vec::from_iter(view.servers())),
             is_quorum_at_risk: false,
         };
     }
@@ -238,7 +237,7 @@ fn action_without_cause(view: &ClusterView<'_>, status: &ClusterStatus) -> Actio
         status.production == BlockProduction::Halted && view.is_leader_sequencing() == Some(true);
     match view.leader {
         Some(leader) if is_sequencer_stuck => Action::CheckDependency {
-            servers: vec![leader.id.clone()],
+            servers: vec![leader.key()],
             dependency: Dependency::BlockCommit,
         },
         Some(leader) => inspect_servers(&[leader]),
@@ -251,7 +250,7 @@ fn inspect_servers(servers: &[&ServerObservation]) -> Action {
     match servers.iter().find(|server| server.local.is_some()) {
         Some(server) => read_conductor_log(server),
         None => Action::RunStatusOn {
-            servers: server_ids(servers),
+            servers: server_keys(servers),
         },
     }
 }
@@ -262,7 +261,7 @@ fn read_conductor_log(server: &ServerObservation) -> Action {
         _ => None,
     };
     Action::ReadConductorLog {
-        servers: vec![server.id.clone()],
+        servers: vec![server.key()],
         unit,
     }
 }
@@ -277,7 +276,7 @@ fn stop_extra_sequencers(view: &ClusterView<'_>, sequencers: &[&ServerObservatio
         // leader sequences too.
         if leader.is_sequencing().is_none() && leader.local.is_none() && sequencers.len() == 1 {
             return vec![Action::RunStatusOn {
-                servers: vec![leader.id.clone()],
+                servers: vec![leader.key()],
             }];
         }
         let others: Vec<_> = sequencers
@@ -293,15 +292,15 @@ fn stop_extra_sequencers(view: &ClusterView<'_>, sequencers: &[&ServerObservatio
             return actions;
         }
         actions.push(Action::StopSequencers {
-            servers: server_ids(&others),
+            servers: server_keys(&others),
         });
         // An override was set to serve the users, so the leader's branch is the unlikely choice.
         if view.observations.chain.branches != Branches::Same
             && !others.iter().any(|server| server.has_override())
         {
             actions.push(Action::AbandonOtherBranches {
-                servers: server_ids(&others),
-                leader: leader.id.clone(),
+                servers: server_keys(&others),
+                leader: leader.key(),
             });
         }
     }
@@ -313,7 +312,7 @@ fn stop_extra_sequencers(view: &ClusterView<'_>, sequencers: &[&ServerObservatio
 }
 
 /// Returns the action for `servers` that bypass Raft, which they must do until it has a leader.
-fn return_to_raft(view: &ClusterView<'_>, servers: Vec<String>) -> Action {
+fn return_to_raft(view: &ClusterView<'_>, servers: Vec<ServerKey>) -> Action {
     if can_raft_commit(view) {
         Action::FollowRunbook(Runbook::ReturnToRaft)
     } else {
@@ -336,7 +335,7 @@ fn replay_blocks(server: &ServerObservation) -> Option<Action> {
         return None;
     }
     Some(Action::ReplayBlocks {
-        server: server.id.clone(),
+        server: server.key(),
         first_block: head.number.checked_add(1)?,
         last_block: log.last_block?.number,
     })
@@ -356,7 +355,7 @@ fn reconcile_log(view: &ClusterView<'_>, servers: &[&ServerObservation]) -> Acti
         .filter(|leader| servers.iter().any(|server| server.id == leader.id))
     else {
         return Action::CheckLeaderLog {
-            leader: view.leader.map(|leader| leader.id.clone()),
+            leader: view.leader.map(|leader| leader.key()),
         };
     };
     if view.has_active_sequencer() {
@@ -383,7 +382,7 @@ fn pause_for_manual_start(view: &ClusterView<'_>) -> Option<Action> {
         return None;
     }
     Some(Action::PauseConductors {
-        servers: server_ids(&unpaused),
+        servers: server_keys(&unpaused),
         reason: PauseReason::ManualStart,
     })
 }
@@ -400,7 +399,7 @@ fn start_sequencer(view: &ClusterView<'_>, leader: &ServerObservation) -> Option
         return None;
     }
 
-    let server = leader.id.clone();
+    let server = leader.key();
     // Only the leader's log shows which blocks Raft has, so the leader must be on this host.
     let log = leader.local.as_ref()?.log?;
     let Some(last_block) = log.last_block else {
@@ -457,7 +456,7 @@ fn compare_heads(view: &ClusterView<'_>) -> Action {
         .filter(|server| server.op_node.status().is_none())
         .collect();
     Action::CompareHeads {
-        unseen: server_ids(&unseen),
+        unseen: server_keys(&unseen),
     }
 }
 
@@ -482,7 +481,7 @@ fn resume_conductors(
         && matches!(chain.pace, Pace::Faster | Pace::Unknown)
     {
         return vec![Action::WaitForCatchUp {
-            leader: leader.id.clone(),
+            leader: leader.key(),
         }];
     }
 
@@ -503,14 +502,14 @@ fn resume_conductors(
                 view,
                 status,
                 &Action::ResumeConductors {
-                    servers: vec![server.id.clone()],
+                    servers: vec![server.key()],
                 },
             )
         })
         .collect();
     if !resumable.is_empty() {
         actions.push(Action::ResumeConductors {
-            servers: server_ids(&resumable),
+            servers: server_keys(&resumable),
         });
     }
     let sequencing_followers: Vec<_> = paused
@@ -582,7 +581,7 @@ fn repair_dependency(
         actions = transfer_to_each(view, &targets);
     }
     actions.push(Action::CheckDependency {
-        servers: server_ids(affected),
+        servers: server_keys(affected),
         dependency,
     });
     actions
@@ -593,7 +592,7 @@ fn standbys<'a>(view: &ClusterView<'a>, status: &ClusterStatus) -> Vec<&'a Serve
     let mut standbys: Vec<_> = possible_successors(view, status)
         .filter(|server| {
             status
-                .server(&server.id)
+                .server(&server.key())
                 .is_some_and(|server| server.is_ready)
         })
         .collect();
@@ -618,7 +617,7 @@ fn standbys_despite_halt<'a>(
     possible_successors(view, status)
         .filter(|server| {
             status.problems.iter().all(|problem| {
-                problem.cause == ProblemCause::ServerUnhealthy || !problem.affects(server.label())
+                problem.cause == ProblemCause::ServerUnhealthy || !problem.affects(server)
             })
         })
         .collect()
@@ -655,8 +654,8 @@ fn transfer(leader: &ServerObservation, target: &ServerObservation) -> Option<Ac
         return None;
     }
     Some(Action::TransferLeadership {
-        leader: leader.id.clone(),
-        target: target.id.clone(),
+        leader: leader.key(),
+        target: target.key(),
         target_address: target.member.as_ref()?.address.clone(),
     })
 }
@@ -671,7 +670,7 @@ fn before_restoring_quorum(view: &ClusterView<'_>, status: &ClusterStatus) -> Op
     let sequencers = view.publishers_outside_raft();
     if view.is_advancing() && !sequencers.is_empty() {
         return Some(Action::KeepOverride {
-            servers: server_ids(&sequencers),
+            servers: server_keys(&sequencers),
         });
     }
     // A recovery keeps only the last block of the log, which the op-nodes could then not reach.
@@ -699,15 +698,15 @@ fn repair_servers(
     else {
         return repair_remote_servers(view, cause, affected);
     };
-    let id = server.id.clone();
+    let key = server.key();
     Some(match cause {
-        ProblemCause::DatabasesDeleted => restore_databases(id, local),
-        ProblemCause::VolumeUnresponsive => Action::CheckVolume { server: id },
-        ProblemCause::DiskFull => Action::FreeSpace { server: id },
-        ProblemCause::CorruptState { .. } => Action::VerifyStateFiles { server: id },
+        ProblemCause::DatabasesDeleted => restore_databases(key, local),
+        ProblemCause::VolumeUnresponsive => Action::CheckVolume { server: key },
+        ProblemCause::DiskFull => Action::FreeSpace { server: key },
+        ProblemCause::CorruptState { .. } => Action::VerifyStateFiles { server: key },
         ProblemCause::NoState => replace_server(view, server),
         ProblemCause::WaitingForLock { holder } => Action::CheckLockHolder {
-            server: id,
+            server: key,
             holder: *holder,
         },
         ProblemCause::ServerDown | ProblemCause::ConductorStopped => start_conductor(server, local),
@@ -731,7 +730,7 @@ fn repair_remote_servers(
     if let Some(action) = check_election(view) {
         return Some(action);
     }
-    let servers = server_ids(affected);
+    let servers = server_keys(affected);
     if *cause == ProblemCause::ServerUnreachable {
         let is_quorum_at_risk = view.leader.is_none() && !view.is_quorum_up();
         return Some(Action::CheckReachability {
@@ -753,7 +752,7 @@ fn check_election(view: &ClusterView<'_>) -> Option<Action> {
         return None;
     }
     Some(Action::CheckRaftConnectivity {
-        servers: server_ids(&candidates),
+        servers: server_keys(&candidates),
         leader: None,
     })
 }
@@ -781,13 +780,13 @@ fn restore_quorum(view: &ClusterView<'_>) -> Action {
             .is_some_and(|local| has_state(local) && local.dir.is_some())
     });
     Action::RestoreQuorum {
-        down: server_ids(&down),
-        survivor: survivor.map(|server| server.id.clone()),
+        down: server_keys(&down),
+        survivor: survivor.map(|server| server.key()),
     }
 }
 
 /// Copies deleted databases back, if the process can be frozen and could start on the copies.
-fn restore_databases(server: String, local: &LocalServer) -> Action {
+fn restore_databases(server: ServerKey, local: &LocalServer) -> Action {
     let reason = match local
         .deleted_databases
         .as_ref()
@@ -807,7 +806,7 @@ fn restore_databases(server: String, local: &LocalServer) -> Action {
 fn replace_server(view: &ClusterView<'_>, server: &ServerObservation) -> Action {
     if server.identity == Identity::Guessed {
         return Action::RunStatusOn {
-            servers: vec![server.id.clone()],
+            servers: vec![server.key()],
         };
     }
     // A voter that lists no members has no state either, and does not count for the quorum.
@@ -826,8 +825,8 @@ fn replace_server(view: &ClusterView<'_>, server: &ServerObservation) -> Action 
             if is_known_member && leader.id != server.id && responding >= view.quorum() =>
         {
             Action::ReplaceServer {
-                server: server.id.clone(),
-                leader: leader.id.clone(),
+                server: server.key(),
+                leader: leader.key(),
             }
         }
         None if view.is_quorum_down() => Action::FollowRunbook(Runbook::DisasterRecovery),
@@ -837,7 +836,7 @@ fn replace_server(view: &ClusterView<'_>, server: &ServerObservation) -> Action 
 
 /// Starts or restarts a local op-conductor, if it can come up and nothing else is starting it.
 fn start_conductor(server: &ServerObservation, local: &LocalServer) -> Action {
-    let id = server.id.clone();
+    let key = server.key();
     if local.stage == StartupStage::PermissionDenied {
         return Action::RunStatusAsRoot;
     }
@@ -850,16 +849,16 @@ fn start_conductor(server: &ServerObservation, local: &LocalServer) -> Action {
     // op-conductor cannot finish its start without op-node.
     if !matches!(server.op_node, Backend::Responding(_) | Backend::Reachable) {
         return Action::CheckDependency {
-            servers: vec![id],
+            servers: vec![key],
             dependency: Dependency::OpNode,
         };
     }
     if !has_state(local) {
-        return Action::VerifyStateFiles { server: id };
+        return Action::VerifyStateFiles { server: key };
     }
     match local.stage {
-        StartupStage::Stopped => Action::StartConductor { server: id },
-        StartupStage::NotListening => Action::RestartConductor { server: id },
+        StartupStage::Stopped => Action::StartConductor { server: key },
+        StartupStage::NotListening => Action::RestartConductor { server: key },
         _ => read_conductor_log(server),
     }
 }

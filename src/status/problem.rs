@@ -5,6 +5,7 @@ mod message;
 
 pub(crate) use message::Age;
 
+use super::observation::{ServerKey, ServerObservation};
 use crate::host::Freeze;
 
 /// A failed condition. Servers that fail it with the same evidence share one problem.
@@ -13,9 +14,8 @@ use crate::host::Freeze;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Problem {
     pub cause: ProblemCause,
-    /// The ids of the affected servers, or the address of a server whose id is not certain. The
-    /// list is empty if the problem concerns the cluster.
-    pub servers: Vec<String>,
+    /// The affected servers. The list is empty if the problem concerns the cluster.
+    pub servers: Vec<ServerKey>,
 }
 
 impl Problem {
@@ -25,8 +25,8 @@ impl Problem {
     }
 
     /// Returns whether the problem names this server.
-    pub(crate) fn affects(&self, name: &str) -> bool {
-        self.servers.iter().any(|server| server == name)
+    pub(crate) fn affects(&self, server: &ServerObservation) -> bool {
+        self.servers.contains(&server.key())
     }
 }
 

@@ -164,7 +164,7 @@ fn check_raft_addresses(view: &ClusterView<'_>, problems: &mut ProblemList) {
             .collect(),
     };
     for (member, _) in unreachable_members(&members) {
-        problems.add_by_name(ProblemCause::WrongRaftAddress, &member.id);
+        problems.add_for_member(ProblemCause::WrongRaftAddress, &member.id);
     }
 
     for server in servers {
@@ -172,7 +172,7 @@ fn check_raft_addresses(view: &ClusterView<'_>, problems: &mut ProblemList) {
             .iter()
             .any(|other| other.id != server.id && share_raft_endpoint(view, server, other))
         {
-            problems.add_by_name(ProblemCause::WrongRaftAddress, &server.id);
+            problems.add_for_member(ProblemCause::WrongRaftAddress, &server.id);
         }
     }
 }
@@ -301,7 +301,7 @@ fn check_membership(view: &ClusterView<'_>, problems: &mut ProblemList) {
         .copied()
         .filter(|member| !expected.contains(member));
     for member in missing.chain(unexpected) {
-        problems.add_by_name(ProblemCause::MembershipMismatch, &member.id);
+        problems.add_for_member(ProblemCause::MembershipMismatch, &member.id);
     }
 }
 

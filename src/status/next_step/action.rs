@@ -1,70 +1,73 @@
 //! The actions that `status` can recommend.
 //!
-//! Actions name servers by id. Their addresses and local processes are in
-//! `Observations::all_servers`.
+//! `Observations::find` returns the addresses and the local process of a server that an action names.
 
 use crate::payload::Hash;
+use crate::status::observation::ServerKey;
 
 /// An action that is recommended to the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Action {
     /// Call `conductor_pause` on these servers, all of which respond.
     PauseConductors {
-        servers: Vec<String>,
+        servers: Vec<ServerKey>,
         reason: PauseReason,
     },
     /// Call `conductor_resume` on these servers, all of which respond.
-    ResumeConductors { servers: Vec<String> },
+    ResumeConductors { servers: Vec<ServerKey> },
     /// Call `conductor_transferLeaderToServer` on `leader`. Both servers respond.
     TransferLeadership {
-        leader: String,
-        target: String,
+        leader: ServerKey,
+        target: ServerKey,
         target_address: String,
     },
     /// Call `admin_startSequencer` with `hash` on the leader's op-node, which was queried directly.
-    StartSequencer { server: String, hash: Hash },
+    StartSequencer { server: ServerKey, hash: Hash },
     /// Call `admin_stopSequencer` on the op-nodes of these servers, none of which is the leader.
     /// op-conductor does not forward this call, so an op-node's address may be unknown.
-    StopSequencers { servers: Vec<String> },
+    StopSequencers { servers: Vec<ServerKey> },
     /// Like `StopSequencers`, but these servers may be on another branch than the leader. The
     /// operator must decide to discard it.
     AbandonOtherBranches {
-        servers: Vec<String>,
-        leader: String,
+        servers: Vec<ServerKey>,
+        leader: ServerKey,
     },
     /// Like `StartSequencer`, but Raft has another branch, which ends at `log_block`. The operator
     /// must decide to discard it.
     AbandonRaftBranch {
-        server: String,
+        server: ServerKey,
         hash: Hash,
         log_block: u64,
     },
     /// Restart the op-nodes of these servers, which may have an override that no query shows. Then
     /// call `conductor_overrideLeader` with `false` on the servers, all of which respond.
-    ClearOverride { servers: Vec<String> },
+    ClearOverride { servers: Vec<ServerKey> },
     /// Post the blocks from `first_block` on, from the log of a local server to its op-node. The
     /// other hosts need the same, so the operator should run `status` on each.
     ReplayBlocks {
-        server: String,
+        server: ServerKey,
         first_block: u64,
         last_block: u64,
     },
     /// Start the op-conductor of a local server.
-    StartConductor { server: String },
+    StartConductor { server: ServerKey },
     /// Restart the op-conductor of a local server, which has stopped serving but has not exited.
-    RestartConductor { server: String },
+    RestartConductor { server: ServerKey },
     /// Freeze the op-conductor of a local server, verify that it is frozen, copy its deleted
     /// databases back from /proc, and restart it.
-    RestoreDeletedDatabases { server: String },
+    RestoreDeletedDatabases { server: ServerKey },
     /// Stop the server, remove it on `leader`, move its directory away, start it and re-add it.
     /// A quorum of the voters responds without it.
-    ReplaceServer { server: String, leader: String },
+    ReplaceServer {
+        server: ServerKey,
+        leader: ServerKey,
+    },
     /// Run `status` on the hosts of the servers that are `down`, and start them. Only if their
     /// disks are lost, stop every op-conductor, and then run `recover plan` on the directory of the
     /// local server `survivor`.
     RestoreQuorum {
-        down: Vec<String>,
-        survivor: Option<String>,
+        down: Vec<ServerKey>,
+        survivor: Option<ServerKey>,
     },
 
     /// Leave op-conductor paused or stopped, because a sequencer outside this cluster is active.
@@ -72,58 +75,61 @@ pub(crate) enum Action {
     KeepPaused,
     /// Leave these servers alone, because the chain depends on them and Raft cannot take over.
     /// Bring the other voters back paused.
-    KeepOverride { servers: Vec<String> },
+    KeepOverride { servers: Vec<ServerKey> },
     /// Decide which branch of a fork to keep, and follow the runbook for it.
     ChooseBranch,
     /// Correct or add the URLs of these servers.
-    CheckUrls { servers: Vec<String> },
+    CheckUrls { servers: Vec<ServerKey> },
     /// Do not stop a local op-conductor, because it holds the only copy of its databases.
     KeepRunning {
-        server: String,
+        server: ServerKey,
         reason: KeepRunningReason,
     },
     /// Wait until the leader's latest block is recent, and only then resume the op-conductors.
-    WaitForCatchUp { leader: String },
+    WaitForCatchUp { leader: ServerKey },
     /// Compare `unsafe_l2` in `optimism_syncStatus` on all op-nodes, and follow the runbook for a
     /// manual start. `unseen` lists the servers whose op-node was not seen, which `--members` can
     /// make visible. If it is empty, the heads or the leader's log could not be compared.
-    CompareHeads { unseen: Vec<String> },
+    CompareHeads { unseen: Vec<ServerKey> },
     /// Run `status` on the leader's host, because only the leader's log shows where Raft ends. If
     /// leadership keeps changing, follow the runbook for a manual start.
-    CheckLeaderLog { leader: Option<String> },
+    CheckLeaderLog { leader: Option<ServerKey> },
     /// Run `status` on the hosts of these servers, where more can be seen.
-    RunStatusOn { servers: Vec<String> },
+    RunStatusOn { servers: Vec<ServerKey> },
     /// Run `status` as root, because a local op-conductor cannot be inspected.
     RunStatusAsRoot,
     /// Check that the hosts of these servers are up and reachable, or pass one URL per server.
     /// If `is_quorum_at_risk`, also name the disaster recovery runbook for servers that are lost.
     CheckReachability {
-        servers: Vec<String>,
+        servers: Vec<ServerKey>,
         is_quorum_at_risk: bool,
     },
     /// Check that the Raft ports of these servers and of the other members can reach each other.
     CheckRaftConnectivity {
-        servers: Vec<String>,
-        leader: Option<String>,
+        servers: Vec<ServerKey>,
+        leader: Option<ServerKey>,
     },
     /// Check a program that these servers depend on.
     CheckDependency {
-        servers: Vec<String>,
+        servers: Vec<ServerKey>,
         dependency: Dependency,
     },
     /// Read the log of op-conductor on these servers. `unit` is set for a local systemd unit.
     ReadConductorLog {
-        servers: Vec<String>,
+        servers: Vec<ServerKey>,
         unit: Option<String>,
     },
     /// Run `verify` on the directory of a local server, which prints the repair steps.
-    VerifyStateFiles { server: String },
+    VerifyStateFiles { server: ServerKey },
     /// Free space on the volume of a local server.
-    FreeSpace { server: String },
+    FreeSpace { server: ServerKey },
     /// Read the kernel's log, because the volume of a local server does not respond.
-    CheckVolume { server: String },
+    CheckVolume { server: ServerKey },
     /// Find out why the process `holder` has locked the databases of a local server.
-    CheckLockHolder { server: String, holder: Option<u32> },
+    CheckLockHolder {
+        server: ServerKey,
+        holder: Option<u32>,
+    },
     /// Enable op-conductor's RPC proxy, pass the op-nodes' URLs with `--members`, or run `status`
     /// on a server's host.
     ExposeOpNode,

@@ -10,28 +10,28 @@ use std::slice;
 use super::{Action, Runbook};
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::{Branches, Identity, NodeApi, ServerObservation};
+use crate::status::observation::{Branches, Identity, NodeApi, ServerKey, ServerObservation};
 
 /// What an action does to the sequencers.
 #[derive(Debug, Clone, Copy)]
 enum SequencerEffect<'a> {
     None,
     /// These op-conductors no longer start or stop their sequencers.
-    Pauses(&'a [String]),
+    Pauses(&'a [ServerKey]),
     /// These op-conductors start or stop their sequencers, according to their role and health.
-    Resumes(&'a [String]),
+    Resumes(&'a [ServerKey]),
     /// This server's sequencer takes the place of the leader's.
-    Starts(&'a String),
+    Starts(&'a ServerKey),
     /// Whichever server is the leader may start its sequencer.
     EnablesStart,
     /// Like `EnablesStart`, but data is lost without the action.
     Rescues,
     /// These sequencers stop, and the leader's continues.
-    Stops(&'a [String]),
+    Stops(&'a [ServerKey]),
     /// Like `Stops`, after the operator has chosen the leader's branch.
-    StopsByChoice(&'a [String]),
+    StopsByChoice(&'a [ServerKey]),
     /// These servers lose their overrides, and their op-nodes restart.
-    ClearsOverride(&'a [String]),
+    ClearsOverride(&'a [ServerKey]),
     /// Every sequencer stops, and the operator then starts the leader's.
     StopsAllAndStarts,
 }
@@ -115,23 +115,23 @@ pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &A
         SequencerEffect::None | SequencerEffect::Rescues => true,
         SequencerEffect::EnablesStart => may_start,
         // A pause stops no sequencer, so it only has to reach the right servers.
-        SequencerEffect::Pauses(ids) => holds_for_all(view, ids, |_| true),
-        SequencerEffect::Resumes(ids) => {
-            may_start && holds_for_all(view, ids, |server| can_resume(view, status, server))
+        SequencerEffect::Pauses(keys) => holds_for_all(view, keys, |_| true),
+        SequencerEffect::Resumes(keys) => {
+            may_start && holds_for_all(view, keys, |server| can_resume(view, status, server))
         }
-        SequencerEffect::Starts(id) => {
+        SequencerEffect::Starts(key) => {
             may_start
-                && holds_for_all(view, slice::from_ref(id), |server| {
+                && holds_for_all(view, slice::from_ref(key), |server| {
                     can_take_over(view, server)
                 })
         }
-        SequencerEffect::Stops(ids) => holds_for_all(view, ids, |server| can_stop(view, server)),
-        SequencerEffect::StopsByChoice(ids) => holds_for_all(view, ids, |server| {
+        SequencerEffect::Stops(keys) => holds_for_all(view, keys, |server| can_stop(view, server)),
+        SequencerEffect::StopsByChoice(keys) => holds_for_all(view, keys, |server| {
             does_leader_continue_without(view, server)
         }),
         // The restart of op-node stops its sequencer, so the chain must not depend on that one.
-        SequencerEffect::ClearsOverride(ids) => {
-            holds_for_all(view, ids, |server| match server.is_sequencing() {
+        SequencerEffect::ClearsOverride(keys) => {
+            holds_for_all(view, keys, |server| match server.is_sequencing() {
                 Some(is_sequencing) => !is_sequencing,
                 None => does_leader_continue_without(view, server),
             })
@@ -145,19 +145,14 @@ pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &A
 /// Returns whether each of the servers meets `condition`, and is known to be at its address.
 fn holds_for_all(
     view: &ClusterView<'_>,
-    ids: &[String],
+    keys: &[ServerKey],
     condition: impl Fn(&ServerObservation) -> bool,
 ) -> bool {
-    // Actions take their ids from the view. Any other id would pass without being checked.
-    debug_assert!(
-        ids.iter()
-            .all(|id| view.servers().any(|server| server.id == *id))
-    );
-    view.servers()
-        .filter(|server| ids.contains(&server.id))
-        .all(|server| {
+    keys.iter().all(|key| {
+        view.observations.find(key).is_some_and(|server| {
             server.identity != Identity::Guessed && !server.has_wrong_url && condition(server)
         })
+    })
 }
 
 /// Returns whether stopping a follower's sequencer neither halts the chain nor chooses a branch.

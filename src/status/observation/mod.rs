@@ -5,10 +5,12 @@
 //! that looks like success.
 
 mod chain;
+mod key;
 mod local;
 mod server;
 
 pub(crate) use chain::{BlockRef, Branches, ChainObservation, ChainProgress, Pace};
+pub(crate) use key::ServerKey;
 pub(crate) use local::{
     DeletedDatabase, DeletedDatabases, DeletedState, HealthCheckSettings, LocalServer,
     LogComparison, LogObservation, LogRelation, StateCondition,
@@ -63,6 +65,11 @@ impl Observations {
     /// Returns the server with this id, which is never an unidentified one.
     pub(crate) fn server(&self, id: &str) -> Option<&ServerObservation> {
         self.servers.iter().find(|server| server.id == id)
+    }
+
+    /// Returns the server that a problem or a step refers to.
+    pub(crate) fn find(&self, key: &ServerKey) -> Option<&ServerObservation> {
+        self.all_servers().find(|server| server.key() == *key)
     }
 
     /// Returns all servers, including the unidentified ones.

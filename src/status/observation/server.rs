@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::chain::BlockRef;
+use super::key::ServerKey;
 use super::local::LocalServer;
 use crate::raft::{Server, Suffrage};
 use crate::rpc::NodeProgram;
@@ -57,12 +58,13 @@ impl ServerObservation {
         }
     }
 
-    /// Returns the name by which problems refer to this server. If its id is only assumed, that is
-    /// its address.
-    pub(crate) fn label(&self) -> &str {
-        match self.identity {
-            Identity::Confirmed | Identity::Guessed => &self.id,
-            Identity::Assumed => &self.rpc.display,
+    /// Returns the key by which problems and steps refer to this server.
+    pub(crate) fn key(&self) -> ServerKey {
+        let is_unidentified = self.id == self.rpc.display;
+        if is_unidentified || self.identity == Identity::Assumed {
+            ServerKey::Url(self.rpc.display.clone())
+        } else {
+            ServerKey::Id(self.id.clone())
         }
     }
 

@@ -150,6 +150,7 @@ impl LocalConductor {
                 .flags
                 .get("node.rpc")
                 .and_then(RpcAddress::from_url),
+            url_number: None,
         }
     }
 

@@ -141,6 +141,9 @@ fn is_served_by(target: &RpcTarget, process: &ConductorProcess, network: &Networ
 /// that is up. The result is sorted, so that nothing depends on the order of the arguments.
 fn distinct_targets(targets: &[RpcTarget], network: &NetworkView) -> Vec<RpcTarget> {
     let mut sorted = targets.to_vec();
+    for (target, number) in sorted.iter_mut().zip(1..) {
+        target.url_number = Some(number);
+    }
     sorted.sort_by(|left, right| left.conductor.sort_key().cmp(&right.conductor.sort_key()));
     let mut distinct: Vec<RpcTarget> = Vec::new();
     for target in sorted {
@@ -150,6 +153,16 @@ fn distinct_targets(targets: &[RpcTarget], network: &NetworkView) -> Vec<RpcTarg
         {
             Some(earlier) => earlier.listings.extend(target.listings),
             None => distinct.push(target),
+        }
+    }
+
+    let urls: Vec<String> = distinct
+        .iter()
+        .map(|target| target.conductor.to_string())
+        .collect();
+    for (target, url) in distinct.iter_mut().zip(&urls) {
+        if urls.iter().filter(|other| *other == url).count() == 1 {
+            target.url_number = None;
         }
     }
     distinct
@@ -181,6 +194,19 @@ mod tests {
                 "{rpc_host} {url}"
             );
         }
+    }
+
+    #[test]
+    fn urls_that_look_the_same_are_numbered_in_their_order() {
+        let urls = [
+            "http://127.0.0.1:1/b",
+            "http://127.0.0.1:2",
+            "http://127.0.0.1:1/a",
+        ];
+        let targets = urls.map(|url| RpcTarget::from_url(url, &[]).unwrap());
+        let distinct = distinct_targets(&targets, &NetworkView::from_system(Duration::ZERO));
+        let numbers: Vec<_> = distinct.iter().map(|target| target.url_number).collect();
+        assert_eq!(numbers, [Some(3), Some(1), None]);
     }
 
     #[test]

@@ -42,6 +42,7 @@ pub(super) struct Contact {
     pub(super) op_node: Option<RpcAddress>,
     /// The index of the target, or `None` if `conductor` was derived from the Raft address.
     pub(super) target_index: Option<usize>,
+    pub(super) url_number: Option<usize>,
     pub(super) local: Option<Arc<LocalAccess>>,
     pub(super) listed_as: Option<String>,
     pub(super) has_wrong_url: bool,
@@ -225,6 +226,7 @@ impl Roster {
                 },
                 op_node: target.op_node.clone(),
                 target_index: Some(index),
+                url_number: target.url_number,
                 local: target.local.clone(),
                 listed_as: None,
                 has_wrong_url: false,
@@ -478,6 +480,7 @@ fn derived_contact(member: &Server, port_offset: Option<u16>, targets: &[Contact
             .filter(|derived| !taken.any(|address| address.sort_key() == derived.sort_key())),
         op_node: None,
         target_index: None,
+        url_number: None,
         local: None,
         listed_as: None,
         has_wrong_url: false,

@@ -417,6 +417,9 @@ impl<'a> Sampler<'a> {
             .map(|address| self.endpoint(address, contact))
             .unwrap_or_default();
         rpc.is_derived = contact.target_index.is_none();
+        if let Some(number) = contact.url_number {
+            rpc.display += &format!(" (URL {number})");
+        }
         let id = contact.id.clone().unwrap_or_else(|| rpc.display.clone());
         ServerObservation {
             identity: contact.identity,

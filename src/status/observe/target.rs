@@ -17,6 +17,9 @@ pub(crate) struct RpcTarget {
     pub(super) local: Option<Arc<LocalAccess>>,
     pub(super) conductor: RpcAddress,
     pub(super) op_node: Option<RpcAddress>,
+    /// The position among the user's URLs, from 1, if another one looks the same once its secrets
+    /// are removed. That is so behind a gateway that routes by path.
+    pub(super) url_number: Option<usize>,
 }
 
 /// The way to reach the programs of a local server.
@@ -49,6 +52,7 @@ impl RpcTarget {
             local: None,
             conductor: RpcAddress::parse(url, headers)?,
             op_node: None,
+            url_number: None,
         })
     }
 
@@ -68,6 +72,7 @@ impl RpcTarget {
                 conductor: conductor
                     .ok_or_else(|| RpcTargetError::MissingUrl { id: id.clone() })?,
                 op_node: parse_member_url(file, id, "node_rpc_url", headers)?,
+                url_number: None,
             });
         }
         Ok(targets)

@@ -4,11 +4,13 @@ use std::fmt;
 
 use super::{Problem, ProblemCause};
 use crate::host::Freeze;
+use crate::status::observation::ServerKey;
 use crate::text::one_line;
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ids = one_line(&self.servers.join(", "));
+        let names: Vec<&str> = self.servers.iter().map(ServerKey::as_str).collect();
+        let ids = one_line(&names.join(", "));
         let is = if self.servers.len() == 1 { "is" } else { "are" };
         let has = if self.servers.len() == 1 {
             "has"

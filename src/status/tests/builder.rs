@@ -11,8 +11,8 @@ use crate::status::next_step::{Action, ChosenStep, Dependency};
 use crate::status::observation::{
     Backend, BlockRef, Branches, ChainObservation, ChainProgress, ConductorObservation,
     LocalServer, LogComparison, LogObservation, LogRelation, NoResponse, Observations,
-    OpNodeObservation, PortState, ProxyState, RpcEndpoint, ServerObservation, StateCondition,
-    Vantage,
+    OpNodeObservation, PortState, ProxyState, RpcEndpoint, ServerKey, ServerObservation,
+    StateCondition, Vantage,
 };
 use crate::status::problem::Problem;
 use crate::status::{choose_next_step, classify};
@@ -45,15 +45,20 @@ pub(crate) fn voter(id: &str) -> Server {
     }
 }
 
-/// Returns server ids as owned strings.
-pub(super) fn ids(ids: &[&str]) -> Vec<String> {
-    ids.iter().map(|id| (*id).to_owned()).collect()
+/// Returns the key of the server with this id.
+pub(super) fn key(id: &str) -> ServerKey {
+    ServerKey::Id(id.to_owned())
+}
+
+/// Returns the keys of the servers with these ids.
+pub(super) fn ids(ids: &[&str]) -> Vec<ServerKey> {
+    ids.iter().map(|id| key(id)).collect()
 }
 
 pub(super) fn transfer_from_a_to(target: &str) -> Action {
     Action::TransferLeadership {
-        leader: "a".to_owned(),
-        target: target.to_owned(),
+        leader: key("a"),
+        target: key(target),
         target_address: format!("{target}:50050"),
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::builder::{ALL, Cluster, HEAD, NOW, block};
 use crate::rpc::NodeProgram;
 use crate::status::cluster_status::{OptionalCheck, State};
+use crate::status::observation::ServerKey;
 use crate::status::observation::{
     Backend, Branches, ChainProgress, NoResponse, NodeApi, Pace, PortState,
 };
@@ -37,7 +38,10 @@ fn one_voter_that_can_win_but_not_sequence_leaves_no_fault_tolerance() {
         cluster
             .assert_state(State::Degraded, &[problem])
             .assert_tolerance(Some(0));
-        assert_eq!(cluster.status().problems[0].servers, ["e"]);
+        assert_eq!(
+            cluster.status().problems[0].servers,
+            [ServerKey::Id("e".to_owned())]
+        );
     }
 }
 

@@ -11,7 +11,8 @@ use crate::status::cluster_status::{ClusterStatus, State};
 use crate::status::next_step::{Action, ChosenStep, PauseReason};
 use crate::status::observation::{
     Backend, Branches, ChainProgress, ConductorObservation, DeletedState, Identity, LogRelation,
-    NoResponse, Observations, OpNodeObservation, PortState, ServerObservation, StateCondition,
+    NoResponse, Observations, OpNodeObservation, PortState, ServerKey, ServerObservation,
+    StateCondition,
 };
 use crate::status::{choose_next_step, classify};
 
@@ -143,7 +144,8 @@ fn is_state_proven(observations: &Observations, status: &ClusterStatus) -> bool 
         }
         State::Halted => {
             let is_leaders_op_node_down = observations.servers.iter().any(|server| {
-                is_leader(observations, &server.id) && matches!(server.op_node, Backend::Failed(_))
+                is_leader(observations, &server.key())
+                    && matches!(server.op_node, Backend::Failed(_))
             });
             progress == ChainProgress::Stalled
                 || (progress == ChainProgress::Unknown && is_leaders_op_node_down)
@@ -306,7 +308,7 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
             let is_rotating = observations.leader_changes >= 2;
             sequencer_count(observations) == 0
                 && observations.servers.iter().any(|server| {
-                    (is_rotating || is_leader(observations, &server.id))
+                    (is_rotating || is_leader(observations, &server.key()))
                         && server
                             .local
                             .as_ref()
@@ -360,18 +362,18 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
     }
 }
 
-fn find<'a>(observations: &'a Observations, id: &str) -> &'a ServerObservation {
-    observations.server(id).unwrap()
+fn find<'a>(observations: &'a Observations, key: &ServerKey) -> &'a ServerObservation {
+    observations.find(key).unwrap()
 }
 
-fn is_leader(observations: &Observations, id: &str) -> bool {
+fn is_leader(observations: &Observations, key: &ServerKey) -> bool {
     observations
         .servers
         .iter()
-        .all(|server| reports(server, |response| response.is_leader) == (server.id == id))
+        .all(|server| reports(server, |response| response.is_leader) == (server.key() == *key))
 }
 
-fn all_respond(observations: &Observations, ids: &[String]) -> bool {
+fn all_respond(observations: &Observations, ids: &[ServerKey]) -> bool {
     !ids.is_empty()
         && ids
             .iter()
@@ -464,11 +466,11 @@ fn can_start_conductor(server: &ServerObservation) -> bool {
         && is_proven_down(server)
 }
 
-fn has_quorum_without(observations: &Observations, id: &str) -> bool {
+fn has_quorum_without(observations: &Observations, key: &ServerKey) -> bool {
     let voters = voters(observations);
     voters
         .iter()
-        .filter(|server| server.id != id && server.conductor.is_ok())
+        .filter(|server| server.key() != *key && server.conductor.is_ok())
         .count()
         > voters.len() / 2
 }

@@ -1,6 +1,6 @@
 //! A step is judged by the state that it leads to.
 
-use super::builder::{ALL, Cluster, HEAD, NOW, check, ids, transfer_from_a_to};
+use super::builder::{ALL, Cluster, HEAD, NOW, check, ids, key, transfer_from_a_to};
 use crate::raft::Suffrage;
 use crate::status::next_step::{Action, Dependency, Runbook};
 use crate::status::observation::{
@@ -16,7 +16,7 @@ fn operator_chooses_the_branch_of_a_fork() {
     let forked = cluster().sequencing("c", Some(true)).forked("c");
     forked.assert_step(Action::AbandonOtherBranches {
         servers: ids(&["c"]),
-        leader: "a".to_owned(),
+        leader: key("a"),
     });
     forked.overridden("c").assert_step(Action::ChooseBranch);
     cluster()
@@ -119,7 +119,7 @@ fn server_is_not_replaced_because_of_a_guessed_port() {
 #[test]
 fn blocks_are_replayed_before_a_recovery_or_from_the_state_that_it_replaced() {
     let replay = Action::ReplayBlocks {
-        server: "c".to_owned(),
+        server: key("c"),
         first_block: HEAD + 1,
         last_block: HEAD + 6,
     };
@@ -152,7 +152,7 @@ fn resume_does_not_choose_between_heads_of_unknown_relation() {
     follower.0.chain.branches = Branches::Unknown;
     follower.assert_step(Action::AbandonOtherBranches {
         servers: ids(&["c"]),
-        leader: "a".to_owned(),
+        leader: key("a"),
     });
 
     let mut leader = cluster().paused(&ALL).behind("a", 50);

@@ -1,6 +1,6 @@
 //! Situations in which no sequencer, the wrong one, or more than one is active.
 
-use super::builder::{ALL, Cluster, HEAD, block, ids, transfer_from_a_to};
+use super::builder::{ALL, Cluster, HEAD, block, ids, key, transfer_from_a_to};
 use crate::status::cluster_status::State;
 use crate::status::next_step::{Action, Dependency, PauseReason, Runbook};
 use crate::status::observation::{Branches, ChainProgress, Identity, LogRelation};
@@ -87,9 +87,7 @@ fn conductors_are_resumed_after_a_manual_start_once_the_head_is_recent() {
         .assert_state(State::Degraded, &["conductor_paused"])
         .assert_step(Action::ResumeConductors { servers: ids(&ALL) });
     cluster.0.chain.head_age_seconds = Some(600);
-    cluster.assert_step(Action::WaitForCatchUp {
-        leader: "a".to_owned(),
-    });
+    cluster.assert_step(Action::WaitForCatchUp { leader: key("a") });
 }
 
 #[test]
@@ -164,9 +162,7 @@ fn op_node_whose_conductor_died_is_no_split_brain() {
         .sequencing("c", Some(true));
     cluster
         .assert_state(State::Degraded, &["server_down", "follower_sequencing"])
-        .assert_step(Action::StartConductor {
-            server: "c".to_owned(),
-        });
+        .assert_step(Action::StartConductor { server: key("c") });
     cluster
         .op_node("c", |op_node| op_node.is_conductor_enabled = Some(false))
         .assert_state(State::SplitBrain, &["multiple_sequencers", "server_down"]);
@@ -221,7 +217,7 @@ fn blocks_that_bypass_raft_leave_no_fault_tolerance() {
     on_follower
         .assert_state(State::Degraded, &["log_behind_chain"])
         .assert_step(Action::CheckLeaderLog {
-            leader: Some("a".to_owned()),
+            leader: Some(key("a")),
         });
 
     Cluster::healthy()
@@ -271,7 +267,7 @@ fn only_server_starts_its_own_sequencer() {
         .on_host("a")
         .halted()
         .assert_confirmed_step(Action::StartSequencer {
-            server: "a".to_owned(),
+            server: key("a"),
             hash: block(HEAD).hash,
         });
 }
@@ -313,7 +309,7 @@ fn manual_start_needs_every_op_node_on_one_branch() {
 
     let mut cluster = ready_for_manual_start();
     cluster.assert_confirmed_step(Action::StartSequencer {
-        server: "a".to_owned(),
+        server: key("a"),
         hash: block(HEAD).hash,
     });
     cluster.0.chain.branches = Branches::Unknown;
@@ -326,7 +322,7 @@ fn manual_start_names_the_blocks_that_raft_has_on_another_branch() {
     ready_for_manual_start()
         .log("a", Some(HEAD + 5), LogRelation::OtherBranch)
         .assert_confirmed_step(Action::AbandonRaftBranch {
-            server: "a".to_owned(),
+            server: key("a"),
             hash: block(HEAD).hash,
             log_block: HEAD + 5,
         });
@@ -350,7 +346,7 @@ fn lagging_follower_is_never_made_the_leader() {
     cluster
         .log("b", Some(2), LogRelation::Behind)
         .assert_step(Action::CheckLeaderLog {
-            leader: Some("a".to_owned()),
+            leader: Some(key("a")),
         });
 }
 
@@ -358,7 +354,7 @@ fn lagging_follower_is_never_made_the_leader() {
 fn lost_blocks_are_replayed_only_if_they_continue_the_head() {
     let halted = Cluster::healthy().on_host("a").halted().unhealthy(&ALL);
     let replay = Action::ReplayBlocks {
-        server: "a".to_owned(),
+        server: key("a"),
         first_block: HEAD + 1,
         last_block: HEAD + 18,
     };

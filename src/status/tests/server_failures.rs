@@ -1,13 +1,13 @@
 //! Situations in which a server fails, or cannot be seen.
 
-use super::builder::{ALL, Cluster, NOW, block, check, ids, transfer_from_a_to, voter};
+use super::builder::{ALL, Cluster, NOW, block, check, ids, key, transfer_from_a_to, voter};
 use crate::host::{Freeze, StartupStage, Supervisor, UnitActivity};
 use crate::raft::Suffrage;
 use crate::status::cluster_status::{MemberKind, NotChecked, OptionalCheck, RaftRole, State};
 use crate::status::next_step::{Action, Dependency, KeepRunningReason, Runbook};
 use crate::status::observation::{
     Backend, ChainProgress, DeletedDatabases, DeletedState, Identity, LogRelation, NoResponse,
-    PortState, StateCondition,
+    PortState, ServerKey, StateCondition,
 };
 
 fn read_unit_log(server: &str) -> Action {
@@ -33,7 +33,7 @@ fn healthy_cluster_has_no_step_and_lists_what_was_not_checked() {
         [
             NotChecked {
                 check: OptionalCheck::Sequencing,
-                servers: ids(&["b", "c"])
+                servers: vec!["b".to_owned(), "c".to_owned()]
             },
             log
         ]
@@ -45,7 +45,7 @@ fn healthy_cluster_has_no_step_and_lists_what_was_not_checked() {
         on_follower.status().not_checked,
         [NotChecked {
             check: OptionalCheck::Sequencing,
-            servers: ids(&["c"])
+            servers: vec!["c".to_owned()]
         }]
     );
 }
@@ -112,7 +112,7 @@ fn lost_quorum_leads_to_recovery_from_the_local_survivor() {
         .assert_state(State::Halted, &["server_down", "no_leader", "chain_halted"])
         .assert_step(Action::RestoreQuorum {
             down: ids(&["a", "b"]),
-            survivor: Some("c".to_owned()),
+            survivor: Some(key("c")),
         });
 }
 
@@ -124,7 +124,7 @@ fn follower_without_raft_contact_is_no_reserve() {
         .assert_tolerance(Some(0))
         .assert_step(Action::CheckRaftConnectivity {
             servers: ids(&["c"]),
-            leader: Some("a".to_owned()),
+            leader: Some(key("a")),
         });
     assert_eq!(cluster.status().servers[2].role, RaftRole::NoLeader);
 }
@@ -168,7 +168,7 @@ fn private_rpc_is_healthy_if_the_raft_ports_are_open() {
         cluster.status().not_checked[0],
         NotChecked {
             check: OptionalCheck::ConductorState,
-            servers: ids(&["a", "c"])
+            servers: vec!["a".to_owned(), "c".to_owned()]
         }
     );
 
@@ -199,6 +199,7 @@ fn forwarded_port_reports_the_leader_but_no_health() {
     let mut cluster = Cluster::healthy().progress(ChainProgress::Unknown);
     let mut follower = cluster.0.servers[1].clone();
     follower.id = "http://localhost:8548".to_owned();
+    follower.rpc.display.clone_from(&follower.id);
     follower.member = None;
     cluster.0.unidentified.push(follower);
     for id in ALL {
@@ -218,6 +219,7 @@ fn removed_server_is_recognized_by_url_only_if_every_member_responds() {
     let mut cluster = Cluster::healthy();
     let mut removed = Cluster::healthy().leader(None).0.servers[1].clone();
     removed.id = "d:8547".to_owned();
+    removed.rpc.display.clone_from(&removed.id);
     removed.member = None;
     cluster.0.unidentified.push(removed);
     cluster
@@ -236,12 +238,11 @@ fn server_with_an_assumed_id_is_named_by_its_address() {
     let cluster = Cluster::healthy()
         .paused(&["b"])
         .server("b", |server| server.identity = Identity::Assumed);
-    assert_eq!(cluster.status().problems[0].servers, ["b:8547"]);
+    let servers = vec![ServerKey::Url("b:8547".to_owned())];
+    assert_eq!(cluster.status().problems[0].servers, servers);
     cluster
         .assert_tolerance(Some(0))
-        .assert_step(Action::ResumeConductors {
-            servers: ids(&["b"]),
-        });
+        .assert_step(Action::ResumeConductors { servers });
 }
 
 #[test]
@@ -271,9 +272,7 @@ fn stopped_conductor_is_started_only_if_it_can_come_up() {
     let stopped = Cluster::healthy().on_host("c").stopped("c");
     stopped
         .assert_state(State::Degraded, &["server_down"])
-        .assert_step(Action::StartConductor {
-            server: "c".to_owned(),
-        });
+        .assert_step(Action::StartConductor { server: key("c") });
 
     let without_op_node = stopped.clone().server("c", |server| {
         server.op_node = Backend::Failed(NoResponse::Refused);
@@ -296,9 +295,7 @@ fn stopped_conductor_is_started_only_if_it_can_come_up() {
     });
     corrupt
         .assert_state(State::Degraded, &["corrupt_state", "server_down"])
-        .assert_step(Action::VerifyStateFiles {
-            server: "c".to_owned(),
-        });
+        .assert_step(Action::VerifyStateFiles { server: key("c") });
 
     stopped
         .local("c", |local| local.supervisor = Supervisor::KubernetesPod)
@@ -331,9 +328,7 @@ fn conductor_stop_needs_a_restart() {
         .local("c", |local| local.stage = StartupStage::NotListening);
     cluster
         .assert_state(State::Degraded, &["conductor_stopped"])
-        .assert_step(Action::RestartConductor {
-            server: "c".to_owned(),
-        });
+        .assert_step(Action::RestartConductor { server: key("c") });
 }
 
 #[test]
@@ -343,23 +338,19 @@ fn host_faults_are_named() {
         .clone()
         .local("c", |local| local.is_disk_full = true)
         .assert_state(State::Degraded, &["disk_full"])
-        .assert_step(Action::FreeSpace {
-            server: "c".to_owned(),
-        });
+        .assert_step(Action::FreeSpace { server: key("c") });
     on_host
         .clone()
         .local("c", |local| local.state = StateCondition::Unresponsive)
         .assert_state(State::Degraded, &["volume_unresponsive"])
-        .assert_step(Action::CheckVolume {
-            server: "c".to_owned(),
-        });
+        .assert_step(Action::CheckVolume { server: key("c") });
     let locked = on_host.down("c").local("c", |local| {
         local.stage = StartupStage::WaitingForLock(Some(7));
     });
     locked
         .assert_state(State::Degraded, &["waiting_for_lock"])
         .assert_step(Action::CheckLockHolder {
-            server: "c".to_owned(),
+            server: key("c"),
             holder: Some(7),
         });
 }
@@ -372,8 +363,8 @@ fn server_without_state_is_replaced_only_beside_a_quorum() {
         .local("c", |local| local.state = StateCondition::Missing);
     lost.assert_state(State::Degraded, &["no_state", "server_down"])
         .assert_step(Action::ReplaceServer {
-            server: "c".to_owned(),
-            leader: "a".to_owned(),
+            server: key("c"),
+            leader: key("a"),
         });
     lost.clone()
         .unreachable("b")
@@ -412,13 +403,11 @@ fn deleted_databases_are_restored_only_from_a_process_that_can_be_frozen() {
     });
     cluster
         .assert_state(State::Degraded, &["databases_deleted"])
-        .assert_step(Action::RestoreDeletedDatabases {
-            server: "c".to_owned(),
-        });
+        .assert_step(Action::RestoreDeletedDatabases { server: key("c") });
     cluster
         .local("c", |local| local.is_process_one = true)
         .assert_step(Action::KeepRunning {
-            server: "c".to_owned(),
+            server: key("c"),
             reason: KeepRunningReason::CannotBeFrozen,
         });
 }
@@ -458,7 +447,7 @@ fn unexpected_membership_degrades_without_lowering_the_tolerance() {
     cluster
         .assert_state(State::Degraded, &["membership_mismatch"])
         .assert_tolerance(Some(1));
-    assert_eq!(cluster.status().problems[0].servers, ["d", "c"]);
+    assert_eq!(cluster.status().problems[0].servers, ids(&["d", "c"]));
 }
 
 #[test]

@@ -10,7 +10,9 @@ use crate::cli::render::actions::systemctl_command;
 use crate::cli::render::shell::{direct_curl_command, direct_replay_blocks_command};
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::host::Supervisor;
-use crate::status::observation::{LocalServer, Observations, ServerObservation, Vantage};
+use crate::status::observation::{
+    LocalServer, Observations, ServerKey, ServerObservation, Vantage,
+};
 
 /// The program of a server that receives an RPC call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +24,7 @@ pub(super) enum Receiver {
 /// An RPC call to one program on each of several servers.
 pub(super) struct ServerCall<'a> {
     pub(super) receiver: Receiver,
-    pub(super) servers: &'a [String],
+    pub(super) servers: &'a [ServerKey],
     pub(super) method: &'static str,
     pub(super) params: Vec<Value>,
 }
@@ -30,8 +32,8 @@ pub(super) struct ServerCall<'a> {
 /// Returns the command that sends `call` to all of its servers. It never omits a server.
 pub(super) fn send(call: &ServerCall<'_>, observations: &Observations) -> Option<String> {
     let mut urls_by_namespace: BTreeMap<Option<u32>, Vec<String>> = BTreeMap::new();
-    for id in call.servers {
-        let server = find_server(observations, id)?;
+    for key in call.servers {
+        let server = observations.find(key)?;
         urls_by_namespace
             .entry(netns_pid(server, observations))
             .or_default()
@@ -44,13 +46,13 @@ pub(super) fn send(call: &ServerCall<'_>, observations: &Observations) -> Option
     Some(commands.join(" &&\n"))
 }
 
-/// Returns the command that posts blocks from the log of the local server `id` to its op-node.
+/// Returns the command that posts blocks from the log of a local server to its op-node.
 pub(super) fn replay_blocks(
-    id: &str,
+    key: &ServerKey,
     first_block: u64,
     observations: &Observations,
 ) -> Option<String> {
-    let server = find_server(observations, id)?;
+    let server = observations.find(key)?;
     let local = server.local.as_ref()?;
     let dir = local.replaced_dir.as_ref().or(local.dir.as_ref())?;
     let url = command_url(server, Receiver::OpNode)?;
@@ -108,13 +110,12 @@ pub(super) fn on_directory(subcommand: &str, dir: &Path) -> String {
     format!("op-conductor-init {subcommand} {}", shell_quote_path(dir))
 }
 
-/// Returns the facts about the server `id`, if it is on this host.
-pub(super) fn find_local<'a>(observations: &'a Observations, id: &str) -> Option<&'a LocalServer> {
-    find_server(observations, id)?.local.as_ref()
-}
-
-fn find_server<'a>(observations: &'a Observations, id: &str) -> Option<&'a ServerObservation> {
-    observations.all_servers().find(|server| server.id == id)
+/// Returns the facts about a server, if it is on this host.
+pub(super) fn find_local<'a>(
+    observations: &'a Observations,
+    key: &ServerKey,
+) -> Option<&'a LocalServer> {
+    observations.find(key)?.local.as_ref()
 }
 
 fn command_url(server: &ServerObservation, receiver: Receiver) -> Option<String> {

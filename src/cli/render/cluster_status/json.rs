@@ -10,6 +10,7 @@ use crate::payload::Hash;
 use crate::status::cluster_status::{
     BlockProduction, ClassifiedServer, ClusterStatus, HighestHead, MemberKind, NotChecked,
 };
+use crate::status::observation::ServerKey;
 use crate::status::problem::Problem;
 
 /// The status of one cluster. docs/schema/verify.json describes the keys.
@@ -59,7 +60,7 @@ struct ServerJson<'a> {
 #[derive(Serialize)]
 struct ProblemJson<'a> {
     id: &'static str,
-    servers: &'a [String],
+    servers: &'a [ServerKey],
     message: String,
 }
 

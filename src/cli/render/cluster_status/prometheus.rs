@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use super::ClusterReport;
 use crate::cli::render::prometheus::Gauge;
 use crate::status::cluster_status::{ClassifiedServer, ClusterStatus, RaftRole, State};
+use crate::status::observation::ServerKey;
 
 /// Renders all gauges. `now` is the time of the check.
 pub(crate) fn render_gauges(reports: &[ClusterReport], now: Timestamp) -> String {
@@ -155,7 +156,7 @@ fn problem_gauge(reports: &[ClusterReport]) -> Gauge {
     );
     for (cluster, status) in statuses(reports) {
         for problem in &status.problems {
-            let mut servers: Vec<&str> = problem.servers.iter().map(String::as_str).collect();
+            let mut servers: Vec<&str> = problem.servers.iter().map(ServerKey::as_str).collect();
             if servers.is_empty() {
                 servers.push("");
             }

@@ -3,6 +3,7 @@
 //! The text of every step starts with a capitalized verb, so that it can follow a condition.
 
 use std::path::Path;
+use std::slice;
 
 use serde_json::Value;
 
@@ -16,7 +17,7 @@ use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{
     Action, ChosenStep, Dependency, KeepRunningReason, PauseReason, Runbook,
 };
-use crate::status::observation::{ChainProgress, NoResponse, Observations};
+use crate::status::observation::{ChainProgress, NoResponse, Observations, ServerKey};
 use crate::status::observe::NotObserved;
 use crate::status::problem::ProblemCause;
 use crate::text::one_line;
@@ -85,7 +86,7 @@ fn render_action(
         }
         Action::ReplaceServer { server, leader } => replace_server(server, leader),
         Action::RestoreQuorum { down, survivor } => {
-            restore_quorum(down, survivor.as_deref(), observations)
+            restore_quorum(down, survivor.as_ref(), observations)
         }
         Action::KeepRunning { server, reason } => keep_running(server, *reason),
         Action::VerifyStateFiles { server } => verify_state_files(server, observations),
@@ -97,7 +98,7 @@ fn render_action(
         Action::CheckUrls { servers } => check_urls(servers),
         Action::WaitForCatchUp { leader } => wait_for_catch_up(leader),
         Action::CompareHeads { unseen } => compare_heads(unseen),
-        Action::CheckLeaderLog { leader } => check_leader_log(leader.as_deref(), status),
+        Action::CheckLeaderLog { leader } => check_leader_log(leader.as_ref(), status),
         Action::RunStatusOn { servers } => run_status_on(servers),
         Action::RunStatusAsRoot => run_as_root(),
         Action::CheckReachability {
@@ -105,7 +106,7 @@ fn render_action(
             is_quorum_at_risk,
         } => check_reachability(servers, *is_quorum_at_risk, observations),
         Action::CheckRaftConnectivity { servers, leader } => {
-            check_raft_connectivity(servers, leader.as_deref(), status)
+            check_raft_connectivity(servers, leader.as_ref(), status)
         }
         Action::CheckDependency {
             servers,
@@ -122,7 +123,7 @@ fn render_action(
 // Steps that send RPC calls to op-conductors and op-nodes.
 
 fn pause_conductors(
-    servers: &[String],
+    servers: &[ServerKey],
     reason: PauseReason,
     observations: &Observations,
 ) -> RenderedStep {
@@ -145,7 +146,7 @@ fn pause_conductors(
     call_step(ActionId::PauseConductors, &text, &call, observations)
 }
 
-fn resume_conductors(servers: &[String], observations: &Observations) -> RenderedStep {
+fn resume_conductors(servers: &[ServerKey], observations: &Observations) -> RenderedStep {
     let text = format!("Resume op-conductor on {}", join_with_and(servers));
     let call = ServerCall {
         receiver: Receiver::Conductor,
@@ -157,15 +158,15 @@ fn resume_conductors(servers: &[String], observations: &Observations) -> Rendere
 }
 
 fn transfer_leadership(
-    leader: &str,
-    target: &str,
+    leader: &ServerKey,
+    target: &ServerKey,
     target_address: &str,
     observations: &Observations,
 ) -> RenderedStep {
     let mut text = format!(
         "Transfer leadership from {} to {}",
-        one_line(leader),
-        one_line(target)
+        one_line(leader.as_str()),
+        one_line(target.as_str())
     );
     // No server can start if Raft ends at another block than the op-nodes, which no query shows.
     if observations.chain.progress != ChainProgress::Advancing {
@@ -174,25 +175,28 @@ fn transfer_leadership(
     }
     let call = ServerCall {
         receiver: Receiver::Conductor,
-        servers: &[leader.to_owned()],
+        servers: slice::from_ref(leader),
         method: "conductor_transferLeaderToServer",
-        params: vec![target.into(), target_address.into()],
+        params: vec![target.as_str().into(), target_address.into()],
     };
     call_step(ActionId::TransferLeadership, &text, &call, observations)
 }
 
-fn start_sequencer(server: &str, hash: Hash, observations: &Observations) -> RenderedStep {
-    let text = format!("Start the sequencer on the op-node of {}", one_line(server));
+fn start_sequencer(server: &ServerKey, hash: Hash, observations: &Observations) -> RenderedStep {
+    let text = format!(
+        "Start the sequencer on the op-node of {}",
+        one_line(server.as_str())
+    );
     let call = ServerCall {
         receiver: Receiver::OpNode,
-        servers: &[server.to_owned()],
+        servers: slice::from_ref(server),
         method: "admin_startSequencer",
         params: vec![hash.to_string().into()],
     };
     call_step(ActionId::StartSequencer, &text, &call, observations)
 }
 
-fn stop_sequencers(servers: &[String], observations: &Observations) -> RenderedStep {
+fn stop_sequencers(servers: &[ServerKey], observations: &Observations) -> RenderedStep {
     // The call waits for a block of this sequencer, which may be unable to build one.
     let text = format!(
         "Stop the sequencer on the op-node of {}. Afterwards, restart that op-node with \
@@ -209,7 +213,7 @@ fn stop_sequencers(servers: &[String], observations: &Observations) -> RenderedS
     call_step(ActionId::StopSequencers, &text, &call, observations)
 }
 
-fn clear_override(servers: &[String], observations: &Observations) -> RenderedStep {
+fn clear_override(servers: &[ServerKey], observations: &Observations) -> RenderedStep {
     let text = format!(
         "Restart op-node on {}, because it may have an admin_overrideLeader that no query shows. \
          Only then clear the leader override of op-conductor",
@@ -228,14 +232,14 @@ fn clear_override(servers: &[String], observations: &Observations) -> RenderedSt
 }
 
 fn replay_blocks(
-    server: &str,
+    server: &ServerKey,
     first_block: u64,
     last_block: u64,
     observations: &Observations,
 ) -> RenderedStep {
     let mut replay = format!(
         "Replay blocks {first_block} to {last_block} from the Raft log of {} to its op-node",
-        one_line(server)
+        one_line(server.as_str())
     );
     if observations.leader_changes > 0 {
         replay += ". Do it now or pause every op-conductor, because each change of leader pushes \
@@ -287,21 +291,21 @@ fn choose_branch(observations: &Observations) -> RenderedStep {
 }
 
 fn abandon_other_branches(
-    servers: &[String],
-    leader: &str,
+    servers: &[ServerKey],
+    leader: &ServerKey,
     observations: &Observations,
 ) -> RenderedStep {
     let choice = format!("{} See {RESOLVE_FORK}.", describe_choice(observations));
     let condition = format!(
         "you keep the branch of {}, and discard that of {}",
-        one_line(leader),
+        one_line(leader.as_str()),
         join_with_and(servers)
     );
     after_choice(&choice, &condition, stop_sequencers(servers, observations))
 }
 
 fn abandon_raft_branch(
-    server: &str,
+    server: &ServerKey,
     hash: Hash,
     log_block: u64,
     observations: &Observations,
@@ -363,24 +367,24 @@ fn describe_choice(observations: &Observations) -> String {
 
 // Steps that concern the process or the files of a server.
 
-fn start_conductor(id: &str, observations: &Observations) -> RenderedStep {
-    let command = commands::supervisor_command(supervisor(id, observations), "start");
+fn start_conductor(server: &ServerKey, observations: &Observations) -> RenderedStep {
+    let command = commands::supervisor_command(supervisor(server, observations), "start");
     step(
         ActionId::StartServers,
-        &format!("Start op-conductor on {}", one_line(id)),
+        &format!("Start op-conductor on {}", one_line(server.as_str())),
         command,
     )
 }
 
-fn restart_conductor(id: &str, observations: &Observations) -> RenderedStep {
-    let supervisor = supervisor(id, observations);
+fn restart_conductor(server: &ServerKey, observations: &Observations) -> RenderedStep {
+    let supervisor = supervisor(server, observations);
     if *supervisor == Supervisor::KubernetesPod {
         let text = format!(
             "Terminate the op-conductor process of {}, so that Kubernetes restarts its container. \
              Do not delete the pod",
-            one_line(id)
+            one_line(server.as_str())
         );
-        let pid = find_local(observations, id).and_then(|server| server.pid);
+        let pid = find_local(observations, server).and_then(|local| local.pid);
         return step(
             ActionId::RestartConductor,
             &text,
@@ -389,13 +393,13 @@ fn restart_conductor(id: &str, observations: &Observations) -> RenderedStep {
     }
     step(
         ActionId::RestartConductor,
-        &format!("Restart op-conductor on {}", one_line(id)),
+        &format!("Restart op-conductor on {}", one_line(server.as_str())),
         commands::supervisor_command(supervisor, "restart"),
     )
 }
 
-fn restore_deleted_databases(id: &str, observations: &Observations) -> RenderedStep {
-    let restart = match supervisor(id, observations) {
+fn restore_deleted_databases(server: &ServerKey, observations: &Observations) -> RenderedStep {
+    let restart = match supervisor(server, observations) {
         Supervisor::SystemdUnit(_) | Supervisor::DockerContainer(_) => "",
         Supervisor::KubernetesPod => " Kubernetes restarts the container afterwards.",
         Supervisor::Unknown => " Start op-conductor again afterwards.",
@@ -403,16 +407,16 @@ fn restore_deleted_databases(id: &str, observations: &Observations) -> RenderedS
     let text = format!(
         "Copy the databases of {} back with this command, and do not stop op-conductor in any \
          other way.{restart} If the command fails, resume the process with `kill -CONT`",
-        one_line(id)
+        one_line(server.as_str())
     );
     step(
         ActionId::RestoreDeletedDatabases,
         &text,
-        find_local(observations, id).and_then(commands::restore_deleted_databases),
+        find_local(observations, server).and_then(commands::restore_deleted_databases),
     )
 }
 
-fn keep_running(id: &str, reason: KeepRunningReason) -> RenderedStep {
+fn keep_running(server: &ServerKey, reason: KeepRunningReason) -> RenderedStep {
     let then = match reason {
         KeepRunningReason::CannotBeFrozen => {
             "Run `status` as root on the container's host, which prints the command that copies \
@@ -428,25 +432,25 @@ fn keep_running(id: &str, reason: KeepRunningReason) -> RenderedStep {
     };
     let text = format!(
         "Do not stop op-conductor on {}, because it has the only copy of its databases. {then}",
-        one_line(id)
+        one_line(server.as_str())
     );
     manual_step(ActionId::KeepRunning, &text)
 }
 
-fn replace_server(id: &str, leader: &str) -> RenderedStep {
+fn replace_server(server: &ServerKey, leader: &ServerKey) -> RenderedStep {
     let text = format!(
         "Remove and re-add {id}, in this order: stop its op-conductor, remove the server on {} \
          (the leader), move its directory aside, start op-conductor, and add the server. The \
          commands are in docs/runbooks/replace-server.md",
-        one_line(leader),
-        id = one_line(id),
+        one_line(leader.as_str()),
+        id = one_line(server.as_str()),
     );
     manual_step(ActionId::RejoinServers, &text)
 }
 
 fn restore_quorum(
-    down: &[String],
-    survivor: Option<&str>,
+    down: &[ServerKey],
+    survivor: Option<&ServerKey>,
     observations: &Observations,
 ) -> RenderedStep {
     let text = format!(
@@ -454,7 +458,7 @@ fn restore_quorum(
          lost, stop every op-conductor and follow docs/runbooks/disaster-recovery.md",
         join_with_and(down)
     );
-    let Some(dir) = survivor.and_then(|id| state_dir(id, observations)) else {
+    let Some(dir) = survivor.and_then(|server| state_dir(server, observations)) else {
         return manual_step(ActionId::StartServers, &text);
     };
     let command = commands::on_directory("recover plan", dir) + " --output plan.json";
@@ -469,31 +473,32 @@ fn restore_quorum(
     )
 }
 
-fn verify_state_files(id: &str, observations: &Observations) -> RenderedStep {
-    let command = state_dir(id, observations).map(|dir| commands::on_directory("verify", dir));
+fn verify_state_files(server: &ServerKey, observations: &Observations) -> RenderedStep {
+    let command = state_dir(server, observations).map(|dir| commands::on_directory("verify", dir));
     step(
         ActionId::VerifyStateFiles,
         &format!(
             "Run `verify` on the state files of {}, which prints the repair steps",
-            one_line(id)
+            one_line(server.as_str())
         ),
         command,
     )
 }
 
-fn free_space(id: &str, observations: &Observations) -> RenderedStep {
+fn free_space(server: &ServerKey, observations: &Observations) -> RenderedStep {
     let text = format!(
         "Free up space on the volume of {}, or enlarge it. Do not delete any Raft file",
-        one_line(id)
+        one_line(server.as_str())
     );
-    let command = state_dir(id, observations).map(|dir| format!("df -h {}", shell_quote_path(dir)));
+    let command =
+        state_dir(server, observations).map(|dir| format!("df -h {}", shell_quote_path(dir)));
     step(ActionId::FreeSpace, &text, command)
 }
 
-fn check_volume(id: &str) -> RenderedStep {
+fn check_volume(server: &ServerKey) -> RenderedStep {
     let text = format!(
         "Read the kernel's log for errors of the volume of {}",
-        one_line(id)
+        one_line(server.as_str())
     );
     step(
         ActionId::CheckVolume,
@@ -502,10 +507,10 @@ fn check_volume(id: &str) -> RenderedStep {
     )
 }
 
-fn check_lock_holder(id: &str, holder: Option<u32>) -> RenderedStep {
+fn check_lock_holder(server: &ServerKey, holder: Option<u32>) -> RenderedStep {
     let text = format!(
         "Find out why another process has locked the databases of {}",
-        one_line(id)
+        one_line(server.as_str())
     );
     step(
         ActionId::CheckLockHolder,
@@ -514,12 +519,12 @@ fn check_lock_holder(id: &str, holder: Option<u32>) -> RenderedStep {
     )
 }
 
-fn supervisor<'a>(id: &str, observations: &'a Observations) -> &'a Supervisor {
-    find_local(observations, id).map_or(&Supervisor::Unknown, |server| &server.supervisor)
+fn supervisor<'a>(server: &ServerKey, observations: &'a Observations) -> &'a Supervisor {
+    find_local(observations, server).map_or(&Supervisor::Unknown, |local| &local.supervisor)
 }
 
-fn state_dir<'a>(id: &str, observations: &'a Observations) -> Option<&'a Path> {
-    find_local(observations, id)?.dir.as_deref()
+fn state_dir<'a>(server: &ServerKey, observations: &'a Observations) -> Option<&'a Path> {
+    find_local(observations, server)?.dir.as_deref()
 }
 
 // Steps that change nothing by themselves: checks, waiting and references to runbooks.
@@ -534,7 +539,7 @@ fn keep_paused() -> RenderedStep {
     )
 }
 
-fn keep_override(servers: &[String]) -> RenderedStep {
+fn keep_override(servers: &[ServerKey]) -> RenderedStep {
     let text = format!(
         "Keep the sequencer and any override of {}, because the chain depends on them and Raft has \
          no leader. First bring back a quorum of the voters, and start each op-conductor with \
@@ -544,7 +549,7 @@ fn keep_override(servers: &[String]) -> RenderedStep {
     manual_step(ActionId::KeepOverride, &text)
 }
 
-fn check_urls(servers: &[String]) -> RenderedStep {
+fn check_urls(servers: &[ServerKey]) -> RenderedStep {
     let text = format!(
         "Give `status` the URL of every server, as arguments or with --members. Check that each \
          URL of {} leads to that server and to no other",
@@ -553,16 +558,16 @@ fn check_urls(servers: &[String]) -> RenderedStep {
     manual_step(ActionId::CheckRunningCluster, &text)
 }
 
-fn wait_for_catch_up(leader: &str) -> RenderedStep {
+fn wait_for_catch_up(leader: &ServerKey) -> RenderedStep {
     let text = format!(
         "Wait until the latest block of {} is only a few seconds old, and then run `status` again. \
          Do not resume op-conductor before that",
-        one_line(leader)
+        one_line(leader.as_str())
     );
     manual_step(ActionId::WaitForCatchUp, &text)
 }
 
-fn compare_heads(unseen: &[String]) -> RenderedStep {
+fn compare_heads(unseen: &[ServerKey]) -> RenderedStep {
     let mut text = format!(
         "Compare unsafe_l2 in optimism_syncStatus on all op-nodes, because the server with the \
          highest block must start. Follow {MANUAL_START}"
@@ -577,10 +582,10 @@ fn compare_heads(unseen: &[String]) -> RenderedStep {
     manual_step(ActionId::CompareUnsafeHeads, &text)
 }
 
-fn check_leader_log(leader: Option<&str>, status: &ClusterStatus) -> RenderedStep {
+fn check_leader_log(leader: Option<&ServerKey>, status: &ClusterStatus) -> RenderedStep {
     let host = leader.map_or_else(
         || "the leader's host".to_owned(),
-        |id| format!("the host of {}", one_line(id)),
+        |server| format!("the host of {}", one_line(server.as_str())),
     );
     let text = if status.production == BlockProduction::Producing {
         format!(
@@ -596,7 +601,7 @@ fn check_leader_log(leader: Option<&str>, status: &ClusterStatus) -> RenderedSte
     manual_step(ActionId::VerifyOtherServers, &text)
 }
 
-fn run_status_on(servers: &[String]) -> RenderedStep {
+fn run_status_on(servers: &[ServerKey]) -> RenderedStep {
     let text = format!(
         "Run `op-conductor-init status` on {}, where more can be checked",
         hosts_of(servers)
@@ -605,14 +610,14 @@ fn run_status_on(servers: &[String]) -> RenderedStep {
 }
 
 fn check_reachability(
-    servers: &[String],
+    servers: &[ServerKey],
     is_quorum_at_risk: bool,
     observations: &Observations,
 ) -> RenderedStep {
     let mut text = format!("Check {}, and run `status` there", hosts_of(servers));
     let silent: Vec<_> = observations
         .all_servers()
-        .filter(|server| servers.contains(&server.id))
+        .filter(|server| servers.contains(&server.key()))
         .collect();
     if silent.iter().any(|server| server.rpc.is_derived)
         || (observations.is_empty() && silent.len() == 1)
@@ -638,24 +643,24 @@ fn check_reachability(
 }
 
 fn check_raft_connectivity(
-    servers: &[String],
-    leader: Option<&str>,
+    servers: &[ServerKey],
+    leader: Option<&ServerKey>,
     status: &ClusterStatus,
 ) -> RenderedStep {
-    // The id of a server that matches no member is its RPC address.
     let addresses: Vec<String> = servers
         .iter()
-        .map(|id| {
-            status
-                .server(id)
+        .map(|key| match key {
+            ServerKey::Id(id) => status
+                .server(key)
                 .and_then(|server| server.address.clone())
-                .unwrap_or_else(|| format!("the server behind {id}"))
+                .unwrap_or_else(|| id.clone()),
+            ServerKey::Url(url) => format!("the server behind {url}"),
         })
         .collect();
     let text = match leader {
         Some(leader) => format!(
             "Check that {} can reach {} (Raft)",
-            one_line(leader),
+            one_line(leader.as_str()),
             join_with_and(&addresses)
         ),
         None => format!(
@@ -666,7 +671,7 @@ fn check_raft_connectivity(
     manual_step(ActionId::CheckRaftConnectivity, &text)
 }
 
-fn check_dependency(servers: &[String], dependency: Dependency) -> RenderedStep {
+fn check_dependency(servers: &[ServerKey], dependency: Dependency) -> RenderedStep {
     let ids = join_with_and(servers);
     let text = match dependency {
         Dependency::ConductorStartup => {
@@ -715,7 +720,7 @@ fn check_dependency(servers: &[String], dependency: Dependency) -> RenderedStep 
 }
 
 fn read_conductor_log(
-    servers: &[String],
+    servers: &[ServerKey],
     unit: Option<&str>,
     status: &ClusterStatus,
 ) -> RenderedStep {
@@ -787,7 +792,7 @@ fn first_cause(status: &ClusterStatus) -> Option<&ProblemCause> {
 }
 
 /// Returns `the host of a`, or `the hosts of a and b`.
-fn hosts_of(servers: &[String]) -> String {
+fn hosts_of(servers: &[ServerKey]) -> String {
     let noun = if servers.len() == 1 { "host" } else { "hosts" };
     format!("the {noun} of {}", join_with_and(servers))
 }

@@ -276,7 +276,7 @@ fn connection_lines(
                 ),
             );
         }
-        let conductor = status.server(&server.id).map(|server| server.conductor);
+        let conductor = status.server(&server.key()).map(|server| server.conductor);
         let is_unreachable = matches!(conductor, None | Some(ConductorState::Unreachable));
         if let Err(reason) = &server.conductor
             && *reason != NoResponse::NotQueried
@@ -355,7 +355,7 @@ fn private_rpc_line(status: &ClusterStatus, observations: &Observations) -> Stri
         .servers
         .iter()
         .filter(|server| server.conductor == ConductorState::RaftPortOpen)
-        .filter_map(|server| observations.server(&server.id))
+        .filter_map(|server| observations.find(&server.key))
         .map(|server| server.rpc.display.clone())
         .collect();
     if addresses.is_empty() {
