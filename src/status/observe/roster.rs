@@ -1,7 +1,14 @@
 //! Decides which address belongs to which member of a cluster.
 //!
 //! Only a leader's response contains its own id. Every other op-conductor has to be identified by
-//! its flags, by a members file or by its address.
+//! its flags, by a members file or by its address. The evidence counts in this order:
+//!
+//! 1. The `--raft.server.id` of a local process.
+//! 2. The id with which a URL has responded as the leader.
+//! 3. A URL with both the host and the probable RPC port of a member.
+//! 4. The name or the `raft_addr` in a members file.
+//! 5. The probable RPC address alone, and then the host alone.
+//! 6. Elimination, if as many URLs as members are left. Such an id is only assumed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -49,6 +56,30 @@ pub(super) struct Contact {
     /// The member's own RPC address, if the id is assumed although other members are reached at
     /// theirs. The URL may then be a load balancer, so the member itself must be seen to be up.
     pub(super) own_address: Option<RpcAddress>,
+}
+
+/// The members that the evidence about one target points to, whatever the other targets are.
+#[derive(Debug)]
+struct Evidence<'a> {
+    /// The id with which the target has responded as the leader.
+    leader_id: Option<&'a String>,
+    /// The member that the target's entry in a members file means.
+    listed: Option<&'a Server>,
+    /// The only member on the target's host.
+    on_host: Option<&'a Server>,
+    /// The member whose probable RPC address the target has. The ports of the leader show which
+    /// address is probable, so this is set only after the leader has been identified.
+    at_address: Option<&'a Server>,
+}
+
+impl<'a> Evidence<'a> {
+    const FOLLOWER_RANK_COUNT: usize = 4;
+
+    /// Returns the members that a follower may be, with the strongest evidence first.
+    fn follower_candidates(&self) -> [Option<&'a Server>; Evidence::FOLLOWER_RANK_COUNT] {
+        let on_host_and_port = self.on_host.and(self.at_address);
+        [on_host_and_port, self.listed, self.at_address, self.on_host]
+    }
 }
 
 impl Contact {
@@ -209,110 +240,103 @@ impl Roster {
 
     /// Returns a contact for each target, with the id that the strongest evidence gives it.
     fn identify_targets(&self, network: &NetworkView) -> Vec<Contact> {
-        let mut contacts = Vec::new();
-        for (index, target) in self.targets.iter().enumerate() {
-            contacts.push(Contact {
-                id: target.local.as_ref().map(|local| local.process.id.clone()),
-                member: None,
-                identity: if self.balancers[index].is_balancer() {
-                    Identity::Guessed
-                } else {
-                    Identity::Confirmed
-                },
-                conductor: if self.skips_conductors {
-                    None
-                } else {
-                    Some(target.conductor.clone())
-                },
-                op_node: target.op_node.clone(),
-                target_index: Some(index),
-                url_number: target.url_number,
-                local: target.local.clone(),
-                listed_as: None,
-                has_wrong_url: false,
-                own_address: None,
-            });
-        }
+        let mut contacts: Vec<Contact> = (0..self.targets.len())
+            .map(|index| self.target_contact(index))
+            .collect();
         if !self.has_user_targets() {
             return contacts;
         }
         // Slow lookups overlap here, and the steps below find their results in the cache.
         map_concurrently(&self.members, |member| network.raft_endpoints(member));
 
-        let listed: Vec<_> = self
-            .targets
-            .iter()
-            .map(|target| match target.listings.as_slice() {
-                [listing] => self.listed_member(listing),
-                _ => None,
-            })
-            .collect();
-        let on_host: Vec<_> = self
-            .targets
-            .iter()
-            .map(|target| self.sole_member_on_host(target, network))
-            .collect();
-
-        // If several URLs respond as the leader, the one that other evidence supports gets the id.
-        let mut order: Vec<usize> = (0..contacts.len()).collect();
-        order.sort_by_key(|index| {
-            on_host[*index].or(listed[*index]).map(|member| &member.id)
-                != self.leader_ids[*index].as_ref()
-        });
-        for index in order {
-            assign_id(&mut contacts, index, self.leader_ids[index].as_ref());
-        }
+        let mut evidence = self.gather_evidence(network);
+        identify_leaders(&mut contacts, &evidence);
 
         let port_offset = self.port_offset(&contacts);
-        let at_address: Vec<_> = self
-            .targets
-            .iter()
-            .map(|target| self.member_at_address(target, port_offset, network))
-            .collect();
-        let followers: Vec<usize> = (0..contacts.len())
-            .filter(|index| {
-                self.leader_ids[*index].is_none() && !self.balancers[*index].is_balancer()
-            })
-            .collect();
-        // Only a host and a port that both fit outweigh the name in a members file.
-        let on_host_and_port: Vec<_> = on_host
-            .iter()
-            .zip(&at_address)
-            .map(|(host, address)| host.and(*address))
-            .collect();
-        for evidence in [&on_host_and_port, &listed, &at_address, &on_host] {
-            for &index in &followers {
-                assign_id(
-                    &mut contacts,
-                    index,
-                    evidence[index].map(|member| &member.id),
-                );
-            }
+        for (evidence, target) in evidence.iter_mut().zip(&self.targets) {
+            evidence.at_address = self.member_at_address(target, port_offset, network);
         }
+        let leftovers = identify_followers(&mut contacts, &evidence);
+        self.identify_leftovers(&mut contacts, &evidence, &leftovers, port_offset);
+        contacts
+    }
 
-        // A file that names any member correctly means its other names too.
-        let has_raft_ids = self.members.is_empty() || listed.iter().any(Option::is_some);
-        let mut leftovers = followers;
-        leftovers.retain(|index| contacts[*index].id.is_none());
-        if has_raft_ids {
-            for index in leftovers {
-                if listed[index].is_none()
+    /// Returns the contact for a target, which has an id only if it is a local process.
+    fn target_contact(&self, index: usize) -> Contact {
+        let target = &self.targets[index];
+        Contact {
+            id: target.local.as_ref().map(|local| local.process.id.clone()),
+            member: None,
+            identity: if self.balancers[index].is_balancer() {
+                Identity::Guessed
+            } else {
+                Identity::Confirmed
+            },
+            conductor: if self.skips_conductors {
+                None
+            } else {
+                Some(target.conductor.clone())
+            },
+            op_node: target.op_node.clone(),
+            target_index: Some(index),
+            url_number: target.url_number,
+            local: target.local.clone(),
+            listed_as: None,
+            has_wrong_url: false,
+            own_address: None,
+        }
+    }
+
+    fn gather_evidence(&self, network: &NetworkView) -> Vec<Evidence<'_>> {
+        let targets = self.targets.iter().zip(&self.leader_ids);
+        targets
+            .map(|(target, leader_id)| Evidence {
+                leader_id: leader_id.as_ref(),
+                listed: match target.listings.as_slice() {
+                    [listing] => self.listed_member(listing),
+                    _ => None,
+                },
+                on_host: self.sole_member_on_host(target, network),
+                at_address: None,
+            })
+            .collect()
+    }
+
+    /// Gives ids to the followers at the indexes `leftovers`, which no evidence has matched.
+    fn identify_leftovers(
+        &self,
+        contacts: &mut [Contact],
+        evidence: &[Evidence<'_>],
+        leftovers: &[usize],
+        port_offset: Option<u16>,
+    ) {
+        // If a file lists n1, n2 and n4 for the members n1, n2 and n3, its names are Raft ids, and
+        // n4 is a server outside the membership. It must not be taken for n3.
+        let are_names_raft_ids =
+            self.members.is_empty() || evidence.iter().any(|target| target.listed.is_some());
+        if are_names_raft_ids {
+            for &index in leftovers {
+                if evidence[index].listed.is_none()
                     && let [listing] = self.targets[index].listings.as_slice()
                 {
-                    assign_id(&mut contacts, index, Some(&listing.id));
+                    assign_id(contacts, index, Some(&listing.id));
                 }
             }
-        } else {
-            let are_members_in_reach =
-                on_host.iter().any(Option::is_some) || at_address.iter().flatten().count() > 1;
-            let own_port_offset = if are_members_in_reach {
-                port_offset
-            } else {
-                None
-            };
-            self.assume_ids(&mut contacts, &leftovers, own_port_offset);
+            return;
         }
-        contacts
+
+        let at_address_count = evidence
+            .iter()
+            .filter_map(|target| target.at_address)
+            .count();
+        let are_members_in_reach =
+            at_address_count > 1 || evidence.iter().any(|target| target.on_host.is_some());
+        let own_port_offset = if are_members_in_reach {
+            port_offset
+        } else {
+            None
+        };
+        self.assume_ids(contacts, leftovers, own_port_offset);
     }
 
     /// Returns the member that an entry of a members file means. Its name need not be the Raft id.
@@ -424,6 +448,37 @@ impl Roster {
                 .wrapping_sub(*raft_ports.first()?),
         )
     }
+}
+
+/// Gives each target that has responded as the leader its id. If a load balancer has responded with
+/// the same id, the URL that other evidence supports gets it.
+fn identify_leaders(contacts: &mut [Contact], evidence: &[Evidence<'_>]) {
+    let mut targets: Vec<_> = evidence.iter().enumerate().collect();
+    targets.sort_by_key(|(_, target)| {
+        target.on_host.or(target.listed).map(|member| &member.id) != target.leader_id
+    });
+    for (index, target) in targets {
+        assign_id(contacts, index, target.leader_id);
+    }
+}
+
+/// Gives ids to the targets that are neither leaders nor load balancers. Returns the indexes of
+/// those that remain without one.
+fn identify_followers(contacts: &mut [Contact], evidence: &[Evidence<'_>]) -> Vec<usize> {
+    let mut followers: Vec<usize> = (0..contacts.len())
+        .filter(|&index| {
+            evidence[index].leader_id.is_none() && contacts[index].identity != Identity::Guessed
+        })
+        .collect();
+    // Stronger evidence about any target comes before weaker evidence about another.
+    for rank in 0..Evidence::FOLLOWER_RANK_COUNT {
+        for &index in &followers {
+            let candidate = evidence[index].follower_candidates()[rank];
+            assign_id(contacts, index, candidate.map(|member| &member.id));
+        }
+    }
+    followers.retain(|&index| contacts[index].id.is_none());
+    followers
 }
 
 fn ids_and_addresses(members: &[Server]) -> BTreeSet<(&str, &str)> {
