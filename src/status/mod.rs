@@ -18,6 +18,7 @@ pub(crate) mod observe;
 pub(crate) mod problem;
 #[cfg(test)]
 mod tests;
+mod timeline;
 
 pub(crate) use classify::classify;
 pub(crate) use next_step::choose_next_step;

@@ -3,14 +3,11 @@
 
 mod branches;
 mod lag;
-mod leader_changes;
 mod load_balancer;
 mod local_host;
 mod local_server;
 mod network;
 mod op_node_urls;
-mod pace;
-mod progress;
 mod raft_log;
 mod remote;
 mod responses;

@@ -6,12 +6,9 @@ use std::time::{Duration, Instant};
 use super::StatusTimeouts;
 use super::branches::{compare_branches, find_last_common_block};
 use super::lag::confirm_lag;
-use super::leader_changes::{LeaderTracker, named_leaders};
 use super::local_server::{LocalConductor, run_in_namespace};
 use super::network::NetworkView;
 use super::op_node_urls::{NodeResponses, are_different, find_wrong_urls};
-use super::pace::PaceTracker;
-use super::progress::{DEFAULT_BLOCK_TIME, ProgressTracker};
 use super::raft_log::LogExtent;
 use super::responses::{
     CONDUCTOR_QUERIES, FOLLOWER_PROXY_QUERIES, LEADER_PROXY_QUERIES, OP_NODE_QUERIES,
@@ -29,6 +26,9 @@ use crate::status::observation::{
     Observations, OpNodeObservation, Pace, PortState, ProxyState, RpcEndpoint, ServerObservation,
     Vantage,
 };
+use crate::status::timeline::leader_changes::{LeaderTracker, named_leaders};
+use crate::status::timeline::pace::PaceTracker;
+use crate::status::timeline::progress::{DEFAULT_BLOCK_TIME, ProgressTracker};
 
 /// How often the responses of one sample can lead to further addresses.
 const MAX_DISCOVERY_ROUNDS: usize = 3;

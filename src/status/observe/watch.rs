@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::Duration;
 
-use super::progress::DEFAULT_BLOCK_TIME;
 use super::sampler::Sampler;
 use crate::status::classify::classify;
 use crate::status::cluster_status::State;
@@ -16,6 +15,7 @@ use crate::status::observation::{
     BlockRef, ChainProgress, Observations, PortState, ServerObservation,
 };
 use crate::status::problem::Problem;
+use crate::status::timeline::progress::DEFAULT_BLOCK_TIME;
 
 /// The pause between two samples.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::status::observation::{ChainProgress, OpNodeObservation};
 
 /// The longest block time of any chain, which applies if no op-node reports one.
-pub(super) const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(12);
+pub(in crate::status) const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(12);
 /// The delay that is tolerated for a block, which covers gossip and the one-second resolution of
 /// HTTP's `Date` header.
 const TOLERANCE: Duration = Duration::from_secs(1);
@@ -18,7 +18,7 @@ const MAX_RECENT_AGE_SECONDS: i64 = 60;
 
 /// The highest head that was seen so far, and when it appeared.
 #[derive(Debug)]
-pub(super) struct ProgressTracker {
+pub(in crate::status) struct ProgressTracker {
     failover: Duration,
     /// The first head that each op-node has reported.
     first_heads: BTreeMap<String, u64>,
@@ -32,7 +32,7 @@ pub(super) struct ProgressTracker {
 }
 
 impl ProgressTracker {
-    pub(super) fn new(failover: Duration) -> ProgressTracker {
+    pub(in crate::status) fn new(failover: Duration) -> ProgressTracker {
         ProgressTracker {
             failover,
             first_heads: BTreeMap::new(),
@@ -44,7 +44,7 @@ impl ProgressTracker {
     }
 
     /// Records the head of the op-node `key` at the time `now`.
-    pub(super) fn record(&mut self, key: &str, number: u64, now: Duration) {
+    pub(in crate::status) fn record(&mut self, key: &str, number: u64, now: Duration) {
         let is_first_response = !self.first_heads.contains_key(key);
         self.first_heads.entry(key.to_owned()).or_insert(number);
         self.last_seen = Some(now);
@@ -57,19 +57,19 @@ impl ProgressTracker {
     }
 
     /// Returns whether `number` is above the first head of the op-node `key`.
-    pub(super) fn is_above_first_head(&self, key: &str, number: u64) -> bool {
+    pub(in crate::status) fn is_above_first_head(&self, key: &str, number: u64) -> bool {
         self.first_heads
             .get(key)
             .is_some_and(|first| number > *first)
     }
 
     /// Returns for how long no higher head has appeared.
-    pub(super) fn unchanged_for(&self, now: Duration) -> Duration {
+    pub(in crate::status) fn unchanged_for(&self, now: Duration) -> Duration {
         now.saturating_sub(self.highest_since)
     }
 
     /// Returns the progress of the chain. `op_nodes` are those of the latest sample.
-    pub(super) fn progress(
+    pub(in crate::status) fn progress(
         &self,
         op_nodes: &[&OpNodeObservation],
         block_time: Duration,

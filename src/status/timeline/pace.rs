@@ -16,7 +16,7 @@ struct Arrival {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct PaceTracker {
+pub(in crate::status) struct PaceTracker {
     highest_timestamp: Option<i64>,
     /// The first block that was seen to arrive. The head of the first sample may be of any age.
     first: Option<Arrival>,
@@ -25,7 +25,7 @@ pub(super) struct PaceTracker {
 
 impl PaceTracker {
     /// Records the `timestamp` of the highest head at the time `now`, and returns the pace so far.
-    pub(super) fn record(&mut self, timestamp: i64, now: Duration) -> Pace {
+    pub(in crate::status) fn record(&mut self, timestamp: i64, now: Duration) -> Pace {
         if timestamp <= *self.highest_timestamp.get_or_insert(timestamp) {
             return self.pace;
         }
