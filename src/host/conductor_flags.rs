@@ -5,7 +5,7 @@ use std::fmt;
 
 /// The flags that are retained, each with op-conductor's default value. All other flags are
 /// discarded, because they may hold secrets. (op-conductor/flags/flags.go, op-service/rpc/cli.go)
-const RETAINED_FLAGS: [(&str, &str); 12] = [
+const RETAINED_FLAGS: [(&str, &str); 13] = [
     ("raft.server.id", ""),
     ("raft.storage.dir", ""),
     ("rpc.addr", "0.0.0.0"),
@@ -14,6 +14,7 @@ const RETAINED_FLAGS: [(&str, &str); 12] = [
     ("execution.rpc", ""),
     ("network", ""),
     ("rollup.config", ""),
+    ("healthcheck.interval", ""),
     ("healthcheck.unsafe-interval", "0"),
     ("healthcheck.min-peer-count", "0"),
     ("healthcheck.safe-enabled", "false"),

@@ -126,6 +126,11 @@ impl<'a> ClusterView<'a> {
         self.observations.chain.progress == ChainProgress::Stalled
     }
 
+    /// Returns whether the op-nodes import old blocks, which a sequencer may or may not follow.
+    pub(super) fn is_syncing(&self) -> bool {
+        self.observations.chain.progress == ChainProgress::Syncing
+    }
+
     /// Returns whether leadership keeps changing while the chain is stalled. An unhealthy leader
     /// transfers leadership after each health check, so the roles in one sample then prove nothing.
     pub(super) fn is_leadership_rotating(&self) -> bool {

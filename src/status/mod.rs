@@ -1,7 +1,8 @@
 //! The status of a running cluster: whether the chain advances, and whether it can survive a
 //! failure.
 //!
-//! [`observe`] does all I/O and returns immutable [`observation::Observations`]. The pure functions
+//! [`observe`] does all I/O. It takes samples until the pure [`timeline::Timeline`] has seen enough,
+//! and returns the last one as immutable [`observation::Observations`]. The pure functions
 //! [`classify()`] and [`choose_next_step`] turn them into a [`cluster_status::ClusterStatus`] and
 //! at most one next step. Both health and the precondition of a step must be proven by the
 //! observations.
@@ -18,7 +19,7 @@ pub(crate) mod observe;
 pub(crate) mod problem;
 #[cfg(test)]
 mod tests;
-mod timeline;
+pub(crate) mod timeline;
 
 pub(crate) use classify::classify;
 pub(crate) use next_step::choose_next_step;

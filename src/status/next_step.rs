@@ -162,6 +162,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             vec![Action::FollowRunbook(Runbook::ChangeMembership)]
         }
         ProblemCause::ProxyDisabled => vec![Action::ExposeOpNode],
+        ProblemCause::Intermittent { .. } => vec![Action::WatchCluster],
         // A halt is only a symptom. If no problem explains it, `action_without_cause` decides.
         ProblemCause::ChainHalted { .. } => Vec::new(),
         ProblemCause::ExecutionClientDown => {

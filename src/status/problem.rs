@@ -125,7 +125,8 @@ pub(crate) enum ProblemCause {
         chain_block: u64,
     },
     ConductorPaused,
-    /// The head is old, and blocks are produced faster than time passes.
+    /// The head is old. Either blocks are produced faster than time passes, or no sequencer is seen
+    /// and the op-nodes import old blocks.
     CatchingUp {
         age_seconds: u64,
     },
@@ -165,6 +166,10 @@ pub(crate) enum ProblemCause {
     MembershipMismatch,
     /// No op-node can be seen, because op-conductor does not forward requests.
     ProxyDisabled,
+    /// The problem `earlier` is gone, but has kept a wait from succeeding before its deadline.
+    Intermittent {
+        earlier: String,
+    },
     ChainHalted {
         block: u64,
         seconds: u64,
@@ -255,6 +260,7 @@ impl ProblemCause {
             ProblemCause::ServerUnhealthy => "server_unhealthy",
             ProblemCause::MembershipMismatch => "membership_mismatch",
             ProblemCause::ProxyDisabled => "proxy_disabled",
+            ProblemCause::Intermittent { .. } => "intermittent_problem",
             ProblemCause::ChainHalted { .. } => "chain_halted",
         }
     }
@@ -263,6 +269,7 @@ impl ProblemCause {
         match self {
             ProblemCause::MembershipMismatch
             | ProblemCause::ProxyDisabled
+            | ProblemCause::Intermittent { .. }
             | ProblemCause::CatchingUp { .. }
             | ProblemCause::FallingBehind { .. }
             | ProblemCause::SafeHeadStalled { .. } => FailoverImpact::None,
@@ -373,6 +380,7 @@ impl ProblemCause {
             ProblemCause::ServerUnhealthy
             | ProblemCause::MembershipMismatch
             | ProblemCause::ProxyDisabled
+            | ProblemCause::Intermittent { .. }
             | ProblemCause::ChainHalted { .. } => Scope::Symptom,
         }
     }

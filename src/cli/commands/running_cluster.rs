@@ -2,8 +2,6 @@
 
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
@@ -14,30 +12,15 @@ use crate::cli::render::actions::RenderedPlan;
 use crate::cli::render::cluster_status::{self, ClusterReport};
 use crate::cli::render::github::CiFormat;
 use crate::cli::render::json;
-use crate::cli::render::output::{LineStream, PipeReader, notice, print, print_json};
+use crate::cli::render::output::{notice, print, print_json};
 use crate::cli::render::output_file::check_distinct_reports;
 use crate::cli::render::verbosity::Verbosity;
 use crate::cluster::MembersFile;
 use crate::host::{ConductorProcess, Discovery, Processes};
 use crate::raft::Server;
 use crate::status::observation::Observations;
-use crate::status::observe::{
-    LocalCluster, RpcTarget, StatusTimeouts, observe_local, observe_targets,
-};
+use crate::status::observe::{RpcTarget, StatusTimeouts, Watch, observe_local, observe_targets};
 use crate::verify::Report;
-
-/// The pause between two checks of `--wait` and `--watch`.
-const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
-
-/// How often the clusters are checked.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Repetition {
-    Once,
-    /// Until all are healthy, or this time has passed. Only the last result is printed.
-    UntilHealthy(Duration),
-    /// Until the process is ended. Every result is printed.
-    Forever,
-}
 
 /// The output format for a running cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -83,45 +66,32 @@ impl RunningClusterCheck<'_> {
     /// Checks the clusters of the `targets`, writes all requested output, and returns the verdict
     /// of the cluster in the worst state.
     pub(super) fn run(&self, targets: &Targets) -> Result<Verdict, Failure> {
-        self.run_repeatedly(targets, Repetition::Once, StatusTimeouts::default())
+        check_distinct_reports(self.junit, self.html)?;
+        self.write(&self.query(targets, StatusTimeouts::default(), Watch::default())?)
     }
 
-    /// Like [`Self::run`], but returns the verdict of the last of several checks.
-    pub(super) fn run_repeatedly(
+    /// Checks the clusters of the `targets` once. The cluster in the worst state comes first.
+    pub(super) fn query(
         &self,
         targets: &Targets,
-        repetition: Repetition,
         timeouts: StatusTimeouts,
-    ) -> Result<Verdict, Failure> {
-        check_distinct_reports(self.junit, self.html)?;
-        let started = Instant::now();
-        loop {
-            let reports = match targets {
-                Targets::Local => self.query_local(timeouts)?,
-                Targets::Remote(targets) => vec![self.query_remote(targets, timeouts)?],
-            };
-            match repetition {
-                Repetition::UntilHealthy(limit)
-                    if started.elapsed() < limit && worst_verdict(&reports) != Verdict::Passed => {}
-                Repetition::Once | Repetition::UntilHealthy(_) => return self.write(&reports),
-                Repetition::Forever => {
-                    let verdict = self.write(&reports)?;
-                    let mut separator = LineStream::new();
-                    if self.format == Format::Text {
-                        separator
-                            .write_text(&format!("Checked at {:.0}", jiff::Timestamp::now()))?;
-                    }
-                    separator.write_text("")?;
-                    if separator.finish()? == PipeReader::Gone {
-                        return Ok(verdict);
-                    }
-                }
-            }
-            sleep(REPEAT_INTERVAL);
+        watch: Watch<'_>,
+    ) -> Result<Vec<ClusterReport>, Failure> {
+        let mut reports = match targets {
+            Targets::Local => self.query_local(timeouts, watch)?,
+            Targets::Remote(targets) => vec![self.query_remote(targets, timeouts, watch)?],
+        };
+        for report in &mut reports {
+            report.goal = watch.goal;
         }
+        Ok(worst_first(reports))
     }
 
-    fn query_local(&self, timeouts: StatusTimeouts) -> Result<Vec<ClusterReport>, Failure> {
+    fn query_local(
+        &self,
+        timeouts: StatusTimeouts,
+        watch: Watch<'_>,
+    ) -> Result<Vec<ClusterReport>, Failure> {
         let processes = Processes::for_discovery();
         let Discovery { conductors, gaps } = processes.discover();
         if conductors.is_empty() {
@@ -133,19 +103,20 @@ impl RunningClusterCheck<'_> {
             notice(format_args!("note: {gap}"));
         }
 
-        let mut clusters = observe_local(&conductors, processes.own_netns_id(), timeouts);
+        let mut clusters = observe_local(&conductors, processes.own_netns_id(), timeouts, watch);
         for cluster in &mut clusters {
             if let Ok(observations) = &mut cluster.observations {
                 self.set_expected_members(observations)?;
             }
         }
-        Ok(worst_first(clusters))
+        Ok(ClusterReport::from_local_clusters(clusters))
     }
 
     fn query_remote(
         &self,
         targets: &RpcTargets,
         timeouts: StatusTimeouts,
+        watch: Watch<'_>,
     ) -> Result<ClusterReport, Failure> {
         let processes = Processes::for_discovery();
         let local_conductors = if targets.targets.iter().any(RpcTarget::is_listed) {
@@ -158,6 +129,7 @@ impl RunningClusterCheck<'_> {
             &local_conductors,
             processes.own_netns_id(),
             timeouts,
+            watch,
         );
         if !observations.is_empty() {
             self.set_expected_members(&mut observations)?;
@@ -187,11 +159,18 @@ impl RunningClusterCheck<'_> {
         Ok(())
     }
 
+    /// Writes the files of `--junit` and `--html`.
+    pub(super) fn write_files(&self, reports: &[ClusterReport]) -> Result<(), Failure> {
+        let text = cluster_status::render_text(reports, self.verbosity);
+        let verdict = worst_verdict(reports);
+        cluster_status::write_report_files(reports, verdict, &text, self.junit, self.html)
+    }
+
     /// Writes the report files and prints `reports`.
-    fn write(&self, reports: &[ClusterReport]) -> Result<Verdict, Failure> {
+    pub(super) fn write(&self, reports: &[ClusterReport]) -> Result<Verdict, Failure> {
+        self.write_files(reports)?;
         let verdict = worst_verdict(reports);
         let text = cluster_status::render_text(reports, self.verbosity);
-        cluster_status::write_report_files(reports, verdict, &text, self.junit, self.html)?;
         match self.format {
             Format::Text => print(&text)?,
             Format::Json => print_as_json(reports, verdict)?,
@@ -210,22 +189,22 @@ pub(super) fn query_local_clusters(
     conductors: &[ConductorProcess],
     processes: &Processes,
 ) -> Vec<ClusterReport> {
-    worst_first(observe_local(
+    let clusters = observe_local(
         conductors,
         processes.own_netns_id(),
         StatusTimeouts::default(),
-    ))
+        Watch::default(),
+    );
+    worst_first(ClusterReport::from_local_clusters(clusters))
 }
 
-/// Returns a report for each of the `clusters`, with the one in the worst state first.
-fn worst_first(clusters: Vec<LocalCluster>) -> Vec<ClusterReport> {
-    let mut reports = ClusterReport::from_local_clusters(clusters);
+fn worst_first(mut reports: Vec<ClusterReport>) -> Vec<ClusterReport> {
     reports.sort_by_key(|report| Reverse(report.urgency()));
     reports
 }
 
 /// Returns the verdict of the first of the `reports`, which are sorted by urgency.
-fn worst_verdict(reports: &[ClusterReport]) -> Verdict {
+pub(super) fn worst_verdict(reports: &[ClusterReport]) -> Verdict {
     reports
         .first()
         .map_or(Verdict::Inconclusive, ClusterReport::verdict)

@@ -1,12 +1,15 @@
 //! The `status` command, which shows the health of a running cluster.
 
+mod repeat;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::Arg;
+use repeat::RepeatedCheck;
 
-use super::running_cluster::{Format, Repetition, Targets};
+use super::running_cluster::{Format, Targets};
 use super::verify::{CheckOptions, check_state_files};
 use crate::cli::args::argv::Argv;
 use crate::cli::args::expected::ExpectedCluster;
@@ -14,7 +17,9 @@ use crate::cli::args::rpc_targets;
 use crate::cli::args::values::parse_duration;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::CiFormat;
+use crate::cli::render::output_file::check_distinct_reports;
 use crate::status::observe::StatusTimeouts;
+use crate::status::timeline::{Goal, Wait};
 
 const HELP: &str = "\
 Examples:
@@ -75,12 +80,24 @@ pub(crate) struct Options {
     )]
     network: Option<String>,
 
-    /// Repeat the check until the cluster is healthy or this time has passed, such as 5m. Only the
-    /// last result is printed
+    /// Wait at most this long for the cluster to become healthy, such as 5m. Every voter's op-node
+    /// must then follow new blocks or, if one is not visible, the cluster must stay healthy for a
+    /// while. Only the last result is printed
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     wait: Option<Duration>,
 
-    /// Repeat the check and print every result, until interrupted
+    /// Time for which --wait requires the cluster to stay healthy [default: none if every voter's
+    /// op-node is visible, on a host its health check's interval plus unsafe interval, and
+    /// otherwise 30s]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "wait")]
+    healthy_for: Option<Duration>,
+
+    /// Exit with 0 for STANDBY too, as in a rollout on a standby site
+    #[arg(long)]
+    allow_standby: bool,
+
+    /// Repeat the check until interrupted. Text is printed when something changes, and the other
+    /// formats after every check
     #[arg(long, conflicts_with = "wait")]
     watch: bool,
 
@@ -145,18 +162,31 @@ impl Options {
             }
             self.checks.refuse_unused_headers()?;
         }
-        let repetition = match self.wait {
-            Some(limit) => Repetition::UntilHealthy(limit),
-            None if self.watch => Repetition::Forever,
-            None => Repetition::Once,
-        };
         let timeouts = self.timeout.map_or_else(
             StatusTimeouts::default,
             StatusTimeouts::from_request_timeout,
         );
-        self.checks
-            .for_running_cluster(argv, expected, self.format)?
-            .run_repeatedly(&targets, repetition, timeouts)
+        let check = self
+            .checks
+            .for_running_cluster(argv, expected, self.format)?;
+        check_distinct_reports(check.junit, check.html)?;
+        let check = RepeatedCheck {
+            check,
+            targets,
+            timeouts,
+            goal: Goal {
+                allows_standby: self.allow_standby,
+                ..Goal::default()
+            },
+        };
+        match self.wait {
+            Some(time_left) => check.wait(Wait {
+                time_left,
+                healthy_for: self.healthy_for,
+            }),
+            None if self.watch => check.watch(),
+            None => check.run_once(),
+        }
     }
 
     /// Returns the op-conductors that the arguments name.
@@ -174,7 +204,7 @@ impl Options {
 
     /// Checks state files, as `verify` does.
     fn check_state_files(&self, argv: &Argv<'_>) -> Result<Verdict, Failure> {
-        if let Some(flag) = ["--wait", "--watch", "--timeout"]
+        if let Some(flag) = ["--wait", "--watch", "--timeout", "--allow-standby"]
             .into_iter()
             .find(|flag| argv.is_typed(flag))
         {

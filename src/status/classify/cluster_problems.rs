@@ -30,7 +30,11 @@ pub(super) fn find(
     check_safe_head(view, problems);
     check_block_gossip(view, production, problems);
     check_membership(view, problems);
-    check_chain(view, production, problems);
+    check_proxy(view, problems);
+    check_halt(view, production, problems);
+    if let Some(earlier) = view.observations.interrupting_problem.clone() {
+        problems.add_for_cluster(ProblemCause::Intermittent { earlier });
+    }
 }
 
 fn check_leadership(view: &ClusterView<'_>, problems: &mut ProblemList) {
@@ -143,10 +147,13 @@ fn check_branches(view: &ClusterView<'_>, problems: &mut ProblemList) {
 /// the clock of a gateway, because a sequencer that is late builds blocks as fast as it can.
 fn check_pace(view: &ClusterView<'_>, production: BlockProduction, problems: &mut ProblemList) {
     let chain = &view.observations.chain;
+    let age_seconds = chain.head_age_seconds.unwrap_or(0).unsigned_abs();
+    if view.is_syncing() {
+        problems.add_for_cluster(ProblemCause::CatchingUp { age_seconds });
+    }
     if production != BlockProduction::Producing || !chain.is_head_old() {
         return;
     }
-    let age_seconds = chain.head_age_seconds.unwrap_or(0).unsigned_abs();
     match chain.pace {
         Pace::Faster => problems.add_for_cluster(ProblemCause::CatchingUp { age_seconds }),
         Pace::Slower => problems.add_for_cluster(ProblemCause::FallingBehind { age_seconds }),
@@ -305,17 +312,22 @@ fn check_membership(view: &ClusterView<'_>, problems: &mut ProblemList) {
     }
 }
 
-fn check_chain(view: &ClusterView<'_>, production: BlockProduction, problems: &mut ProblemList) {
-    let Some(block) = view.highest_block() else {
-        for server in view
-            .servers()
-            .filter(|server| server.proxy == ProxyState::Disabled)
-        {
+/// Reports a disabled proxy, but only if it hides every op-node.
+fn check_proxy(view: &ClusterView<'_>, problems: &mut ProblemList) {
+    if view.highest_block().is_some() {
+        return;
+    }
+    for server in view.servers() {
+        if server.proxy == ProxyState::Disabled {
             problems.add(ProblemCause::ProxyDisabled, server);
         }
-        return;
-    };
-    if production == BlockProduction::Halted {
+    }
+}
+
+fn check_halt(view: &ClusterView<'_>, production: BlockProduction, problems: &mut ProblemList) {
+    if production == BlockProduction::Halted
+        && let Some(block) = view.highest_block()
+    {
         let age = view.observations.chain.head_age_seconds.unwrap_or(0);
         problems.add_for_cluster(ProblemCause::ChainHalted {
             block,

@@ -87,6 +87,8 @@ pub(crate) enum Action {
     },
     /// Wait until the leader's latest block is recent, and only then resume the op-conductors.
     WaitForCatchUp { leader: ServerKey },
+    /// Run `status --watch`, to see whether a problem returns.
+    WatchCluster,
     /// Compare `unsafe_l2` in `optimism_syncStatus` on all op-nodes, and follow the runbook for a
     /// manual start. `unseen` lists the servers whose op-node was not seen, which `--members` can
     /// make visible. If it is empty, the heads or the leader's log could not be compared.

@@ -71,6 +71,7 @@ impl<'a> SequencerEffect<'a> {
             | Action::CheckUrls { .. }
             | Action::KeepRunning { .. }
             | Action::WaitForCatchUp { .. }
+            | Action::WatchCluster
             | Action::CheckLeaderLog { .. }
             | Action::RunStatusOn { .. }
             | Action::RunStatusAsRoot
@@ -106,16 +107,22 @@ pub(super) fn can_start_sequencer(action: &Action) -> bool {
 /// Returns whether the state that `action` leads to is safe, according to all that was seen.
 pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &Action) -> bool {
     // No sequencer may start beside one that Raft does not control. In a fork, a start would choose
-    // a branch for the operator.
+    // a branch for the operator. Old blocks that are still arriving may be such a sequencer's.
     let may_start = status.production != BlockProduction::External
         && view.publishers_outside_raft().is_empty()
-        && !view.is_forked();
+        && !view.is_forked()
+        && !view.is_syncing();
     match SequencerEffect::from_action(action) {
         // A rescue is never withheld, but it needs the same confirmation as any other start.
         SequencerEffect::None | SequencerEffect::Rescues => true,
         SequencerEffect::EnablesStart => may_start,
-        // A pause stops no sequencer, so it only has to reach the right servers.
-        SequencerEffect::Pauses(keys) => holds_for_all(view, keys, |_| true),
+        // A pause stops no sequencer, but keeps one from starting. That would prolong a halt which
+        // is about to end, as when the new leader is still importing the blocks of the old one.
+        SequencerEffect::Pauses(keys) => {
+            let awaits_no_start =
+                status.production == BlockProduction::External || view.is_stalled();
+            awaits_no_start && holds_for_all(view, keys, |_| true)
+        }
         SequencerEffect::Resumes(keys) => {
             may_start && holds_for_all(view, keys, |server| can_resume(view, status, server))
         }

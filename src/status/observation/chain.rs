@@ -42,10 +42,10 @@ pub(crate) enum ChainProgress {
     /// No op-node reported a head.
     #[default]
     Unknown,
-    /// An active sequencer has a fresh head, or a newer block appeared within the last block time.
+    /// An active sequencer has a fresh head, or a new block appeared within the last block time.
     Advancing,
-    /// Newer blocks appear, but they are old and no active sequencer was seen. An op-node may be
-    /// syncing a halted chain.
+    /// Higher blocks appear, but no active sequencer is seen, and they were built before one was
+    /// last seen or before the watch began. The op-nodes may be catching up with a halted chain.
     Syncing,
     /// No newer block has appeared, or no head is visible at the moment, but the chain was not
     /// watched for long enough to tell.

@@ -109,7 +109,8 @@ pub(crate) enum DeletedState {
 /// The limits of op-conductor's health check. (op-conductor/health/monitor.go)
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct HealthCheckSettings {
-    pub unsafe_interval_seconds: Option<i64>,
+    pub interval_seconds: Option<u64>,
+    pub unsafe_interval_seconds: Option<u64>,
     /// This is `None` unless `--healthcheck.safe-enabled` is set.
     pub safe_interval_seconds: Option<i64>,
     pub min_peer_count: Option<u64>,

@@ -33,8 +33,11 @@ pub(crate) struct Observations {
     /// leader's response contains its own id. The `id` of each is its redacted URL.
     pub unidentified: Vec<ServerObservation>,
     pub chain: ChainObservation,
-    /// How often another server became the leader while the cluster was watched.
+    /// How often another server became the leader since the last new block.
     pub leader_changes: usize,
+    /// The description of a problem that is gone, but has ended the healthy period of a wait after
+    /// its deadline.
+    pub interrupting_problem: Option<String>,
     /// The membership that the user expects. The caller sets it after observing, because the
     /// observed ids select one of the networks in a members file.
     pub expected_members: Option<Vec<Server>>,

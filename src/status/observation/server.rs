@@ -32,9 +32,13 @@ pub(crate) struct ServerObservation {
     pub op_node: Backend<OpNodeObservation>,
     /// The op-node's own address, if a local op-conductor or a members file names it.
     pub op_node_rpc: Option<RpcEndpoint>,
+    /// Why that address gave no result, even if op-conductor reaches the op-node.
+    pub op_node_rpc_failure: Option<NoResponse>,
     pub execution_client: Backend<()>,
     /// The server's process and files, if it is on the local host.
     pub local: Option<LocalServer>,
+    /// Whether the local Raft log has got a block since the first sample.
+    pub has_log_grown: bool,
 }
 
 impl ServerObservation {
@@ -53,8 +57,10 @@ impl ServerObservation {
             proxy: ProxyState::Unknown,
             op_node: Backend::NotVisible,
             op_node_rpc: None,
+            op_node_rpc_failure: None,
             execution_client: Backend::NotVisible,
             local: None,
+            has_log_grown: false,
         }
     }
 
@@ -211,6 +217,19 @@ pub(crate) enum NoResponse {
     /// op-node responds, but its sync status fails or has a head of zeros.
     #[error("op-node reports no unsafe head")]
     NoHead { is_seen_sequencing: bool },
+}
+
+impl NoResponse {
+    /// Returns whether the network or a gateway can cause this failure for a single request.
+    pub(crate) fn may_be_lost_request(&self) -> bool {
+        matches!(
+            self,
+            NoResponse::Timeout
+                | NoResponse::ConnectionFailed
+                | NoResponse::HttpStatus(_)
+                | NoResponse::InvalidResponse
+        )
+    }
 }
 
 /// The responses of an op-conductor. A field is `None` if its method failed or does not exist.

@@ -19,7 +19,7 @@ pub(super) fn confirm_lag(
     let results = map_concurrently(&observations.servers, |server| {
         let highest_head = highest.op_node.status()?.unsafe_head;
         let head = server.op_node.status()?.unsafe_head;
-        if view.is_behind(server) || !is_too_old(&view, head, highest_head) {
+        if view.excessive_lag_seconds(server).is_some() || !is_too_old(&view, head, highest_head) {
             return None;
         }
         // In this order, a delay can only make the lag appear smaller.

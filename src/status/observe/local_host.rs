@@ -8,7 +8,7 @@ use super::local_server::{LocalConductor, run_beside};
 
 use super::roster::Roster;
 use super::sampler::Sampler;
-use super::watch::{watch_for_leader, watch_status};
+use super::watch::{Watch, watch_for_leader, watch_status};
 use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, StartupStage};
 use crate::raft::Server;
@@ -65,6 +65,7 @@ pub(crate) fn observe_local(
     conductors: &[ConductorProcess],
     own_netns_id: Option<u64>,
     timeouts: StatusTimeouts,
+    watch: Watch<'_>,
 ) -> Vec<LocalCluster> {
     let has_several_namespaces = conductors
         .windows(2)
@@ -104,7 +105,7 @@ pub(crate) fn observe_local(
             _ => Vantage::MemberHost,
         };
         run_beside(first, own_netns_id, || {
-            observe_cluster(group, vantage, timeouts)
+            observe_cluster(group, vantage, timeouts, watch)
         })?
     });
     for (group, result) in groups.iter().zip(results) {
@@ -230,11 +231,12 @@ fn observe_cluster(
     locals: &[LocalConductor],
     vantage: Vantage,
     timeouts: StatusTimeouts,
+    watch: Watch<'_>,
 ) -> Result<Observations, NotObserved> {
     let first = &locals[0];
     let is_running = locals.iter().any(|local| local.process.pid.is_some());
     if !is_running && first.members.is_empty() {
-        return observe_without_members(first, vantage, timeouts);
+        return observe_without_members(first, vantage, timeouts, watch);
     }
     if !locals.iter().any(LocalConductor::is_hosted_here) {
         return Err(NotObserved::PossibleCopy);
@@ -245,7 +247,7 @@ fn observe_cluster(
     if !is_running && sampler.is_other_chain() {
         return Err(NotObserved::OtherChain);
     }
-    Ok(watch_status(&mut sampler, first_sample))
+    Ok(watch_status(&mut sampler, first_sample, watch))
 }
 
 /// Observes a stopped server whose state names no members. Only its op-node is queried, which shows
@@ -254,6 +256,7 @@ fn observe_without_members(
     local: &LocalConductor,
     vantage: Vantage,
     timeouts: StatusTimeouts,
+    watch: Watch<'_>,
 ) -> Result<Observations, NotObserved> {
     match local.facts.state {
         StateCondition::Unknown => return Err(NotObserved::UnreadableState),
@@ -269,10 +272,10 @@ fn observe_without_members(
         timeouts,
     );
     let first_sample = sampler.sample();
-    if first_sample.highest_op_node().is_none() {
-        return Ok(first_sample);
+    if first_sample.observations.highest_op_node().is_none() {
+        return Ok(first_sample.observations);
     }
-    Ok(watch_status(&mut sampler, first_sample))
+    Ok(watch_status(&mut sampler, first_sample, watch))
 }
 
 /// Keeps one op-conductor for each server id, preferably the one that listens.

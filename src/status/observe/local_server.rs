@@ -323,6 +323,9 @@ fn health_check_settings(process: &ConductorProcess) -> HealthCheckSettings {
         .get("healthcheck.safe-interval")
         .and_then(|value| value.parse().ok());
     HealthCheckSettings {
+        interval_seconds: flags
+            .get("healthcheck.interval")
+            .and_then(|value| value.parse().ok()),
         unsafe_interval_seconds: flags
             .get("healthcheck.unsafe-interval")
             .and_then(|value| value.parse().ok())

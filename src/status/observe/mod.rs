@@ -13,6 +13,7 @@ mod remote;
 mod responses;
 mod roster;
 mod sampler;
+mod silent_addresses;
 mod state_probe;
 mod target;
 #[cfg(test)]
@@ -25,6 +26,7 @@ pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_l
 pub(crate) use remote::observe_targets;
 pub(crate) use state_probe::run_state_probe;
 pub(crate) use target::{RpcTarget, RpcTargetError};
+pub(crate) use watch::Watch;
 
 /// How long the observer waits.
 #[derive(Debug, Clone, Copy)]

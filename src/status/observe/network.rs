@@ -110,30 +110,6 @@ impl NetworkView {
         decode_conductor(&self.query(address, &CONDUCTOR_QUERIES, timeout)?)
     }
 
-    /// Connects to the Raft port of `member`. The port is refused only if every address refuses.
-    ///
-    /// op-conductor makes the same check before it adds a server, and the server logs nothing about
-    /// it. (op-conductor/consensus/raft.go checkTCPPortOpen)
-    pub(super) fn probe_raft_port(&self, member: &Server, timeout: Duration) -> PortState {
-        let endpoints = self.raft_endpoints(member);
-        if endpoints.is_empty() {
-            return PortState::Unknown;
-        }
-        let mut refused_count = 0;
-        for endpoint in &endpoints {
-            match TcpStream::connect_timeout(endpoint, timeout) {
-                Ok(_) => return PortState::Open,
-                Err(error) if error.kind() == ErrorKind::ConnectionRefused => refused_count += 1,
-                Err(_) => {}
-            }
-        }
-        if refused_count == endpoints.len() {
-            PortState::Refused
-        } else {
-            PortState::Unreachable
-        }
-    }
-
     /// Returns `address` for a printed command, with its host name resolved. IPv4 is preferred,
     /// because op-conductor listens on `0.0.0.0` by default.
     pub(super) fn resolved_command_url(&self, address: &RpcAddress) -> Option<String> {
@@ -145,6 +121,29 @@ impl NetworkView {
             Some(ip) => address.to_resolved_command_argument(ip),
             None => address.to_command_argument(),
         }
+    }
+}
+
+/// Connects to the `endpoints` of a Raft port. The port is refused only if every endpoint refuses.
+///
+/// op-conductor makes the same check before it adds a server, and the server logs nothing about
+/// it. (op-conductor/consensus/raft.go checkTCPPortOpen)
+pub(super) fn probe_raft_port(endpoints: &[SocketAddr], timeout: Duration) -> PortState {
+    if endpoints.is_empty() {
+        return PortState::Unknown;
+    }
+    let mut refused_count = 0;
+    for endpoint in endpoints {
+        match TcpStream::connect_timeout(endpoint, timeout) {
+            Ok(_) => return PortState::Open,
+            Err(error) if error.kind() == ErrorKind::ConnectionRefused => refused_count += 1,
+            Err(_) => {}
+        }
+    }
+    if refused_count == endpoints.len() {
+        PortState::Refused
+    } else {
+        PortState::Unreachable
     }
 }
 

@@ -9,7 +9,7 @@ use super::network::NetworkView;
 use super::roster::Roster;
 use super::sampler::Sampler;
 use super::target::RpcTarget;
-use super::watch::watch_status;
+use super::watch::{Watch, watch_status};
 use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, StartupStage};
 use crate::status::observation::{Observations, Vantage};
@@ -24,6 +24,7 @@ pub(crate) fn observe_targets(
     local_conductors: &[ConductorProcess],
     own_netns_id: Option<u64>,
     timeouts: StatusTimeouts,
+    watch: Watch<'_>,
 ) -> Observations {
     // By default, the system repeats a lost DNS query after 5 s, and waits as long again.
     let network = NetworkView::from_system(timeouts.remote_request.max(Duration::from_secs(10)));
@@ -64,10 +65,7 @@ pub(crate) fn observe_targets(
         timeouts,
     );
     let first_sample = sampler.sample();
-    if first_sample.is_empty() {
-        return first_sample;
-    }
-    watch_status(&mut sampler, first_sample)
+    watch_status(&mut sampler, first_sample, watch)
 }
 
 /// Returns the index of the target that stands for a local server. An equal server id is not

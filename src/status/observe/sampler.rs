@@ -1,13 +1,14 @@
 //! Takes one sample of a cluster: queries its servers, and then reads the local logs.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use super::StatusTimeouts;
 use super::branches::{compare_branches, find_last_common_block};
 use super::lag::confirm_lag;
 use super::local_server::{LocalConductor, run_in_namespace};
-use super::network::NetworkView;
+use super::network::{NetworkView, probe_raft_port};
 use super::op_node_urls::{NodeResponses, are_different, find_wrong_urls};
 use super::raft_log::LogExtent;
 use super::responses::{
@@ -16,19 +17,17 @@ use super::responses::{
     names_other_leader,
 };
 use super::roster::{ConductorResponse, Contact, Roster};
+use super::silent_addresses::SilentAddresses;
 use crate::host::threads::{join, map_concurrently};
 use crate::payload::{Ancestry, Hash};
 use crate::rpc::responses::{ExecutionBlock, OutputAtBlock, RollupConfig, SyncStatus};
-use crate::rpc::{BatchResponse, Query, RpcAddress};
+use crate::rpc::{BatchResponse, Query, RpcAddress, StatusClient};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{
-    Backend, BlockRef, ChainObservation, ChainProgress, Identity, NoResponse, NodeApi,
-    Observations, OpNodeObservation, Pace, PortState, ProxyState, RpcEndpoint, ServerObservation,
-    Vantage,
+    Backend, BlockRef, ChainProgress, Identity, NoResponse, NodeApi, Observations,
+    OpNodeObservation, PortState, ProxyState, RpcEndpoint, ServerObservation, Vantage,
 };
-use crate::status::timeline::leader_changes::{LeaderTracker, named_leaders};
-use crate::status::timeline::pace::PaceTracker;
-use crate::status::timeline::progress::{DEFAULT_BLOCK_TIME, ProgressTracker};
+use crate::status::timeline::Sample;
 
 /// How often the responses of one sample can lead to further addresses.
 const MAX_DISCOVERY_ROUNDS: usize = 3;
@@ -42,6 +41,18 @@ struct ServerSample {
     proxied_config: Option<RollupConfig>,
 }
 
+/// Something to which every sample sends the same request.
+#[derive(Debug, Clone, PartialEq)]
+enum Destination {
+    /// A program can answer one batch while another one hangs, so the batch is part of this.
+    Rpc {
+        address: RpcAddress,
+        netns_pid: Option<u32>,
+        queries: &'static [Query],
+    },
+    RaftPort(Vec<SocketAddr>),
+}
+
 /// Takes samples of one cluster, and remembers what earlier samples have shown.
 #[derive(Debug)]
 pub(super) struct Sampler<'a> {
@@ -52,13 +63,11 @@ pub(super) struct Sampler<'a> {
     timeouts: StatusTimeouts,
     request_timeout: Duration,
     started: Instant,
-    tracker: ProgressTracker,
-    pace: PaceTracker,
+    silent_addresses: SilentAddresses<Destination>,
     /// The parents of all heads that were seen.
     ancestry: Ancestry,
     /// The number of each server's latest head, even if its URL was taken to be wrong.
     head_numbers: BTreeMap<String, u64>,
-    leaders: LeaderTracker,
     /// The contacts of the latest sample.
     contacts: Vec<Contact>,
     rollup_config: RollupConfig,
@@ -86,17 +95,15 @@ impl<'a> Sampler<'a> {
             timeouts,
             request_timeout,
             started: Instant::now(),
-            tracker: ProgressTracker::new(timeouts.failover),
-            pace: PaceTracker::default(),
+            silent_addresses: SilentAddresses::new(),
             ancestry: Ancestry::default(),
             head_numbers: BTreeMap::new(),
-            leaders: LeaderTracker::default(),
             contacts: Vec::new(),
             rollup_config: RollupConfig::default(),
         }
     }
 
-    pub(super) fn elapsed(&self) -> Duration {
+    fn elapsed(&self) -> Duration {
         self.started.elapsed()
     }
 
@@ -120,7 +127,7 @@ impl<'a> Sampler<'a> {
     }
 
     /// Takes a sample. It sends no request that makes a follower log a warning.
-    pub(super) fn sample(&mut self) -> Observations {
+    pub(super) fn sample(&mut self) -> Sample {
         let responses = self.query_conductors();
         let mut observations = Observations {
             vantage: self.vantage,
@@ -129,6 +136,8 @@ impl<'a> Sampler<'a> {
         let results = map_concurrently(&responses, |(contact, response)| {
             self.observe_server(contact, response)
         });
+        let taken_at = self.elapsed();
+        let has_open_requests = self.silent_addresses.has_open_requests();
         self.contacts = responses.into_iter().map(|(contact, _)| contact).collect();
         let mut samples = Vec::new();
         for (contact, result) in self.contacts.iter().zip(results) {
@@ -151,11 +160,14 @@ impl<'a> Sampler<'a> {
 
         self.observe_chain(&mut observations);
         confirm_lag(&mut observations, |server| self.query_head(server));
-        observations.leader_changes = self.leaders.record(named_leaders(&observations));
         self.observe_local_servers(&mut observations, LogExtent::Tail);
         // Only the first sample uses the short timeout. A slow server gets more time in the next.
         self.request_timeout = self.request_timeout.max(self.timeouts.request);
-        observations
+        Sample {
+            observations,
+            taken_at,
+            has_open_requests,
+        }
     }
 
     /// Adds the facts that are too costly or too noisy to gather in every sample.
@@ -221,7 +233,7 @@ impl<'a> Sampler<'a> {
             }
             let results = map_concurrently(&pending, |contact| {
                 let address = contact.conductor.as_ref().ok_or(NoResponse::NotQueried)?;
-                decode_conductor(&self.query(contact, address, &CONDUCTOR_QUERIES)?)
+                decode_conductor(&self.poll(contact, address, &CONDUCTOR_QUERIES)?)
             });
             for (contact, result) in pending.into_iter().zip(results) {
                 responses.push((contact, result.unwrap_or(Err(NoResponse::NotQueried))));
@@ -264,8 +276,8 @@ impl<'a> Sampler<'a> {
                 None
             };
         let (direct, proxied) = join(
-            || Some(self.timed_query(contact, contact.op_node.as_ref()?, &OP_NODE_QUERIES)),
-            || Some(self.timed_query(contact, proxy_address?, &LEADER_PROXY_QUERIES)),
+            || Some(self.timed_poll(contact, contact.op_node.as_ref()?, &OP_NODE_QUERIES)),
+            || Some(self.timed_poll(contact, proxy_address?, &LEADER_PROXY_QUERIES)),
         );
         let proxied = match (&proxied, response) {
             (Some((Ok(batch), _)), Ok(earlier)) if names_other_leader(batch, earlier) => None,
@@ -292,7 +304,10 @@ impl<'a> Sampler<'a> {
                     response_time,
                     ..op_node
                 }),
-                Err(reason) => Backend::Failed(reason),
+                Err(reason) => {
+                    sample.server.op_node_rpc_failure = Some(reason.clone());
+                    Backend::Failed(reason)
+                }
             };
         }
         if let Some((response, response_time)) = proxied {
@@ -320,9 +335,7 @@ impl<'a> Sampler<'a> {
         let is_observer = contact.local.is_some() && contact.namespace().is_none();
         let is_peer = self.vantage != Vantage::Remote && !is_observer;
         if is_peer || server.conductor.is_err() || contact.own_address.is_some() {
-            let port = self
-                .network
-                .probe_raft_port(member, self.timeouts.first_request);
+            let port = self.poll_raft_port(server.raft_endpoints.clone());
             // A firewall may refuse every host that is not a member's.
             if port == PortState::Open || self.vantage != Vantage::Remote {
                 server.raft_port = port;
@@ -341,8 +354,8 @@ impl<'a> Sampler<'a> {
         if let Some(address) = &contact.own_address
             && server.raft_port != PortState::Open
             && self
-                .network
-                .query_conductor(address, self.request_timeout)
+                .poll(contact, address, &CONDUCTOR_QUERIES)
+                .and_then(|response| decode_conductor(&response))
                 .is_err()
         {
             server.identity = Identity::Confirmed;
@@ -449,50 +462,14 @@ impl<'a> Sampler<'a> {
     }
 
     fn observe_chain(&mut self, observations: &mut Observations) {
-        let now = self.elapsed();
-        for server in observations.all_servers_mut() {
-            if let Backend::Responding(op_node) = &mut server.op_node {
-                let head = op_node.unsafe_head;
-                self.tracker.record(&server.id, head.number, now);
-                self.ancestry.insert(head);
-                op_node.has_advanced = self.tracker.is_above_first_head(&server.id, head.number);
-            }
-        }
-        let op_nodes: Vec<_> = observations
+        for op_node in observations
             .all_servers()
             .filter_map(|server| server.op_node.status())
-            .collect();
-        let block_time = self.rollup_config.block_time();
-        let mut chain = ChainObservation {
-            progress: self.tracker.progress(
-                &op_nodes,
-                block_time.unwrap_or(DEFAULT_BLOCK_TIME),
-                now,
-            ),
-            block_time,
-            genesis_hash: self.rollup_config.genesis_hash(),
-            ..ChainObservation::default()
-        };
-        if let Some(highest) = observations.highest_op_node() {
-            let watched_seconds =
-                i64::try_from(self.tracker.unchanged_for(now).as_secs()).unwrap_or(i64::MAX);
-            chain.head_age_seconds = Some(
-                highest
-                    .age_seconds(&highest.unsafe_head)
-                    .unwrap_or_default()
-                    .max(watched_seconds),
-            );
-            chain.pace = self.pace.record(highest.unsafe_head.timestamp, now);
+        {
+            self.ancestry.insert(op_node.unsafe_head);
         }
-        // Only the pace tells a chain that is late from a clock that is wrong.
-        if chain.is_head_old() {
-            chain.progress = match (chain.progress, chain.pace) {
-                (ChainProgress::Advancing, Pace::Unknown) => ChainProgress::Undecided,
-                (ChainProgress::Undecided, Pace::Slower) => ChainProgress::Advancing,
-                (progress, _) => progress,
-            };
-        }
-        observations.chain = chain;
+        observations.chain.block_time = self.rollup_config.block_time();
+        observations.chain.genesis_hash = self.rollup_config.genesis_hash();
         compare_branches(observations, &self.ancestry, |server, number| {
             self.query_block_hash(server, number)
         });
@@ -587,15 +564,56 @@ impl<'a> Sampler<'a> {
         .unwrap_or(Err(NoResponse::ConnectionFailed))
     }
 
-    /// Returns the response together with the time that it took.
-    fn timed_query(
+    /// Like [`Self::query`], for a request that every sample sends. It does not wait for an address
+    /// that is known to be silent.
+    fn poll(
         &self,
         contact: &Contact,
         address: &RpcAddress,
-        queries: &[Query],
+        queries: &'static [Query],
+    ) -> Result<BatchResponse, NoResponse> {
+        let destination = Destination::Rpc {
+            address: address.clone(),
+            netns_pid: contact.namespace().and_then(|local| local.process.pid),
+            queries,
+        };
+        let timeout = self.request_timeout;
+        let result = self.with_network(contact, |network| {
+            let address = address.clone();
+            let ips = network.resolve(&address.host);
+            self.silent_addresses.send(&destination, timeout, move || {
+                let result = StatusClient::new(timeout).query(&address, &ips, queries);
+                Some(result.map_err(NoResponse::from))
+                    .filter(|result| !matches!(result, Err(NoResponse::Timeout)))
+            })
+        });
+        result
+            .ok_or(NoResponse::ConnectionFailed)?
+            .ok_or(NoResponse::Timeout)?
+    }
+
+    /// Returns the response together with the time that it took.
+    fn timed_poll(
+        &self,
+        contact: &Contact,
+        address: &RpcAddress,
+        queries: &'static [Query],
     ) -> (Result<BatchResponse, NoResponse>, Duration) {
         let started = Instant::now();
-        (self.query(contact, address, queries), started.elapsed())
+        (self.poll(contact, address, queries), started.elapsed())
+    }
+
+    fn poll_raft_port(&self, endpoints: Vec<SocketAddr>) -> PortState {
+        let destination = Destination::RaftPort(endpoints.clone());
+        let timeout = self.timeouts.first_request;
+        let state = self.silent_addresses.send(&destination, timeout, move || {
+            let started = Instant::now();
+            let state = probe_raft_port(&endpoints, timeout);
+            // The lack of a route is an answer too, if it comes quickly.
+            let has_timed_out = state == PortState::Unreachable && started.elapsed() >= timeout;
+            (!has_timed_out).then_some(state)
+        });
+        state.unwrap_or(PortState::Unreachable)
     }
 
     /// Runs `work` with the network in which the addresses of `contact` are valid. Returns `None`

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{RpcTarget, StatusTimeouts, observe_targets};
+use super::{RpcTarget, StatusTimeouts, Watch, observe_targets};
 use crate::http_server::{Response, serve};
 use crate::payload::Hash;
 use crate::status::classify::classify;
@@ -89,7 +89,7 @@ impl MockCluster {
             failover,
             ..StatusTimeouts::default()
         };
-        let observations = observe_targets(&targets, &[], None, timeouts);
+        let observations = observe_targets(&targets, &[], None, timeouts, Watch::default());
         let refused_calls = cluster.lock().unwrap().refused_calls;
         (observations, refused_calls)
     }
@@ -112,7 +112,7 @@ fn brief_loss_of_the_leader_raises_no_alarm() {
         leaderless_responses: 2,
         ..MockCluster::default()
     };
-    let (observations, refused_calls) = cluster.observe(LONG_TIMEOUT);
+    let (observations, refused_calls) = cluster.observe(StatusTimeouts::default().failover);
     assert_eq!(classify(&observations).state, State::Healthy);
     assert_eq!(refused_calls, [0; 3]);
 }

@@ -215,6 +215,10 @@ impl fmt::Display for Problem {
                 f,
                 "the RPC proxy of {ids} is disabled (--rpc.enable-proxy), so no op-node can be seen"
             ),
+            ProblemCause::Intermittent { earlier } => write!(
+                f,
+                "the cluster did not stay healthy (the last problem was: {earlier})"
+            ),
             ProblemCause::ChainHalted { block, seconds } => write!(
                 f,
                 "no new block has reached this cluster for {} (unsafe head {block})",

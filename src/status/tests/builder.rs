@@ -18,14 +18,14 @@ use crate::status::problem::Problem;
 use crate::status::{choose_next_step, classify};
 
 /// The number of the chain's latest block.
-pub(super) const HEAD: u64 = 100;
+pub(crate) const HEAD: u64 = 100;
 /// The time on every server's clock.
-pub(super) const NOW: i64 = 1_700_000_000;
+pub(crate) const NOW: i64 = 1_700_000_000;
 /// The voters of [`Cluster::healthy`].
-pub(super) const ALL: [&str; 3] = ["a", "b", "c"];
+pub(crate) const ALL: [&str; 3] = ["a", "b", "c"];
 
 /// Returns the block with this number, on the only branch of the chain.
-pub(super) fn block(number: u64) -> BlockRef {
+pub(crate) fn block(number: u64) -> BlockRef {
     let mut hash = [0; 32];
     hash[..8].copy_from_slice(&number.to_be_bytes());
     BlockRef {
@@ -46,16 +46,16 @@ pub(crate) fn voter(id: &str) -> Server {
 }
 
 /// Returns the key of the server with this id.
-pub(super) fn key(id: &str) -> ServerKey {
+pub(crate) fn key(id: &str) -> ServerKey {
     ServerKey::Id(id.to_owned())
 }
 
 /// Returns the keys of the servers with these ids.
-pub(super) fn ids(ids: &[&str]) -> Vec<ServerKey> {
+pub(crate) fn ids(ids: &[&str]) -> Vec<ServerKey> {
     ids.iter().map(|id| key(id)).collect()
 }
 
-pub(super) fn transfer_from_a_to(target: &str) -> Action {
+pub(crate) fn transfer_from_a_to(target: &str) -> Action {
     Action::TransferLeadership {
         leader: key("a"),
         target: key(target),
@@ -63,7 +63,7 @@ pub(super) fn transfer_from_a_to(target: &str) -> Action {
     }
 }
 
-pub(super) fn check(servers: &[&str], dependency: Dependency) -> Action {
+pub(crate) fn check(servers: &[&str], dependency: Dependency) -> Action {
     Action::CheckDependency {
         servers: ids(servers),
         dependency,
@@ -98,7 +98,7 @@ impl Cluster {
     }
 
     /// Returns a healthy cluster as it is seen by URL. The first voter is the leader.
-    pub(super) fn with_voters(ids: &[&str]) -> Cluster {
+    pub(crate) fn with_voters(ids: &[&str]) -> Cluster {
         let members: Vec<_> = ids.iter().map(|id| voter(id)).collect();
         let mut observations = Observations {
             chain: ChainObservation {
@@ -133,7 +133,7 @@ impl Cluster {
     }
 
     /// Changes one server.
-    pub(super) fn server(
+    pub(crate) fn server(
         mut self,
         id: &str,
         change: impl FnOnce(&mut ServerObservation),
@@ -149,7 +149,7 @@ impl Cluster {
     }
 
     /// Changes the responses of those op-conductors that respond.
-    pub(super) fn conductors(
+    pub(crate) fn conductors(
         mut self,
         ids: &[&str],
         change: impl Fn(&mut ConductorObservation),
@@ -184,12 +184,12 @@ impl Cluster {
     }
 
     /// Changes the process and the files of a local server.
-    pub(super) fn local(self, id: &str, change: impl FnOnce(&mut LocalServer)) -> Cluster {
+    pub(crate) fn local(self, id: &str, change: impl FnOnce(&mut LocalServer)) -> Cluster {
         self.server(id, |server| change(server.local.as_mut().unwrap()))
     }
 
     /// Observes the cluster from a server's host, which shows its op-node and its log.
-    pub(super) fn on_host(mut self, id: &str) -> Cluster {
+    pub(crate) fn on_host(mut self, id: &str) -> Cluster {
         self.0.vantage = Vantage::MemberHost;
         let local = LocalServer {
             pid: Some(42),
@@ -204,7 +204,7 @@ impl Cluster {
     }
 
     /// Queries an op-node at its own address, as a members file allows.
-    pub(super) fn direct_op_node(self, id: &str) -> Cluster {
+    pub(crate) fn direct_op_node(self, id: &str) -> Cluster {
         self.server(id, |server| {
             server.op_node_rpc = Some(RpcEndpoint::default());
         })
@@ -212,7 +212,7 @@ impl Cluster {
     }
 
     /// Queries every op-node at its own address.
-    pub(super) fn with_members_file(self) -> Cluster {
+    pub(crate) fn with_members_file(self) -> Cluster {
         let ids: Vec<String> = self
             .0
             .servers
@@ -224,12 +224,12 @@ impl Cluster {
     }
 
     /// Sets an op-node back by a number of blocks.
-    pub(super) fn behind(self, id: &str, blocks: u64) -> Cluster {
+    pub(crate) fn behind(self, id: &str, blocks: u64) -> Cluster {
         self.op_node(id, |op_node| op_node.unsafe_head = block(HEAD - blocks))
     }
 
     /// Puts an op-node on another branch, which advances.
-    pub(super) fn forked(mut self, id: &str) -> Cluster {
+    pub(crate) fn forked(mut self, id: &str) -> Cluster {
         self.0.chain.branches = Branches::Diverged;
         self.op_node(id, |op_node| {
             op_node.is_on_other_branch = true;
@@ -238,7 +238,7 @@ impl Cluster {
     }
 
     /// Sets the last block of a local log, and its relation to the head of the server's op-node.
-    pub(super) fn log(self, id: &str, last_block: Option<u64>, relation: LogRelation) -> Cluster {
+    pub(crate) fn log(self, id: &str, last_block: Option<u64>, relation: LogRelation) -> Cluster {
         let head = self
             .0
             .server(id)
@@ -254,7 +254,7 @@ impl Cluster {
     }
 
     /// Makes every responding server name this leader.
-    pub(super) fn leader(mut self, leader: Option<&str>) -> Cluster {
+    pub(crate) fn leader(mut self, leader: Option<&str>) -> Cluster {
         for server in &mut self.0.servers {
             if let Ok(response) = &mut server.conductor {
                 response.is_leader = leader == Some(server.id.as_str());
@@ -265,40 +265,40 @@ impl Cluster {
     }
 
     /// Makes leadership change several times while the cluster is watched.
-    pub(super) fn rotating(mut self) -> Cluster {
+    pub(crate) fn rotating(mut self) -> Cluster {
         self.0.leader_changes = 3;
         self
     }
 
     /// Sets the progress of the chain.
-    pub(super) fn progress(mut self, progress: ChainProgress) -> Cluster {
+    pub(crate) fn progress(mut self, progress: ChainProgress) -> Cluster {
         self.0.chain.progress = progress;
         self
     }
 
     /// Stops the sequencer of a, and with it the chain.
-    pub(super) fn halted(self) -> Cluster {
+    pub(crate) fn halted(self) -> Cluster {
         self.progress(ChainProgress::Stalled)
             .sequencing("a", Some(false))
     }
 
     /// Sets the result of `admin_sequencerActive`.
-    pub(super) fn sequencing(self, id: &str, is_sequencing: Option<bool>) -> Cluster {
+    pub(crate) fn sequencing(self, id: &str, is_sequencing: Option<bool>) -> Cluster {
         self.op_node(id, |op_node| op_node.is_sequencing = is_sequencing)
     }
 
     /// Pauses op-conductors.
-    pub(super) fn paused(self, ids: &[&str]) -> Cluster {
+    pub(crate) fn paused(self, ids: &[&str]) -> Cluster {
         self.conductors(ids, |response| response.is_paused = Some(true))
     }
 
     /// Makes op-conductors report that they are unhealthy.
-    pub(super) fn unhealthy(self, ids: &[&str]) -> Cluster {
+    pub(crate) fn unhealthy(self, ids: &[&str]) -> Cluster {
         self.conductors(ids, |response| response.is_healthy = Some(false))
     }
 
     /// Applies `conductor_overrideLeader`.
-    pub(super) fn overridden(self, id: &str) -> Cluster {
+    pub(crate) fn overridden(self, id: &str) -> Cluster {
         self.conductors(&[id], |response| {
             response.has_override = true;
             response.is_leader = false;
@@ -307,7 +307,7 @@ impl Cluster {
     }
 
     /// Takes away the response of an op-conductor, and what was seen through its proxy.
-    pub(super) fn silent(self, id: &str, reason: NoResponse, raft_port: PortState) -> Cluster {
+    pub(crate) fn silent(self, id: &str, reason: NoResponse, raft_port: PortState) -> Cluster {
         self.server(id, |server| {
             server.conductor = Err(reason);
             server.raft_port = raft_port;
@@ -318,17 +318,17 @@ impl Cluster {
     }
 
     /// Makes a server's host refuse connections.
-    pub(super) fn down(self, id: &str) -> Cluster {
+    pub(crate) fn down(self, id: &str) -> Cluster {
         self.silent(id, NoResponse::Refused, PortState::Refused)
     }
 
     /// Makes requests to a server time out.
-    pub(super) fn unreachable(self, id: &str) -> Cluster {
+    pub(crate) fn unreachable(self, id: &str) -> Cluster {
         self.silent(id, NoResponse::Timeout, PortState::Unknown)
     }
 
     /// Stops the op-conductor of a local server.
-    pub(super) fn stopped(self, id: &str) -> Cluster {
+    pub(crate) fn stopped(self, id: &str) -> Cluster {
         self.down(id).local(id, |local| {
             local.pid = None;
             local.stage = StartupStage::Stopped;
@@ -339,7 +339,7 @@ impl Cluster {
     }
 
     /// Disables the RPC proxy of every op-conductor.
-    pub(super) fn without_proxy(mut self) -> Cluster {
+    pub(crate) fn without_proxy(mut self) -> Cluster {
         for server in &mut self.0.servers {
             server.proxy = ProxyState::Disabled;
             if server.op_node_rpc.is_none() {
@@ -350,18 +350,18 @@ impl Cluster {
     }
 
     /// Returns the classification.
-    pub(super) fn status(&self) -> ClusterStatus {
+    pub(crate) fn status(&self) -> ClusterStatus {
         classify(&self.0)
     }
 
     /// Returns the recommended step.
-    pub(super) fn step(&self) -> Option<ChosenStep> {
+    pub(crate) fn step(&self) -> Option<ChosenStep> {
         choose_next_step(&self.0, &self.status())
     }
 
     /// Asserts the state, and the ids of all problems in their order.
     #[track_caller]
-    pub(super) fn assert_state(&self, state: State, problem_ids: &[&str]) -> &Cluster {
+    pub(crate) fn assert_state(&self, state: State, problem_ids: &[&str]) -> &Cluster {
         let status = self.status();
         let found: Vec<_> = status.problems.iter().map(Problem::id).collect();
         assert_eq!((status.state, found.as_slice()), (state, problem_ids));
@@ -370,14 +370,14 @@ impl Cluster {
 
     /// Asserts the fault tolerance.
     #[track_caller]
-    pub(super) fn assert_tolerance(&self, fault_tolerance: Option<usize>) -> &Cluster {
+    pub(crate) fn assert_tolerance(&self, fault_tolerance: Option<usize>) -> &Cluster {
         assert_eq!(self.status().fault_tolerance(), fault_tolerance);
         self
     }
 
     /// Asserts that the step is `action`, without a condition.
     #[track_caller]
-    pub(super) fn assert_step(&self, action: Action) {
+    pub(crate) fn assert_step(&self, action: Action) {
         assert_eq!(
             self.step(),
             Some(ChosenStep {
@@ -389,7 +389,7 @@ impl Cluster {
 
     /// Asserts that the step is `action`, after confirming that no other sequencer is active.
     #[track_caller]
-    pub(super) fn assert_confirmed_step(&self, action: Action) {
+    pub(crate) fn assert_confirmed_step(&self, action: Action) {
         assert_eq!(
             self.step(),
             Some(ChosenStep {

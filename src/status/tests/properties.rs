@@ -346,6 +346,7 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
         | Action::KeepRunning { .. }
         | Action::WaitForCatchUp { .. }
         | Action::CompareHeads { .. }
+        | Action::WatchCluster
         | Action::CheckLeaderLog { .. }
         | Action::RunStatusOn { .. }
         | Action::RunStatusAsRoot

@@ -33,11 +33,7 @@ fn future_genesis_is_not_a_halt() {
 
 #[test]
 fn unproven_progress_is_not_healthy() {
-    for progress in [
-        ChainProgress::Unknown,
-        ChainProgress::Syncing,
-        ChainProgress::Undecided,
-    ] {
+    for progress in [ChainProgress::Unknown, ChainProgress::Undecided] {
         Cluster::healthy()
             .progress(progress)
             .assert_state(State::Unknown, &[])

@@ -4,7 +4,7 @@ use crate::status::observation::Observations;
 
 /// Returns the responding servers that any server names as the leader. During a transfer, only a
 /// follower may still name one.
-pub(in crate::status) fn named_leaders(observations: &Observations) -> Vec<String> {
+pub(super) fn named_leaders(observations: &Observations) -> Vec<String> {
     let named: Vec<&str> = observations
         .all_servers()
         .filter_map(|server| server.response()?.leader_id.as_deref())
@@ -19,7 +19,7 @@ pub(in crate::status) fn named_leaders(observations: &Observations) -> Vec<Strin
 
 /// The leaders of the latest sample that had any, and the number of changes so far.
 #[derive(Debug, Default)]
-pub(in crate::status) struct LeaderTracker {
+pub(super) struct LeaderTracker {
     latest_leaders: Vec<String>,
     changes: usize,
 }
@@ -27,7 +27,7 @@ pub(in crate::status) struct LeaderTracker {
 impl LeaderTracker {
     /// Records the leaders of a sample, and returns the number of changes. A
     /// sample that is taken during a transfer can have no leader, or both the old and the new one.
-    pub(in crate::status) fn record(&mut self, leaders: Vec<String>) -> usize {
+    pub(super) fn record(&mut self, leaders: Vec<String>) -> usize {
         if leaders.is_empty() {
             return self.changes;
         }

@@ -16,16 +16,20 @@ struct Arrival {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::status) struct PaceTracker {
+pub(super) struct PaceTracker {
     highest_timestamp: Option<i64>,
     /// The first block that was seen to arrive. The head of the first sample may be of any age.
     first: Option<Arrival>,
     pace: Pace,
+    /// The most by which the timestamps have outrun the elapsed time, and when they last added to
+    /// that.
+    lead: Duration,
+    gained_at: Option<Duration>,
 }
 
 impl PaceTracker {
     /// Records the `timestamp` of the highest head at the time `now`, and returns the pace so far.
-    pub(in crate::status) fn record(&mut self, timestamp: i64, now: Duration) -> Pace {
+    pub(super) fn record(&mut self, timestamp: i64, now: Duration) -> Pace {
         if timestamp <= *self.highest_timestamp.get_or_insert(timestamp) {
             return self.pace;
         }
@@ -36,7 +40,12 @@ impl PaceTracker {
         });
         let elapsed = now.saturating_sub(first.seen_at);
         let chain_time = Duration::from_secs(timestamp.abs_diff(first.timestamp));
-        self.pace = if chain_time.saturating_sub(elapsed) > TOLERANCE {
+        let lead = chain_time.saturating_sub(elapsed);
+        if lead.saturating_sub(self.lead) > TOLERANCE {
+            self.lead = lead;
+            self.gained_at = Some(now);
+        }
+        self.pace = if lead > TOLERANCE {
             Pace::Faster
         } else if elapsed.saturating_sub(chain_time) > TOLERANCE {
             Pace::Slower
@@ -46,6 +55,12 @@ impl PaceTracker {
             Pace::Unknown
         };
         self.pace
+    }
+
+    /// Returns whether the chain has made up for lost time within the last `duration`.
+    pub(super) fn has_gained_within(&self, duration: Duration, now: Duration) -> bool {
+        self.gained_at
+            .is_some_and(|gained_at| now.saturating_sub(gained_at) <= duration)
     }
 }
 

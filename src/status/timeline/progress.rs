@@ -1,27 +1,22 @@
 //! Tells from a series of samples whether the chain advances.
-//!
-//! Durations are measured by elapsed time and ages by the clock of the responding server, because
-//! the local clock may be wrong.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::status::observation::{ChainProgress, OpNodeObservation};
+use crate::status::observation::{ChainProgress, OpNodeObservation, ServerKey};
 
 /// The longest block time of any chain, which applies if no op-node reports one.
-pub(in crate::status) const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(12);
+pub(super) const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(12);
 /// The delay that is tolerated for a block, which covers gossip and the one-second resolution of
 /// HTTP's `Date` header.
 const TOLERANCE: Duration = Duration::from_secs(1);
-/// A new head that is older than this may be history that an op-node is syncing.
-const MAX_RECENT_AGE_SECONDS: i64 = 60;
 
 /// The highest head that was seen so far, and when it appeared.
 #[derive(Debug)]
-pub(in crate::status) struct ProgressTracker {
+pub(super) struct ProgressTracker {
     failover: Duration,
     /// The first head that each op-node has reported.
-    first_heads: BTreeMap<String, u64>,
+    first_heads: BTreeMap<ServerKey, u64>,
     highest_number: Option<u64>,
     /// The time since the start of the watch at which `highest_number` was first seen.
     highest_since: Duration,
@@ -29,10 +24,12 @@ pub(in crate::status) struct ProgressTracker {
     has_advanced: bool,
     /// The time at which any op-node last reported a head.
     last_seen: Option<Duration>,
+    /// The time at which a sequencer was last seen to be active, or else the start of the watch.
+    sequencer_seen_at: Duration,
 }
 
 impl ProgressTracker {
-    pub(in crate::status) fn new(failover: Duration) -> ProgressTracker {
+    pub(super) fn new(failover: Duration) -> ProgressTracker {
         ProgressTracker {
             failover,
             first_heads: BTreeMap::new(),
@@ -40,36 +37,51 @@ impl ProgressTracker {
             highest_since: Duration::ZERO,
             has_advanced: false,
             last_seen: None,
+            sequencer_seen_at: Duration::ZERO,
         }
     }
 
-    /// Records the head of the op-node `key` at the time `now`.
-    pub(in crate::status) fn record(&mut self, key: &str, number: u64, now: Duration) {
-        let is_first_response = !self.first_heads.contains_key(key);
-        self.first_heads.entry(key.to_owned()).or_insert(number);
+    /// Records the response of a server's op-node, and returns whether its head is above the first
+    /// one that it has reported.
+    pub(super) fn record(
+        &mut self,
+        key: ServerKey,
+        op_node: &OpNodeObservation,
+        now: Duration,
+    ) -> bool {
+        let number = op_node.unsafe_head.number;
+        let is_first_response = !self.first_heads.contains_key(&key);
         self.last_seen = Some(now);
+        if op_node.is_sequencing == Some(true) {
+            self.sequencer_seen_at = now;
+        }
         if Some(number) > self.highest_number {
             self.highest_number = Some(number);
             self.highest_since = now;
             // An op-node that responds for the first time may just be ahead of the others.
             self.has_advanced = !is_first_response;
         }
+        number > *self.first_heads.entry(key).or_insert(number)
     }
 
-    /// Returns whether `number` is above the first head of the op-node `key`.
-    pub(in crate::status) fn is_above_first_head(&self, key: &str, number: u64) -> bool {
-        self.first_heads
-            .get(key)
-            .is_some_and(|first| number > *first)
+    /// Returns whether the sample of the time `now` has brought a higher block.
+    pub(super) fn has_just_advanced(&self, now: Duration) -> bool {
+        self.has_advanced && self.highest_since == now
+    }
+
+    /// Returns the age of the `highest` head, which is at least the time for which it was watched.
+    pub(super) fn head_age_seconds(&self, highest: &OpNodeObservation, now: Duration) -> i64 {
+        let age = highest.age_seconds(&highest.unsafe_head).unwrap_or(0);
+        age.max(whole_seconds(self.unchanged_for(now)))
     }
 
     /// Returns for how long no higher head has appeared.
-    pub(in crate::status) fn unchanged_for(&self, now: Duration) -> Duration {
+    fn unchanged_for(&self, now: Duration) -> Duration {
         now.saturating_sub(self.highest_since)
     }
 
     /// Returns the progress of the chain. `op_nodes` are those of the latest sample.
-    pub(in crate::status) fn progress(
+    pub(super) fn progress(
         &self,
         op_nodes: &[&OpNodeObservation],
         block_time: Duration,
@@ -109,7 +121,10 @@ impl ProgressTracker {
             let has_sequencer = op_nodes
                 .iter()
                 .any(|op_node| op_node.is_sequencing == Some(true));
-            let is_old = age.is_some_and(|age| age > MAX_RECENT_AGE_SECONDS);
+            // After a leader has crashed, followers that lag keep importing its blocks. Only a
+            // block from after the last sight of a sequencer proves that another one is active.
+            let max_age = now.saturating_sub(self.sequencer_seen_at) + TOLERANCE;
+            let is_old = age.is_some_and(|age| age > whole_seconds(max_age));
             return if is_old && !has_sequencer {
                 ChainProgress::Syncing
             } else {
@@ -122,6 +137,10 @@ impl ProgressTracker {
             ChainProgress::Undecided
         }
     }
+}
+
+fn whole_seconds(duration: Duration) -> i64 {
+    i64::try_from(duration.as_secs()).unwrap_or(i64::MAX)
 }
 
 /// Returns whether an op-node is an active sequencer whose next block is not overdue. A fresh head
@@ -171,8 +190,8 @@ mod tests {
         let mut tracker = ProgressTracker::new(Duration::from_secs(5));
         for (second, key, op_node) in samples {
             tracker.record(
-                key,
-                op_node.unsafe_head.number,
+                ServerKey::Id((*key).to_owned()),
+                op_node,
                 Duration::from_secs(*second),
             );
         }
@@ -210,7 +229,7 @@ mod tests {
             let samples = [
                 (0, "a", follower(9, 0)),
                 (1, "a", follower(10, 0)),
-                (second, "a", follower(10, 5)),
+                (second, "a", follower(10, 3)),
             ];
             assert_eq!(progress_after(&samples), expected);
         }
@@ -237,13 +256,31 @@ mod tests {
     }
 
     #[test]
+    fn late_block_counts_only_if_no_known_sequencer_can_have_built_it() {
+        for (second, expected) in [(2, Syncing), (9, Advancing)] {
+            let samples = [(0, "a", follower(9, 8)), (second, "a", follower(10, 8))];
+            assert_eq!(progress_after(&samples), expected);
+        }
+        let after_a_crash = [
+            (0, "a", follower(9, 8)),
+            (5, "b", sequencer(9, 8)),
+            (9, "a", follower(10, 8)),
+        ];
+        assert_eq!(progress_after(&after_a_crash), Syncing);
+    }
+
+    #[test]
     fn op_node_that_disappears_is_awaited_for_a_failover() {
         let mut tracker = ProgressTracker::new(Duration::from_secs(5));
         assert_eq!(
             tracker.progress(&[], DEFAULT_BLOCK_TIME, Duration::ZERO),
             ChainProgress::Unknown
         );
-        tracker.record("a", 9, Duration::from_secs(2));
+        tracker.record(
+            ServerKey::Id("a".to_owned()),
+            &follower(9, 0),
+            Duration::from_secs(2),
+        );
         for (second, expected) in [(7, Undecided), (8, ChainProgress::Unknown)] {
             assert_eq!(
                 tracker.progress(&[], DEFAULT_BLOCK_TIME, Duration::from_secs(second)),

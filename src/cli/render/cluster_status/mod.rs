@@ -3,6 +3,7 @@
 mod ci_reports;
 mod commands;
 mod json;
+mod progress;
 mod prometheus;
 mod steps;
 #[cfg(test)]
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 
 pub(crate) use ci_reports::{print_for_github, write_report_files};
 pub(crate) use json::to_json;
+pub(crate) use progress::{Situation, describe_awaited, describe_failed_check};
 pub(crate) use prometheus::render_gauges;
 pub(crate) use text::{render_text, render_text_without_steps};
 
@@ -23,6 +25,7 @@ use crate::host::VisibilityGap;
 use crate::status::cluster_status::{ClusterStatus, State};
 use crate::status::observation::Observations;
 use crate::status::observe::LocalCluster;
+use crate::status::timeline::Goal;
 use crate::status::{choose_next_step, classify};
 
 /// Everything that the output says about one cluster.
@@ -34,6 +37,8 @@ pub(crate) struct ClusterReport {
     step: Option<RenderedStep>,
     /// Whether there is a cluster at all. The JSON output lists only those that were found.
     is_found: bool,
+    /// The goal of the check, which decides the verdict.
+    pub(crate) goal: Goal,
 }
 
 /// The result of checking one cluster.
@@ -61,6 +66,7 @@ impl ClusterReport {
             },
             step,
             is_found: true,
+            goal: Goal::default(),
         }
     }
 
@@ -71,6 +77,7 @@ impl ClusterReport {
             outcome: CheckOutcome::Unchecked { reason },
             step,
             is_found: true,
+            goal: Goal::default(),
         }
     }
 
@@ -175,9 +182,9 @@ impl ClusterReport {
     /// Returns the verdict, which sets the exit status.
     pub(crate) fn verdict(&self) -> Verdict {
         match self.state() {
-            State::Healthy => Verdict::Passed,
-            State::Degraded | State::Halted | State::SplitBrain | State::Standby => Verdict::Failed,
+            state if self.goal.accepts(state) => Verdict::Passed,
             State::Unknown => Verdict::Inconclusive,
+            _ => Verdict::Failed,
         }
     }
 
@@ -185,6 +192,7 @@ impl ClusterReport {
     pub(crate) fn urgency(&self) -> u8 {
         match self.state() {
             State::Healthy => 0,
+            State::Standby if self.goal.allows_standby => 0,
             State::Unknown => 1,
             State::Standby => 2,
             State::Degraded => 3,

@@ -97,6 +97,7 @@ fn render_action(
         Action::KeepOverride { servers } => keep_override(servers),
         Action::CheckUrls { servers } => check_urls(servers),
         Action::WaitForCatchUp { leader } => wait_for_catch_up(leader),
+        Action::WatchCluster => watch_cluster(),
         Action::CompareHeads { unseen } => compare_heads(unseen),
         Action::CheckLeaderLog { leader } => check_leader_log(leader.as_ref(), status),
         Action::RunStatusOn { servers } => run_status_on(servers),
@@ -565,6 +566,13 @@ fn wait_for_catch_up(leader: &ServerKey) -> RenderedStep {
         one_line(leader.as_str())
     );
     manual_step(ActionId::WaitForCatchUp, &text)
+}
+
+fn watch_cluster() -> RenderedStep {
+    manual_step(
+        ActionId::CheckRunningCluster,
+        "Run `status` with --watch, to see whether the problem returns. Then repeat the wait",
+    )
 }
 
 fn compare_heads(unseen: &[ServerKey]) -> RenderedStep {

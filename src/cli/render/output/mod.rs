@@ -20,6 +20,7 @@ use escape::escape_text;
 pub(crate) use line_stream::LineStream;
 use quiet::{is_quiet, withholds_results};
 pub(crate) use quiet::{set_quiet, set_quiet_summary};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::Serialize;
 use stdout_content::stdout_content;
 pub(crate) use stdout_content::{StdoutContent, set_stdout_content};
@@ -122,6 +123,23 @@ fn check_stdout_write(result: io::Result<()>) -> Result<PipeReader, Failure> {
         Ok(()) => Ok(PipeReader::Present),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(PipeReader::Gone),
         Err(error) => Err(Failure::new(error).context("cannot write to standard output")),
+    }
+}
+
+/// Returns whether stdout still has a reader, without writing to it.
+pub(crate) fn stdout_reader() -> PipeReader {
+    let stdout = io::stdout();
+    // Errors and hang-ups are reported even if no event is requested.
+    let mut descriptors = [PollFd::new(&stdout, PollFlags::empty())];
+    let has_event = poll(&mut descriptors, Some(&Timespec::default())) == Ok(1);
+    if has_event
+        && descriptors[0]
+            .revents()
+            .intersects(PollFlags::ERR | PollFlags::HUP)
+    {
+        PipeReader::Gone
+    } else {
+        PipeReader::Present
     }
 }
 

@@ -1,0 +1,154 @@
+//! Repeats the check of running clusters, for `status --wait` and `status --watch`.
+
+use std::sync::{Mutex, PoisonError};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+
+use crate::cli::commands::running_cluster::{Format, RunningClusterCheck, Targets, worst_verdict};
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::cluster_status::{
+    ClusterReport, Situation, describe_awaited, describe_failed_check,
+};
+use crate::cli::render::output::{LineStream, PipeReader, notice, stdout_reader};
+use crate::status::observe::{StatusTimeouts, Watch};
+use crate::status::timeline::{Awaited, Goal, Wait};
+
+/// The pause between two checks.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A check that can be repeated.
+pub(super) struct RepeatedCheck<'a> {
+    pub(super) check: RunningClusterCheck<'a>,
+    pub(super) targets: Targets,
+    pub(super) timeouts: StatusTimeouts,
+    pub(super) goal: Goal,
+}
+
+impl RepeatedCheck<'_> {
+    pub(super) fn run_once(&self) -> Result<Verdict, Failure> {
+        self.check.write(&self.query(self.goal, &|_| {})?)
+    }
+
+    /// Checks until all clusters pass, or the time of `wait` is over. Only the last result is
+    /// printed, and the progress goes to stderr.
+    pub(super) fn wait(&self, wait: Wait) -> Result<Verdict, Failure> {
+        let started = Instant::now();
+        let progress = DistinctMessages::default();
+        let mut goal = self.goal;
+        loop {
+            goal.wait = Some(Wait {
+                time_left: wait.time_left.saturating_sub(started.elapsed()),
+                ..wait
+            });
+            let reports = self.query(goal, &|awaited| {
+                if let Some(message) = describe_awaited(awaited)
+                    && progress.is_new(topic(awaited))
+                {
+                    notice(message);
+                }
+            })?;
+            if worst_verdict(&reports) == Verdict::Passed || started.elapsed() >= wait.time_left {
+                return self.check.write(&reports);
+            }
+            if let Some(message) = reports.first().map(describe_failed_check)
+                && progress.is_new(message.clone())
+            {
+                notice(message);
+            }
+            goal.follows_problem = true;
+            sleep(REPEAT_INTERVAL);
+        }
+    }
+
+    /// Checks until the process is ended, or the reader of stdout is gone. Text is printed only
+    /// when something has changed, and the other formats after every check.
+    pub(super) fn watch(&self) -> Result<Verdict, Failure> {
+        let is_text = self.check.format == Format::Text;
+        let mut goal = self.goal;
+        let mut printed: Vec<Situation> = Vec::new();
+        loop {
+            let suspicions = DistinctMessages::default();
+            let reports = self.query(goal, &|awaited| {
+                if let Awaited::Confirmation(problem) = awaited
+                    && is_text
+                    && !printed.iter().any(|situation| situation.has(problem))
+                    && suspicions.is_new(topic(awaited))
+                {
+                    // If stdout fails, so does the report that follows.
+                    _ = print_lines(&[&format!(
+                        "Unconfirmed at {:.0}: {problem}",
+                        Timestamp::now()
+                    )]);
+                }
+            })?;
+            let verdict = worst_verdict(&reports);
+            let situations: Vec<Situation> = reports.iter().map(Situation::new).collect();
+
+            // After a suspicion, the report tells whether it was right.
+            let reader = if !is_text {
+                self.check.write(&reports)?;
+                print_lines(&[""])?
+            } else if situations != printed || !suspicions.is_empty() {
+                self.check.write(&reports)?;
+                print_lines(&[&format!("Checked at {:.0}", Timestamp::now()), ""])?
+            } else {
+                self.check.write_files(&reports)?;
+                stdout_reader()
+            };
+            if reader == PipeReader::Gone {
+                return Ok(verdict);
+            }
+            printed = situations;
+            goal.follows_problem = verdict != Verdict::Passed;
+            sleep(REPEAT_INTERVAL);
+        }
+    }
+
+    fn query(
+        &self,
+        goal: Goal,
+        on_progress: &(dyn Fn(&Awaited) + Sync),
+    ) -> Result<Vec<ClusterReport>, Failure> {
+        let watch = Watch { goal, on_progress };
+        self.check.query(&self.targets, self.timeouts, watch)
+    }
+}
+
+fn print_lines(lines: &[&str]) -> Result<PipeReader, Failure> {
+    let mut stream = LineStream::new();
+    for line in lines {
+        stream.write_text(line)?;
+    }
+    stream.finish()
+}
+
+/// Returns what a message about `awaited` is about, without numbers that change in every sample.
+fn topic(awaited: &Awaited) -> String {
+    match awaited {
+        Awaited::Confirmation(problem) => format!("{} {:?}", problem.id(), problem.servers),
+        _ => format!("{awaited:?}"),
+    }
+}
+
+/// The topics about which a message has been printed. Several clusters are checked concurrently.
+#[derive(Default)]
+struct DistinctMessages(Mutex<Vec<String>>);
+
+impl DistinctMessages {
+    /// Returns whether `topic` comes up for the first time.
+    fn is_new(&self, topic: String) -> bool {
+        let mut topics = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_new = !topics.contains(&topic);
+        if is_new {
+            topics.push(topic);
+        }
+        is_new
+    }
+
+    fn is_empty(&self) -> bool {
+        let topics = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        topics.is_empty()
+    }
+}

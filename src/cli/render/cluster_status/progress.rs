@@ -1,0 +1,89 @@
+//! What `status --wait` and `status --watch` say between two reports.
+
+use super::ClusterReport;
+use super::text::state_word;
+use crate::status::cluster_status::{ClassifiedServer, ClusterStatus, NotChecked, State};
+use crate::status::observation::ServerKey;
+use crate::status::problem::{Age, Problem};
+use crate::status::timeline::{Awaited, HealthyPeriod, PeriodSource};
+
+/// Returns the line that says what `--wait` is waiting for, unless that takes only a moment.
+pub(crate) fn describe_awaited(awaited: &Awaited) -> Option<String> {
+    Some(match awaited {
+        Awaited::Evidence => return None,
+        Awaited::Confirmation(problem) => format!("waiting, because {problem}"),
+        Awaited::Recovery => {
+            "the cluster has recovered, waiting to see whether that lasts".to_owned()
+        }
+        Awaited::NewBlock => "waiting for a new block on the op-node of every voter".to_owned(),
+        Awaited::HealthyPeriod(period) => describe_period(*period),
+    })
+}
+
+fn describe_period(period: HealthyPeriod) -> String {
+    let waiting = format!(
+        "waiting for the cluster to stay healthy for {}",
+        Age(period.duration.as_secs())
+    );
+    let origin = match period.source {
+        PeriodSource::User => return waiting,
+        PeriodSource::HealthCheck => "this host's",
+        PeriodSource::Assumed => "the assumed",
+    };
+    format!(
+        "{waiting}, because not every op-node is visible. That is {origin} sum of \
+         --healthcheck.interval and --healthcheck.unsafe-interval. To set the time, use --healthy-for"
+    )
+}
+
+/// Returns the line that says why `--wait` goes on after a check.
+pub(crate) fn describe_failed_check(report: &ClusterReport) -> String {
+    let state = report.state();
+    let hint = if state == State::Standby {
+        ". If that is intended, add --allow-standby"
+    } else {
+        ""
+    };
+    format!("waiting, because the state is {}{hint}", state_word(state))
+}
+
+/// The part of a report whose change is worth a new report. Block numbers and ages are left out.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Situation {
+    cluster: String,
+    state: State,
+    leader: Option<String>,
+    fault_tolerance: Option<usize>,
+    servers: Vec<ClassifiedServer>,
+    problems: Vec<(&'static str, Vec<ServerKey>)>,
+    not_checked: Vec<NotChecked>,
+}
+
+impl Situation {
+    pub(crate) fn new(report: &ClusterReport) -> Situation {
+        let status = report.status();
+        Situation {
+            cluster: report.name.clone(),
+            state: report.state(),
+            leader: status.and_then(|status| status.leader.clone()),
+            fault_tolerance: status.and_then(ClusterStatus::fault_tolerance),
+            servers: status
+                .map(|status| status.servers.clone())
+                .unwrap_or_default(),
+            problems: status
+                .iter()
+                .flat_map(|status| &status.problems)
+                .map(|problem| (problem.id(), problem.servers.clone()))
+                .collect(),
+            not_checked: status
+                .map(|status| status.not_checked.clone())
+                .unwrap_or_default(),
+        }
+    }
+
+    /// Returns whether the report has `problem`, on the same servers.
+    pub(crate) fn has(&self, problem: &Problem) -> bool {
+        let mut problems = self.problems.iter();
+        problems.any(|(id, servers)| *id == problem.id() && *servers == problem.servers)
+    }
+}

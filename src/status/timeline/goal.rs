@@ -1,0 +1,119 @@
+//! What a check must see before it passes.
+
+use std::time::Duration;
+
+use super::Awaited;
+use crate::status::cluster_status::State;
+use crate::status::cluster_view::ClusterView;
+use crate::status::observation::{ChainProgress, Observations};
+
+/// The sum of the health check's interval and its unsafe interval that is assumed if no flags can
+/// be read. The supplied deployments have 11 s.
+const ASSUMED_HEALTH_DELAY: Duration = Duration::from_secs(30);
+
+/// The result that a check is looking for. By default, that is one healthy sample.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Goal {
+    /// Whether a standby site passes too.
+    pub allows_standby: bool,
+    /// Whether the previous check has failed, so that one good sample proves no recovery.
+    pub follows_problem: bool,
+    pub wait: Option<Wait>,
+}
+
+/// The demand that a cluster is ready for the next step of a rollout.
+///
+/// op-conductor calls its server healthy from its start until its first health check, and then
+/// until the head is older than the unsafe interval. A server that never catches up therefore looks
+/// healthy for a while, unless its op-node is visible.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Wait {
+    /// The time from the start of the check within which the healthy period must begin.
+    pub time_left: Duration,
+    /// The time for which health must last, if the user has chosen one.
+    pub healthy_for: Option<Duration>,
+}
+
+/// The time for which health must last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct HealthyPeriod {
+    pub duration: Duration,
+    pub source: PeriodSource,
+}
+
+/// Where the length of a [`HealthyPeriod`] comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PeriodSource {
+    User,
+    /// The health check of a local op-conductor.
+    HealthCheck,
+    Assumed,
+}
+
+impl Goal {
+    /// Returns whether a cluster in this state passes.
+    pub(crate) fn accepts(self, state: State) -> bool {
+        state == State::Healthy || (self.allows_standby && state == State::Standby)
+    }
+}
+
+impl Wait {
+    /// Returns what a cluster still has to show that has been healthy for `duration`, since its
+    /// highest block was `first_block`.
+    pub(super) fn missing_proof(
+        self,
+        observations: &Observations,
+        first_block: Option<u64>,
+        duration: Duration,
+    ) -> Option<Awaited> {
+        let lowest_block = lowest_block_of_voters(observations);
+        let period = match self.healthy_for {
+            Some(duration) => Some(HealthyPeriod {
+                duration,
+                source: PeriodSource::User,
+            }),
+            None if lowest_block.is_some() => None,
+            None => Some(health_check_delay(observations)),
+        };
+        if let Some(period) = period.filter(|period| duration < period.duration) {
+            return Some(Awaited::HealthyPeriod(period));
+        }
+        let has_begun = !matches!(
+            observations.chain.progress,
+            ChainProgress::BeforeGenesis { .. }
+        );
+        let lacks_new_block = lowest_block.is_some() && lowest_block <= first_block;
+        (has_begun && lacks_new_block).then_some(Awaited::NewBlock)
+    }
+}
+
+/// Returns the lowest unsafe head of all voters, or `None` unless each of them was seen.
+fn lowest_block_of_voters(observations: &Observations) -> Option<u64> {
+    // `None` is lower than any number.
+    ClusterView::new(observations)
+        .voters()
+        .map(|server| Some(server.op_node.status()?.unsafe_head.number))
+        .min()?
+}
+
+/// Returns how long op-conductor can take to notice that its op-node gets no blocks.
+fn health_check_delay(observations: &Observations) -> HealthyPeriod {
+    let longest_seconds = observations
+        .all_servers()
+        .filter_map(|server| {
+            let settings = server.local.as_ref()?.health_check;
+            let interval = settings.interval_seconds?;
+            Some(interval.saturating_add(settings.unsafe_interval_seconds?))
+        })
+        .max();
+    match longest_seconds {
+        Some(seconds) => HealthyPeriod {
+            duration: Duration::from_secs(seconds),
+            source: PeriodSource::HealthCheck,
+        },
+        None => HealthyPeriod {
+            duration: ASSUMED_HEALTH_DELAY,
+            source: PeriodSource::Assumed,
+        },
+    }
+}

@@ -1,0 +1,114 @@
+//! Remembers when each server had which problem, and since when its requests have been failing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::GLITCH;
+use crate::status::observation::{Backend, NoResponse, Observations, ServerKey};
+use crate::status::problem::Problem;
+
+/// The id of a problem with one of its servers, or with `None` if it concerns the cluster.
+type ProblemKey = (&'static str, Option<ServerKey>);
+
+/// The first and the last sample that had a problem.
+#[derive(Debug, Clone, Copy)]
+struct Sightings {
+    first: Duration,
+    last: Duration,
+}
+
+/// The problems of all samples so far.
+#[derive(Debug, Default)]
+pub(super) struct ProblemHistory {
+    sightings: BTreeMap<ProblemKey, Sightings>,
+    current: BTreeSet<ProblemKey>,
+    changed_at: Duration,
+}
+
+impl ProblemHistory {
+    /// Records all `problems` of a sample.
+    pub(super) fn record(&mut self, problems: &[Problem], now: Duration) {
+        let current: BTreeSet<ProblemKey> = problems.iter().flat_map(problem_keys).collect();
+        for key in &current {
+            let first = self.sightings.get(key).map_or(now, |seen| seen.first);
+            self.sightings
+                .insert(key.clone(), Sightings { first, last: now });
+        }
+        if current != self.current {
+            self.current = current;
+            self.changed_at = now;
+        }
+    }
+
+    /// Returns for how long no problem has appeared or disappeared.
+    pub(super) fn unchanged_for(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.changed_at)
+    }
+
+    /// Returns the time since `problem` was first seen on the last of its servers.
+    pub(super) fn known_for(&self, problem: &Problem, now: Duration) -> Duration {
+        let first_seen = problem_keys(problem)
+            .iter()
+            .map(|key| self.sightings.get(key).map_or(now, |seen| seen.first))
+            .max();
+        now.saturating_sub(first_seen.unwrap_or(now))
+    }
+
+    /// Returns whether a problem that was more than a glitch has disappeared within `duration`.
+    pub(super) fn has_lost_problem_within(&self, duration: Duration, now: Duration) -> bool {
+        self.sightings.iter().any(|(key, seen)| {
+            !self.current.contains(key)
+                && seen.last.saturating_sub(seen.first) >= GLITCH
+                && now.saturating_sub(seen.last) <= duration
+        })
+    }
+}
+
+fn problem_keys(problem: &Problem) -> Vec<ProblemKey> {
+    if problem.servers.is_empty() {
+        return vec![(problem.id(), None)];
+    }
+    let servers = problem.servers.iter().cloned();
+    servers.map(|server| (problem.id(), Some(server))).collect()
+}
+
+/// A program to which requests are sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Receiver {
+    Conductor,
+    OpNode,
+    /// op-node and the execution client, through op-conductor.
+    Proxy,
+}
+
+/// For each program whose latest request was lost, the time since which all have been.
+#[derive(Debug, Default)]
+pub(super) struct LostRequests(BTreeMap<(ServerKey, Receiver), Duration>);
+
+impl LostRequests {
+    /// Records a sample, and returns whether it lacks a response that the next one may well have.
+    pub(super) fn record(&mut self, observations: &Observations, now: Duration) -> bool {
+        let mut failing = BTreeMap::new();
+        for server in observations.all_servers() {
+            let proxy_failure = match &server.execution_client {
+                Backend::Failed(reason) => Some(reason),
+                _ => None,
+            };
+            for (receiver, failure) in [
+                (Receiver::Conductor, server.conductor.as_ref().err()),
+                (Receiver::OpNode, server.op_node_rpc_failure.as_ref()),
+                (Receiver::Proxy, proxy_failure),
+            ] {
+                if failure.is_some_and(NoResponse::may_be_lost_request) {
+                    let key = (server.key(), receiver);
+                    let since = self.0.get(&key).copied().unwrap_or(now);
+                    failing.insert(key, since);
+                }
+            }
+        }
+        self.0 = failing;
+        self.0
+            .values()
+            .any(|since| now.saturating_sub(*since) < GLITCH)
+    }
+}
