@@ -5,9 +5,11 @@ use std::fmt;
 
 /// The flags that are retained, each with op-conductor's default value. All other flags are
 /// discarded, because they may hold secrets. (op-conductor/flags/flags.go, op-service/rpc/cli.go)
-const RETAINED_FLAGS: [(&str, &str); 13] = [
+const RETAINED_FLAGS: [(&str, &str); 15] = [
     ("raft.server.id", ""),
     ("raft.storage.dir", ""),
+    ("raft.round-robin-leader-transfer", "false"),
+    ("consensus.advertised", ""),
     ("rpc.addr", "0.0.0.0"),
     ("rpc.port", "8545"),
     ("node.rpc", ""),

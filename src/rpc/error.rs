@@ -11,6 +11,8 @@ use crate::payload::Hash;
 
 /// A follower's error for a proxied call. (op-conductor/rpc/execution_proxy.go)
 const NOT_LEADER_MESSAGE: &str = "refusing to proxy request to non-leader sequencer";
+/// The start of the errors of `optimism_outputAtBlock`. (op-node/node/api.go `OutputAtBlock`)
+const BLOCK_REF_MESSAGE: &str = "failed to get L2 block ref";
 /// The code that JSON-RPC 2.0 reserves for a method that does not exist or is not available.
 const METHOD_NOT_FOUND_CODE: i64 = -32601;
 /// The most characters of foreign text that an error message quotes.
@@ -178,6 +180,8 @@ pub(crate) enum CallError {
     MethodNotFound,
     /// A gateway does not pass the method on, which says nothing about the program behind it.
     Filtered,
+    /// op-node's execution client does not have the requested block.
+    BlockNotFound,
     Other,
 }
 
@@ -197,6 +201,8 @@ impl CallError {
             CallError::UnknownMethod
         } else if message == "Method not found" {
             CallError::MethodNotFound
+        } else if message.starts_with(BLOCK_REF_MESSAGE) && message.ends_with("not found") {
+            CallError::BlockNotFound
         } else if is_filter_message(message) {
             CallError::Filtered
         } else {

@@ -5,16 +5,17 @@
 
 mod cluster_problems;
 mod log_problems;
+mod not_checked;
 mod server_problems;
+mod transfers;
 
 use super::cluster_status::{
     BlockProduction, ClassifiedServer, ClusterStatus, ConductorState, HighestHead, MemberKind,
-    NotChecked, OptionalCheck, Quorum, RaftRole, State,
+    Quorum, RaftRole, State,
 };
 use super::cluster_view::ClusterView;
 use super::observation::{
-    Backend, Branches, ChainProgress, Identity, NoResponse, Observations, ServerKey,
-    ServerObservation,
+    Backend, ChainProgress, NoResponse, Observations, ServerKey, ServerObservation,
 };
 use super::problem::{FailoverImpact, Problem, ProblemCause, Scope};
 
@@ -27,6 +28,7 @@ pub(crate) fn classify(observations: &Observations) -> ClusterStatus {
     server_problems::find(&view, production, &mut problems);
     log_problems::find(&view, production, &mut problems);
     cluster_problems::find(&view, production, &mut problems);
+    transfers::find(&view, production, &mut problems);
     let problems = problems.into_sorted(&view);
 
     let state = state(&view, production, &problems);
@@ -35,13 +37,14 @@ pub(crate) fn classify(observations: &Observations) -> ClusterStatus {
         .iter()
         .map(|server| server_status(&view, server, &problems))
         .collect();
+    let quorum = quorum(&view, state, &servers, &problems);
     ClusterStatus {
         state,
         production,
         leader: view.leader.map(|leader| leader.id.clone()),
         head: unsafe_head(observations),
-        quorum: quorum(&view, state, &servers, &problems),
-        not_checked: not_checked(&view),
+        quorum,
+        not_checked: not_checked::find(&view, &problems, quorum),
         servers,
         problems,
     }
@@ -56,7 +59,11 @@ fn block_production(view: &ClusterView<'_>) -> BlockProduction {
             seconds_left: u64::try_from(starts_in_seconds).unwrap_or(0),
         },
         ChainProgress::Stalled if is_halt_proven(view) => BlockProduction::Halted,
-        ChainProgress::Unknown if is_leader_without_op_node(view) => BlockProduction::Halted,
+        ChainProgress::Unknown
+            if is_leader_without_op_node(view) || transfers::is_loop_without_op_nodes(view) =>
+        {
+            BlockProduction::Halted
+        }
         ChainProgress::Stalled
         | ChainProgress::Syncing
         | ChainProgress::Undecided
@@ -66,6 +73,9 @@ fn block_production(view: &ClusterView<'_>) -> BlockProduction {
 
 /// Returns whether this cluster cannot be the source of the new blocks.
 fn is_sequencer_external(view: &ClusterView<'_>) -> bool {
+    if view.sequencer_before_handover().is_some() {
+        return true;
+    }
     if view.has_active_sequencer() || view.servers().any(ServerObservation::has_override) {
         return false;
     }
@@ -171,6 +181,7 @@ fn relevance(view: &ClusterView<'_>, problem: &Problem) -> Relevance {
     let spares_leader = view.leader.is_some_and(|leader| !problem.affects(leader));
     match problem.cause.scope() {
         Scope::Server if view.is_stalled() && spares_leader => Relevance::SideIssue,
+        Scope::Server if view.is_about_dead_minority(problem) => Relevance::SideIssue,
         Scope::Server | Scope::Cluster => Relevance::Cause,
         Scope::Symptom => Relevance::Symptom,
     }
@@ -285,15 +296,16 @@ fn quorum(
 
     let is_failover_blocked = problems
         .iter()
-        .any(|problem| can_defeat_failover(view, problem));
+        .any(|problem| can_defeat_failover(view, problem))
+        || transfers::would_next_transfer_halt(view);
     let fault_tolerance = match state {
         State::Unknown => None,
         State::Halted | State::SplitBrain => Some(0),
         // A known obstacle decides the result, whatever the unchecked voters would add.
         _ if is_failover_blocked => Some(0),
-        _ if view
-            .voters()
-            .any(|server| is_conductor_unchecked(view, server)) =>
+        _ if view.voters().any(|server| {
+            not_checked::is_conductor_unchecked(view, server) || may_op_node_be_down(server)
+        }) =>
         {
             None
         }
@@ -329,62 +341,8 @@ fn is_electable(server: &ServerObservation) -> bool {
     server.may_be_voter() && server.response().is_some()
 }
 
-/// Returns whether a server is up, but did not tell whether it is paused and whether it is healthy.
-fn is_conductor_unchecked(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
-    view.conductor_state(server).is_up() == Some(true)
-        && (server.is_paused().is_none() || server.is_healthy().is_none())
-}
-
-fn not_checked(view: &ClusterView<'_>) -> Vec<NotChecked> {
-    let mut unchecked_conductors = Vec::new();
-    let mut unchecked_op_nodes = Vec::new();
-    let mut assumed = Vec::new();
-    let mut without_l1_head = Vec::new();
-    for server in view.voters() {
-        // An unreachable voter counts as failed, but it may be running and paused.
-        if is_conductor_unchecked(view, server) || view.conductor_state(server).is_up().is_none() {
-            unchecked_conductors.push(server.id.clone());
-        }
-        if server.identity == Identity::Assumed {
-            assumed.push(server.id.clone());
-        }
-        if server
-            .op_node
-            .status()
-            .is_some_and(|op_node| op_node.l1_head.is_none())
-        {
-            without_l1_head.push(server.id.clone());
-        }
-        if server.is_sequencing().is_none() {
-            unchecked_op_nodes.push(server.id.clone());
-        }
-    }
-
-    let mut not_checked = Vec::new();
-    for (check, servers) in [
-        (OptionalCheck::ConductorState, unchecked_conductors),
-        (OptionalCheck::Sequencing, unchecked_op_nodes),
-        (OptionalCheck::Identity, assumed),
-        (OptionalCheck::L1, without_l1_head),
-    ] {
-        if !servers.is_empty() {
-            not_checked.push(NotChecked { check, servers });
-        }
-    }
-    if view.observations.chain.branches == Branches::Unknown && view.highest_block().is_some() {
-        not_checked.push(NotChecked {
-            check: OptionalCheck::Branch,
-            servers: Vec::new(),
-        });
-    }
-    if !view
-        .servers()
-        .any(|server| log_problems::current_log(view, server).is_some())
-    {
-        not_checked.push(NotChecked {
-            check: OptionalCheck::RaftLog,
-            servers: Vec::new(),
-        });
-    }
-    not_checked
+/// Returns whether an op-node refuses connections while its op-conductor calls it healthy, and does
+/// not forward the call that would tell a stopped op-node from a firewall.
+fn may_op_node_be_down(server: &ServerObservation) -> bool {
+    server.op_node == Backend::Failed(NoResponse::Refused) && server.is_healthy() == Some(true)
 }

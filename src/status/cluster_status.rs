@@ -233,9 +233,31 @@ pub(crate) enum OptionalCheck {
     Branch,
     /// Whether op-node receives L1 blocks.
     L1,
+    /// Everything that only the op-node's own URL shows, which was given but has failed.
+    OpNodeRpc,
+    /// Whether the execution client responds, which a gateway hides.
+    ExecutionClient,
+    /// Whether the followers on other hosts can write their Raft logs.
+    OtherRaftLogs,
+    /// Whether op-conductor has `--raft.round-robin-leader-transfer`. The default is assumed.
+    TransferKind,
 }
 
 impl OptionalCheck {
+    /// Every check, in the order of the output.
+    pub(crate) const ALL: [OptionalCheck; 10] = [
+        OptionalCheck::ConductorState,
+        OptionalCheck::Sequencing,
+        OptionalCheck::OpNodeRpc,
+        OptionalCheck::ExecutionClient,
+        OptionalCheck::Identity,
+        OptionalCheck::L1,
+        OptionalCheck::Branch,
+        OptionalCheck::RaftLog,
+        OptionalCheck::OtherRaftLogs,
+        OptionalCheck::TransferKind,
+    ];
+
     /// Returns the stable name of the check in JSON output.
     pub(crate) fn id(self) -> &'static str {
         match self {
@@ -245,6 +267,10 @@ impl OptionalCheck {
             OptionalCheck::Identity => "identity",
             OptionalCheck::Branch => "branch",
             OptionalCheck::L1 => "l1",
+            OptionalCheck::OpNodeRpc => "op_node_rpc",
+            OptionalCheck::ExecutionClient => "execution_client",
+            OptionalCheck::OtherRaftLogs => "other_raft_logs",
+            OptionalCheck::TransferKind => "transfer_kind",
         }
     }
 }

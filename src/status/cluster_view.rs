@@ -3,8 +3,9 @@
 use super::cluster_status::ConductorState;
 use super::observation::{
     Branches, ChainProgress, NoResponse, Observations, PortState, ServerKey, ServerObservation,
+    TransferKind,
 };
-use super::problem::{FailoverImpact, Problem, ProblemCause};
+use super::problem::{FailoverImpact, Problem, ProblemCause, Scope};
 use crate::host::StartupStage;
 use crate::rpc::NodeProgram;
 
@@ -131,10 +132,75 @@ impl<'a> ClusterView<'a> {
         self.observations.chain.progress == ChainProgress::Syncing
     }
 
-    /// Returns whether leadership keeps changing while the chain is stalled. An unhealthy leader
-    /// transfers leadership after each health check, so the roles in one sample then prove nothing.
+    /// Returns whether leadership keeps changing without a new block. An unhealthy leader transfers
+    /// leadership after each health check, so the roles in one sample then prove nothing.
     pub(super) fn is_leadership_rotating(&self) -> bool {
-        self.is_stalled() && self.observations.leader_changes >= 2
+        // By URL, no head is visible if the op-nodes of all that become the leader are down.
+        let has_only_unhealthy_leaders = self.observations.chain.progress == ChainProgress::Unknown
+            && self
+                .voters()
+                .filter(|server| server.is_healthy() == Some(false))
+                .count()
+                >= 2;
+        self.observations.leader_changes >= 2 && (self.is_stalled() || has_only_unhealthy_leaders)
+    }
+
+    /// Returns the kind of transfer that a local op-conductor uses, and the others probably too.
+    pub(super) fn transfer_kind(&self) -> Option<TransferKind> {
+        self.servers()
+            .find_map(|server| server.local.as_ref()?.transfer_kind)
+    }
+
+    /// Returns the voters that respond and consider themselves voters, if they are a quorum.
+    pub(super) fn responding_quorum(&self) -> Option<Vec<&'a ServerObservation>> {
+        let candidates: Vec<_> = self
+            .voters()
+            .filter(|server| server.can_stand_for_election())
+            .collect();
+        (candidates.len() >= self.quorum()).then_some(candidates)
+    }
+
+    /// Returns whether `problem` concerns only servers that are gone, while a quorum elects a leader
+    /// and produces no blocks. Their return would not end the halt.
+    pub(super) fn is_about_dead_minority(&self, problem: &Problem) -> bool {
+        let lacks_blocks = self.is_stalled() || self.is_syncing() || self.is_leadership_rotating();
+        let is_gone = |server: &ServerObservation| {
+            server.response().is_none()
+                && !server.is_in_other_cluster()
+                && !self.is_leader(server)
+                && server.is_sequencing() != Some(true)
+        };
+        // Servers that cannot elect a leader may be cut off from each other, and not from the third.
+        let can_elect = self.leader.is_some() || self.observations.leader_changes > 0;
+        lacks_blocks
+            && can_elect
+            && self.responding_quorum().is_some()
+            && problem.cause.scope() == Scope::Server
+            && problem
+                .servers
+                .iter()
+                .all(|key| self.observations.find(key).is_some_and(is_gone))
+    }
+
+    /// Returns the sequencer of a migration that awaits its `handover`. It is a follower's op-node
+    /// that does not use op-conductor yet, while every op-conductor that runs is paused.
+    pub(super) fn sequencer_before_handover(&self) -> Option<&'a ServerObservation> {
+        let mut sequencers = self
+            .servers()
+            .filter(|server| server.is_sequencing() == Some(true));
+        let (Some(sequencer), None) = (sequencers.next(), sequencers.next()) else {
+            return None;
+        };
+        let are_all_paused = self
+            .voters()
+            .all(|server| server.response().is_none() || server.is_paused() == Some(true));
+        let is_waiting = self.is_advancing()
+            && are_all_paused
+            && !self.servers().any(ServerObservation::has_override)
+            && self.leader.is_some()
+            && !self.is_leader(sequencer)
+            && sequencer.op_node.status()?.is_conductor_enabled == Some(false);
+        is_waiting.then_some(sequencer)
     }
 
     /// Returns the number of the highest unsafe head that was seen.

@@ -22,7 +22,6 @@ use super::observation::{
 };
 use super::problem::{FailoverImpact, Problem, ProblemCause, Scope};
 use crate::host::{StartupStage, Supervisor, UnitActivity};
-use crate::raft::Suffrage;
 
 /// An action that has passed the final check.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +46,7 @@ pub(crate) fn choose_next_step(
     let action = status
         .problems
         .iter()
+        .filter(|problem| !is_beside_the_point(&view, problem))
         .flat_map(|problem| actions_for(&view, status, problem))
         .find(|action| is_safe(&view, status, action))
         .unwrap_or_else(|| action_without_cause(&view, status));
@@ -58,6 +58,15 @@ pub(crate) fn choose_next_step(
         needs_confirmation: can_start_sequencer(&action) && !is_leader_producing(&view, status),
         action,
     })
+}
+
+/// Returns whether solving `problem` would lead away from what the cluster needs now.
+fn is_beside_the_point(view: &ClusterView<'_>, problem: &Problem) -> bool {
+    // The old sequencer joins the cluster only after the handover, and must not restart before it.
+    let is_about_old_sequencer = view
+        .sequencer_before_handover()
+        .is_some_and(|sequencer| problem.servers == [sequencer.key()] && !view.is_forked());
+    is_about_old_sequencer || view.is_about_dead_minority(problem)
 }
 
 /// Returns whether the new blocks are known to be the leader's. If the leader has a problem that
@@ -112,9 +121,20 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
             vec![return_to_raft(view, servers)]
         }
         ProblemCause::WrongRaftAddress => vec![Action::FollowRunbook(Runbook::ChangeAddress)],
+        ProblemCause::RaftAddressChanged { .. } => update_raft_address(view, &affected),
         ProblemCause::RaftAheadOfChain { .. } => {
             let replay = affected.iter().find_map(|server| replay_blocks(server));
             vec![replay.unwrap_or(Action::FollowRunbook(Runbook::ReplayBlocks))]
+        }
+        ProblemCause::LogBehindChain { .. }
+            if view.is_advancing() && affected.iter().all(|server| !server.has_log_grown) =>
+        {
+            Vec::from_iter(
+                servers
+                    .into_iter()
+                    .next()
+                    .map(|server| Action::CheckLogWrites { server }),
+            )
         }
         ProblemCause::RaftOnOtherBranch { .. }
         | ProblemCause::RaftBypassed { .. }
@@ -154,9 +174,18 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         }],
         ProblemCause::LeadershipRotating => {
             let mut actions = replace_unhealthy_leader(view, status);
-            actions.push(inspect_servers(&Vec::from_iter(view.voters())));
+            let responding = view.voters().filter(|server| server.response().is_some());
+            actions.push(inspect_servers(&Vec::from_iter(responding)));
             actions
         }
+        ProblemCause::TransferLoop => break_transfer_loop(view, status, &affected),
+        ProblemCause::TransferStuck => replace_idle_leader(view, status),
+        ProblemCause::WaitingForInitialLeader => match affected[..] {
+            [server] if server.local.is_some() => {
+                Vec::from_iter(repair_servers(view, &ProblemCause::ServerDown, &affected))
+            }
+            _ => vec![Action::StartInitialLeader { servers }],
+        },
         ProblemCause::NoLeader { .. } => Vec::from_iter(check_election(view)),
         ProblemCause::NotAMember | ProblemCause::MembershipMismatch => {
             vec![Action::FollowRunbook(Runbook::ChangeMembership)]
@@ -167,6 +196,9 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::ChainHalted { .. } => Vec::new(),
         ProblemCause::ExecutionClientDown => {
             repair_dependency(view, status, &affected, Dependency::ExecutionClient)
+        }
+        ProblemCause::ExecutionClientBehind => {
+            repair_dependency(view, status, &affected, Dependency::ClientHead)
         }
         ProblemCause::OpNodeDown | ProblemCause::OpNodeWithoutHead => {
             repair_dependency(view, status, &affected, Dependency::OpNode)
@@ -210,6 +242,7 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         | ProblemCause::WaitingForLock { .. }
         | ProblemCause::UnitFailing { .. }
         | ProblemCause::ConductorStopped
+        | ProblemCause::ConductorOfOtherUser
         | ProblemCause::ConductorFrozen(_) => {
             Vec::from_iter(repair_servers(view, &problem.cause, &affected))
         }
@@ -542,12 +575,48 @@ fn restart_sequencing(view: &ClusterView<'_>, status: &ClusterStatus) -> Vec<Act
     };
     let mut actions = transfer_to_each(view, &standbys(view, status));
     actions.extend(start_sequencer(view, leader));
-    // A follower's failure or the leader's own host may explain more than the runbook does.
-    let are_all_voters_up = view
-        .voters()
-        .all(|server| view.conductor_state(server).is_up() == Some(true));
-    if leader.local.is_some() && are_all_voters_up {
+    // The leader's own host shows more than the runbook does.
+    if leader.local.is_some() {
         actions.push(compare_heads(view));
+    }
+    actions
+}
+
+/// Ends the loop between the two voters of `pair`, by a transfer to another voter.
+fn break_transfer_loop(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+    pair: &[&ServerObservation],
+) -> Vec<Action> {
+    // `conductor_resume` fails without an op-node, so a voter that has one is paused if possible.
+    let mut leaders = pair.to_vec();
+    leaders.sort_by_key(|server| is_op_node_lost(server));
+    let mut targets = followers_without_fault(view, status);
+    targets.sort_by_key(|server| server.is_healthy() != Some(true));
+
+    let mut actions = Vec::new();
+    for target in targets {
+        let Some(member) = &target.member else {
+            continue;
+        };
+        actions.extend(leaders.iter().map(|leader| Action::BreakTransferLoop {
+            leader: leader.key(),
+            target: target.key(),
+            target_address: member.address.clone(),
+        }));
+    }
+    actions
+}
+
+/// Gets a halted chain going whose unhealthy leader has stopped trying to transfer leadership.
+fn replace_idle_leader(view: &ClusterView<'_>, status: &ClusterStatus) -> Vec<Action> {
+    let mut actions = transfer_to_each(view, &successors(view, status));
+    if let [leader] = Vec::from_iter(view.voters())[..]
+        && view.is_leader(leader)
+    {
+        actions.push(Action::RestartIdleLeader {
+            server: leader.key(),
+        });
     }
     actions
 }
@@ -571,10 +640,7 @@ fn repair_dependency(
 ) -> Vec<Action> {
     let mut actions = Vec::new();
     if affected.iter().any(|server| view.is_leader(server)) {
-        let mut targets = standbys(view, status);
-        if targets.is_empty() {
-            targets = standbys_despite_halt(view, status);
-        }
+        let mut targets = successors(view, status);
         // All servers may share the same L1 endpoint.
         if dependency == Dependency::L1 {
             targets.retain(|server| server.op_node.status().is_some());
@@ -601,20 +667,26 @@ fn standbys<'a>(view: &ClusterView<'a>, status: &ClusterStatus) -> Vec<&'a Serve
     standbys
 }
 
-/// Returns the followers of a halted chain that have no problem except for being unhealthy, as a
-/// long halt makes every server.
-fn standbys_despite_halt<'a>(
+/// Returns the standbys or, after a halt that has made every server unhealthy, the followers that
+/// have no other problem.
+fn successors<'a>(view: &ClusterView<'a>, status: &ClusterStatus) -> Vec<&'a ServerObservation> {
+    let is_long_halt = status.production == BlockProduction::Halted
+        && !view.is_leadership_rotating()
+        && view
+            .voters()
+            .all(|server| server.is_healthy() != Some(true));
+    if is_long_halt {
+        followers_without_fault(view, status)
+    } else {
+        standbys(view, status)
+    }
+}
+
+/// Returns the followers that have no problem, except that they may be unhealthy.
+fn followers_without_fault<'a>(
     view: &ClusterView<'a>,
     status: &ClusterStatus,
 ) -> Vec<&'a ServerObservation> {
-    if status.production != BlockProduction::Halted
-        || view.is_leadership_rotating()
-        || view
-            .voters()
-            .any(|server| server.is_healthy() == Some(true))
-    {
-        return Vec::new();
-    }
     possible_successors(view, status)
         .filter(|server| {
             status.problems.iter().all(|problem| {
@@ -662,6 +734,28 @@ fn transfer(leader: &ServerObservation, target: &ServerObservation) -> Option<Ac
 }
 
 // Servers that have failed.
+
+/// Tells the leader the new address of a server. Without a leader, only a recovery changes it.
+fn update_raft_address(view: &ClusterView<'_>, moved: &[&ServerObservation]) -> Vec<Action> {
+    let Some(leader) = view.leader else {
+        return vec![Action::FollowRunbook(Runbook::RecoverAddresses)];
+    };
+    let mut actions = Vec::new();
+    for server in moved {
+        if let (Some(member), Some(address)) = (&server.member, &server.announced_address)
+            && leader.responds_as_leader()
+        {
+            actions.push(Action::UpdateRaftAddress {
+                leader: leader.key(),
+                server: server.key(),
+                suffrage: member.suffrage,
+                address: address.clone(),
+            });
+        }
+    }
+    actions.push(Action::FollowRunbook(Runbook::ChangeAddress));
+    actions
+}
 
 /// Returns what matters more than the voters that a cluster without a leader lacks.
 fn before_restoring_quorum(view: &ClusterView<'_>, status: &ClusterStatus) -> Option<Action> {
@@ -745,27 +839,12 @@ fn repair_remote_servers(
 
 /// Points to the Raft connections if enough voters respond to elect a leader, but there is none.
 fn check_election(view: &ClusterView<'_>) -> Option<Action> {
-    let candidates: Vec<_> = view
-        .voters()
-        .filter(|server| can_stand_for_election(server))
-        .collect();
-    if view.leader.is_some() || candidates.len() < view.quorum() {
+    if view.leader.is_some() {
         return None;
     }
     Some(Action::CheckRaftConnectivity {
-        servers: server_keys(&candidates),
+        servers: server_keys(&view.responding_quorum()?),
         leader: None,
-    })
-}
-
-/// Returns whether a server considers itself a voter. A freshly generated follower does not,
-/// because it waits for the initial leader.
-fn can_stand_for_election(server: &ServerObservation) -> bool {
-    server.response().is_some_and(|response| {
-        response
-            .members
-            .iter()
-            .any(|member| member.id == server.id && member.suffrage == Suffrage::Voter)
     })
 }
 

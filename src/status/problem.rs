@@ -58,6 +58,10 @@ pub(crate) enum ProblemCause {
     ConductorDisabled,
     /// The Raft address is invalid, is a loopback address, or is also that of another member.
     WrongRaftAddress,
+    /// The server has this Raft address now, and the membership still has its old one.
+    RaftAddressChanged {
+        address: String,
+    },
     VolumeUnresponsive,
     DiskFull,
     /// op-conductor cannot start on the server's files. `detail` describes the first error.
@@ -70,7 +74,11 @@ pub(crate) enum ProblemCause {
     WaitingForLock {
         holder: Option<u32>,
     },
+    /// These two unhealthy voters pass leadership back and forth, although another could sequence.
+    TransferLoop,
     ExecutionClientDown,
+    /// The execution client lacks the block that its op-node reports as the unsafe head.
+    ExecutionClientBehind,
     OpNodeDown,
     /// op-node responds, but reports no unsafe head.
     OpNodeWithoutHead,
@@ -89,6 +97,10 @@ pub(crate) enum ProblemCause {
     ConductorStarting,
     /// The process of a local server is frozen, which is why the server is unreachable.
     ConductorFrozen(Freeze),
+    /// The process of a local server cannot be inspected, which is why the server is unreachable.
+    ConductorOfOtherUser,
+    /// The cluster has not had its first election, which only one of these servers can win.
+    WaitingForInitialLeader,
     ServerDown,
     ServerUnreachable,
     /// The RPC address of these members could not be derived from the user's URLs.
@@ -152,6 +164,8 @@ pub(crate) enum ProblemCause {
     },
     /// Leadership keeps changing, and no leader produces a block.
     LeadershipRotating,
+    /// The leader is unhealthy and not paused, but neither sequences nor transfers leadership.
+    TransferStuck,
     MultipleLeaders,
     /// No server is the leader. `responding` counts the voters that respond.
     NoLeader {
@@ -218,13 +232,16 @@ impl ProblemCause {
             ProblemCause::LeaderOverride => "leader_override",
             ProblemCause::ConductorDisabled => "conductor_disabled",
             ProblemCause::WrongRaftAddress => "wrong_raft_address",
+            ProblemCause::RaftAddressChanged { .. } => "wrong_raft_address",
             ProblemCause::VolumeUnresponsive => "volume_unresponsive",
             ProblemCause::DiskFull => "disk_full",
             ProblemCause::CorruptState { .. } => "corrupt_state",
             ProblemCause::NoState => "no_state",
             ProblemCause::NotAMember => "not_a_member",
             ProblemCause::WaitingForLock { .. } => "waiting_for_lock",
+            ProblemCause::TransferLoop => "transfer_loop",
             ProblemCause::ExecutionClientDown => "execution_client_down",
+            ProblemCause::ExecutionClientBehind => "execution_client_behind",
             ProblemCause::OpNodeDown => "op_node_down",
             ProblemCause::OpNodeWithoutHead => "op_node_without_head",
             ProblemCause::BackendUnresponsive => "backend_unresponsive",
@@ -232,7 +249,9 @@ impl ProblemCause {
             ProblemCause::UnitFailing { .. } => "unit_failing",
             ProblemCause::ConductorStopped => "conductor_stopped",
             ProblemCause::ConductorStarting => "conductor_starting",
+            ProblemCause::WaitingForInitialLeader => "waiting_for_initial_leader",
             ProblemCause::ServerDown => "server_down",
+            ProblemCause::ConductorOfOtherUser => "server_unreachable",
             ProblemCause::ConductorFrozen(_) => "server_unreachable",
             ProblemCause::ServerUnreachable => "server_unreachable",
             ProblemCause::RpcAddressUnknown => "rpc_address_unknown",
@@ -253,6 +272,7 @@ impl ProblemCause {
             ProblemCause::BlocksNotPropagating => "blocks_not_propagating",
             ProblemCause::OpNodeBehind { .. } => "op_node_behind",
             ProblemCause::LeadershipRotating => "leadership_rotating",
+            ProblemCause::TransferStuck => "transfer_stuck",
             ProblemCause::MultipleLeaders => "multiple_leaders",
             ProblemCause::NoLeader { .. } => "no_leader",
             ProblemCause::FollowerSequencing => "follower_sequencing",
@@ -287,6 +307,8 @@ impl ProblemCause {
             | ProblemCause::ConductorStopped
             | ProblemCause::ConductorStarting
             | ProblemCause::ConductorFrozen(_)
+            | ProblemCause::ConductorOfOtherUser
+            | ProblemCause::RaftAddressChanged { .. }
             | ProblemCause::ServerDown
             | ProblemCause::ServerUnreachable
             | ProblemCause::RpcAddressUnknown
@@ -295,8 +317,11 @@ impl ProblemCause {
             | ProblemCause::P2pDisabled
             | ProblemCause::TooFewPeers { .. }
             | ProblemCause::LeaderNotSequencing
+            | ProblemCause::TransferLoop
+            | ProblemCause::TransferStuck
             | ProblemCause::ServerUnhealthy => FailoverImpact::NoStandby,
             ProblemCause::ExecutionClientDown
+            | ProblemCause::ExecutionClientBehind
             | ProblemCause::OpNodeDown
             | ProblemCause::OpNodeWithoutHead
             | ProblemCause::BackendUnresponsive
@@ -322,6 +347,7 @@ impl ProblemCause {
             | ProblemCause::LeadershipRotating
             | ProblemCause::MultipleLeaders
             | ProblemCause::NoLeader { .. }
+            | ProblemCause::WaitingForInitialLeader
             | ProblemCause::ChainHalted { .. } => FailoverImpact::BlocksFailover,
         }
     }
@@ -347,7 +373,10 @@ impl ProblemCause {
             | ProblemCause::LeadershipRotating
             | ProblemCause::MultipleLeaders
             | ProblemCause::NoLeader { .. }
+            | ProblemCause::WaitingForInitialLeader
             | ProblemCause::FollowerSequencing
+            | ProblemCause::TransferLoop
+            | ProblemCause::TransferStuck
             | ProblemCause::LeaderNotSequencing => Scope::Cluster,
             ProblemCause::OwnCluster
             | ProblemCause::OtherCluster
@@ -360,6 +389,7 @@ impl ProblemCause {
             | ProblemCause::NotAMember
             | ProblemCause::WaitingForLock { .. }
             | ProblemCause::ExecutionClientDown
+            | ProblemCause::ExecutionClientBehind
             | ProblemCause::OpNodeDown
             | ProblemCause::OpNodeWithoutHead
             | ProblemCause::BackendUnresponsive
@@ -368,6 +398,8 @@ impl ProblemCause {
             | ProblemCause::ConductorStopped
             | ProblemCause::ConductorStarting
             | ProblemCause::ConductorFrozen(_)
+            | ProblemCause::ConductorOfOtherUser
+            | ProblemCause::RaftAddressChanged { .. }
             | ProblemCause::ServerDown
             | ProblemCause::ServerUnreachable
             | ProblemCause::RpcAddressUnknown

@@ -308,6 +308,10 @@ impl Timeline {
                     || do_servers_agree_on_leader(observations)
                     || is_patience_over;
             }
+            // The problems of the servers change with each leader.
+            _ if ClusterView::new(observations).is_leadership_rotating() => {
+                return duration > self.failover;
+            }
             // If the blocks are only a little late, new ones may arrive in time.
             ChainProgress::Syncing
                 if chain.head_age_seconds.unwrap_or(0).unsigned_abs() <= patience.as_secs() =>

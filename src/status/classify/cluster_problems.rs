@@ -50,6 +50,14 @@ fn check_leadership(view: &ClusterView<'_>, problems: &mut ProblemList) {
         return;
     }
 
+    let initial_leaders = possible_initial_leaders(view);
+    if !initial_leaders.is_empty() {
+        for server in initial_leaders {
+            problems.add(ProblemCause::WaitingForInitialLeader, server);
+        }
+        return;
+    }
+
     // A server with an override or without state names no leader even if there is one.
     let would_know_leader = view
         .servers()
@@ -73,6 +81,29 @@ fn check_leadership(view: &ClusterView<'_>, problems: &mut ProblemList) {
             voters,
         });
     }
+}
+
+/// Returns the voters that may be the initial leader, if all others are waiting for it. Only the
+/// files of a local server show which one it is.
+fn possible_initial_leaders<'a>(view: &ClusterView<'a>) -> Vec<&'a ServerObservation> {
+    let (waiting, mut absent): (Vec<_>, Vec<_>) = view.voters().partition(|server| {
+        server
+            .response()
+            .is_some_and(|response| !response.members.is_empty())
+    });
+    if view.leader.is_some()
+        || waiting.is_empty()
+        || waiting.iter().any(|server| server.can_stand_for_election())
+    {
+        return Vec::new();
+    }
+    if let Some(id) = view
+        .servers()
+        .find_map(|server| server.local.as_ref()?.initial_leader.as_ref())
+    {
+        absent.retain(|server| server.id == *id);
+    }
+    absent
 }
 
 fn check_sequencers(
@@ -206,6 +237,8 @@ fn share_raft_endpoint(
 fn check_l1(view: &ClusterView<'_>, problems: &mut ProblemList) {
     let stalled: Vec<_> = view
         .servers()
+        // As with its other failures, a nonvoter counts only on its own host.
+        .filter(|server| server.member.is_none() || server.may_be_voter() || server.local.is_some())
         .filter_map(|server| Some((server, l1_age_seconds(view, server)?)))
         .filter(|(_, age)| *age > MAX_L1_AGE_SECONDS)
         .collect();

@@ -139,6 +139,11 @@ fn silence_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<P
             (StartupStage::WaitingForLock(holder), _) => {
                 return Some(ProblemCause::WaitingForLock { holder });
             }
+            (StartupStage::PermissionDenied, _)
+                if server.conductor == Err(NoResponse::NotQueried) =>
+            {
+                return Some(ProblemCause::ConductorOfOtherUser);
+            }
             (StartupStage::Starting, _) => return Some(ProblemCause::ConductorStarting),
             (StartupStage::Stopped, Supervisor::SystemdUnit(unit))
                 if local.unit_activity == UnitActivity::Restarting =>
@@ -189,6 +194,8 @@ fn response_causes(
         causes.push(ProblemCause::LeaderOverride);
     } else if response.members.is_empty() {
         causes.push(ProblemCause::NoState);
+    } else if let Some(address) = changed_address(view, server) {
+        causes.push(ProblemCause::RaftAddressChanged { address });
     } else if has_no_leader_contact(view, response) {
         causes.push(ProblemCause::NoLeaderContact);
     }
@@ -230,6 +237,13 @@ fn response_causes(
     causes
 }
 
+/// Returns the new Raft address of a server, if that explains why the server knows no leader.
+fn changed_address(view: &ClusterView<'_>, server: &ServerObservation) -> Option<String> {
+    let announced = server.announced_address.as_ref()?;
+    let should_know_leader = view.leader.is_some() || view.responding_quorum().is_some();
+    (should_know_leader && !view.is_leadership_rotating()).then(|| announced.as_str().to_owned())
+}
+
 /// Returns whether a server fails to name the cluster's leader, although that leader is stable.
 fn has_no_leader_contact(view: &ClusterView<'_>, response: &ConductorObservation) -> bool {
     let Some(leader) = view.leader else {
@@ -244,8 +258,8 @@ fn has_no_leader_contact(view: &ClusterView<'_>, response: &ConductorObservation
 fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<ProblemCause> {
     let is_remote = view.observations.vantage == Vantage::Remote || server.local.is_none();
     let op_node_failure = match &server.op_node {
-        // An op-node's own port may be closed to this host. If its op-conductor is healthy or out
-        // of reach too, a direct query that fails says nothing about the op-node.
+        // An op-node's own port may be closed to this host, and its op-conductor has not confirmed
+        // the failure. That says nothing about the op-node, unless the health check fails too.
         Backend::Failed(reason)
             if is_remote
                 && server.op_node_rpc.is_some()
@@ -262,6 +276,7 @@ fn backend_cause(view: &ClusterView<'_>, server: &ServerObservation) -> Option<P
         (_, Backend::Failed(NoResponse::Refused | NoResponse::BackendError)) => {
             Some(ProblemCause::ExecutionClientDown)
         }
+        _ if server.is_client_behind => Some(ProblemCause::ExecutionClientBehind),
         (Some(NoResponse::Refused | NoResponse::BackendError), _) => Some(ProblemCause::OpNodeDown),
         (Some(NoResponse::NoHead { .. }), _) => Some(ProblemCause::OpNodeWithoutHead),
         (Some(NoResponse::Timeout), _) | (_, Backend::Failed(NoResponse::Timeout)) => {

@@ -3,7 +3,8 @@
 //! `Observations::find` returns the addresses and the local process of a server that an action names.
 
 use crate::payload::Hash;
-use crate::status::observation::ServerKey;
+use crate::raft::Suffrage;
+use crate::status::observation::{AnnouncedAddress, ServerKey};
 
 /// An action that is recommended to the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +21,21 @@ pub(crate) enum Action {
         leader: ServerKey,
         target: ServerKey,
         target_address: String,
+    },
+    /// Pause `leader`, which is one of two voters that pass leadership back and forth, and so keeps
+    /// it. Then call `conductor_transferLeaderToServer` on it.
+    BreakTransferLoop {
+        leader: ServerKey,
+        target: ServerKey,
+        target_address: String,
+    },
+    /// Call `conductor_addServerAsVoter` on `leader` for a voter that has a new Raft address, or
+    /// the same for a nonvoter.
+    UpdateRaftAddress {
+        leader: ServerKey,
+        server: ServerKey,
+        suffrage: Suffrage,
+        address: AnnouncedAddress,
     },
     /// Call `admin_startSequencer` with `hash` on the leader's op-node, which was queried directly.
     StartSequencer { server: ServerKey, hash: Hash },
@@ -53,6 +69,10 @@ pub(crate) enum Action {
     StartConductor { server: ServerKey },
     /// Restart the op-conductor of a local server, which has stopped serving but has not exited.
     RestartConductor { server: ServerKey },
+    /// Restart the op-conductor of the only voter, which has stopped acting as the leader.
+    RestartIdleLeader { server: ServerKey },
+    /// Start the initial leader, which is one of these servers.
+    StartInitialLeader { servers: Vec<ServerKey> },
     /// Freeze the op-conductor of a local server, verify that it is frozen, copy its deleted
     /// databases back from /proc, and restart it.
     RestoreDeletedDatabases { server: ServerKey },
@@ -127,6 +147,8 @@ pub(crate) enum Action {
     FreeSpace { server: ServerKey },
     /// Read the kernel's log, because the volume of a local server does not respond.
     CheckVolume { server: ServerKey },
+    /// Find out whether a local follower can write its Raft log, which does not grow.
+    CheckLogWrites { server: ServerKey },
     /// Find out why the process `holder` has locked the databases of a local server.
     CheckLockHolder {
         server: ServerKey,
@@ -165,6 +187,8 @@ pub(crate) enum KeepRunningReason {
 pub(crate) enum Dependency {
     OpNode,
     ExecutionClient,
+    /// The agreement of op-node with its execution client, which only a restart of op-node restores.
+    ClientHead,
     /// One of op-node and the execution client hangs.
     OpNodeOrExecutionClient,
     /// op-conductor's own start, which waits for op-node and the execution client.
@@ -204,6 +228,8 @@ pub(crate) enum Runbook {
     ChangeMembership,
     /// The row of `wrong_raft_address` in docs/runbooks/chain-halted.md.
     ChangeAddress,
+    /// `recover plan --set`, for a cluster that cannot elect a leader at its old addresses.
+    RecoverAddresses,
     /// Stop a server that is in another cluster, and follow docs/runbooks/replace-server.md.
     LeaveOtherCluster,
     /// Add the server if it is new, follow docs/runbooks/replace-server.md if it lost its state

@@ -22,6 +22,13 @@ enum SequencerEffect<'a> {
     Resumes(&'a [ServerKey]),
     /// This server's sequencer takes the place of the leader's.
     Starts(&'a ServerKey),
+    /// Like `Starts`, after another op-conductor has been paused.
+    PausesAndStarts {
+        paused: &'a ServerKey,
+        started: &'a ServerKey,
+    },
+    /// This server receives the leader's entries again, and can then become the leader.
+    Reconnects(&'a ServerKey),
     /// Whichever server is the leader may start its sequencer.
     EnablesStart,
     /// Like `EnablesStart`, but data is lost without the action.
@@ -45,6 +52,11 @@ impl<'a> SequencerEffect<'a> {
             Action::TransferLeadership { target: server, .. }
             | Action::StartSequencer { server, .. }
             | Action::AbandonRaftBranch { server, .. } => SequencerEffect::Starts(server),
+            Action::BreakTransferLoop { leader, target, .. } => SequencerEffect::PausesAndStarts {
+                paused: leader,
+                started: target,
+            },
+            Action::UpdateRaftAddress { server, .. } => SequencerEffect::Reconnects(server),
             Action::StopSequencers { servers } => SequencerEffect::Stops(servers),
             Action::AbandonOtherBranches { servers, .. } => SequencerEffect::StopsByChoice(servers),
             Action::ClearOverride { servers } => SequencerEffect::ClearsOverride(servers),
@@ -52,6 +64,8 @@ impl<'a> SequencerEffect<'a> {
             Action::ReplayBlocks { .. }
             | Action::StartConductor { .. }
             | Action::RestartConductor { .. }
+            | Action::RestartIdleLeader { .. }
+            | Action::StartInitialLeader { .. }
             | Action::ReplaceServer { .. }
             | Action::CompareHeads { .. } => SequencerEffect::EnablesStart,
             Action::FollowRunbook(runbook) => match runbook {
@@ -60,6 +74,7 @@ impl<'a> SequencerEffect<'a> {
                 Runbook::ChainHalted
                 | Runbook::ChangeMembership
                 | Runbook::ChangeAddress
+                | Runbook::RecoverAddresses
                 | Runbook::LeaveOtherCluster
                 | Runbook::ServerWithoutState
                 | Runbook::DisasterRecovery => SequencerEffect::None,
@@ -82,6 +97,7 @@ impl<'a> SequencerEffect<'a> {
             | Action::VerifyStateFiles { .. }
             | Action::FreeSpace { .. }
             | Action::CheckVolume { .. }
+            | Action::CheckLogWrites { .. }
             | Action::CheckLockHolder { .. }
             | Action::ExposeOpNode => SequencerEffect::None,
         }
@@ -93,6 +109,8 @@ pub(super) fn can_start_sequencer(action: &Action) -> bool {
     match SequencerEffect::from_action(action) {
         SequencerEffect::Resumes(_)
         | SequencerEffect::Starts(_)
+        | SequencerEffect::PausesAndStarts { .. }
+        | SequencerEffect::Reconnects(_)
         | SequencerEffect::EnablesStart
         | SequencerEffect::Rescues
         | SequencerEffect::StopsAllAndStarts => true,
@@ -129,9 +147,23 @@ pub(super) fn is_safe(view: &ClusterView<'_>, status: &ClusterStatus, action: &A
         SequencerEffect::Starts(key) => {
             may_start
                 && holds_for_all(view, slice::from_ref(key), |server| {
-                    can_take_over(view, server)
+                    can_take_over(view, status, server)
                 })
         }
+        // A paused op-conductor would not stop its sequencer.
+        SequencerEffect::PausesAndStarts { paused, started } => {
+            may_start
+                && status.production == BlockProduction::Halted
+                && holds_for_all(view, slice::from_ref(paused), |server| {
+                    server.is_sequencing() != Some(true)
+                })
+                && holds_for_all(view, slice::from_ref(started), |server| {
+                    can_take_over(view, status, server)
+                })
+        }
+        SequencerEffect::Reconnects(key) => holds_for_all(view, slice::from_ref(key), |server| {
+            server.identity == Identity::Confirmed
+        }),
         SequencerEffect::Stops(keys) => holds_for_all(view, keys, |server| can_stop(view, server)),
         SequencerEffect::StopsByChoice(keys) => holds_for_all(view, keys, |server| {
             does_leader_continue_without(view, server)
@@ -200,7 +232,11 @@ fn does_chain_survive_resume(view: &ClusterView<'_>, status: &ClusterStatus) -> 
 }
 
 /// Returns whether a server can start its sequencer on the highest head, as the only one.
-fn can_take_over(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+fn can_take_over(
+    view: &ClusterView<'_>,
+    status: &ClusterStatus,
+    server: &ServerObservation,
+) -> bool {
     // The former leader stops its sequencer only if it is not paused, and has the API to do so.
     let keeps_old_sequencer = view.leader.is_some_and(|leader| {
         let lacks_admin_api = leader
@@ -217,8 +253,9 @@ fn can_take_over(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
                 && !op_node.missing_apis.contains(&NodeApi::Admin)
                 && !server.has_failed_backend()
         }
-        // An attempt can do no harm if the chain is halted anyway.
-        None => !view.is_advancing(),
+        // An attempt can do no harm in a halt. A chain that is merely not seen to advance may be
+        // running.
+        None => status.production == BlockProduction::Halted,
     };
     server.identity == Identity::Confirmed
         && is_op_node_usable

@@ -31,6 +31,10 @@ pub(crate) struct LocalServer {
     pub is_disk_full: bool,
     pub deleted_databases: Option<DeletedDatabases>,
     pub health_check: HealthCheckSettings,
+    /// This is `None` if op-conductor's flags cannot be read.
+    pub transfer_kind: Option<TransferKind>,
+    /// The id of the initial leader, if this server is known to wait for the first election.
+    pub initial_leader: Option<String>,
     /// The Raft log, if it could be read. It is not read for a stopped server.
     pub log: Option<LogObservation>,
     /// The state from before a recovery, if its log has the blocks between the op-node's head and
@@ -55,6 +59,8 @@ impl LocalServer {
             is_disk_full: false,
             deleted_databases: None,
             health_check: HealthCheckSettings::default(),
+            transfer_kind: None,
+            initial_leader: None,
             log: None,
             replaced_dir: None,
         }
@@ -104,6 +110,17 @@ pub(crate) enum DeletedState {
     /// The log was compacted, and its snapshot was deleted.
     SnapshotLost,
     Unreadable,
+}
+
+/// How an unhealthy leader chooses its successor. Neither way considers the successor's health.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TransferKind {
+    /// The first voter of the membership among those with the longest log, which is the default.
+    /// (hashicorp/raft raft.go `pickServer`)
+    FirstVoter,
+    /// The next voter in the order of the ids, with `--raft.round-robin-leader-transfer`.
+    /// (op-conductor/conductor/service.go `transferLeaderRoundRobin`)
+    RoundRobin,
 }
 
 /// The limits of op-conductor's health check. (op-conductor/health/monitor.go)

@@ -13,11 +13,11 @@ pub(crate) use chain::{BlockRef, Branches, ChainObservation, ChainProgress, Pace
 pub(crate) use key::ServerKey;
 pub(crate) use local::{
     DeletedDatabase, DeletedDatabases, DeletedState, HealthCheckSettings, LocalServer,
-    LogComparison, LogObservation, LogRelation, StateCondition,
+    LogComparison, LogObservation, LogRelation, StateCondition, TransferKind,
 };
 pub(crate) use server::{
-    Backend, ConductorObservation, Identity, NoResponse, NodeApi, OpNodeObservation, PortState,
-    ProxyState, RpcEndpoint, ServerObservation,
+    AnnouncedAddress, Backend, ConductorObservation, Identity, NoResponse, NodeApi,
+    OpNodeObservation, PortState, ProxyState, RpcEndpoint, ServerObservation,
 };
 
 use crate::raft::Server;

@@ -16,12 +16,17 @@ pub(crate) struct ServerObservation {
     /// The server's entry in the cluster's membership, or `None` if it has none.
     pub member: Option<Server>,
     pub identity: Identity,
+    /// Whether a members file has an entry for the server.
+    pub is_listed: bool,
     /// The server's name in the members file, if that is not its id.
     pub listed_as: Option<String>,
     /// Whether a URL that was given for this server leads to a program of another server.
     pub has_wrong_url: bool,
     /// The addresses to which the member's Raft address resolves.
     pub raft_endpoints: Vec<SocketAddr>,
+    /// The server's Raft address according to its flags or a members file, if the server knows no
+    /// leader and the membership has another address.
+    pub announced_address: Option<AnnouncedAddress>,
     /// The address at which op-conductor was queried.
     pub rpc: RpcEndpoint,
     /// From a host that is not a member's, the Raft port is probed only if op-conductor does not
@@ -35,6 +40,8 @@ pub(crate) struct ServerObservation {
     /// Why that address gave no result, even if op-conductor reaches the op-node.
     pub op_node_rpc_failure: Option<NoResponse>,
     pub execution_client: Backend<()>,
+    /// Whether the execution client lacks the block that its op-node reports as the unsafe head.
+    pub is_client_behind: bool,
     /// The server's process and files, if it is on the local host.
     pub local: Option<LocalServer>,
     /// Whether the local Raft log has got a block since the first sample.
@@ -48,9 +55,11 @@ impl ServerObservation {
             id: id.to_owned(),
             member,
             identity: Identity::Confirmed,
+            is_listed: false,
             listed_as: None,
             has_wrong_url: false,
             raft_endpoints: Vec::new(),
+            announced_address: None,
             rpc,
             raft_port: PortState::Unknown,
             conductor: Err(NoResponse::NotQueried),
@@ -59,6 +68,7 @@ impl ServerObservation {
             op_node_rpc: None,
             op_node_rpc_failure: None,
             execution_client: Backend::NotVisible,
+            is_client_behind: false,
             local: None,
             has_log_grown: false,
         }
@@ -132,10 +142,36 @@ impl ServerObservation {
         }
     }
 
-    /// Returns whether a query to the op-node or the execution client failed.
+    /// Returns whether the op-node or the execution client seems to have failed. An error of a
+    /// gateway only hides them.
     pub(crate) fn has_failed_backend(&self) -> bool {
-        matches!(self.op_node, Backend::Failed(_))
-            || matches!(self.execution_client, Backend::Failed(_))
+        self.op_node.seems_down() || self.execution_client.seems_down() || self.is_client_behind
+    }
+
+    /// Returns whether the server's own membership lets it start an election. That of a freshly
+    /// generated follower does not, because the follower waits for the initial leader.
+    pub(crate) fn can_stand_for_election(&self) -> bool {
+        self.response().is_some_and(|response| {
+            let mut members = response.members.iter();
+            members.any(|member| member.id == self.id && member.suffrage == Suffrage::Voter)
+        })
+    }
+}
+
+/// A Raft address at which a server is said to listen.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum AnnouncedAddress {
+    /// The `--consensus.advertised` of a local op-conductor.
+    Advertised(String),
+    /// The `raft_addr` in a members file, which may be wrong.
+    Listed(String),
+}
+
+impl AnnouncedAddress {
+    pub(crate) fn as_str(&self) -> &str {
+        match self {
+            AnnouncedAddress::Advertised(address) | AnnouncedAddress::Listed(address) => address,
+        }
     }
 }
 
@@ -201,6 +237,8 @@ pub(crate) enum NoResponse {
     HttpStatus(u16),
     #[error("the response is not the expected JSON-RPC result")]
     InvalidResponse,
+    #[error("a gateway does not pass the method on")]
+    Filtered,
     /// The members differ by more than one, or the leader there has another id.
     #[error("the response comes from another server or cluster")]
     OtherCluster,
@@ -278,6 +316,18 @@ impl<T> Backend<T> {
             Backend::Responding(status) => Some(status),
             _ => None,
         }
+    }
+
+    fn seems_down(&self) -> bool {
+        matches!(
+            self,
+            Backend::Failed(
+                NoResponse::Refused
+                    | NoResponse::Timeout
+                    | NoResponse::BackendError
+                    | NoResponse::NoHead { .. }
+            )
+        )
     }
 }
 

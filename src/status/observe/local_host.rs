@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use super::StatusTimeouts;
-use super::local_server::{LocalConductor, run_beside};
+use super::local_server::{LocalConductor, are_settings_hidden, run_beside};
 
 use super::roster::Roster;
 use super::sampler::Sampler;
@@ -12,7 +12,9 @@ use super::watch::{Watch, watch_for_leader, watch_status};
 use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, StartupStage};
 use crate::raft::Server;
-use crate::status::observation::{Observations, StateCondition, Vantage};
+use crate::status::observation::{
+    Observations, RpcEndpoint, ServerObservation, StateCondition, Vantage,
+};
 
 /// A cluster that has at least one op-conductor on the local host.
 #[derive(Debug, Clone)]
@@ -234,6 +236,9 @@ fn observe_cluster(
     watch: Watch<'_>,
 ) -> Result<Observations, NotObserved> {
     let first = &locals[0];
+    if are_settings_hidden(&first.process) && first.members.is_empty() {
+        return Ok(observe_hidden_server(first, vantage));
+    }
     let is_running = locals.iter().any(|local| local.process.pid.is_some());
     if !is_running && first.members.is_empty() {
         return observe_without_members(first, vantage, timeouts, watch);
@@ -248,6 +253,19 @@ fn observe_cluster(
         return Err(NotObserved::OtherChain);
     }
     Ok(watch_status(&mut sampler, first_sample, watch))
+}
+
+/// Returns the observations of a server about which only its process id is known.
+fn observe_hidden_server(local: &LocalConductor, vantage: Vantage) -> Observations {
+    let name = format!("process {}", local.process.pid.unwrap_or_default());
+    Observations {
+        vantage,
+        servers: vec![ServerObservation {
+            local: Some(local.facts.clone()),
+            ..ServerObservation::new(&name, None, RpcEndpoint::default())
+        }],
+        ..Observations::default()
+    }
 }
 
 /// Observes a stopped server whose state names no members. Only its op-node is queried, which shows

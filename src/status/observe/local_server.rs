@@ -21,7 +21,7 @@ use crate::raft::{SNAPSHOTS_DIR, Server};
 use crate::rpc::{RpcAddress, is_loopback};
 use crate::status::observation::{
     BlockRef, DeletedDatabase, DeletedDatabases, DeletedState, HealthCheckSettings, LocalServer,
-    StateCondition,
+    StateCondition, TransferKind,
 };
 
 /// A volume with less free space than this counts as full.
@@ -125,6 +125,22 @@ impl LocalConductor {
                 self.facts.state = condition;
             }
         }
+    }
+
+    /// Notes the initial leader and returns the members, if the files are from before the first
+    /// election. Otherwise the result is empty.
+    pub(super) fn read_first_election(&mut self, timeout: Duration) -> Vec<Server> {
+        // Verifying a large state may exceed the timeout on a working volume.
+        let response = self
+            .responsive_dir()
+            .and_then(|dir| {
+                ProbeRequest::FirstElection
+                    .run_with_timeout(dir, timeout)
+                    .ok()
+            })
+            .unwrap_or_default();
+        self.facts.initial_leader = response.initial_leader;
+        response.members
     }
 
     /// Finds out what restarts the process, which may query systemd.
@@ -271,6 +287,12 @@ impl LocalConductor {
     }
 }
 
+/// Returns whether an op-conductor of another user is configured through its environment. Its id is
+/// then unknown, and its ports are merely the defaults.
+pub(super) fn are_settings_hidden(process: &ConductorProcess) -> bool {
+    process.stage == StartupStage::PermissionDenied && process.id.is_empty()
+}
+
 fn may_be_listening(process: &ConductorProcess) -> bool {
     matches!(
         process.stage,
@@ -284,7 +306,7 @@ fn query_members(
     network: &NetworkView,
     timeout: Duration,
 ) -> Vec<Server> {
-    if !may_be_listening(process) {
+    if !may_be_listening(process) || are_settings_hidden(process) {
         return Vec::new();
     }
     network
@@ -313,7 +335,19 @@ fn process_facts(process: &ConductorProcess) -> LocalServer {
         is_process_one: process.is_own_namespace_init(),
         is_rpc_private: process.flags.get("rpc.addr").is_some_and(is_loopback),
         health_check: health_check_settings(process),
+        transfer_kind: transfer_kind(process),
         ..LocalServer::new(process.stage)
+    }
+}
+
+fn transfer_kind(process: &ConductorProcess) -> Option<TransferKind> {
+    if process.flags.is_enabled("raft.round-robin-leader-transfer") {
+        Some(TransferKind::RoundRobin)
+    } else if process.stage == StartupStage::PermissionDenied {
+        // The flag may be in the environment, which this user cannot read.
+        None
+    } else {
+        Some(TransferKind::FirstVoter)
     }
 }
 

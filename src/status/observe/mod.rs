@@ -2,6 +2,7 @@
 //! hosts that the user or the cluster's membership names.
 
 mod branches;
+mod first_election;
 mod lag;
 mod load_balancer;
 mod local_host;

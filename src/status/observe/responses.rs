@@ -4,7 +4,7 @@ use serde::de::IgnoredAny;
 
 use crate::payload::Hash;
 use crate::rpc::responses::{
-    LeaderInfo, Member, Membership, Modules, PeerInfo, PeerStats, SyncStatus,
+    ExecutionBlock, LeaderInfo, Member, Membership, Modules, PeerInfo, PeerStats, SyncStatus,
 };
 use crate::rpc::{BatchError, BatchResponse, CallError, NodeProgram, Query};
 use crate::status::observation::{
@@ -166,6 +166,9 @@ pub(super) fn decode_direct(response: &BatchResponse) -> Option<OpNodeObservatio
 
 /// Returns why a response has no unsafe head. It blames op-node only if op-node has answered.
 pub(super) fn missing_head_reason(response: &BatchResponse) -> NoResponse {
+    if response.error(Query::SyncStatus) == Some(CallError::Filtered) {
+        return NoResponse::Filtered;
+    }
     let is_sequencing: Option<bool> = response.result(Query::SequencerActive);
     let is_seen_sequencing = is_sequencing == Some(true);
     let has_zero_head = response.result::<SyncStatus>(Query::SyncStatus).is_some();
@@ -190,6 +193,7 @@ pub(super) struct ProxiedBackends {
     pub(super) proxy: ProxyState,
     pub(super) op_node: Backend<OpNodeObservation>,
     pub(super) execution_client: Backend<()>,
+    pub(super) is_client_behind: bool,
 }
 
 /// Decodes the response to [`LEADER_PROXY_QUERIES`] or [`FOLLOWER_PROXY_QUERIES`].
@@ -202,6 +206,7 @@ pub(super) fn decode_proxied(response: &Result<BatchResponse, NoResponse>) -> Pr
                 proxy: ProxyState::Unknown,
                 op_node: Backend::Failed(reason.clone()),
                 execution_client: Backend::Failed(reason.clone()),
+                is_client_behind: false,
             };
         }
     };
@@ -223,7 +228,17 @@ pub(super) fn decode_proxied(response: &Result<BatchResponse, NoResponse>) -> Pr
             (op_node, error) => proxied_backend(op_node, error),
         },
         execution_client: proxied_backend(latest_block, response.error(Query::LatestBlock)),
+        is_client_behind: is_client_behind(response).unwrap_or(false),
     }
+}
+
+/// Returns whether the execution client's latest block is below op-node's unsafe head. A gateway
+/// may send the calls of a batch in any order, so a single block proves nothing.
+fn is_client_behind(response: &BatchResponse) -> Option<bool> {
+    let head = response.result::<SyncStatus>(Query::SyncStatus)?.unsafe_l2;
+    let latest: ExecutionBlock = response.result(Query::LatestBlock)?;
+    let number = u64::from_str_radix(latest.number.strip_prefix("0x")?, 16).ok()?;
+    Some(head.number.saturating_sub(number) > 1)
 }
 
 fn proxied_backend<T>(status: Option<T>, error: Option<CallError>) -> Backend<T> {
@@ -234,7 +249,9 @@ fn proxied_backend<T>(status: Option<T>, error: Option<CallError>) -> Backend<T>
             None,
             Some(CallError::UnknownMethod | CallError::MethodNotFound | CallError::Filtered),
         ) => Backend::NotVisible,
-        (None, Some(CallError::Other)) => Backend::Failed(NoResponse::BackendError),
+        (None, Some(CallError::BlockNotFound | CallError::Other)) => {
+            Backend::Failed(NoResponse::BackendError)
+        }
         (None, None) => Backend::Failed(NoResponse::InvalidResponse),
     }
 }
@@ -385,6 +402,24 @@ mod tests {
     }
 
     #[test]
+    fn client_is_compared_with_its_op_node_unless_a_gateway_hides_it() {
+        let head = json!({"number": 18, "hash": Hash([1; 32]), "timestamp": 9});
+        let block = |number| Ok(json!({"number": number, "hash": Hash([2; 32])}));
+        for (latest, execution_client, is_behind) in [
+            (block("0x11"), Backend::Responding(()), false),
+            (block("0x10"), Backend::Responding(()), true),
+            (Err(CallError::Filtered), Backend::NotVisible, false),
+        ] {
+            let backends = decode_proxied(&Ok(BatchResponse::from_calls([
+                (Query::SyncStatus, Ok(json!({"unsafe_l2": head}))),
+                (Query::LatestBlock, latest),
+            ])));
+            assert_eq!(backends.execution_client, execution_client);
+            assert_eq!(backends.is_client_behind, is_behind);
+        }
+    }
+
+    #[test]
     fn proxied_errors_show_which_backend_fails() {
         let response = BatchResponse::from_calls([
             (Query::SyncStatus, Err(CallError::NotLeader)),
@@ -394,6 +429,7 @@ mod tests {
             proxy: ProxyState::Enabled,
             op_node: Backend::Reachable,
             execution_client: Backend::Failed(NoResponse::BackendError),
+            is_client_behind: false,
         };
         assert_eq!(decode_proxied(&Ok(response)), expected);
 
@@ -404,6 +440,7 @@ mod tests {
             proxy: ProxyState::Disabled,
             op_node: Backend::NotVisible,
             execution_client: Backend::NotVisible,
+            is_client_behind: false,
         };
         assert_eq!(decode_proxied(&Ok(response)), expected);
     }

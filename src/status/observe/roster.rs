@@ -11,6 +11,7 @@
 //! 6. Elimination, if as many URLs as members are left. Such an id is only assumed.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::load_balancer::BalancerDetector;
@@ -19,7 +20,7 @@ use super::target::{LocalAccess, RpcTarget};
 use crate::host::threads::map_concurrently;
 use crate::raft::Server;
 use crate::rpc::RpcAddress;
-use crate::status::observation::{ConductorObservation, Identity, NoResponse};
+use crate::status::observation::{AnnouncedAddress, ConductorObservation, Identity, NoResponse};
 
 pub(super) type ConductorResponse = Result<ConductorObservation, NoResponse>;
 
@@ -51,7 +52,10 @@ pub(super) struct Contact {
     pub(super) target_index: Option<usize>,
     pub(super) url_number: Option<usize>,
     pub(super) local: Option<Arc<LocalAccess>>,
+    pub(super) is_listed: bool,
     pub(super) listed_as: Option<String>,
+    /// The member's Raft address according to its flags or a members file, if that is another one.
+    pub(super) announced_address: Option<AnnouncedAddress>,
     pub(super) has_wrong_url: bool,
     /// The member's own RPC address, if the id is assumed although other members are reached at
     /// theirs. The URL may then be a load balancer, so the member itself must be seen to be up.
@@ -230,6 +234,9 @@ impl Roster {
                 None => derived_contact(member, port_offset, &targets),
             };
             contact.member = Some(member.clone());
+            contact.announced_address = contact
+                .target_index
+                .and_then(|index| self.announced_address(&self.targets[index], member));
             contact.has_wrong_url |= misdirected_ids.contains(&&member.id);
             contacts.push(contact);
         }
@@ -281,6 +288,8 @@ impl Roster {
             target_index: Some(index),
             url_number: target.url_number,
             local: target.local.clone(),
+            is_listed: target.is_listed(),
+            announced_address: None,
             listed_as: None,
             has_wrong_url: false,
             own_address: None,
@@ -337,6 +346,48 @@ impl Roster {
             None
         };
         self.assume_ids(contacts, leftovers, own_port_offset);
+    }
+
+    /// Returns the Raft address that `target` has now, if no member has it.
+    fn announced_address(&self, target: &RpcTarget, member: &Server) -> Option<AnnouncedAddress> {
+        let advertised = target
+            .local
+            .as_ref()
+            .and_then(|local| local.process.flags.get("consensus.advertised"));
+        let announced = match (advertised, target.listings.as_slice()) {
+            (Some(address), _) => AnnouncedAddress::Advertised(address.to_owned()),
+            (None, [listing]) if self.may_have_moved(member, listing) => {
+                AnnouncedAddress::Listed(listing.address.clone())
+            }
+            (None, _) => return None,
+        };
+        let mut members = self.members.iter();
+        members
+            .all(|member| member.address != announced.as_str())
+            .then_some(announced)
+    }
+
+    /// Returns whether a members file means its `raft_addr` as the address in the membership. That
+    /// of Kurtosis has ports that are published on loopback. A file is believed if it has the
+    /// address of another member, or if an IP address has changed, as those of all pods can at once.
+    fn may_have_moved(&self, member: &Server, listing: &Server) -> bool {
+        let has_members_address =
+            self.targets
+                .iter()
+                .flat_map(|target| &target.listings)
+                .any(|listing| {
+                    self.members
+                        .iter()
+                        .any(|member| member.address == listing.address)
+                });
+        let is_new_ip = match (
+            member.address.parse::<SocketAddr>(),
+            listing.address.parse::<SocketAddr>(),
+        ) {
+            (Ok(old), Ok(new)) => old.ip().is_loopback() == new.ip().is_loopback(),
+            _ => false,
+        };
+        has_members_address || is_new_ip
     }
 
     /// Returns the member that an entry of a members file means. Its name need not be the Raft id.
@@ -537,6 +588,8 @@ fn derived_contact(member: &Server, port_offset: Option<u16>, targets: &[Contact
         target_index: None,
         url_number: None,
         local: None,
+        is_listed: false,
+        announced_address: None,
         listed_as: None,
         has_wrong_url: false,
         own_address: None,
@@ -698,6 +751,37 @@ mod tests {
                 .collect();
             assert_eq!(wrong, expected);
             assert_eq!(contacts[0].listed_as.as_deref(), Some("sequencer-n1"));
+        }
+    }
+
+    #[test]
+    fn raft_addr_of_a_file_with_published_ports_is_no_new_address() {
+        let addresses = ["10.0.0.1:50050", "10.0.0.2:50050", "10.0.0.3:50050"];
+        let follower = response(&addresses, None);
+        for (listed, expected) in [
+            (
+                ["10.0.0.1:50050", "10.0.0.2:50050", "new:50050"],
+                [false, false, true],
+            ),
+            (
+                ["10.0.0.11:50050", "10.0.0.12:50050", "10.0.0.13:50050"],
+                [true; 3],
+            ),
+            (["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"], [false; 3]),
+        ] {
+            let mut targets = targets_on([1, 2, 3]);
+            for (index, target) in targets.iter_mut().enumerate() {
+                target.listings = vec![Server {
+                    address: listed[index].to_owned(),
+                    ..follower.members[index].clone()
+                }];
+            }
+            let contacts = contacts(&roster_from(targets, std::slice::from_ref(&follower)));
+            let has_moved: Vec<_> = contacts
+                .iter()
+                .map(|contact| contact.announced_address.is_some())
+                .collect();
+            assert_eq!(has_moved, expected);
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::StatusTimeouts;
 use super::branches::{compare_branches, find_last_common_block};
+use super::first_election::{restore_members_from_files, restore_voters};
 use super::lag::confirm_lag;
 use super::local_server::{LocalConductor, run_in_namespace};
 use super::network::{NetworkView, probe_raft_port};
@@ -20,8 +21,9 @@ use super::roster::{ConductorResponse, Contact, Roster};
 use super::silent_addresses::SilentAddresses;
 use crate::host::threads::{join, map_concurrently};
 use crate::payload::{Ancestry, Hash};
+use crate::raft::Server;
 use crate::rpc::responses::{ExecutionBlock, OutputAtBlock, RollupConfig, SyncStatus};
-use crate::rpc::{BatchResponse, Query, RpcAddress, StatusClient};
+use crate::rpc::{BatchResponse, CallError, Query, RpcAddress, StatusClient};
 use crate::status::cluster_view::ClusterView;
 use crate::status::observation::{
     Backend, BlockRef, ChainProgress, Identity, NoResponse, NodeApi, Observations,
@@ -126,7 +128,8 @@ impl<'a> Sampler<'a> {
         })
     }
 
-    /// Takes a sample. It sends no request that makes a follower log a warning.
+    /// Takes a sample. Unless an op-node's own address fails, it sends no request that makes a
+    /// follower log a warning.
     pub(super) fn sample(&mut self) -> Sample {
         let responses = self.query_conductors();
         let mut observations = Observations {
@@ -157,6 +160,7 @@ impl<'a> Sampler<'a> {
             }
         }
         drop_duplicate_responses(&mut observations);
+        restore_voters(&mut observations);
 
         self.observe_chain(&mut observations);
         confirm_lag(&mut observations, |server| self.query_head(server));
@@ -176,26 +180,7 @@ impl<'a> Sampler<'a> {
             observations.chain.progress,
             ChainProgress::Advancing | ChainProgress::BeforeGenesis { .. }
         );
-        let view = ClusterView::new(observations);
-        let results = map_concurrently(&observations.servers, |server| {
-            let is_unhealthy = server.response()?.is_healthy == Some(false);
-            if server.proxy != ProxyState::Unknown
-                || !(is_unhealthy || view.is_stalled() || view.is_behind(server))
-            {
-                return None;
-            }
-            let contact = self.contact(server)?;
-            Some(decode_proxied(&self.query(
-                contact,
-                contact.conductor.as_ref()?,
-                &FOLLOWER_PROXY_QUERIES,
-            )))
-        });
-        for (server, result) in observations.servers.iter_mut().zip(results) {
-            if let Ok(Some(backends)) = result {
-                add_proxied_backends(server, backends);
-            }
-        }
+        self.diagnose_backends(observations);
 
         let deadline = self.elapsed() + self.timeouts.failover;
         observations.chain.last_common_block =
@@ -208,6 +193,7 @@ impl<'a> Sampler<'a> {
 
         for local in &mut self.locals {
             local.find_supervisor();
+            restore_members_from_files(observations, local, self.timeouts.files);
         }
         // The entire log is needed only to find blocks that a halted chain has lost.
         if is_advancing {
@@ -215,6 +201,57 @@ impl<'a> Sampler<'a> {
         } else {
             self.observe_local_servers(observations, LogExtent::Complete);
         }
+    }
+
+    /// Finds out whether the op-node or the execution client of a suspicious server has failed.
+    fn diagnose_backends(&self, observations: &mut Observations) {
+        let view = ClusterView::new(observations);
+        let results = map_concurrently(&observations.servers, |server| {
+            let is_unhealthy = server.is_healthy() == Some(false);
+            if !is_unhealthy && !view.is_stalled() && !view.is_behind(server) {
+                return (None, false);
+            }
+            let (lacks_head, backends) = join(
+                || self.does_client_lack_head(server),
+                || self.query_follower_proxy(server),
+            );
+            (backends, lacks_head == Ok(Some(true)))
+        });
+        for (server, result) in observations.servers.iter_mut().zip(results) {
+            let (backends, lacks_head) = result.unwrap_or_default();
+            if let Some(backends) = backends {
+                add_proxied_backends(server, backends);
+            }
+            server.is_client_behind |= lacks_head;
+        }
+    }
+
+    /// Queries the backends of a responding op-conductor, unless the sample has already done so.
+    fn query_follower_proxy(&self, server: &ServerObservation) -> Option<ProxiedBackends> {
+        if server.response().is_none() || server.proxy != ProxyState::Unknown {
+            return None;
+        }
+        let contact = self.contact(server)?;
+        let response = self.query(
+            contact,
+            contact.conductor.as_ref()?,
+            &FOLLOWER_PROXY_QUERIES,
+        );
+        Some(decode_proxied(&response))
+    }
+
+    /// Asks an op-node for its own unsafe head by number, which it looks up in its execution client.
+    /// A client that was killed restarts without its last blocks, and op-node does not notice.
+    fn does_client_lack_head(&self, server: &ServerObservation) -> Option<bool> {
+        let contact = self.contact(server)?;
+        let query = Query::OutputAtBlock(server.op_node.status()?.unsafe_head.number);
+        let address = if server.op_node_rpc.is_some() && server.op_node_rpc_failure.is_none() {
+            contact.op_node.as_ref()?
+        } else {
+            contact.conductor.as_ref()?
+        };
+        let response = self.query(contact, address, &[query]).ok()?;
+        Some(response.error(query) == Some(CallError::BlockNotFound))
     }
 
     /// Queries every op-conductor once, including those that the responses lead to.
@@ -319,8 +356,33 @@ impl<'a> Sampler<'a> {
             sample.proxied_config = response
                 .ok()
                 .and_then(|response| response.result(Query::RollupConfig));
+        } else {
+            sample.proxied = self.confirm_op_node_failure(contact, &sample.server);
         }
         sample
+    }
+
+    /// Asks a follower's op-conductor whether it reaches the op-node whose own address has failed.
+    /// That op-node may just listen on loopback, but if it is down, the health flag shows it only
+    /// after the next health check, which can be a minute away.
+    fn confirm_op_node_failure(
+        &self,
+        contact: &Contact,
+        server: &ServerObservation,
+    ) -> Option<ProxiedBackends> {
+        let has_responded = matches!(
+            server.op_node_rpc_failure.as_ref()?,
+            NoResponse::NoHead { .. }
+        );
+        if has_responded || server.response().is_none() || server.identity == Identity::Guessed {
+            return None;
+        }
+        let response = self.poll(
+            contact,
+            contact.conductor.as_ref()?,
+            &FOLLOWER_PROXY_QUERIES,
+        );
+        Some(decode_proxied(&response))
     }
 
     /// Resolves and probes the Raft address of a member, and withdraws an identity that lacks
@@ -345,6 +407,22 @@ impl<'a> Sampler<'a> {
         let Ok(response) = &server.conductor else {
             return;
         };
+        // A name and an IP address can stand for the same endpoint.
+        if response.leader_id.is_none()
+            && let Some(announced) = &contact.announced_address
+        {
+            let moved = Server {
+                address: announced.as_str().to_owned(),
+                ..member.clone()
+            };
+            let endpoints = self.network.raft_endpoints(&moved);
+            if !endpoints
+                .iter()
+                .any(|endpoint| server.raft_endpoints.contains(endpoint))
+            {
+                server.announced_address = Some(announced.clone());
+            }
+        }
         // Without members, nothing shows that the guessed port belongs to this server.
         if server.rpc.is_derived && response.members.is_empty() {
             server.identity = Identity::Guessed;
@@ -436,6 +514,7 @@ impl<'a> Sampler<'a> {
         let id = contact.id.clone().unwrap_or_else(|| rpc.display.clone());
         ServerObservation {
             identity: contact.identity,
+            is_listed: contact.is_listed,
             listed_as: contact.listed_as.clone(),
             has_wrong_url: contact.has_wrong_url,
             op_node_rpc: contact
@@ -634,10 +713,12 @@ impl<'a> Sampler<'a> {
 }
 
 /// Adds what op-conductor reports about its backends. The op-node's own response is kept, because
-/// it has more facts. So is its own failure, unless op-conductor reaches the op-node.
+/// it has more facts. Its own failure may be the fault of this host, so op-conductor's result
+/// replaces it.
 fn add_proxied_backends(server: &mut ServerObservation, backends: ProxiedBackends) {
     server.proxy = backends.proxy;
     server.execution_client = backends.execution_client;
+    server.is_client_behind = backends.is_client_behind;
     match (&mut server.op_node, &backends.op_node) {
         // A gateway may hide the admin API that op-conductor reaches.
         (Backend::Responding(direct), Backend::Responding(proxied))
@@ -647,13 +728,16 @@ fn add_proxied_backends(server: &mut ServerObservation, backends: ProxiedBackend
             direct.missing_apis.retain(|api| *api != NodeApi::Admin);
         }
         // A follower's op-conductor does not show whether the response had a head.
-        (Backend::Failed(NoResponse::NoHead { .. }), Backend::Reachable) => {}
+        (
+            Backend::Failed(NoResponse::NoHead { .. }),
+            Backend::Reachable | Backend::Failed(NoResponse::BackendError),
+        ) => {}
         (Backend::NotVisible, _)
         | (
             Backend::Failed(_),
             Backend::Responding(_)
             | Backend::Reachable
-            | Backend::Failed(NoResponse::NoHead { .. }),
+            | Backend::Failed(NoResponse::NoHead { .. } | NoResponse::BackendError),
         ) => {
             server.op_node = backends.op_node;
         }

@@ -33,6 +33,8 @@ pub(super) struct TimedOut;
 pub(super) enum ProbeRequest {
     /// Reads the membership.
     Members,
+    /// Reads the initial leader and the membership, if the state has not seen its first election.
+    FirstElection,
     /// Reads the blocks of the log, and compares them with `head`.
     Log {
         head: Option<BlockRef>,
@@ -49,6 +51,7 @@ pub(super) enum ProbeRequest {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct ProbeResponse {
     pub(super) members: Vec<Server>,
+    pub(super) initial_leader: Option<String>,
     pub(super) log: Option<LogObservation>,
     pub(super) replaced_dir: Option<PathBuf>,
     pub(super) condition: Option<StateCondition>,
@@ -81,6 +84,12 @@ impl ProbeRequest {
         let mut response = ProbeResponse::default();
         match self {
             ProbeRequest::Members => response.members = read_members(dir).unwrap_or_default(),
+            ProbeRequest::FirstElection => {
+                response.initial_leader = read_initial_leader(dir);
+                if response.initial_leader.is_some() {
+                    response.members = read_members(dir).unwrap_or_default();
+                }
+            }
             ProbeRequest::Log { head, extent } => {
                 response.log = observe_log(dir, *head, *extent);
                 if *extent == LogExtent::Complete {
@@ -124,6 +133,11 @@ fn read_members(dir: &Path) -> Option<Vec<Server>> {
             .map(|server| Server::clone(server))
             .collect(),
     )
+}
+
+fn read_initial_leader(dir: &Path) -> Option<String> {
+    let report = verify(dir, None, &()).ok()?;
+    report.forecast().required_first_leader().map(str::to_owned)
 }
 
 /// Returns the condition of the state in `dir`, or `None` if it cannot be checked.

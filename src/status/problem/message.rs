@@ -54,6 +54,11 @@ impl fmt::Display for Problem {
                 f,
                 "the Raft address of {ids} is invalid, on loopback or shared"
             ),
+            ProblemCause::RaftAddressChanged { address } => write!(
+                f,
+                "the membership lacks the new Raft address of {ids}, {}",
+                one_line(address)
+            ),
             ProblemCause::VolumeUnresponsive => write!(f, "the volume of {ids} does not respond"),
             ProblemCause::DiskFull => write!(f, "the disk of {ids} is full"),
             ProblemCause::CorruptState { detail } => write!(
@@ -72,6 +77,19 @@ impl fmt::Display for Problem {
             ProblemCause::ExecutionClientDown => {
                 write!(f, "the execution client of {ids} does not respond")
             }
+            ProblemCause::ExecutionClientBehind => write!(
+                f,
+                "the execution client of {ids} lacks the block that its op-node reports as the \
+                 unsafe head"
+            ),
+            ProblemCause::TransferLoop => write!(
+                f,
+                "the unhealthy voters {ids} pass leadership back and forth"
+            ),
+            ProblemCause::TransferStuck => write!(
+                f,
+                "the leader, {ids}, is unhealthy but does not transfer leadership"
+            ),
             ProblemCause::OpNodeDown => write!(f, "the op-node of {ids} does not respond"),
             ProblemCause::OpNodeWithoutHead => {
                 write!(f, "the op-node of {ids} reports no unsafe head")
@@ -99,6 +117,16 @@ impl fmt::Display for Problem {
             ProblemCause::ConductorFrozen(Freeze::Cgroup) => write!(
                 f,
                 "op-conductor on {ids} is frozen by docker pause or systemctl freeze"
+            ),
+            ProblemCause::ConductorOfOtherUser => {
+                write!(f, "op-conductor ({ids}) belongs to another user")
+            }
+            ProblemCause::WaitingForInitialLeader if self.servers.len() == 1 => {
+                write!(f, "the cluster is waiting for its initial leader, {ids}")
+            }
+            ProblemCause::WaitingForInitialLeader => write!(
+                f,
+                "the cluster is waiting for its initial leader, which is one of {ids}"
             ),
             ProblemCause::ServerDown => write!(f, "{ids} {is} down"),
             ProblemCause::ServerUnreachable => write!(f, "{ids} {is} unreachable"),

@@ -264,6 +264,16 @@ impl Cluster {
         self
     }
 
+    /// Makes servers list themselves as nonvoters, as they do before the first election.
+    pub(crate) fn demoted_by_itself(self, ids: &[&str]) -> Cluster {
+        ids.iter().fold(self, |cluster, id| {
+            cluster.conductors(&[id], |response| {
+                let own = response.members.iter_mut().find(|member| member.id == *id);
+                own.unwrap().suffrage = Suffrage::Nonvoter;
+            })
+        })
+    }
+
     /// Makes leadership change several times while the cluster is watched.
     pub(crate) fn rotating(mut self) -> Cluster {
         self.0.leader_changes = 3;

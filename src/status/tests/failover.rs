@@ -223,6 +223,13 @@ fn unknown_branch_and_l1_head_are_listed_as_not_checked() {
         .status()
         .not_checked;
     let checks: Vec<_> = not_checked.iter().map(|entry| entry.check).collect();
-    assert_eq!(checks, [OptionalCheck::L1, OptionalCheck::Branch]);
+    assert_eq!(
+        checks,
+        [
+            OptionalCheck::L1,
+            OptionalCheck::Branch,
+            OptionalCheck::OtherRaftLogs
+        ]
+    );
     assert_eq!(not_checked[0].servers, ["e"]);
 }

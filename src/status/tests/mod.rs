@@ -1,9 +1,11 @@
 //! Tests of the classification and of the next step, on observations that are built in memory.
 
 pub(super) mod builder;
+mod causes;
 mod failover;
 mod properties;
 mod random_cluster;
 mod safe_steps;
 mod sequencing;
 mod server_failures;
+mod transfers;

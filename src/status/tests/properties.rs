@@ -144,7 +144,7 @@ fn is_state_proven(observations: &Observations, status: &ClusterStatus) -> bool 
         }
         State::Halted => {
             let is_leaders_op_node_down = observations.servers.iter().any(|server| {
-                is_leader(observations, &server.key())
+                (observations.leader_changes >= 2 || is_leader(observations, &server.key()))
                     && matches!(server.op_node, Backend::Failed(_))
             });
             progress == ChainProgress::Stalled
@@ -266,6 +266,19 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
             is_leader(observations, leader)
                 && can_receive_leadership(observations, find(observations, target))
         }
+        Action::BreakTransferLoop { leader, target, .. } => {
+            let paused = find(observations, leader);
+            observations.leader_changes >= 2
+                && reports(paused, |response| response.is_healthy == Some(false))
+                && sequencing(paused) != Some(true)
+                && can_receive_leadership(observations, find(observations, target))
+        }
+        Action::UpdateRaftAddress { leader, server, .. } => {
+            is_leader(observations, leader) && find(observations, server).conductor.is_ok()
+        }
+        Action::RestartIdleLeader { server } => {
+            is_leader(observations, server) && voters(observations).len() == 1
+        }
         Action::StartSequencer { server, hash } => {
             is_leader(observations, server)
                 && can_start_sequencer(observations, find(observations, server))
@@ -357,6 +370,8 @@ fn has_precondition(observations: &Observations, action: &Action) -> bool {
         | Action::VerifyStateFiles { .. }
         | Action::FreeSpace { .. }
         | Action::CheckVolume { .. }
+        | Action::CheckLogWrites { .. }
+        | Action::StartInitialLeader { .. }
         | Action::CheckLockHolder { .. }
         | Action::ExposeOpNode
         | Action::FollowRunbook(_) => true,

@@ -212,9 +212,7 @@ fn blocks_that_bypass_raft_leave_no_fault_tolerance() {
         .log("b", Some(2), LogRelation::Behind);
     on_follower
         .assert_state(State::Degraded, &["log_behind_chain"])
-        .assert_step(Action::CheckLeaderLog {
-            leader: Some(key("a")),
-        });
+        .assert_step(Action::CheckLogWrites { server: key("b") });
 
     Cluster::healthy()
         .on_host("b")
@@ -276,6 +274,7 @@ fn manual_start_begins_by_pausing_all() {
             State::Halted,
             &[
                 "raft_bypassed",
+                "transfer_stuck",
                 "leader_not_sequencing",
                 "server_unhealthy",
                 "chain_halted",
@@ -360,6 +359,7 @@ fn lost_blocks_are_replayed_only_if_they_continue_the_head() {
             State::Halted,
             &[
                 "raft_ahead_of_chain",
+                "transfer_stuck",
                 "leader_not_sequencing",
                 "server_unhealthy",
                 "chain_halted",

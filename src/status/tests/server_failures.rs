@@ -43,10 +43,10 @@ fn healthy_cluster_has_no_step_and_lists_what_was_not_checked() {
     on_follower.assert_state(State::Healthy, &[]);
     assert_eq!(
         on_follower.status().not_checked,
-        [NotChecked {
-            check: OptionalCheck::Sequencing,
+        [OptionalCheck::Sequencing, OptionalCheck::OtherRaftLogs].map(|check| NotChecked {
+            check,
             servers: vec!["c".to_owned()]
-        }]
+        })
     );
 }
 
@@ -134,25 +134,6 @@ fn two_leaders_are_not_healthy() {
     let cluster = Cluster::healthy().conductors(&["b"], |response| response.is_leader = true);
     cluster.assert_state(State::Degraded, &["multiple_leaders"]);
     assert_eq!(cluster.status().leader, None);
-}
-
-#[test]
-fn fresh_followers_wait_for_the_initial_leader() {
-    let cluster = Cluster::healthy()
-        .on_host("b")
-        .halted()
-        .down("a")
-        .leader(None);
-    let cluster = cluster
-        .conductors(&["b"], |response| {
-            response.members[1].suffrage = Suffrage::Nonvoter;
-        })
-        .conductors(&["c"], |response| {
-            response.members[2].suffrage = Suffrage::Nonvoter;
-        });
-    cluster.assert_step(Action::RunStatusOn {
-        servers: ids(&["a"]),
-    });
 }
 
 #[test]
@@ -561,6 +542,7 @@ fn stalled_l1_is_reported_once_and_before_the_chain_halts() {
         State::Halted,
         &[
             "l1_stalled",
+            "transfer_stuck",
             "leader_not_sequencing",
             "server_unhealthy",
             "chain_halted",

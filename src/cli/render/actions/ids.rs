@@ -129,6 +129,8 @@ pub(crate) enum ConditionId {
     SalvageReportsLoss,
     ClusterHasLeader,
     ClusterHasNoLeader,
+    AddressChanged,
+    BlocksValid,
 }
 
 #[cfg(test)]

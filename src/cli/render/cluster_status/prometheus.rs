@@ -5,7 +5,6 @@ use jiff::Timestamp;
 use super::ClusterReport;
 use crate::cli::render::prometheus::Gauge;
 use crate::status::cluster_status::{ClassifiedServer, ClusterStatus, RaftRole, State};
-use crate::status::observation::ServerKey;
 
 /// Renders all gauges. `now` is the time of the check.
 pub(crate) fn render_gauges(reports: &[ClusterReport], now: Timestamp) -> String {
@@ -55,6 +54,7 @@ pub(crate) fn render_gauges(reports: &[ClusterReport], now: Timestamp) -> String
         ),
         info_gauge(reports),
         problem_gauge(reports),
+        not_checked_gauge(reports),
         timestamp_gauge(reports, now),
     ];
     gauges.iter().map(ToString::to_string).collect()
@@ -156,23 +156,34 @@ fn problem_gauge(reports: &[ClusterReport]) -> Gauge {
     );
     for (cluster, status) in statuses(reports) {
         for problem in &status.problems {
-            let mut servers: Vec<&str> = problem.servers.iter().map(ServerKey::as_str).collect();
-            if servers.is_empty() {
-                servers.push("");
-            }
-            for server in servers {
-                gauge.set(
-                    &[
-                        ("cluster", cluster),
-                        ("id", problem.id()),
-                        ("server", server),
-                    ],
-                    1,
-                );
-            }
+            set_for_each_server(&mut gauge, cluster, problem.id(), &problem.servers);
         }
     }
     gauge
+}
+
+fn not_checked_gauge(reports: &[ClusterReport]) -> Gauge {
+    let mut gauge = Gauge::new(
+        "not_checked",
+        "A check that was not made. The server is empty if it concerns the whole cluster.",
+    );
+    for (cluster, status) in statuses(reports) {
+        for entry in &status.not_checked {
+            set_for_each_server(&mut gauge, cluster, entry.check.id(), &entry.servers);
+        }
+    }
+    gauge
+}
+
+/// Adds a series with the value 1 for each of the `servers`, or one for the cluster if there are none.
+fn set_for_each_server(gauge: &mut Gauge, cluster: &str, id: &str, servers: &[impl AsRef<str>]) {
+    let mut names: Vec<&str> = servers.iter().map(AsRef::as_ref).collect();
+    if names.is_empty() {
+        names.push("");
+    }
+    for name in names {
+        gauge.set(&[("cluster", cluster), ("id", id), ("server", name)], 1);
+    }
 }
 
 fn timestamp_gauge(reports: &[ClusterReport], now: Timestamp) -> Gauge {

@@ -13,11 +13,14 @@ use crate::cli::render::server_lists::join_with_and;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
 use crate::host::Supervisor;
 use crate::payload::Hash;
+use crate::raft::Suffrage;
 use crate::status::cluster_status::{BlockProduction, ClusterStatus};
 use crate::status::next_step::{
     Action, ChosenStep, Dependency, KeepRunningReason, PauseReason, Runbook,
 };
-use crate::status::observation::{ChainProgress, NoResponse, Observations, ServerKey};
+use crate::status::observation::{
+    AnnouncedAddress, ChainProgress, NoResponse, Observations, ServerKey,
+};
 use crate::status::observe::NotObserved;
 use crate::status::problem::ProblemCause;
 use crate::text::one_line;
@@ -28,6 +31,7 @@ const NO_OTHER_SEQUENCER: &str =
     "no other sequencer is active for this chain (another site, or a handover in progress)";
 
 const MANUAL_START: &str = "\"Start the sequencer manually\" in docs/runbooks/chain-halted.md";
+const DISCARD_BLOCKS: &str = "\"Discard invalid blocks\" in docs/runbooks/chain-halted.md";
 const RESOLVE_FORK: &str = "\"Resolve a fork\" in docs/runbooks/chain-halted.md";
 
 /// Renders `step`, which was chosen for `status` and `observations`.
@@ -62,6 +66,17 @@ fn render_action(
             target,
             target_address,
         } => transfer_leadership(leader, target, target_address, observations),
+        Action::BreakTransferLoop {
+            leader,
+            target,
+            target_address,
+        } => break_transfer_loop(leader, target, target_address, observations),
+        Action::UpdateRaftAddress {
+            leader,
+            server,
+            suffrage,
+            address,
+        } => update_raft_address(leader, server, *suffrage, address, observations),
         Action::StartSequencer { server, hash } => start_sequencer(server, *hash, observations),
         Action::StopSequencers { servers } => stop_sequencers(servers, observations),
         Action::ClearOverride { servers } => clear_override(servers, observations),
@@ -81,6 +96,8 @@ fn render_action(
         Action::ChooseBranch => choose_branch(observations),
         Action::StartConductor { server } => start_conductor(server, observations),
         Action::RestartConductor { server } => restart_conductor(server, observations),
+        Action::RestartIdleLeader { server } => restart_idle_leader(server, observations),
+        Action::StartInitialLeader { servers } => start_initial_leader(servers),
         Action::RestoreDeletedDatabases { server } => {
             restore_deleted_databases(server, observations)
         }
@@ -92,6 +109,7 @@ fn render_action(
         Action::VerifyStateFiles { server } => verify_state_files(server, observations),
         Action::FreeSpace { server } => free_space(server, observations),
         Action::CheckVolume { server } => check_volume(server),
+        Action::CheckLogWrites { server } => check_log_writes(server),
         Action::CheckLockHolder { server, holder } => check_lock_holder(server, *holder),
         Action::KeepPaused => keep_paused(),
         Action::KeepOverride { servers } => keep_override(servers),
@@ -138,13 +156,21 @@ fn pause_conductors(
         "Pause op-conductor on {}, {purpose}",
         join_with_and(servers)
     );
-    let call = ServerCall {
+    call_step(
+        ActionId::PauseConductors,
+        &text,
+        &pause_call(servers),
+        observations,
+    )
+}
+
+fn pause_call(servers: &[ServerKey]) -> ServerCall<'_> {
+    ServerCall {
         receiver: Receiver::Conductor,
         servers,
         method: "conductor_pause",
         params: Vec::new(),
-    };
-    call_step(ActionId::PauseConductors, &text, &call, observations)
+    }
 }
 
 fn resume_conductors(servers: &[ServerKey], observations: &Observations) -> RenderedStep {
@@ -174,13 +200,82 @@ fn transfer_leadership(
         text += ". If the chain stays halted, do not repeat the transfer, but run `status` on the \
                  leader's host";
     }
-    let call = ServerCall {
+    let call = transfer_call(leader, target, target_address);
+    call_step(ActionId::TransferLeadership, &text, &call, observations)
+}
+
+fn transfer_call<'a>(
+    leader: &'a ServerKey,
+    target: &ServerKey,
+    target_address: &str,
+) -> ServerCall<'a> {
+    ServerCall {
         receiver: Receiver::Conductor,
         servers: slice::from_ref(leader),
         method: "conductor_transferLeaderToServer",
         params: vec![target.as_str().into(), target_address.into()],
+    }
+}
+
+fn break_transfer_loop(
+    leader: &ServerKey,
+    target: &ServerKey,
+    target_address: &str,
+    observations: &Observations,
+) -> RenderedStep {
+    let text = format!(
+        "Pause op-conductor on {leader}, so that leadership stays there, and then transfer it to \
+         {}. Afterwards, repair {leader} and resume it",
+        one_line(target.as_str()),
+        leader = one_line(leader.as_str()),
+    );
+    let pause = pause_call(slice::from_ref(leader));
+    let transfer = transfer_call(leader, target, target_address);
+    // The other voter passes leadership on within its longest pause between two attempts, 2 s.
+    // (op-conductor/conductor/service.go `retryBackoff`)
+    match (
+        commands::send(&pause, observations),
+        commands::send(&transfer, observations),
+    ) {
+        (Some(pause), Some(transfer)) => step(
+            ActionId::TransferLeadership,
+            &text,
+            Some(format!("{pause} &&\nsleep 3 &&\n{transfer}")),
+        ),
+        _ => described_calls_step(ActionId::TransferLeadership, &text, &[&pause, &transfer]),
+    }
+}
+
+fn update_raft_address(
+    leader: &ServerKey,
+    server: &ServerKey,
+    suffrage: Suffrage,
+    address: &AnnouncedAddress,
+    observations: &Observations,
+) -> RenderedStep {
+    let id = one_line(server.as_str());
+    let new_address = one_line(address.as_str());
+    let call = ServerCall {
+        receiver: Receiver::Conductor,
+        servers: slice::from_ref(leader),
+        method: if suffrage == Suffrage::Voter {
+            "conductor_addServerAsVoter"
+        } else {
+            "conductor_addServerAsNonvoter"
+        },
+        params: vec![server.as_str().into(), address.as_str().into(), 0.into()],
     };
-    call_step(ActionId::TransferLeadership, &text, &call, observations)
+    let text = format!("Tell the leader that {id} has the Raft address {new_address}");
+    let mut step = call_step(ActionId::ChangeAddress, &text, &call, observations);
+    if let AnnouncedAddress::Listed(_) = address {
+        let condition = format!("{id} advertises {new_address}, as the members file says");
+        step.text = format!(
+            "Confirm that {condition}. Then {}",
+            lowercase_initial(&step.text)
+        );
+        step = step.with_condition(ConditionId::AddressChanged, &condition);
+    }
+    step
 }
 
 fn start_sequencer(server: &ServerKey, hash: Hash, observations: &Observations) -> RenderedStep {
@@ -246,17 +341,26 @@ fn replay_blocks(
         replay += ". Do it now or pause every op-conductor, because each change of leader pushes \
                    older blocks out of the log";
     }
-    match commands::replay_blocks(server, first_block, observations) {
+    // op-node accepts the request for a block that its execution client then rejects.
+    replay += &format!(
+        ". If op-node has logged these blocks as invalid, or a replay has not helped, follow \
+         {DISCARD_BLOCKS} instead"
+    );
+    let step = match commands::replay_blocks(server, first_block, observations) {
         Some(command) => step(
             ActionId::ReplayBlocks,
-            &format!("{replay}. Afterwards, run `status` on each of the other hosts"),
+            &format!("{replay}. After the replay, run `status` on each of the other hosts"),
             Some(command),
         ),
         None => manual_step(
             ActionId::ReplayBlocks,
-            &format!("{replay}. Follow \"Replay blocks\" in docs/runbooks/chain-halted.md"),
+            &format!("{replay}. Otherwise follow \"Replay blocks\" there"),
         ),
-    }
+    };
+    step.with_condition(
+        ConditionId::BlocksValid,
+        "no op-node has rejected these blocks as invalid",
+    )
 }
 
 /// Returns a step that sends `call`. If an address cannot be printed, the step describes the call.
@@ -269,12 +373,22 @@ fn call_step(
     if let Some(command) = commands::send(call, observations) {
         return step(action, text, Some(command));
     }
-    let params: Vec<String> = call.params.iter().map(Value::to_string).collect();
+    described_calls_step(action, text, &[call])
+}
+
+/// Returns a step that describes `calls`, for which no command can be printed.
+fn described_calls_step(action: ActionId, text: &str, calls: &[&ServerCall<'_>]) -> RenderedStep {
+    let descriptions: Vec<String> = calls
+        .iter()
+        .map(|call| {
+            let params: Vec<String> = call.params.iter().map(Value::to_string).collect();
+            format!("{}({})", call.method, params.join(", "))
+        })
+        .collect();
     let text = format!(
-        "{text}. The RPC call is {}({}). No command is shown, because a URL is not known, or a URL \
-         or header may be secret",
-        call.method,
-        params.join(", ")
+        "{text}. The RPC call is {}. No command is shown, because a URL is not known, or a URL or \
+         header may be secret",
+        descriptions.join(", followed by ")
     );
     manual_step(action, &text)
 }
@@ -399,6 +513,24 @@ fn restart_conductor(server: &ServerKey, observations: &Observations) -> Rendere
     )
 }
 
+fn restart_idle_leader(server: &ServerKey, observations: &Observations) -> RenderedStep {
+    let text = format!(
+        "Restart op-conductor on {}, which has no other voter to transfer leadership to",
+        one_line(server.as_str())
+    );
+    let command = commands::supervisor_command(supervisor(server, observations), "restart");
+    step(ActionId::RestartConductor, &text, command)
+}
+
+fn start_initial_leader(servers: &[ServerKey]) -> RenderedStep {
+    let text = format!(
+        "Start op-conductor on {}, because only the initial leader can win the first election. If \
+         it does not start, run `status` there",
+        hosts_of(servers)
+    );
+    manual_step(ActionId::StartInitialLeader, &text)
+}
+
 fn restore_deleted_databases(server: &ServerKey, observations: &Observations) -> RenderedStep {
     let restart = match supervisor(server, observations) {
         Supervisor::SystemdUnit(_) | Supervisor::DockerContainer(_) => "",
@@ -455,9 +587,9 @@ fn restore_quorum(
     observations: &Observations,
 ) -> RenderedStep {
     let text = format!(
-        "Run `status` on the hosts of {}, which shows how to start them. Only if their disks are \
+        "Run `status` on {}, which shows how to start op-conductor. Only if the disks there are \
          lost, stop every op-conductor and follow docs/runbooks/disaster-recovery.md",
-        join_with_and(down)
+        hosts_of(down)
     );
     let Some(dir) = survivor.and_then(|server| state_dir(server, observations)) else {
         return manual_step(ActionId::StartServers, &text);
@@ -506,6 +638,16 @@ fn check_volume(server: &ServerKey) -> RenderedStep {
         &text,
         Some("dmesg | tail".to_owned()),
     )
+}
+
+fn check_log_writes(server: &ServerKey) -> RenderedStep {
+    let text = format!(
+        "Check that the volume of {} is writable, and search the log of its op-conductor for \
+         \"failed to append to logs\". If there is no such error, blocks may bypass Raft, so run \
+         `status` on the leader's host",
+        one_line(server.as_str())
+    );
+    manual_step(ActionId::CheckVolume, &text)
 }
 
 fn check_lock_holder(server: &ServerKey, holder: Option<u32>) -> RenderedStep {
@@ -693,6 +835,11 @@ fn check_dependency(servers: &[ServerKey], dependency: Dependency) -> RenderedSt
         Dependency::ExecutionClient => {
             format!("Check that the execution client is running on {ids}, and read its log")
         }
+        Dependency::ClientHead => format!(
+            "Restart op-node on {ids}, so that it continues from the latest block of its execution \
+             client. If the chain stays halted, run `status` there, which finds the lost blocks in \
+             the Raft log"
+        ),
         Dependency::OpNodeOrExecutionClient => {
             format!("Find out whether op-node or the execution client hangs on {ids}")
         }
@@ -712,11 +859,13 @@ fn check_dependency(servers: &[ServerKey], dependency: Dependency) -> RenderedSt
         }
         Dependency::Peers => format!("Check the peer-to-peer connections of op-node on {ids}"),
         Dependency::BlockGossip => format!(
-            "Check the block signing key and the peer-to-peer connections of op-node on {ids}"
+            "Check the block signing key and the peer-to-peer connections of op-node on {ids}. If \
+             the other op-nodes log its blocks as invalid, follow {DISCARD_BLOCKS}"
         ),
         Dependency::BlockImport => format!(
             "Read the log of op-node on {ids}, and check its peers and the JWT secret that it \
-             shares with the execution client"
+             shares with the execution client. If it is importing blocks, wait. If it logs them as \
+             invalid, follow {DISCARD_BLOCKS}"
         ),
         Dependency::BlockCommit => format!(
             "Read the log of op-node on {ids}, whose sequencer is active but completes no block. \
@@ -779,6 +928,11 @@ fn follow_runbook(runbook: Runbook) -> RenderedStep {
              conductor_addServerAsVoter for a voter, and conductor_addServerAsNonvoter for a \
              nonvoter. `status --verbose` shows the addresses, and `explain wrong_raft_address` \
              has the details"
+        }
+        Runbook::RecoverAddresses => {
+            "Give the servers their old Raft addresses back if you can, because no leader can be \
+             elected without them. Otherwise follow docs/runbooks/disaster-recovery.md, and give \
+             `recover plan` each new address with --set ID=ADDRESS"
         }
         Runbook::LeaveOtherCluster => {
             "Check that every URL belongs to this cluster. If a server has left it, stop that \

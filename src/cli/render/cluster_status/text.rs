@@ -66,19 +66,28 @@ fn status_sections(
         summarize(status)
     };
     let mut details = problem_lines(&other_problems, verbosity)
-        + &connection_lines(status, observations, verbosity);
-    details.extend(status.quorum.map(|quorum| quorum_line(quorum, status)));
+        + &connection_lines(status, observations, verbosity)
+        + &op_node_lines(status, observations);
+    details.extend(
+        status
+            .quorum
+            .map(|quorum| quorum_line(quorum, status, observations)),
+    );
     // During an incident, the problems matter more than the limits of the check.
     if (status.problems.is_empty() && !observations.is_empty()) || verbosity == Verbosity::Verbose {
         details += &not_checked_line(&status.not_checked);
         details += &private_rpc_line(status, observations);
-    } else if let Some(branch) = status
-        .not_checked
-        .iter()
-        .find(|entry| entry.check == OptionalCheck::Branch)
-    {
-        // An unseen fork changes what the next step discards.
-        details += &not_checked_line(std::slice::from_ref(branch));
+    } else {
+        // An unseen fork changes what the next step discards, and the kind of transfer changes the
+        // fault tolerance.
+        let mut essential = status.not_checked.clone();
+        essential.retain(|entry| {
+            matches!(
+                entry.check,
+                OptionalCheck::Branch | OptionalCheck::TransferKind
+            )
+        });
+        details += &not_checked_line(&essential);
     }
 
     let mut sections = vec![
@@ -340,6 +349,25 @@ fn connection_lines(
     text
 }
 
+/// Renders why the op-node URLs that are listed as not checked gave no result.
+fn op_node_lines(status: &ClusterStatus, observations: &Observations) -> String {
+    let entries = status.not_checked.iter();
+    let ids = entries
+        .filter(|entry| entry.check == OptionalCheck::OpNodeRpc)
+        .flat_map(|entry| &entry.servers);
+    let mut text = String::new();
+    for server in ids.filter_map(|id| observations.server(id)) {
+        if let (Some(rpc), Some(reason)) = (&server.op_node_rpc, &server.op_node_rpc_failure) {
+            let line = format!(
+                "No result from the op-node of {} at {}: {reason}",
+                server.id, rpc.display
+            );
+            text += &wrap("", 2, &line);
+        }
+    }
+    text
+}
+
 /// Names a server together with the address at which it was queried.
 fn describe_endpoint(server: &ServerObservation) -> String {
     if server.id == server.rpc.display {
@@ -370,7 +398,7 @@ fn private_rpc_line(status: &ClusterStatus, observations: &Observations) -> Stri
 }
 
 /// Renders the quorum. Unchecked voters are counted too, so that they do not appear to have failed.
-fn quorum_line(quorum: Quorum, status: &ClusterStatus) -> String {
+fn quorum_line(quorum: Quorum, status: &ClusterStatus, observations: &Observations) -> String {
     let unchecked = status
         .not_checked
         .iter()
@@ -381,18 +409,42 @@ fn quorum_line(quorum: Quorum, status: &ClusterStatus) -> String {
     let tolerance = quorum
         .fault_tolerance
         .map_or_else(|| "unknown".to_owned(), |count| count.to_string());
-    let has_unseen_standby = status.servers.iter().any(|server| {
-        server.is_ready && server.membership == MemberKind::Voter && server.is_sequencing.is_none()
-    });
-    let caveat = if has_unseen_standby && quorum.fault_tolerance > Some(0) {
-        ", if the standbys'\n  op-nodes are ready. To check them, use --members."
-    } else {
-        ""
-    };
-    format!(
-        "Quorum: {} of {voters} ready{unchecked}, {} required. Fault tolerance: \
-         {tolerance}{caveat}\n",
+    let line = format!(
+        "Quorum: {} of {voters} ready{unchecked}, {} required. Fault tolerance: {tolerance}",
         quorum.ready, quorum.required
+    );
+
+    let unseen_standbys: Vec<&ServerObservation> = status
+        .servers
+        .iter()
+        .filter(|server| server.is_ready && server.membership == MemberKind::Voter)
+        .filter(|server| server.is_sequencing.is_none())
+        .filter_map(|server| observations.find(&server.key))
+        .collect();
+    if unseen_standbys.is_empty() || quorum.fault_tolerance.unwrap_or(0) == 0 {
+        return line + "\n";
+    }
+    let advice = how_to_see_op_nodes(&unseen_standbys, observations);
+    line + ", if the standbys'\n" + &wrap("  ", 2, &format!("op-nodes are ready.{advice}"))
+}
+
+/// Returns a space and the sentence that says how to make the op-nodes of `servers` visible, unless
+/// their URLs have been given.
+fn how_to_see_op_nodes(servers: &[&ServerObservation], observations: &Observations) -> String {
+    if !observations.all_servers().any(|server| server.is_listed) {
+        return " To check them, use --members.".to_owned();
+    }
+    let missing: Vec<&String> = servers
+        .iter()
+        .filter(|server| server.op_node_rpc.is_none())
+        .map(|server| &server.id)
+        .collect();
+    if missing.is_empty() {
+        return String::new();
+    }
+    format!(
+        " The members file has no node_rpc_url for {}.",
+        join_with_and(&missing)
     )
 }
 
@@ -418,6 +470,22 @@ fn describe_check(not_checked: &NotChecked) -> String {
         }
         OptionalCheck::Branch => "whether the op-nodes are on one branch".to_owned(),
         OptionalCheck::L1 => format!("whether L1 blocks reach {}", join_with_and(servers)),
+        OptionalCheck::OpNodeRpc => {
+            format!(
+                "the flags and the peers of op-node on {}",
+                join_with_and(servers)
+            )
+        }
+        OptionalCheck::ExecutionClient => format!(
+            "the execution client of {}, which a gateway hides",
+            join_with_and(servers)
+        ),
+        OptionalCheck::OtherRaftLogs => format!("the Raft log on {}", join_with_and(servers)),
+        OptionalCheck::TransferKind => {
+            "whether op-conductor has --raft.round-robin-leader-transfer (the fault tolerance \
+             assumes that it does not)"
+                .to_owned()
+        }
         OptionalCheck::RaftLog => "whether blocks are committed to Raft".to_owned(),
     }
 }

@@ -53,6 +53,7 @@ fn healthy(ids: &[&str]) -> Observations {
 
     observations.servers[0].proxy = ProxyState::Enabled;
     observations.servers[0].op_node = op_node(true);
+    observations.servers[0].execution_client = Backend::Responding(());
     observations.chain.progress = ChainProgress::Advancing;
     observations.chain.block_time = Some(Duration::from_secs(2));
     observations.chain.head_age_seconds = Some(1);

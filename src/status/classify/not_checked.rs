@@ -1,0 +1,94 @@
+//! Finds the conditions that cannot be seen from here.
+
+use super::log_problems::current_log;
+use crate::status::cluster_status::{NotChecked, OptionalCheck, Quorum};
+use crate::status::cluster_view::ClusterView;
+use crate::status::observation::{Backend, Branches, Identity, ProxyState, ServerObservation};
+use crate::status::problem::{FailoverImpact, Problem};
+
+/// Returns the checks that were not made, first for single voters and then for the cluster.
+pub(super) fn find(
+    view: &ClusterView<'_>,
+    problems: &[Problem],
+    quorum: Option<Quorum>,
+) -> Vec<NotChecked> {
+    let mut not_checked = Vec::new();
+    for check in OptionalCheck::ALL {
+        let servers: Vec<String> = view
+            .voters()
+            .filter(|server| is_omitted_for_voter(view, problems, check, server))
+            .map(|server| server.id.clone())
+            .collect();
+        if !servers.is_empty() || is_omitted_for_cluster(view, quorum, check) {
+            not_checked.push(NotChecked { check, servers });
+        }
+    }
+    not_checked
+}
+
+/// Returns whether a server is up, but did not tell whether it is paused and whether it is healthy.
+pub(super) fn is_conductor_unchecked(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    view.conductor_state(server).is_up() == Some(true)
+        && (server.is_paused().is_none() || server.is_healthy().is_none())
+}
+
+fn is_omitted_for_voter(
+    view: &ClusterView<'_>,
+    problems: &[Problem],
+    check: OptionalCheck,
+    server: &ServerObservation,
+) -> bool {
+    match check {
+        // An unreachable voter counts as failed, but it may be running and paused.
+        OptionalCheck::ConductorState => {
+            is_conductor_unchecked(view, server) || view.conductor_state(server).is_up().is_none()
+        }
+        OptionalCheck::Sequencing => server.is_sequencing().is_none(),
+        OptionalCheck::OpNodeRpc => {
+            let is_explained = problems.iter().any(|problem| {
+                problem.cause.failover_impact() == FailoverImpact::CannotStart
+                    && problem.affects(server)
+            });
+            server.op_node_rpc_failure.is_some() && server.response().is_some() && !is_explained
+        }
+        OptionalCheck::ExecutionClient => {
+            server.proxy == ProxyState::Enabled && server.execution_client == Backend::NotVisible
+        }
+        OptionalCheck::Identity => server.identity == Identity::Assumed,
+        OptionalCheck::L1 => server
+            .op_node
+            .status()
+            .is_some_and(|op_node| op_node.l1_head.is_none()),
+        // A follower that cannot write still answers heartbeats. A leader could not commit.
+        OptionalCheck::OtherRaftLogs => {
+            has_current_log(view) && server.local.is_none() && !view.is_leader(server)
+        }
+        OptionalCheck::Branch | OptionalCheck::RaftLog | OptionalCheck::TransferKind => false,
+    }
+}
+
+fn is_omitted_for_cluster(
+    view: &ClusterView<'_>,
+    quorum: Option<Quorum>,
+    check: OptionalCheck,
+) -> bool {
+    match check {
+        OptionalCheck::Branch => {
+            view.observations.chain.branches == Branches::Unknown && view.highest_block().is_some()
+        }
+        OptionalCheck::RaftLog => !has_current_log(view),
+        // The kind matters only if a voter has failed, and the others are said to make up for it.
+        OptionalCheck::TransferKind => {
+            view.transfer_kind().is_none()
+                && quorum.is_some_and(|quorum| {
+                    quorum.ready < quorum.voters && quorum.fault_tolerance > Some(0)
+                })
+        }
+        _ => false,
+    }
+}
+
+fn has_current_log(view: &ClusterView<'_>) -> bool {
+    view.servers()
+        .any(|server| current_log(view, server).is_some())
+}

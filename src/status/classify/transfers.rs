@@ -1,0 +1,132 @@
+//! The two ways in which the transfer of leadership by an unhealthy leader halts the chain.
+//!
+//! By default, the leader chooses the first voter of the membership that has all entries. If the
+//! first two are both unhealthy, each chooses the other. With `--raft.round-robin-leader-transfer`,
+//! it chooses the next voter by id. If that one is down, op-conductor takes the failed transfer for
+//! a success and stops acting, while Raft keeps it the leader. See "Halts during a leadership
+//! transfer" in docs/reference/compatibility.md.
+
+use super::ProblemList;
+use crate::status::cluster_status::BlockProduction;
+use crate::status::cluster_view::ClusterView;
+use crate::status::observation::{Backend, NoResponse, ServerObservation, TransferKind};
+use crate::status::problem::{ProblemCause, Scope};
+
+/// Adds a problem if one of the two halts has happened. `problems` must have those of the servers.
+pub(super) fn find(
+    view: &ClusterView<'_>,
+    production: BlockProduction,
+    problems: &mut ProblemList,
+) {
+    if production != BlockProduction::Halted {
+        return;
+    }
+    if let Some(pair) = looping_pair(view)
+        && could_another_voter_sequence(view, pair, problems)
+    {
+        for server in pair {
+            problems.add(ProblemCause::TransferLoop, server);
+        }
+    }
+    if let Some(leader) = view.responding_leader()
+        && view.observations.leader_changes == 0
+        && leader.is_paused() == Some(false)
+        && is_unhealthy(leader)
+        && leader.is_sequencing() != Some(true)
+    {
+        problems.add(ProblemCause::TransferStuck, leader);
+    }
+}
+
+/// Returns whether leadership loops between two voters whose op-nodes are down. That proves a halt
+/// even if no head is visible.
+pub(super) fn is_loop_without_op_nodes(view: &ClusterView<'_>) -> bool {
+    looping_pair(view).is_some_and(|pair| {
+        pair.iter().all(|server| {
+            matches!(
+                server.op_node,
+                Backend::Failed(NoResponse::Refused | NoResponse::BackendError)
+            )
+        })
+    })
+}
+
+/// Returns whether a present fault makes the next transfer halt the chain, if the leader fails.
+pub(super) fn would_next_transfer_halt(view: &ClusterView<'_>) -> bool {
+    let Some(leader) = view.leader else {
+        return false;
+    };
+    if view.transfer_kind() == Some(TransferKind::RoundRobin) {
+        let mut successors: Vec<_> = view
+            .voters()
+            .filter(|server| !view.is_leader(server))
+            .collect();
+        successors.sort_by_key(|server| (server.id < leader.id, &server.id));
+        // An unhealthy successor passes leadership on to the next one.
+        return successors
+            .into_iter()
+            .find(|server| !is_reached(view, server) || !is_unhealthy(server))
+            .is_some_and(|server| !is_reached(view, server));
+    }
+
+    // A leader whose op-node fails takes part in the loop, and one whose host fails does not.
+    let with_leader = reached_voters(view);
+    let mut without_leader = with_leader.clone();
+    without_leader.retain(|server| !view.is_leader(server));
+    [with_leader, without_leader].iter().any(|voters| {
+        voters.first_chunk::<2>().is_some_and(|pair| {
+            pair.iter()
+                .all(|server| view.is_leader(server) || is_unhealthy(server))
+        })
+    })
+}
+
+/// Returns the first two voters, if both are unhealthy while leadership keeps changing.
+fn looping_pair<'a>(view: &ClusterView<'a>) -> Option<[&'a ServerObservation; 2]> {
+    if !view.is_leadership_rotating() || view.transfer_kind() == Some(TransferKind::RoundRobin) {
+        return None;
+    }
+    let pair = *reached_voters(view).first_chunk::<2>()?;
+    pair.iter()
+        .all(|server| is_unhealthy(server))
+        .then_some(pair)
+}
+
+/// Returns whether `pair` has faults that another voter lacks. After a power failure leadership
+/// loops too, but no voter could sequence then. A long halt makes every server unhealthy, so the
+/// health flags alone seldom tell.
+fn could_another_voter_sequence(
+    view: &ClusterView<'_>,
+    pair: [&ServerObservation; 2],
+    problems: &ProblemList,
+) -> bool {
+    let has_fault = |server: &ServerObservation| {
+        let mut problems = problems.problems.iter();
+        problems.any(|problem| problem.cause.scope() == Scope::Server && problem.affects(server))
+    };
+    let has_pair_faults = pair.into_iter().all(has_fault);
+    reached_voters(view)
+        .into_iter()
+        .skip(pair.len())
+        .any(|server| !has_fault(server) && (has_pair_faults || !is_unhealthy(server)))
+}
+
+/// Returns the voters that receive the leader's entries, in the order of the membership.
+fn reached_voters<'a>(view: &ClusterView<'a>) -> Vec<&'a ServerObservation> {
+    view.voters()
+        .filter(|server| is_reached(view, server))
+        .collect()
+}
+
+fn is_reached(view: &ClusterView<'_>, server: &ServerObservation) -> bool {
+    // In the middle of a transfer, no server names a leader.
+    let lacks_leader = !view.is_leadership_rotating()
+        && server
+            .response()
+            .is_some_and(|response| !response.is_leader && response.leader_id.is_none());
+    view.conductor_state(server).is_up() == Some(true) && !lacks_leader
+}
+
+fn is_unhealthy(server: &ServerObservation) -> bool {
+    server.is_healthy() == Some(false)
+}
