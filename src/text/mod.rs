@@ -1,13 +1,14 @@
 //! Text utilities that all other modules share.
 //!
-//! They decode and clean up the text that users provide, and escape and redact text before it is
-//! printed.
+//! They decode and clean up the text that users provide, and escape, quote and redact text before
+//! it is printed.
 
 mod decoding;
 mod escape;
 mod format_version;
 mod json_key_policy;
 mod redact;
+mod shell_quoting;
 mod user_input;
 mod utf16_reader;
 
@@ -19,6 +20,7 @@ pub use format_version::UnsupportedVersion;
 pub(crate) use format_version::check_version;
 pub(crate) use json_key_policy::{KeyPolicy, ValueWithKeyPolicy};
 pub(crate) use redact::{REDACTED, describe_toml_error, redact_url, redact_urls};
+pub(crate) use shell_quoting::{shell_quote, shell_quote_path};
 pub(crate) use user_input::{
     ascii_look_alike, find_placeholder, flag_with_value, percent_decode, split_list, trim_pasted,
 };

@@ -3,16 +3,15 @@
 //! Ids, addresses and paths come from outside, and must never start an output line of their own.
 //! The functions here therefore escape line breaks, unless their documentation says otherwise.
 
-mod quoting;
 mod tables;
 
 use std::fmt::Display;
 
-pub(crate) use quoting::{shell_quote, shell_quote_path};
 pub(crate) use tables::{fields, narrow_table, table};
 
 use crate::raft::LogSummary;
 use crate::text::one_line;
+pub(crate) use crate::text::{shell_quote, shell_quote_path};
 
 /// The width of the text output.
 pub(crate) const MAX_COLUMNS: usize = 80;

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use crate::text::one_line;
+use super::escape::one_line;
 
 /// Returns `argument` in a form that fits on one line and that a shell reads back unchanged. Quotes
 /// are added only if they are needed.
