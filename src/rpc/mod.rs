@@ -11,6 +11,7 @@
 //! | [`ConductorControl`], [`OpNodeControl`] | pause op-conductors, stop and start sequencers | yes |
 //!
 //! The exception is `gate`, which sends arbitrary requests to the containers that it has started.
+//! [`Curl`] sends nothing, but builds the commands that the output suggests to an operator.
 //!
 //! URLs and headers often hold secrets. They never appear in an error or in `Debug` output, and
 //! redirects are not followed, so that they reach no other server.
@@ -20,6 +21,7 @@ mod block_id;
 mod conductor;
 #[cfg(feature = "gate")]
 mod container_http;
+mod curl;
 mod endpoint;
 mod error;
 mod execution_client;
@@ -45,15 +47,16 @@ pub use block_id::{BlockId, BlockIdError};
 pub(crate) use conductor::{ConductorClient, ConductorControl, MembershipError};
 #[cfg(feature = "gate")]
 pub(crate) use container_http::send_to_container;
+pub(crate) use curl::Curl;
 pub use endpoint::Endpoint;
 pub(crate) use endpoint::MAX_RESPONSE_LEN;
 pub(crate) use error::{CallError, truncate_message};
 pub use error::{JsonError, RpcError, TransportError};
 pub(crate) use execution_client::ExecutionClient;
 pub(crate) use identify_program::{NodeProgram, Program};
-pub(crate) use jsonrpc::{
-    decode_object, decode_part, decode_unredacted_error, encode_request, keep_null,
-};
+#[cfg(feature = "gate")]
+pub(crate) use jsonrpc::encode_request;
+pub(crate) use jsonrpc::{decode_object, decode_part, decode_unredacted_error, keep_null};
 pub use op_node::{Block, Chain};
 pub(crate) use op_node::{OpNodeClient, OpNodeControl};
 pub(crate) use rejection::StartRejection;

@@ -5,26 +5,16 @@
 
 use serde_json::Value;
 
-use crate::cli::render::text::shell_quote;
+use crate::rpc::Curl;
 
 /// Maximum number of addresses that a search for the leader lists. A corrupt configuration can have
 /// thousands of members, and a command for each.
 const MAX_LEADER_CANDIDATES: usize = 32;
 
-/// The curl invocation, which honours the proxy environment variables.
-const CURL: &str = "curl -sSm30 -H content-type:application/json";
-
-/// The curl invocation that ignores the proxy environment variables.
-const DIRECT_CURL: &str = "curl -sSm30 --noproxy '*' -H content-type:application/json";
-
-/// A filter that prints a response, and fails unless the response has a result. The status of curl
-/// is not enough, because a JSON-RPC error arrives with HTTP status 200.
-const REQUIRE_RESULT: &str = r#"awk '1; /"result":/ {ok=1} END {exit !ok}'"#;
-
 /// Returns a command that sends one RPC call to each of `addresses`, and stops at the first
 /// failure.
 fn curl_command(addresses: &[String], method: &str, params: &[Value]) -> String {
-    call_each(CURL, addresses, method, params)
+    call_each(&Curl::new(), addresses, method, params)
 }
 
 /// Returns the same command as [`curl_command`], except that it bypasses any proxy. If `netns_pid`
@@ -35,7 +25,7 @@ pub(crate) fn direct_curl_command(
     method: &str,
     params: &[Value],
 ) -> String {
-    call_each(&direct_curl(netns_pid), addresses, method, params)
+    call_each(&Curl::direct(netns_pid), addresses, method, params)
 }
 
 /// Returns a command that sends an RPC call to the leader, which is one of `candidates`.
@@ -56,67 +46,26 @@ pub(crate) fn leader_call_command(candidates: &[String], method: &str, params: &
     } else {
         loop_header(candidates)
     };
-    let call = checked_call(CURL, "\"$c\"", method, params);
+    let call = Curl::new().call("\"$c\"", method, params);
     format!("({header}\ndo {call} && exit; done; false)")
 }
 
-/// Returns the curl invocation that ignores proxies, in the network namespace of `netns_pid`.
-fn direct_curl(netns_pid: Option<u32>) -> String {
-    match netns_pid {
-        Some(pid) => format!("nsenter -n -t {pid} {DIRECT_CURL}"),
-        None => DIRECT_CURL.to_owned(),
-    }
-}
-
 /// Returns a command that uses `curl` to call each of `addresses`, until one call fails.
-fn call_each(curl: &str, addresses: &[String], method: &str, params: &[Value]) -> String {
+fn call_each(curl: &Curl, addresses: &[String], method: &str, params: &[Value]) -> String {
     if let [address] = addresses {
-        return checked_call(curl, &quote_address(address), method, params);
+        return curl.call(&Curl::quote_address(address), method, params);
     }
-    let call = checked_call(curl, "\"$c\"", method, params);
+    let call = curl.call("\"$c\"", method, params);
     format!("({}\ndo {call} || exit; done)", loop_header(addresses))
-}
-
-/// Returns a pipeline that sends one call to `quoted_address`, and fails unless the call succeeds.
-fn checked_call(curl: &str, quoted_address: &str, method: &str, params: &[Value]) -> String {
-    let params = params_member(params);
-    format!(
-        r#"{curl} {quoted_address} \
-  -d '{{"jsonrpc":"2.0","id":1,"method":"{method}"{params}}}' |
-  {REQUIRE_RESULT}"#
-    )
 }
 
 /// Returns the head of a `for` loop over `addresses`.
 fn loop_header(addresses: &[String]) -> String {
     let quoted: Vec<String> = addresses
         .iter()
-        .map(|address| quote_address(address))
+        .map(|address| Curl::quote_address(address))
         .collect();
     format!("for c in {}", quoted.join(" "))
-}
-
-/// Returns an address as an argument of curl, which must not be mistaken for a flag.
-fn quote_address(address: &str) -> String {
-    if address.starts_with('-') {
-        shell_quote(&format!("http://{address}"))
-    } else {
-        shell_quote(address)
-    }
-}
-
-/// Returns the `params` member of a request, with its leading comma, for use inside single quotes.
-fn params_member(params: &[Value]) -> String {
-    let params: Vec<String> = params
-        .iter()
-        .map(|param| param.to_string().replace('\'', r"'\''"))
-        .collect();
-    // Short parameters share a line, and long ones get a line each.
-    match params.concat().len() {
-        0 => String::new(),
-        1..50 => format!(",\n  \"params\":[{}]", params.join(",")),
-        _ => format!(",\n  \"params\":[\n{}]", params.join(",\n")),
-    }
 }
 
 /// Returns a command that replays the blocks of the log in `quoted_dir`, from `first_block` on, to
@@ -124,7 +73,7 @@ fn params_member(params: &[Value]) -> String {
 ///
 /// The command stops at the first block that cannot be read or that op-node does not accept.
 pub(crate) fn replay_blocks_command(quoted_dir: &str, first_block: u64, node: &str) -> String {
-    replay_blocks(CURL, quoted_dir, first_block, node)
+    replay_blocks(&Curl::new(), quoted_dir, first_block, node)
 }
 
 /// Returns the same command as [`replay_blocks_command`], with curl as in [`direct_curl_command`].
@@ -134,7 +83,7 @@ pub(crate) fn direct_replay_blocks_command(
     first_block: u64,
     node: &str,
 ) -> String {
-    replay_blocks(&direct_curl(netns_pid), quoted_dir, first_block, node)
+    replay_blocks(&Curl::direct(netns_pid), quoted_dir, first_block, node)
 }
 
 /// Returns a command that uses `curl` to replay blocks.
@@ -142,16 +91,17 @@ pub(crate) fn direct_replay_blocks_command(
 /// Each block goes through a pipe, because Linux limits an argument to 128 KiB. A pipeline ignores
 /// the status of `log`, so a failure of `log` appends an entry without a payload, which ends the
 /// loop.
-fn replay_blocks(curl: &str, quoted_dir: &str, first_block: u64, node: &str) -> String {
-    let node = quote_address(node);
+fn replay_blocks(curl: &Curl, quoted_dir: &str, first_block: u64, node: &str) -> String {
+    let node = Curl::quote_address(node);
     // Without a slash, `log` could treat the directory as an index or as one of its subcommands.
     let prefix = if quoted_dir.contains('/') { "" } else { "./" };
+    let filter = Curl::REQUIRE_RESULT;
     format!(
         r#"(op-conductor-init log {prefix}{quoted_dir} --block {first_block}.. --payload --format json || echo '{{}}') |
 (while read -r b; do b=$(printf %s "$b" | jq -c '{{jsonrpc:"2.0",id:1,
   method:"admin_postUnsafePayload",params:[.payload // error]}}') &&
 printf %s "$b" | {curl} -d @- {node} |
-{REQUIRE_RESULT} || exit; done)"#
+{filter} || exit; done)"#
     )
 }
 
