@@ -841,7 +841,7 @@ impl Error {
                 url, other, block, ..
             } => {
                 let url = one_line(url);
-                let start = calls.command(other, "admin_startSequencer", &json!([block]));
+                let start = calls.command(other, "admin_startSequencer", &[json!(block)]);
                 return format!(
                     "if {url} responds again, run `handover` again to complete the handover. \
                      Otherwise, shut down that op-node first, because two active sequencers fork \
@@ -854,7 +854,7 @@ impl Error {
                  the handover"
             }
             Error::Halted { url, block, .. } => {
-                let start = calls.command(url, "admin_startSequencer", &json!([block]));
+                let start = calls.command(url, "admin_startSequencer", &[json!(block)]);
                 return format!(
                     "run `handover` again to resume the handover. Or shut down the new op-node and \
                      start the old sequencer, which abandons any blocks that only the new op-node \
@@ -910,7 +910,7 @@ impl Error {
             Error::Diverged { from, to, heads } => {
                 let [start_old, start_new] =
                     [(from, heads[0]), (to, heads[1])].map(|(url, head)| {
-                        calls.command(url, "admin_startSequencer", &json!([head.hash]))
+                        calls.command(url, "admin_startSequencer", &[json!(head.hash)])
                     });
                 return format!(
                     "choose the branch that the other nodes of the chain follow, and run only one of \
@@ -973,7 +973,7 @@ fn start_hint(rejection: StartRejection) -> &'static str {
 fn stop_hint(candidates: &[&String], calls: ManualCalls<'_>) -> String {
     let commands: Vec<String> = candidates
         .iter()
-        .map(|url| calls.command(url, "admin_stopSequencer", &json!([])))
+        .map(|url| calls.command(url, "admin_stopSequencer", &[]))
         .collect();
     let instruction = if candidates.len() == 1 {
         "Stop this sequencer"
@@ -1004,7 +1004,7 @@ fn omitted_member_hint(
     let remove = calls.command(
         leader_url,
         "conductor_removeServer",
-        &json!(["SERVER_ID", 0]),
+        &[json!("SERVER_ID"), json!(0)],
     );
     format!(
         "{OMITTED_MEMBER_HINT}. Replace SERVER_ID with the id of the failed server (one of {}):\n{remove}",
@@ -1029,15 +1029,14 @@ struct WayBack<'a> {
 impl WayBack<'_> {
     /// Returns the instructions for both cases, with the commands and their condition.
     fn hint(&self, calls: ManualCalls<'_>) -> String {
-        let no_params = json!([]);
         let mut commands = Vec::new();
         for url in &self.new_conductors {
-            commands.push(calls.command(url, "conductor_pause", &no_params));
+            commands.push(calls.command(url, "conductor_pause", &[]));
         }
-        commands.push(calls.command(self.to, "admin_stopSequencer", &no_params));
-        commands.push(calls.command(self.from, "admin_startSequencer", &json!([self.head.hash])));
+        commands.push(calls.command(self.to, "admin_stopSequencer", &[]));
+        commands.push(calls.command(self.from, "admin_startSequencer", &[json!(self.head.hash)]));
         for url in &self.old_conductors {
-            commands.push(calls.command(url, "conductor_resume", &no_params));
+            commands.push(calls.command(url, "conductor_resume", &[]));
         }
 
         let from = one_line(self.from);

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::Nodes;
 use super::nodes::Conductor;
-use crate::rpc::{Endpoint, encode_request};
+use crate::rpc::{Curl, Endpoint};
 use crate::text::{REDACTED, one_line};
 
 /// Renders commands for the servers of a handover. By default the servers are unknown, and the
@@ -33,10 +33,10 @@ impl<'a> ManualCalls<'a> {
 
     /// Returns an indented command that calls `method` on the server that is displayed as `url`. A
     /// line about each variable that the command needs comes first.
-    pub(super) fn command(&self, url: &str, method: &str, params: &Value) -> String {
+    pub(super) fn command(&self, url: &str, method: &str, params: &[Value]) -> String {
         let target = self.find_target(url);
         let mut instructions = String::new();
-        let mut command = "  curl -sS -H 'content-type: application/json'".to_owned();
+        let mut curl = Curl::new();
 
         let header_names = target
             .endpoint
@@ -46,20 +46,22 @@ impl<'a> ManualCalls<'a> {
             instructions += &format!(
                 "Set RPC_HEADER_{number} to the {name} header, in the form 'Name: value'.\n"
             );
-            command += &format!(" -H \"${{RPC_HEADER_{number}:?}}\"");
+            curl.add_header(&format!("\"${{RPC_HEADER_{number}:?}}\""));
         }
-        command += &format!(" -d '{}' ", encode_request(method, params));
 
-        if url.contains(REDACTED) || target.endpoint.is_some_and(Endpoint::url_may_have_secret) {
+        let is_url_secret =
+            url.contains(REDACTED) || target.endpoint.is_some_and(Endpoint::url_may_have_secret);
+        let quoted_address = if is_url_secret {
             instructions += &format!(
                 "Set {} to the complete URL {}.\n",
                 target.variable, target.description
             );
-            command += &format!("\"${{{}:?}}\"", target.variable);
+            format!("\"${{{}:?}}\"", target.variable)
         } else {
-            command += &format!("'{}'", one_line(url).replace('\'', r"'\''"));
-        }
-        instructions + &command
+            Curl::quote_address(url)
+        };
+        let command = curl.call(&quoted_address, method, params);
+        format!("{instructions}  {}", command.replace('\n', "\n  "))
     }
 
     /// Returns the server that is displayed as `url`.
@@ -96,8 +98,6 @@ impl<'a> ManualCalls<'a> {
 mod tests {
     use std::time::Duration;
 
-    use serde_json::json;
-
     use super::*;
     use crate::handover::nodes::OpNode;
 
@@ -117,12 +117,9 @@ mod tests {
             (&nodes.from, "\"${FROM_URL:?}\""),
             (&nodes.to, "\"${TO_URL:?}\""),
         ] {
-            let command = ManualCalls::new(&nodes).command(
-                &node.to_string(),
-                "admin_stopSequencer",
-                &json!([]),
-            );
-            assert!(command.ends_with(argument), "{command}");
+            let command =
+                ManualCalls::new(&nodes).command(&node.to_string(), "admin_stopSequencer", &[]);
+            assert!(command.contains(argument), "{command}");
         }
     }
 }

@@ -663,9 +663,9 @@ mod tests {
         let hint = Error::NotAll { all: 2, given: 1 }
             .specific_hint(&state, ManualCalls::default())
             .unwrap();
-        let command = hint.lines().last().unwrap();
+        let (_, command) = hint.split_once("curl ").unwrap();
         assert!(
-            command.contains("conductor_removeServer") && command.ends_with(" 'x'"),
+            command.contains("conductor_removeServer") && command.contains(" x "),
             "{hint}"
         );
     }

@@ -11,7 +11,7 @@ use op_conductor_init::handover::{
 use super::network::{BLOCK_TIME_MS, InjectedFault, NetworkState, Role, RpcCall};
 use super::{
     LONG_TIMEOUT, LONG_TIMEOUTS, Network, SHORT_TIMEOUT, Termination, Terminator,
-    assert_handover_completes, run_handover, run_program,
+    assert_handover_completes, commands_in, run_handover, run_program,
 };
 use crate::common::command::format_output;
 use crate::common::program::launcher;
@@ -180,18 +180,13 @@ fn commands_to_go_back_work_as_pasted() {
     network.state().make_cluster_active();
     let stderr = stderr_text(&run_program(&network.handover_args()));
 
-    let script = commands_in(&stderr).join("\n");
+    let script = commands_in(&stderr).concat();
     let output = launcher("sh").args(["-ec", &script]).output().unwrap();
 
     assert!(output.status.success(), "{}", format_output(&output));
     assert_eq!(network.active_sequencers(), [Role::Single]);
     assert_eq!(network.state().starts(), [(Role::Single, 1000)]);
     assert!(!network.state().had_two_sequencers());
-}
-
-fn commands_in(stderr: &str) -> Vec<&str> {
-    let lines = stderr.lines().map(str::trim_start);
-    lines.filter(|line| line.starts_with("curl ")).collect()
 }
 
 #[test]

@@ -5,23 +5,22 @@ use std::process::{Command, Output};
 use op_conductor_init::handover::{Error, dry_run};
 
 use super::network::{FROM_ARG, InjectedFault, Role, RpcCall, TO_ARG};
-use super::{LONG_TIMEOUT, Network, run_handover, run_program};
+use super::{LONG_TIMEOUT, Network, commands_in, run_handover, run_program};
 use crate::common::simulated_cluster::Failure;
 use crate::fixtures::command_line::{stderr_text, stdout_text};
 
-/// Runs the `curl` command in `stderr` with these variables. A shell function prints the arguments
-/// in place of curl.
-fn run_suggested_command(stderr: &str, variables: &[(&str, &str)]) -> Output {
-    let command = stderr
-        .lines()
-        .find(|line| line.trim_start().starts_with("curl "))
-        .expect(stderr);
+/// A stand-in for curl that prints its arguments.
+const PRINT_ARGUMENTS: &str = r#"printf '%s\n' "$@""#;
+
+/// Runs the first `curl` command in `stderr` with these variables. The shell command `curl_stand_in`
+/// runs in place of curl.
+fn run_suggested_command(stderr: &str, curl_stand_in: &str, variables: &[(&str, &str)]) -> Output {
+    let commands = commands_in(stderr);
+    let command = commands.first().expect(stderr);
     Command::new("/bin/sh")
-        .args([
-            "-c",
-            &format!("curl() {{ printf '%s\\n' \"$@\"; }}\n{command}"),
-        ])
+        .args(["-c", &format!("curl() {{ {curl_stand_in}; }}\n{command}")])
         .env_clear()
+        .env("PATH", std::env::var_os("PATH").unwrap())
         .envs(variables.iter().copied())
         .output()
         .unwrap()
@@ -43,23 +42,37 @@ fn emergency_command_reads_the_url_and_the_headers_from_variables() {
             ("FROM_URL", url.as_str()),
             ("RPC_HEADER_1", "X-Key: header-s3cret"),
         ];
-        let arguments = stdout_text(&run_suggested_command(&stderr, &variables));
+        let arguments = stdout_text(&run_suggested_command(&stderr, PRINT_ARGUMENTS, &variables));
         assert!(
             arguments.contains("\n-H\nX-Key: header-s3cret\n"),
             "{stderr}"
         );
         assert!(
-            arguments.contains("admin_stopSequencer") && arguments.ends_with(&format!("\n{url}\n")),
+            arguments.contains("admin_stopSequencer") && arguments.contains(&format!("\n{url}\n")),
             "{stderr}"
         );
 
         for incomplete in variables.chunks(1) {
-            let output = run_suggested_command(&stderr, incomplete);
+            let output = run_suggested_command(&stderr, PRINT_ARGUMENTS, incomplete);
             assert!(
                 !output.status.success() && output.stdout.is_empty(),
                 "{stderr}"
             );
         }
+    }
+}
+
+#[test]
+fn emergency_command_fails_unless_the_call_has_a_result() {
+    let network = Network::with(|state| state.set_active([true; 2]));
+    let stderr = stderr_text(&run_program(&network.handover_args()));
+    for (response, expected) in [
+        (r#"{"id":1,"result":"0x01"}"#, true),
+        (r#"{"id":1,"error":{"code":-32000,"message":"no"}}"#, false),
+        ("", false),
+    ] {
+        let output = run_suggested_command(&stderr, &format!("echo '{response}'"), &[]);
+        assert_eq!(output.status.success(), expected, "{response}: {stderr}");
     }
 }
 

@@ -140,6 +140,23 @@ fn run_program(args: &[String]) -> Output {
     run(empty_dir(), &args)
 }
 
+/// Returns the `curl` commands in a message. Each has several lines, and ends with its filter.
+fn commands_in(message: &str) -> Vec<String> {
+    let mut commands: Vec<String> = Vec::new();
+    let mut is_in_command = false;
+    for line in message.lines() {
+        if line.starts_with("  curl ") {
+            commands.push(String::new());
+            is_in_command = true;
+        }
+        if is_in_command {
+            *commands.last_mut().unwrap() += &format!("{line}\n");
+            is_in_command = !line.trim_start().starts_with("awk ");
+        }
+    }
+    commands
+}
+
 #[test]
 fn handover_and_rollback_succeed_in_both_directions() {
     for to in TARGETS {
