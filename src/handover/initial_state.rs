@@ -94,8 +94,18 @@ pub(super) struct ConductorFacts {
     pub(super) unsafe_head: Option<Block>,
     /// Whether its op-node is an active sequencer. Only a leader reports it.
     pub(super) is_sequencer_active: Option<bool>,
-    /// The error that op-conductor gets from its execution client, if any.
-    pub(super) execution_client_error: Option<String>,
+    pub(super) execution_client: ExecutionClientCheck,
+}
+
+/// The result of querying an execution client through its op-conductor.
+#[derive(Debug)]
+pub(super) enum ExecutionClientCheck {
+    /// The client responds, or op-conductor does not proxy calls to it.
+    NoError,
+    /// A gateway filters the query, with this error. The client may well be running.
+    Filtered(String),
+    /// The query fails with this error.
+    Failed(String),
 }
 
 impl InitialState {
@@ -312,6 +322,11 @@ fn query_conductor(conductor: &Conductor) -> Result<ConductorFacts, RpcError> {
     let members = client.unvalidated_members()?;
     // A follower refuses to proxy calls.
     let proxy = is_leader.then_some(client);
+    let execution_client = match client.check_execution_client() {
+        Ok(()) => ExecutionClientCheck::NoError,
+        Err(error) if error.is_filtered() => ExecutionClientCheck::Filtered(error.to_string()),
+        Err(error) => ExecutionClientCheck::Failed(error.to_string()),
+    };
 
     Ok(ConductorFacts {
         url: conductor.to_string(),
@@ -325,10 +340,7 @@ fn query_conductor(conductor: &Conductor) -> Result<ConductorFacts, RpcError> {
         chain: proxy.and_then(|proxy| proxy.proxied_chain().ok()),
         unsafe_head: proxy.and_then(|proxy| proxy.proxied_unsafe_head().ok()),
         is_sequencer_active: proxy.and_then(|proxy| proxy.is_proxied_sequencer_active().ok()),
-        execution_client_error: client
-            .check_execution_client()
-            .err()
-            .map(|error| error.to_string()),
+        execution_client,
     })
 }
 

@@ -2,7 +2,7 @@
 //! done.
 
 use super::Error;
-use super::initial_state::{ConductorFacts, InitialState, Side};
+use super::initial_state::{ConductorFacts, ExecutionClientCheck, InitialState, Side};
 use crate::raft::Server;
 use crate::rpc::{NodeProgram, StartRejection};
 
@@ -249,7 +249,7 @@ fn check_single_leader(cluster: &[&ConductorFacts]) -> Result<(), Error> {
 /// leader, but could not start its sequencer.
 fn check_execution_clients(cluster: &[&ConductorFacts]) -> Result<(), Error> {
     for conductor in cluster {
-        if let Some(cause) = &conductor.execution_client_error {
+        if let ExecutionClientCheck::Failed(cause) = &conductor.execution_client {
             return Err(Error::execution_client_unreachable(cause.clone()));
         }
     }
@@ -406,7 +406,7 @@ mod tests {
             chain: None,
             unsafe_head: None,
             is_sequencer_active: None,
-            execution_client_error: None,
+            execution_client: ExecutionClientCheck::NoError,
         }
     }
 

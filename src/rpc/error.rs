@@ -249,6 +249,19 @@ impl RpcError {
                 .is_some_and(|message| message.contains("does not exist/is not available"))
     }
 
+    /// Returns whether a gateway has refused to pass the method on, with any HTTP status.
+    pub(crate) fn is_filtered(&self) -> bool {
+        let call_error = match self {
+            RpcError::Answer {
+                error: JsonError::Answer { code, message },
+                ..
+            } => CallError::new(Some(*code), message),
+            RpcError::Status { body, .. } => CallError::new(None, body),
+            _ => return false,
+        };
+        call_error == CallError::Filtered
+    }
+
     /// Returns the reason why op-node has rejected `admin_startSequencer`, if it is a known one.
     pub(crate) fn start_rejection(&self) -> Option<StartRejection> {
         StartRejection::from_message(self.response_message()?)

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use sequencer::{SequencerState, StartPoint, WaitError, query_sequencer_state};
 
-use super::initial_state::{InitialState, Side};
+use super::initial_state::{ExecutionClientCheck, InitialState, Side};
 use super::nodes::{Block, Conductor, OpNode};
 use super::preconditions::RemainingWork;
 use super::{Cause, Error, HandoverOutcome, Nodes, POLL_INTERVAL, Step, Timeouts, Watcher};
@@ -176,6 +176,15 @@ impl<'a> Handover<'a> {
                     &conductor.url,
                     Step::NOT_CHECKED,
                     "whether this leader's op-node is a third active sequencer",
+                );
+            }
+        }
+        for conductor in self.initial.cluster(Side::New) {
+            if let ExecutionClientCheck::Filtered(error) = &conductor.execution_client {
+                self.report(
+                    &conductor.url,
+                    Step::NOT_CHECKED,
+                    format!("whether this op-conductor reaches its execution client ({error})"),
                 );
             }
         }

@@ -7,7 +7,7 @@ use op_conductor_init::handover::{Error, dry_run};
 use super::network::{FROM_ARG, InjectedFault, Role, RpcCall, TO_ARG};
 use super::{LONG_TIMEOUT, Network, commands_in, run_handover, run_program};
 use crate::common::simulated_cluster::Failure;
-use crate::fixtures::command_line::{stderr_text, stdout_text};
+use crate::fixtures::command_line::{stderr_text, stdout_json, stdout_text};
 
 /// A stand-in for curl that prints its arguments.
 const PRINT_ARGUMENTS: &str = r#"printf '%s\n' "$@""#;
@@ -178,4 +178,30 @@ fn missing_admin_api_is_recognized_under_the_status_of_a_gateway() {
         error.hint().unwrap().contains("--rpc.enable-admin"),
         "{error}"
     );
+}
+
+#[test]
+fn execution_client_behind_a_method_filter_is_listed_as_not_checked() {
+    let network = Network::with(|state| {
+        let method = "eth_getBlockByNumber";
+        state.gateway(Role::Conductor.process()).blocked_methods = vec![method];
+        let message = "rpc method is not whitelisted";
+        state.reject(Role::Follower, method, "403 Forbidden", message);
+    });
+    let mut args = network.handover_args();
+    args.extend(["--format=json", "--timeout=60s"].map(str::to_owned));
+
+    let output = run_program(&args);
+
+    assert_eq!(output.status.code(), Some(0), "{}", stderr_text(&output));
+    let report = stdout_json(&output);
+    let steps = report["steps"].as_array().unwrap();
+    for role in [Role::Conductor, Role::Follower] {
+        assert!(
+            steps
+                .iter()
+                .any(|step| step["what"] == "not checked" && step["url"] == network.url(role)),
+            "{report}"
+        );
+    }
 }
