@@ -229,6 +229,22 @@ impl InitialState {
         }
     }
 
+    /// Returns whether as many op-conductors of the new cluster are listed as it has members.
+    pub(crate) fn is_new_cluster_complete(&self) -> bool {
+        let cluster = self.cluster(Side::New);
+        cluster
+            .first()
+            .is_some_and(|leader| cluster.len() >= leader.members.servers.len())
+    }
+
+    /// Returns whether the listed voters of the new cluster are more than a quorum.
+    pub(crate) fn has_spare_new_voter(&self) -> bool {
+        let cluster = self.cluster(Side::New);
+        cluster
+            .first()
+            .is_some_and(|leader| count_known_voters(leader, &cluster) > leader.members.quorum())
+    }
+
     /// Returns whether the op-conductors must be paused first. That is unnecessary only if the new
     /// sequencer is active already and has op-conductors.
     pub(super) fn must_pause_conductors(&self, work: RemainingWork) -> bool {

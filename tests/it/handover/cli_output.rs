@@ -129,6 +129,21 @@ fn handover_to_the_active_sequencer_succeeds_and_mentions_the_flags() {
 }
 
 #[test]
+fn success_warns_of_a_halt_only_if_the_new_cluster_has_no_spare_voter() {
+    for is_complete in [false, true] {
+        let network = Network::new();
+        let mut args = network.handover_args();
+        args.push("--timeout=60s".to_owned());
+        if is_complete {
+            args.push(network.flag("follower", Role::ThirdConductor));
+        }
+        let stdout = collapse_whitespace(&stdout_text(&run_program(&args)));
+        assert!(stdout.contains("--sequencer.stopped"), "{stdout}");
+        assert_eq!(stdout.contains("chain halts"), !is_complete, "{stdout}");
+    }
+}
+
+#[test]
 fn json_has_the_steps_the_first_block_and_the_error() {
     let network = Network::new();
     assert_eq!(

@@ -21,8 +21,6 @@ pub(super) const CONDUCTOR_ARG: usize = 6;
 pub(super) const FOLLOWER_ARG: usize = 8;
 
 pub(super) const BLOCK_TIME_MS: u64 = 300;
-/// The index of the cluster's third server, which no argument names.
-const THIRD_SERVER: usize = 3;
 /// The order of the values in arrays that describe both op-nodes.
 const NODES: [Role; 2] = [Role::Single, Role::Leader];
 /// The order of the values in arrays that describe the cluster's op-conductors.
@@ -41,6 +39,10 @@ pub(super) enum Role {
     Follower,
     /// The op-conductor of the single op-node, if that forms a cluster of its own.
     OldConductor,
+    /// The op-conductor of the cluster's third server, which the usual arguments do not name.
+    ThirdConductor,
+    /// The op-node of the cluster's third server.
+    ThirdNode,
 }
 
 impl Role {
@@ -59,11 +61,12 @@ impl Role {
             Role::Single | Role::OldConductor => 0,
             Role::Leader | Role::Conductor => 1,
             Role::Follower => 2,
+            Role::ThirdConductor | Role::ThirdNode => 3,
         }
     }
 
     pub(super) fn process(self) -> Process {
-        if NODES.contains(&self) {
+        if NODES.contains(&self) || self == Role::ThirdNode {
             Process::Node(self.server())
         } else {
             Process::Conductor(self.server())
@@ -72,6 +75,8 @@ impl Role {
 
     fn from_process(process: Process) -> Role {
         match process {
+            Process::Node(3) => Role::ThirdNode,
+            Process::Conductor(3) => Role::ThirdConductor,
             Process::Node(server) => NODES[server],
             Process::Conductor(0) => Role::OldConductor,
             Process::Conductor(server) => CONDUCTORS[server - 1],
@@ -206,8 +211,13 @@ impl Network {
         &self.urls[role as usize]
     }
 
+    /// Returns the flag `--name=URL` for any process, including those that have no [`Network::url`].
+    pub(super) fn flag(&self, name: &str, role: Role) -> String {
+        format!("--{name}={}", self.cluster.url(role.process()))
+    }
+
     pub(super) fn endpoint(&self, role: Role) -> Endpoint {
-        Endpoint::new(self.url(role), []).unwrap()
+        Endpoint::new(&self.cluster.url(role.process()), []).unwrap()
     }
 
     /// Returns the RPC clients for a handover to the op-node `to`.
@@ -349,7 +359,7 @@ impl NetworkState<'_> {
 
     /// Makes a server outside of the handover produce blocks.
     pub(super) fn start_third_sequencer(&mut self) {
-        let node = &mut self.world.servers[THIRD_SERVER].node;
+        let node = self.node(Role::ThirdNode);
         node.has_override = true;
         node.is_active = true;
     }

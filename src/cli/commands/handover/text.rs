@@ -73,6 +73,16 @@ fn remaining_steps(done: &HandoverOutcome, initial: &InitialState) -> Vec<NextSt
             "Shut down the op-conductors of the old cluster permanently. They are paused now, but \
              after a restart they would start a second sequencer.",
         );
+    } else if done.is_cluster && initial.is_new_cluster_complete() {
+        instructions.push(
+            "Shut down the old op-node, or keep --sequencer.stopped in its flags. Otherwise it \
+             forks the chain when it restarts.",
+        );
+    } else if done.is_cluster && initial.has_spare_new_voter() {
+        instructions.push(
+            "Add the old server to the cluster now (docs/guides/migrate-to-ha.md). Until then, \
+             the old op-node forks the chain if it restarts without --sequencer.stopped.",
+        );
     } else if done.is_cluster {
         instructions.push(
             "Add the old server to the cluster now (docs/guides/migrate-to-ha.md). Until then, \
