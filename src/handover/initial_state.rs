@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
 use super::nodes::{Block, Chain, Conductor, OpNode};
-use super::{Error, Nodes};
+use super::{Error, Nodes, Watcher};
 use crate::raft::Configuration;
 use crate::rpc::responses::PeerInfo;
 use crate::rpc::{Endpoint, NodeProgram, Program, RpcError, StartRejection, resolve_with_system};
@@ -110,16 +110,19 @@ pub(super) enum ExecutionClientCheck {
 
 impl InitialState {
     /// Queries all servers. Nothing is changed.
-    pub(crate) fn query(nodes: &Nodes) -> Result<InitialState, Error> {
+    pub(crate) fn query(nodes: &Nodes, watcher: &dyn Watcher) -> Result<InitialState, Error> {
         check_distinct_servers(nodes)?;
 
         let mut conductors = Vec::new();
         for conductor in &nodes.conductors {
+            watcher.progress(&format!("checking op-conductor at {conductor}"));
             conductors.push(
                 query_conductor(conductor).map_err(|cause| conductor_error(conductor, cause))?,
             );
         }
+        watcher.progress(&format!("checking the old op-node at {}", nodes.from));
         let mut from = query_op_node(&nodes.from)?;
+        watcher.progress(&format!("checking the new op-node at {}", nodes.to));
         let mut to = query_op_node(&nodes.to)?;
 
         // For an active sequencer, the obstacle shows whether its op-conductor is the leader.

@@ -115,6 +115,10 @@ pub trait Watcher {
     /// Is called after each step.
     fn step(&self, step: &Step);
 
+    /// Is called before each activity that can take seconds, with a description for people. The
+    /// default implementation does nothing.
+    fn progress(&self, _activity: &str) {}
+
     /// Returns whether the handover should be cancelled, so that the old sequencer continues.
     fn is_interrupted(&self) -> bool;
 }
@@ -190,7 +194,8 @@ pub fn hand_over(
     timeouts: Timeouts,
     watcher: &dyn Watcher,
 ) -> Result<HandoverOutcome, Error> {
-    execute(nodes, &InitialState::query(nodes)?, timeouts, watcher)
+    let initial = InitialState::query(nodes, watcher)?;
+    execute(nodes, &initial, timeouts, watcher)
 }
 
 /// Makes all read-only checks of [`hand_over`], and returns the calls that it would make. Nothing
@@ -198,7 +203,7 @@ pub fn hand_over(
 pub fn dry_run(nodes: &Nodes) -> Result<PlannedCalls, Error> {
     plan_calls(
         nodes,
-        &InitialState::query(nodes)?,
+        &InitialState::query(nodes, &NoWatcher)?,
         Timeouts::DEFAULT,
         &NoWatcher,
     )

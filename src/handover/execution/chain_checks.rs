@@ -78,6 +78,8 @@ impl Handover<'_> {
     /// The two heads need not be equal. They never are if gossip takes longer than a block.
     pub(super) fn wait_for_fresh_block(&self) -> Result<ObservedBlock, Cause> {
         let Nodes { from, to, .. } = self.nodes;
+        self.watcher
+            .progress("waiting until both op-nodes have a new block");
         let deadline = Instant::now() + self.next_block_timeout();
         let mut old_branch = Branch::new(from);
         let starting_head = old_branch.query_head()?;
@@ -117,6 +119,8 @@ impl Handover<'_> {
     /// block of the chain. Fails if a start on that block would discard a block that was seen.
     pub(super) fn confirm_chain_is_halted(&self) -> Result<ObservedBlock, Error> {
         let Nodes { from, to, .. } = self.nodes;
+        self.watcher
+            .progress("checking that no other sequencer produces blocks");
         sleep(self.block_time() * 2);
         let mut old_branch = Branch::new(from);
         let mut new_branch = Branch::new(to);
@@ -196,6 +200,8 @@ impl Handover<'_> {
         first_new: ObservedBlock,
     ) -> Result<(), WaitError> {
         let Nodes { from, to, .. } = self.nodes;
+        self.watcher
+            .progress("waiting until the old op-node has a block of the new sequencer");
         let mut new_branch = Branch::new(to);
         new_branch.heads.push(first_new);
         self.wait_for_head(from, first_new.observed_at, |old_head| {

@@ -95,6 +95,9 @@ impl<'a> Handover<'a> {
         }
         let deadline = Instant::now() + self.timeouts.health;
         for conductor in self.conductors(Side::New) {
+            self.watcher.progress(&format!(
+                "waiting until op-conductor at {conductor} reports a healthy sequencer"
+            ));
             self.wait_until_healthy(conductor, deadline)?;
         }
         Ok(())

@@ -211,6 +211,10 @@ impl<'a> Handover<'a> {
     /// Pauses all op-conductors, and adds those that were not paused before to `paused`. If that
     /// fails, aborts the handover, and resumes the old cluster if its sequencer was active.
     fn pause_both_clusters_or_abort(&self, paused: &mut Vec<&'a Conductor>) -> Result<(), Error> {
+        if !self.nodes.conductors.is_empty() {
+            self.watcher
+                .progress("making sure that all op-conductors are paused");
+        }
         // The old cluster comes first, because it would restart the old sequencer.
         for side in [Side::Old, Side::New] {
             if let Err(cause) = self.pause_cluster(side, paused) {
@@ -289,6 +293,8 @@ impl<'a> Handover<'a> {
     fn confirm_first_block(&self, last_old: ObservedBlock) -> Result<ObservedBlock, Error> {
         let to = &self.nodes.to;
         to.control.trigger_event_loop();
+        self.watcher
+            .progress("waiting for the first block of the new sequencer");
         let expected_at = last_old.observed_at + self.block_time();
         let first_new = self
             .wait_for_head(to, expected_at, |head| head.number > last_old.block.number)

@@ -130,6 +130,8 @@ impl Handover<'_> {
         if self.initial.to.is_active {
             return Error::left_active(&self.nodes.to, cause);
         }
+        self.watcher
+            .progress("checking whether the old op-node can take over again");
         // If the old op-node cannot take over, stopping the new sequencer would halt the chain.
         if !self.wait_for_start_point(Side::Old, start_point) {
             return Error::left_active(

@@ -73,10 +73,11 @@ fn error_reports_the_current_sequencing_status() {
 
     let stderr = stderr_text(&run_program(&network.handover_args()));
 
-    // The first line has the operating system's message, and the width of the table depends on the
+    // The error line has the operating system's message, and the width of the table depends on the
     // ports.
+    let (_, error) = stderr.split_once("error: ").unwrap();
     let mut status = String::new();
-    for line in stderr.lines().skip(1) {
+    for line in error.lines().skip(1) {
         status += &collapse_whitespace(line);
         status += "\n";
     }
@@ -140,6 +141,26 @@ fn success_warns_of_a_halt_only_if_the_new_cluster_has_no_spare_voter() {
         let stdout = collapse_whitespace(&stdout_text(&run_program(&args)));
         assert!(stdout.contains("--sequencer.stopped"), "{stdout}");
         assert_eq!(stdout.contains("chain halts"), !is_complete, "{stdout}");
+    }
+}
+
+#[test]
+fn progress_names_each_server_on_stderr_unless_the_run_is_quiet() {
+    let network = Network::new();
+    for flag in ["--format=text", "--format=json", "--quiet"] {
+        let mut args = network.handover_args();
+        args.extend(["--dry-run", "--timeout=60s", flag].map(str::to_owned));
+        let output = run_program(&args);
+        let stderr = stderr_text(&output);
+        assert_eq!(output.status.code(), Some(0), "{stderr}");
+        if flag == "--quiet" {
+            assert_eq!(stderr, "");
+        } else {
+            assert!(
+                network.urls.iter().all(|url| stderr.contains(url)),
+                "{stderr}"
+            );
+        }
     }
 }
 

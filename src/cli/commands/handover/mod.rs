@@ -14,7 +14,7 @@ use crate::cli::args::unsafe_head::resolve_endpoint;
 use crate::cli::args::values::{self, Format};
 use crate::cli::failure::{Failure, Message, Verdict};
 use crate::cli::render::json::handover::HandoverOutput;
-use crate::cli::render::output::print_json;
+use crate::cli::render::output::{notice, print_json};
 use crate::handover::nodes::{Conductor, OpNode};
 use crate::handover::{self, Error, InitialState, ManualCalls, Nodes, SequencingStatus, Timeouts};
 
@@ -114,7 +114,7 @@ impl Options {
         }
 
         recorder.catch_signals().map_err(Failure::new)?;
-        let initial = match InitialState::query(&nodes) {
+        let initial = match InitialState::query(&nodes, &recorder) {
             Ok(initial) => initial,
             Err(error) => return self.fail(handover_failure(&error, &nodes, None), &recorder),
         };
@@ -148,13 +148,13 @@ impl Options {
         timeouts: Timeouts,
         recorder: &StepRecorder,
     ) -> Result<(), Failure> {
-        let initial =
-            InitialState::query(nodes).map_err(|error| handover_failure(&error, nodes, None))?;
+        let initial = InitialState::query(nodes, recorder)
+            .map_err(|error| handover_failure(&error, nodes, None))?;
         let calls = handover::plan_calls(nodes, &initial, timeouts, recorder)
             .map_err(|error| handover_failure(&error, nodes, Some(&initial)))?;
         let steps = recorder.steps();
         self.format.print(
-            || text::render_dry_run(&calls, &SequencingStatus::query(nodes)),
+            || text::render_dry_run(&calls, &query_status(nodes)),
             || HandoverOutput::from_dry_run(&steps, &calls),
         )
     }
@@ -212,7 +212,7 @@ fn handover_failure(error: &Error, nodes: &Nodes, initial: Option<&InitialState>
     let mut message = Message::from(error.message());
     // A repeated URL is detected before any server is queried.
     if !error.is_duplicate_server() {
-        let status = text::current_status(&SequencingStatus::query(nodes));
+        let status = text::current_status(&query_status(nodes));
         message = message.followed_by(Message::from_rendered(status.trim_end()));
     }
     let calls = ManualCalls::new(nodes);
@@ -220,4 +220,10 @@ fn handover_failure(error: &Error, nodes: &Nodes, initial: Option<&InitialState>
         .and_then(|initial| error.specific_hint(initial, calls))
         .unwrap_or_else(|| error.next_step(calls));
     Failure::refused_if(error.is_refusal(), message).hint(Message::from_rendered(&hint))
+}
+
+/// Queries the current status of the servers, which takes up to several seconds.
+fn query_status(nodes: &Nodes) -> SequencingStatus {
+    notice("checking whether the chain is producing blocks ...");
+    SequencingStatus::query(nodes)
 }

@@ -11,6 +11,7 @@ use crate::cli::render::output::{error_if_quiet, notice};
 use crate::handover::{Step, Watcher};
 
 /// Collects the steps for the JSON output. With text output, it prints each step immediately.
+/// The progress is printed with either format.
 pub(super) struct StepRecorder {
     format: Format,
     steps: Mutex<Vec<Step>>,
@@ -73,6 +74,10 @@ impl Watcher for StepRecorder {
             error_if_quiet(format_args!("{}: abandoned {}", step.url, step.result));
         }
         steps.push(step.clone());
+    }
+
+    fn progress(&self, activity: &str) {
+        notice(format_args!("{activity} ..."));
     }
 
     fn is_interrupted(&self) -> bool {
