@@ -90,6 +90,72 @@ tests:
               summary: "The cluster main is paused, and does not control the active sequencer."
               runbook: docs/runbooks/chain-halted.md
 
+  - name: a state that keeps changing fires, until the cluster has been healthy for 5 minutes
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_cluster_state{cluster="main",state="healthy"}', values: 0x29 1x10 }
+      - { series: 'op_conductor_init_cluster_state{cluster="main",state="degraded"}', values: 1x3 0 1x3 0 1x3 0 1x3 0 1x3 0 1x3 0 0x10 }
+      - { series: 'op_conductor_init_cluster_state{cluster="main",state="unknown"}', values: 0x3 1 0x3 1 0x3 1 0x3 1 0x3 1 0x3 1 0x10 }
+      - { series: 'op_conductor_init_cluster_state{cluster="flapping",state="healthy"}', values: 0x3 1 0x3 1 0x3 1 0x3 1 0x3 1 0x3 1 1x10 }
+      - { series: 'op_conductor_init_cluster_state{cluster="flapping",state="degraded"}', values: 1x3 0 1x3 0 1x3 0 1x3 0 1x3 0 1x3 0 0x10 }
+    alert_rule_test:
+      - { alertname: OpConductorUnstable, eval_time: 23m, exp_alerts: [] }
+      - alertname: OpConductorUnstable
+        eval_time: 29m
+        exp_alerts:
+          - exp_labels: { cluster: main, severity: warning }
+            exp_annotations:
+              summary: "The cluster main keeps changing its state, and is often not healthy."
+              runbook: docs/runbooks/chain-halted.md
+          - exp_labels: { cluster: flapping, severity: warning }
+            exp_annotations:
+              summary: "The cluster flapping keeps changing its state, and is often not healthy."
+              runbook: docs/runbooks/chain-halted.md
+      - { alertname: OpConductorUnstable, eval_time: 35m, exp_alerts: [] }
+
+  - name: a steady state raises only its own alert, and a rolling restart or a declared standby none
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_cluster_state{cluster="degraded",state="healthy"}', values: 0x59 1x60 }
+      - { series: 'op_conductor_init_cluster_state{cluster="degraded",state="degraded"}', values: 1x59 0x60 }
+      - { series: 'op_conductor_init_cluster_state{cluster="unknown",state="healthy"}', values: 0x59 1x60 }
+      - { series: 'op_conductor_init_cluster_state{cluster="unknown",state="unknown"}', values: 1x59 0x60 }
+      - { series: 'op_conductor_init_cluster_state{cluster="halted",state="healthy"}', values: 0x59 1x60 }
+      - { series: 'op_conductor_init_cluster_state{cluster="halted",state="halted"}', values: 1x59 0x60 }
+      - { series: 'op_conductor_init_cluster_state{cluster="split_brain",state="healthy"}', values: 0x59 1x60 }
+      - { series: 'op_conductor_init_cluster_state{cluster="split_brain",state="split_brain"}', values: 1x59 0x60 }
+      - { series: 'op_conductor_init_cluster_state{cluster="standby",state="healthy"}', values: 0x59 1x60 }
+      - { series: 'op_conductor_init_cluster_state{cluster="standby",state="standby"}', values: 1x59 0x60 }
+      - { series: 'op_conductor_init_cluster_state{cluster="spare",state="healthy",standby="true"}', values: 0x120 }
+      - { series: 'op_conductor_init_cluster_state{cluster="spare",state="standby",standby="true"}', values: 1x120 }
+      - { series: 'op_conductor_init_cluster_state{cluster="restarted",state="healthy"}', values: 1x9 0x3 1 0x3 1 0x3 1x96 }
+      - { series: 'op_conductor_init_cluster_state{cluster="restarted",state="degraded"}', values: 0x9 1x3 0 1x3 0 1x3 0x96 }
+    promql_expr_test:
+      - expr: group by (cluster, alertname) (count_over_time(ALERTS{alertstate="firing",cluster!=""}[2h]))
+        eval_time: 2h
+        exp_samples:
+          - { labels: '{cluster="degraded",alertname="OpConductorDegraded"}', value: 1 }
+          - { labels: '{cluster="unknown",alertname="OpConductorStateUnknown"}', value: 1 }
+          - { labels: '{cluster="halted",alertname="OpConductorChainHalted"}', value: 1 }
+          - { labels: '{cluster="split_brain",alertname="OpConductorSplitBrain"}', value: 1 }
+          - { labels: '{cluster="standby",alertname="OpConductorUnexpectedStandby"}', value: 1 }
+
+  - name: an op-node that cannot be checked fires, except during a restart
+    interval: 1m
+    input_series:
+      - { series: 'op_conductor_init_not_checked{cluster="main",id="op_node_rpc",server="s1"}', values: 1x20 }
+      - { series: 'op_conductor_init_not_checked{cluster="main",id="op_node_rpc",server="s2"}', values: _x10 1x5 stale }
+      - { series: 'op_conductor_init_not_checked{cluster="main",id="other"}', values: 1x20 }
+    alert_rule_test:
+      - { alertname: OpConductorOpNodeNotChecked, eval_time: 14m, exp_alerts: [] }
+      - alertname: OpConductorOpNodeNotChecked
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { cluster: main, id: op_node_rpc, server: s1, severity: warning }
+            exp_annotations:
+              summary: The op-node of s1 in main gives no response at its URL in the members file.
+              runbook: docs/reference/status.md#alerts
+
   - name: a file that is no longer updated is stale
     interval: 1m
     input_series:

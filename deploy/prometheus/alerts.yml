@@ -7,7 +7,9 @@
 groups:
   - name: op-conductor-cluster
     rules:
-      # `status` has already waited for longer than a failover, so the first two alerts have no delay.
+      # `status` has already waited for longer than an election, so the first two alerts have no delay.
+      # A failover that the health check triggers halts the chain for --healthcheck.unsafe-interval,
+      # and can raise this alert for one check. `for: 90s` hides that, and delays every other halt.
       - alert: OpConductorChainHalted
         expr: op_conductor_init_cluster_state{state="halted"} == 1
         labels:
@@ -66,6 +68,31 @@ groups:
           summary: The cluster {{ $labels.cluster }} is paused, and does not control the active sequencer.
           runbook: docs/runbooks/chain-halted.md
 
+      # Each alert above waits for one state, and starts again when the state changes. This one counts
+      # the minutes in any state other than healthy or a declared standby. It ends 5 minutes after the
+      # last of them, and stays silent if one of those alerts has reported the same period.
+      - alert: OpConductorUnstable
+        expr: |
+          sum without (state) (
+            count_over_time(
+              (
+                op_conductor_init_cluster_state{state="healthy"} == 0
+                  unless ignoring (state) op_conductor_init_cluster_state{state="standby", standby="true"} == 1
+              )[30m:1m]
+            ) >= 15
+            and min_over_time(op_conductor_init_cluster_state{state="healthy"}[5m]) == 0
+          )
+          unless on (instance, cluster) count_over_time(ALERTS{
+            alertname=~"OpConductor(ChainHalted|SplitBrain|StateUnknown|Degraded|UnexpectedStandby)",
+            alertstate="firing"
+          }[30m])
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster {{ $labels.cluster }} keeps changing its state, and is often not healthy.
+          runbook: docs/runbooks/chain-halted.md
+
       # node_exporter keeps serving the last file if the job that writes it has stopped. The
       # timestamp is compared with its own earlier value, because the host's clock may be wrong.
       - alert: OpConductorStatusStale
@@ -88,6 +115,18 @@ groups:
         annotations:
           summary: The metrics of `op-conductor-init status` are missing.
           runbook: docs/guides/monitoring.md#alert-with-prometheus
+
+  - name: op-conductor-checks
+    rules:
+      # The cluster can still be reported as healthy, although a second sequencer would not be found.
+      - alert: OpConductorOpNodeNotChecked
+        expr: op_conductor_init_not_checked{id="op_node_rpc"} == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The op-node of {{ $labels.server }} in {{ $labels.cluster }} gives no response at its URL in the members file.
+          runbook: docs/reference/status.md#alerts
 
   - name: op-conductor-backups
     rules:
