@@ -22,6 +22,19 @@ const TWO_SEQUENCERS_HINT: &str = "two active sequencers fork the chain. Pause t
     call admin_stopSequencer on the op-node whose blocks the other nodes do not receive. Then run \
     `handover` again, with the op-node of the old leader as --from";
 
+/// The first step after a rollback that has abandoned blocks.
+const SHUT_DOWN_HINT: &str =
+    "shut down the new op-node now, because it may still publish its abandoned blocks";
+
+/// The fix for a new sequencer whose blocks no node receives.
+const SIGNING_KEY_HINT: &str = "start the new op-node with the same --p2p.sequencer.key or signer as \
+    the old op-node, and run `handover` again. If the key is wrong, the other op-nodes log \"invalid \
+    block signature\"";
+
+/// The fix for a new op-node that has been fenced, and then shut down.
+const UNFENCE_HINT: &str = "start the new op-node again, transfer leadership back to its \
+    op-conductor, and run `handover` again";
+
 /// The failure that ended a handover after its preconditions had been checked.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -81,31 +94,67 @@ pub enum Cause {
     /// The old cluster, whose leader is at `url`, has an active sequencer beside the new one.
     #[error("op-conductor at {url} reports that the old cluster has an active sequencer too")]
     OldLeaderSequencing { url: String },
+    /// The handover failed with `cause`, and was not rolled back, because the witness at `url` has
+    /// `block`, which the old op-node at `from` lacks.
+    #[error(
+        "{cause}. The witness {url} has received block {}, so a rollback would fork the chain",
+        block.number
+    )]
+    Witnessed {
+        url: String,
+        block: Block,
+        from: String,
+        cause: Box<Cause>,
+    },
+    /// The handover failed with `cause`, and its rollback has abandoned blocks. No witness has shown
+    /// that the rest of the network lacks them, so the chain may have forked.
+    #[error("{cause}. Other nodes may have the abandoned blocks")]
+    MayBePublished { cause: Box<Cause> },
 }
 
 impl Cause {
     fn is_interruption(&self) -> bool {
-        matches!(self, Cause::Interrupted)
+        matches!(self.rollback_reason(), Cause::Interrupted)
+    }
+
+    /// Returns the failure that has led to a rollback, whether or not the rollback may have forked
+    /// the chain.
+    fn rollback_reason(&self) -> &Cause {
+        match self {
+            Cause::MayBePublished { cause } => cause,
+            _ => self,
+        }
     }
 
     /// Returns the next step after this failure, when the old sequencer is active.
-    fn hint(&self) -> &'static str {
-        match self {
+    fn hint(&self) -> String {
+        let step = match self {
             Cause::Behind { .. } => {
                 "check the p2p peers of the new op-node, because it must be in sync with the \
                  chain. Then run `handover` again"
             }
             Cause::Unpublished { .. } => {
-                "shut down the new op-node now, because it may still publish its abandoned blocks. \
-                 Start it with the same --p2p.sequencer.key or signer as the old op-node, and run \
-                 `handover` again. If the key is wrong, the other op-nodes log \"invalid block \
-                 signature\""
+                return format!("{SHUT_DOWN_HINT}. Then {SIGNING_KEY_HINT}");
             }
             Cause::NotEnabled { .. } => start_hint(StartRejection::NotEnabled),
             Cause::Fenced { .. } => {
-                "shut down the new op-node now, because it may still publish queued blocks, and \
-                 resumes sequencing if its op-conductor becomes the leader. Then start it again, \
-                 transfer leadership back to that op-conductor, and run `handover` again"
+                return format!(
+                    "shut down the new op-node now, because it may still publish queued blocks, and \
+                     resumes sequencing if its op-conductor becomes the leader. Then {UNFENCE_HINT}"
+                );
+            }
+            Cause::MayBePublished { cause } => {
+                let fix = match **cause {
+                    Cause::Unpublished { .. } => SIGNING_KEY_HINT.to_owned(),
+                    Cause::Fenced { .. } => UNFENCE_HINT.to_owned(),
+                    _ => cause.hint(),
+                };
+                return format!(
+                    "{SHUT_DOWN_HINT}. Then check that the other nodes of the chain follow the old \
+                     sequencer. If one has an abandoned block, follow \"Resolve a fork\" in \
+                     docs/runbooks/chain-halted.md. Next time, pass one of those nodes with --witness. \
+                     If none has an abandoned block, {fix}"
+                );
             }
             Cause::StartPending { .. } => {
                 "shut down the new op-node now, because two active sequencers fork the chain. Fix \
@@ -125,8 +174,10 @@ impl Cause {
             | Cause::Unhealthy { .. }
             | Cause::NotFollowing { .. }
             | Cause::NoFallback { .. }
-            | Cause::OldLeaderSequencing { .. } => "fix the cause, and run `handover` again",
-        }
+            | Cause::OldLeaderSequencing { .. }
+            | Cause::Witnessed { .. } => "fix the cause, and run `handover` again",
+        };
+        step.to_owned()
     }
 }
 
@@ -265,6 +316,8 @@ pub enum Error {
     NoProxy { url: String },
     /// The new node started on the hash of a trial start, which op-node always rejects.
     TrialStartAccepted { url: String, is_stopped: bool },
+    /// The chain is halted, and only the witness at `url` has `block`.
+    WitnessHasOtherBlock { url: String, block: Block },
 }
 
 /// The state in which an error leaves the servers.
@@ -426,6 +479,7 @@ impl Error {
             | Error::BothActive { .. }
             | Error::Diverged { .. }
             | Error::LeaderHasOtherBlock { .. }
+            | Error::WitnessHasOtherBlock { .. }
             | Error::ThirdSequencer {
                 beside: Some(_), ..
             } => EndState::Faulty,
@@ -451,7 +505,10 @@ impl Error {
             return error.is_refusal();
         }
         if let Error::Returned { cause, .. } = self {
-            return !matches!(**cause, Cause::StartPending { .. });
+            return !matches!(
+                **cause,
+                Cause::StartPending { .. } | Cause::MayBePublished { .. }
+            );
         }
         match self.end_state() {
             EndState::Refused | EndState::Active(Side::Old) => true,
@@ -472,6 +529,15 @@ impl Error {
         }
     }
 
+    /// Returns whether a rollback has abandoned blocks that other nodes may have.
+    pub(crate) fn may_have_forked(&self) -> bool {
+        match self {
+            Error::Returned { cause, .. } => matches!(**cause, Cause::MayBePublished { .. }),
+            Error::LeftPaused { error, .. } => error.may_have_forked(),
+            _ => false,
+        }
+    }
+
     /// Returns whether two of the URLs lead to the same server.
     pub(crate) fn is_duplicate_server(&self) -> bool {
         matches!(self, Error::OneNode { .. } | Error::OneConductor { .. })
@@ -487,7 +553,7 @@ impl Error {
 
     /// Returns whether the old sequencer was restarted beside a new one that cannot publish blocks.
     pub(super) fn has_fenced_new_sequencer(&self) -> bool {
-        matches!(self, Error::Returned { cause, .. } if matches!(**cause, Cause::Fenced { .. }))
+        matches!(self, Error::Returned { cause, .. } if matches!(cause.rollback_reason(), Cause::Fenced { .. }))
     }
 
     /// Records that the handover has paused `conductors`, if this error would otherwise claim that
@@ -544,20 +610,18 @@ impl Error {
                 Some(omitted_member_hint(&leader.url, &leader.members, calls))
             }
             Error::Silent { url: to, cause } => {
-                let Cause::NotFollowing {
-                    url: from, head, ..
-                } = &**cause
-                else {
-                    return None;
-                };
                 let way_back = WayBack {
-                    from,
-                    head: *head,
                     to,
                     old_conductors: initial.conductor_urls(Side::Old),
                     new_conductors: initial.conductor_urls(Side::New),
                 };
-                Some(way_back.hint(calls))
+                match &**cause {
+                    Cause::NotFollowing {
+                        url: from, head, ..
+                    } => Some(way_back.conditional_hint(from, *head, calls)),
+                    Cause::Witnessed { from, .. } => Some(way_back.lossless_hint(from, calls)),
+                    _ => None,
+                }
             }
             _ => None,
         }
@@ -721,6 +785,11 @@ impl Error {
                  which the handover would discard",
                 block.number, block.hash
             ),
+            Error::WitnessHasOtherBlock { url, block } => format!(
+                "the chain is halted, and the witness {url} has block {} ({}), which the handover \
+                 would discard",
+                block.number, block.hash
+            ),
             Error::NoProxy { url } => format!(
                 "--to is not known to be op-node, and op-conductor at {url} does not report whether \
                  its sequencer is active, so the handover could not be confirmed"
@@ -829,7 +898,7 @@ impl Error {
                 "check that the new op-node runs with --sequencer.enabled, that it is in sync with \
                  the chain, and that its --conductor.rpc points to the leader's op-conductor"
             }
-            Error::Kept { cause, .. } | Error::Returned { cause, .. } => cause.hint(),
+            Error::Kept { cause, .. } | Error::Returned { cause, .. } => return cause.hint(),
             Error::Unconfirmed { .. } => {
                 "do not start the old sequencer. Check the new op-node, and run `status` to see \
                  whether its cluster, which was resumed, has failed over"
@@ -865,14 +934,10 @@ impl Error {
                 Cause::NotFollowing {
                     url: from, head, ..
                 } => {
-                    let way_back = WayBack {
-                        from,
-                        head: *head,
-                        to: url,
-                        old_conductors: Vec::new(),
-                        new_conductors: Vec::new(),
-                    };
-                    return way_back.hint(calls);
+                    return WayBack::without_conductors(url).conditional_hint(from, *head, calls);
+                }
+                Cause::Witnessed { from, .. } => {
+                    return WayBack::without_conductors(url).lossless_hint(from, calls);
                 }
                 Cause::NoFallback { .. } => {
                     "keep this sequencer, and do not start the old one, which would discard blocks. \
@@ -924,6 +989,10 @@ impl Error {
             Error::LeaderHasOtherBlock { .. } => {
                 "pass the op-node of that leader as --from or --to, or wait until the new op-node has \
                  received the block. Then run `handover` again"
+            }
+            Error::WitnessHasOtherBlock { .. } => {
+                "wait until the new op-node has received the block, and run `handover` again. If the \
+                 witness is on a branch that you want to discard, omit that witness"
             }
             Error::NoProxy { .. } => {
                 "check that the leader runs with --rpc.enable-proxy, that it reaches its node, and that \
@@ -1014,34 +1083,49 @@ fn omitted_member_hint(
 
 /// The servers with which an operator returns sequencing to an old op-node that does not follow the
 /// new sequencer. All URLs are redacted.
-///
-/// Either the old op-node lags, or no node accepts the new sequencer's blocks. The two op-nodes
-/// cannot show which is the case, so the operator decides.
 struct WayBack<'a> {
-    from: &'a str,
-    /// The unsafe head of the old op-node.
-    head: Block,
     to: &'a str,
     old_conductors: Vec<&'a str>,
     new_conductors: Vec<&'a str>,
 }
 
 impl WayBack<'_> {
-    /// Returns the instructions for both cases, with the commands and their condition.
-    fn hint(&self, calls: ManualCalls<'_>) -> String {
-        let mut commands = Vec::new();
-        for url in &self.new_conductors {
-            commands.push(calls.command(url, "conductor_pause", &[]));
+    fn without_conductors(to: &str) -> WayBack<'_> {
+        WayBack {
+            to,
+            old_conductors: Vec::new(),
+            new_conductors: Vec::new(),
         }
-        commands.push(calls.command(self.to, "admin_stopSequencer", &[]));
-        commands.push(calls.command(self.from, "admin_startSequencer", &[json!(self.head.hash)]));
-        for url in &self.old_conductors {
-            commands.push(calls.command(url, "conductor_resume", &[]));
-        }
+    }
 
-        let from = one_line(self.from);
+    /// Returns the instructions if a witness has the new sequencer's blocks. The old op-node at
+    /// `from` may continue only from the last of them.
+    fn lossless_hint(&self, from: &str, calls: ManualCalls<'_>) -> String {
+        let commands = self.commands(from, "LAST_HASH", calls);
+        let from = one_line(from);
         let to = one_line(self.to);
-        let number = self.head.number;
+        format!(
+            "keep the sequencer at {to}, because the network receives its blocks. Check the log \
+             and the p2p peers of {from}. When that op-node has caught up, run `handover` again, \
+             because op-conductors that are still paused do not fail over.\n\
+             To go back instead, first check that {from} receives new blocks. Run each command only \
+             if the previous one has returned no error, and replace LAST_HASH with the result of \
+             admin_stopSequencer. Repeat the start until {from} has received that block. The chain \
+             is halted meanwhile, and `handover` restarts the new sequencer if you run it again:\n\
+             {commands}"
+        )
+    }
+
+    /// Returns the instructions if the old op-node at `from` stays at `head`, and no witness has a
+    /// new block.
+    ///
+    /// Either the old op-node lags, or no node accepts the new sequencer's blocks. The two op-nodes
+    /// cannot show which is the case, so the operator decides.
+    fn conditional_hint(&self, from: &str, head: Block, calls: ManualCalls<'_>) -> String {
+        let commands = self.commands(from, &head.hash.to_string(), calls);
+        let from = one_line(from);
+        let to = one_line(self.to);
+        let number = head.number;
         format!(
             "check the unsafe head of another node of the chain. If that node receives the blocks \
              of {to}, keep that sequencer. Wait until {from} has caught up, check that --from and \
@@ -1050,8 +1134,21 @@ impl WayBack<'_> {
              has a later block. This discards every block that only {to} has. Make sure that no \
              op-conductor restarts that sequencer, and run each command only if the previous one \
              has returned no error. Then shut down {to} at once, because it may still publish the \
-             discarded blocks. If the start fails, run `handover` again:\n{}",
-            commands.join("\n")
+             discarded blocks. If the start fails, run `handover` again:\n{commands}"
         )
+    }
+
+    /// Returns the commands that stop the new sequencer, and start the one at `from` on `hash`.
+    fn commands(&self, from: &str, hash: &str, calls: ManualCalls<'_>) -> String {
+        let mut commands = Vec::new();
+        for url in &self.new_conductors {
+            commands.push(calls.command(url, "conductor_pause", &[]));
+        }
+        commands.push(calls.command(self.to, "admin_stopSequencer", &[]));
+        commands.push(calls.command(from, "admin_startSequencer", &[json!(hash)]));
+        for url in &self.old_conductors {
+            commands.push(calls.command(url, "conductor_resume", &[]));
+        }
+        commands.join("\n")
     }
 }

@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
 use super::nodes::{Block, Chain, Conductor, OpNode};
+use super::witness::{Identity, Parties, Party, Witness};
 use super::{Error, Nodes, Watcher};
 use crate::raft::Configuration;
 use crate::rpc::responses::PeerInfo;
@@ -26,6 +27,7 @@ pub(crate) struct InitialState {
     pub(super) to: OpNodeFacts,
     /// The op-conductors, in the order of [`Nodes::conductors`].
     pub(super) conductors: Vec<ConductorFacts>,
+    pub(super) witnesses: Vec<Witness>,
 }
 
 /// One of the two sides of a handover: an op-node, and its cluster of op-conductors if it has one.
@@ -110,7 +112,11 @@ pub(super) enum ExecutionClientCheck {
 
 impl InitialState {
     /// Queries all servers. Nothing is changed.
-    pub(crate) fn query(nodes: &Nodes, watcher: &dyn Watcher) -> Result<InitialState, Error> {
+    pub(crate) fn query(
+        nodes: &Nodes,
+        witnesses: &[OpNode],
+        watcher: &dyn Watcher,
+    ) -> Result<InitialState, Error> {
         check_distinct_servers(nodes)?;
 
         let mut conductors = Vec::new();
@@ -132,11 +138,39 @@ impl InitialState {
         if from.is_active && from.has_conductor {
             from.start_obstacle = find_obstacle_by_trial_start(&nodes.from, &from)?;
         }
-        Ok(InitialState {
+        let mut initial = InitialState {
             from,
             to,
             conductors,
-        })
+            witnesses: Vec::new(),
+        };
+        for node in witnesses {
+            watcher.progress(&format!("checking the witness at {node}"));
+            let identity = Identity::query(node, &initial.parties(nodes));
+            initial.witnesses.push(Witness {
+                node: node.clone(),
+                identity,
+            });
+        }
+        Ok(initial)
+    }
+
+    /// Returns the facts about the two op-nodes with which a witness is compared.
+    pub(super) fn parties<'a>(&'a self, nodes: &'a Nodes) -> Parties<'a> {
+        Parties {
+            old: Party {
+                flag: "--from",
+                node: &nodes.from,
+                peer_id: self.from.peer_id.as_deref(),
+            },
+            new: Party {
+                flag: "--to",
+                node: &nodes.to,
+                peer_id: self.to.peer_id.as_deref(),
+            },
+            chain: &self.from.chain,
+            is_old_active: self.from.is_active,
+        }
     }
 
     /// Returns the side whose cluster an op-conductor belongs to.

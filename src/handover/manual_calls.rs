@@ -112,7 +112,7 @@ mod tests {
             to: op_node("https://gateway.example/b"),
             conductors: Vec::new(),
         };
-        nodes.label_ambiguous_servers();
+        nodes.label_ambiguous_servers(&mut []);
         for (node, argument) in [
             (&nodes.from, "\"${FROM_URL:?}\""),
             (&nodes.to, "\"${TO_URL:?}\""),

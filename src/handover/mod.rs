@@ -6,6 +6,9 @@
 //! sequencer that was already active as the new one is never stopped, and no sequencer is started
 //! below a block that was seen before the switch.
 //!
+//! The old op-node may lack the new blocks only because it is late. A rollback then forks the chain.
+//! To prevent that, pass other op-nodes to [`hand_over_with_witnesses`].
+//!
 //! `initial_state` queries the servers, `preconditions` decides what remains to be done, and
 //! `execution` does it. `sequencing_status` reports what each server is doing.
 
@@ -17,6 +20,7 @@ mod manual_calls;
 pub mod nodes;
 mod preconditions;
 mod sequencing_status;
+mod witness;
 
 use std::time::Duration;
 
@@ -51,10 +55,12 @@ pub struct Nodes {
 
 impl Nodes {
     /// Labels the servers whose redacted URLs are the same, as they are behind a gateway, so that
-    /// messages identify each server. op-conductors are numbered in the order of their list.
-    pub(crate) fn label_ambiguous_servers(&mut self) {
+    /// messages identify each server. op-conductors and witnesses are numbered in the order of
+    /// their lists.
+    pub(crate) fn label_ambiguous_servers(&mut self, witnesses: &mut [OpNode]) {
         let mut urls = vec![self.from.to_string(), self.to.to_string()];
         urls.extend(self.conductors.iter().map(Conductor::to_string));
+        urls.extend(witnesses.iter().map(OpNode::to_string));
 
         let mut labels = vec![
             (&mut self.from.label, "--from".to_owned()),
@@ -62,6 +68,9 @@ impl Nodes {
         ];
         for (conductor, number) in self.conductors.iter_mut().zip(1..) {
             labels.push((&mut conductor.label, format!("op-conductor {number}")));
+        }
+        for (witness, number) in witnesses.iter_mut().zip(1..) {
+            labels.push((&mut witness.label, format!("witness {number}")));
         }
         for ((label, text), url) in labels.into_iter().zip(&urls) {
             if urls.iter().filter(|other| *other == url).count() > 1 {
@@ -194,19 +203,40 @@ pub fn hand_over(
     timeouts: Timeouts,
     watcher: &dyn Watcher,
 ) -> Result<HandoverOutcome, Error> {
-    let initial = InitialState::query(nodes, watcher)?;
+    hand_over_with_witnesses(nodes, &[], timeouts, watcher)
+}
+
+/// Does the same as [`hand_over`], and asks the `witnesses` before a rollback abandons blocks.
+///
+/// A witness is any other op-node of the chain. If one has a block of the new sequencer that the old
+/// op-node lacks, the handover is not rolled back, and fails with [`Cause::Witnessed`]. A witness
+/// that is unreachable, is one of the two op-nodes or is on another chain is reported in a [`Step`],
+/// and proves nothing.
+pub fn hand_over_with_witnesses(
+    nodes: &Nodes,
+    witnesses: &[OpNode],
+    timeouts: Timeouts,
+    watcher: &dyn Watcher,
+) -> Result<HandoverOutcome, Error> {
+    let initial = InitialState::query(nodes, witnesses, watcher)?;
     execute(nodes, &initial, timeouts, watcher)
 }
 
 /// Makes all read-only checks of [`hand_over`], and returns the calls that it would make. Nothing
 /// is changed. The checks watch the chain for a few blocks, with the command's default timeouts.
 pub fn dry_run(nodes: &Nodes) -> Result<PlannedCalls, Error> {
-    plan_calls(
-        nodes,
-        &InitialState::query(nodes, &NoWatcher)?,
-        Timeouts::DEFAULT,
-        &NoWatcher,
-    )
+    dry_run_with_witnesses(nodes, &[], &NoWatcher)
+}
+
+/// Does the same as [`dry_run`] for [`hand_over_with_witnesses`]. The `watcher` receives a step for
+/// each witness that cannot be used.
+pub fn dry_run_with_witnesses(
+    nodes: &Nodes,
+    witnesses: &[OpNode],
+    watcher: &dyn Watcher,
+) -> Result<PlannedCalls, Error> {
+    let initial = InitialState::query(nodes, witnesses, watcher)?;
+    plan_calls(nodes, &initial, Timeouts::DEFAULT, watcher)
 }
 
 /// Does the same as [`dry_run`] for servers that have been queried already.

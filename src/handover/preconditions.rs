@@ -207,6 +207,7 @@ impl InitialState {
             from,
             to,
             conductors,
+            ..
         } = self;
         match (from.has_conductor, to.has_conductor) {
             // All listed op-conductors belong to one cluster.
@@ -440,6 +441,7 @@ mod tests {
                 ..op_node("new")
             },
             conductors: vec![conductor("b", "b", &members), conductor("c", "b", &members)],
+            witnesses: Vec::new(),
         }
     }
 

@@ -12,14 +12,14 @@ use crate::rpc::RpcError;
 use crate::rpc::responses::BlockInfo;
 
 /// The unsafe heads that one op-node has reported.
-struct Branch<'a> {
+pub(super) struct Branch<'a> {
     node: &'a OpNode,
     heads: Vec<ObservedBlock>,
     ancestry: Ancestry,
 }
 
 impl<'a> Branch<'a> {
-    fn new(node: &'a OpNode) -> Branch<'a> {
+    pub(super) fn new(node: &'a OpNode) -> Branch<'a> {
         Branch {
             node,
             heads: Vec::new(),
@@ -28,7 +28,7 @@ impl<'a> Branch<'a> {
     }
 
     /// Queries and records the op-node's unsafe head.
-    fn query_head(&mut self) -> Result<BlockInfo, RpcError> {
+    pub(super) fn query_head(&mut self) -> Result<BlockInfo, RpcError> {
         let head = self.node.client().sync_status()?.unsafe_l2;
         self.ancestry.insert(head);
         self.heads.push(ObservedBlock::now(head.into()));
@@ -37,7 +37,7 @@ impl<'a> Branch<'a> {
 
     /// Returns what `block` is to this branch. The recorded heads come first, because a gateway or
     /// a pruned execution client may not serve an earlier block.
-    fn relation_of(&self, block: Block) -> Relation {
+    pub(super) fn relation_of(&self, block: Block) -> Relation {
         let mut relation = Relation::Unknown;
         for head in &self.heads {
             relation = self.ancestry.relation(block, head.block);
@@ -152,12 +152,21 @@ impl Handover<'_> {
         }
         for conductor in &self.initial.conductors {
             if let Some(leader_head) = conductor.unsafe_head
-                && (leader_head.number > block.number
-                    || self.is_on_another_branch(leader_head, &branch))
+                && self.would_discard(leader_head, block, &branch)
             {
                 return Err(Error::LeaderHasOtherBlock {
                     url: conductor.url.clone(),
                     block: leader_head,
+                });
+            }
+        }
+        for witness in &self.initial.witnesses {
+            if let Some(witness_head) = witness.identity.head()
+                && self.would_discard(witness_head, block, &branch)
+            {
+                return Err(Error::WitnessHasOtherBlock {
+                    url: witness.node.to_string(),
+                    block: witness_head,
                 });
             }
         }
@@ -170,6 +179,11 @@ impl Handover<'_> {
         // The block is dated by its timestamp, so that the reported gap includes the entire halt.
         let observed_at = instant_from_unix_time(u64::try_from(head.timestamp).unwrap_or_default());
         Ok(ObservedBlock { block, observed_at })
+    }
+
+    /// Returns whether a start on `parent`, the last block of `branch`, would discard `block`.
+    fn would_discard(&self, block: Block, parent: Block, branch: &Branch<'_>) -> bool {
+        block.number > parent.number || self.is_on_another_branch(block, branch)
     }
 
     /// Returns whether `block` is known to conflict with `branch`, and reports if that is unknown.

@@ -2,14 +2,15 @@
 //!
 //! [`Handover::run`] is followed by its steps, in the order in which they run. Only this file
 //! decides that a handover is rolled back, and only `rollback` decides how. The other files watch
-//! the chain, and control the op-conductors and one sequencer.
+//! the chain, ask the witnesses, and control the op-conductors and one sequencer.
 
 mod chain_checks;
 mod conductors;
 mod rollback;
 mod sequencer;
+mod witnesses;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::fmt::Display;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -19,6 +20,7 @@ use sequencer::{SequencerState, StartPoint, WaitError, query_sequencer_state};
 use super::initial_state::{ExecutionClientCheck, InitialState, Side};
 use super::nodes::{Block, Conductor, OpNode};
 use super::preconditions::RemainingWork;
+use super::witness::{Identity, Witness};
 use super::{Cause, Error, HandoverOutcome, Nodes, POLL_INTERVAL, Step, Timeouts, Watcher};
 use crate::payload::Hash;
 use crate::rpc::{NodeProgram, StartRejection};
@@ -33,6 +35,10 @@ struct Handover<'a> {
     /// The block in a call to start the new sequencer that failed, and that a gateway may still
     /// deliver.
     pending_start: Cell<Option<Block>>,
+    /// The witnesses that have not turned out to be a sequencer or a node of another chain.
+    remaining_witnesses: RefCell<Vec<&'a Witness>>,
+    /// Whether a rollback has abandoned blocks that other nodes may have.
+    may_have_forked: Cell<bool>,
 }
 
 /// A block, and the time at which an op-node was seen to have it.
@@ -111,6 +117,10 @@ impl<'a> Handover<'a> {
         timeouts: Timeouts,
         watcher: &'a dyn Watcher,
     ) -> Handover<'a> {
+        let witnesses = initial
+            .witnesses
+            .iter()
+            .filter(|witness| !matches!(witness.identity, Identity::Excluded(_)));
         Handover {
             nodes,
             initial,
@@ -118,6 +128,8 @@ impl<'a> Handover<'a> {
             watcher,
             started_at: Instant::now(),
             pending_start: Cell::new(None),
+            remaining_witnesses: RefCell::new(witnesses.collect()),
+            may_have_forked: Cell::new(false),
         }
     }
 
@@ -188,6 +200,7 @@ impl<'a> Handover<'a> {
                 );
             }
         }
+        self.report_witness_limits();
         if work == RemainingWork::Confirm {
             return;
         }
@@ -289,7 +302,7 @@ impl<'a> Handover<'a> {
     }
 
     /// Waits until the new sequencer has produced a block and the old op-node has received it.
-    /// Rolls back if there is no block, or if it is not published.
+    /// Rolls back if there is no block, or if neither the old op-node nor a witness receives it.
     fn confirm_first_block(&self, last_old: ObservedBlock) -> Result<ObservedBlock, Error> {
         let to = &self.nodes.to;
         to.control.trigger_event_loop();
@@ -315,7 +328,7 @@ impl<'a> Handover<'a> {
                 };
                 // Later blocks of the old op-node may or may not be the new sequencer's.
                 if head.number > last_old.block.number {
-                    return Err(Error::left_active(&self.nodes.to, cause));
+                    return Err(self.leave_active(last_old.block, cause));
                 }
                 Err(self.roll_back(last_old.block, cause))
             }

@@ -3,6 +3,7 @@
 //!
 //! A rollback undoes only what this handover did. It restarts the old sequencer at or above the
 //! last block before the switch, and stops the new one only if the old op-node has that block.
+//! It never abandons a block that a witness has.
 //!
 //! A handover that needs a rollback has failed, even if the rollback succeeds. The methods
 //! therefore return the error that describes the resulting state. Their `cause` is the original
@@ -12,6 +13,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::sequencer::{FailedStop, SequencerState, StartError, StartPoint, query_sequencer_state};
+use super::witnesses::{Testimony, WitnessHead};
 use super::{Handover, poll_until};
 use crate::handover::initial_state::Side;
 use crate::handover::nodes::{Block, Conductor, OpNode};
@@ -20,16 +22,18 @@ use crate::payload::Hash;
 
 /// The reason why the new sequencer publishes no blocks. The old one is never restarted without
 /// such a reason, because two sequencers fork the chain.
+///
+/// Each testimony dates from after the sequencer's last block.
 #[derive(Debug, Clone, Copy)]
-enum NewSequencer {
+enum NewSequencer<'a> {
     /// No call to start it has taken effect.
     NotStarted,
     /// It was started, and has been stopped again.
-    Stopped(NewBlocks),
+    Stopped(NewBlocks, &'a Testimony),
     /// It may be active, but its op-conductor has lost the leadership and accepts no block.
-    Fenced,
+    Fenced(&'a Testimony),
     /// Its op-node has exited.
-    Exited,
+    Exited(&'a Testimony),
 }
 
 /// The blocks of the new sequencer that the old op-node may lack in a rollback.
@@ -126,12 +130,25 @@ impl Handover<'_> {
     /// show whether an earlier handover has started it, or whether it has always produced the
     /// chain.
     pub(super) fn roll_back(&self, last_old_block: Block, cause: Cause) -> Error {
-        let start_point = StartPoint::AtLeast(last_old_block);
+        let Nodes { from, to, .. } = self.nodes;
         if self.initial.to.is_active {
-            return Error::left_active(&self.nodes.to, cause);
+            return self.leave_active(last_old_block, cause);
         }
         self.watcher
             .progress("checking whether the old op-node can take over again");
+        let testimony = self.query_witnesses(last_old_block);
+        let start_point = testimony.start_point();
+        if let Some(head) = testimony.highest_new_head() {
+            // If the old op-node's delay is the only failure, the new sequencer works.
+            let is_only_late = matches!(cause, Cause::NotFollowing { .. });
+            if is_only_late || !self.wait_for_start_point(Side::Old, start_point) {
+                let cause = head.prevents_rollback(from, cause);
+                return match query_sequencer_state(to) {
+                    Ok(_) => Error::left_active(to, cause),
+                    Err(_) => self.unknown_state_error(Side::New, start_point, cause),
+                };
+            }
+        }
         // If the old op-node cannot take over, stopping the new sequencer would halt the chain.
         if !self.wait_for_start_point(Side::Old, start_point) {
             return Error::left_active(
@@ -144,10 +161,9 @@ impl Handover<'_> {
             );
         }
 
-        // The old op-node has the last old block, so the new ones were probably never published.
         let cause = match cause {
             Cause::NotFollowing { .. } => Cause::Unpublished {
-                url: self.nodes.to.to_string(),
+                url: to.to_string(),
             },
             other => other,
         };
@@ -156,7 +172,8 @@ impl Handover<'_> {
             Err(state) => return self.roll_back_without_stopping(last_old_block, cause, state),
         };
 
-        // The new blocks are kept if they arrive in time. Unpublished ones never arrive.
+        // The new blocks are kept if they arrive in time. The chain is halted meanwhile, so an old
+        // op-node that has received none of them so far is not waited for.
         let are_kept = !matches!(cause, Cause::Unpublished { .. })
             && last_hash
                 .is_some_and(|hash| self.wait_for_start_point(Side::Old, StartPoint::Block(hash)));
@@ -165,7 +182,57 @@ impl Handover<'_> {
         } else {
             self.find_new_blocks(last_hash)
         };
-        self.restart_old_sequencer(start_point, NewSequencer::Stopped(new_blocks), cause)
+
+        // op-node completes a block before it stops, so a witness may have a later one by now.
+        let testimony = self.query_witnesses(last_old_block);
+        let start_point = testimony.start_point();
+        if let Some(head) = testimony.highest_new_head()
+            && !are_kept
+            && !from
+                .client()
+                .unsafe_head()
+                .is_ok_and(|old_head| start_point.admits(old_head))
+        {
+            return self.restart_new_sequencer(head, cause);
+        }
+        let new_sequencer = NewSequencer::Stopped(new_blocks, &testimony);
+        self.restart_old_sequencer(start_point, new_sequencer, cause)
+    }
+
+    /// Ends a handover without stopping the new sequencer. If the old op-node does not follow that
+    /// sequencer, the error says whether a witness does.
+    pub(super) fn leave_active(&self, last_old_block: Block, mut cause: Cause) -> Error {
+        if matches!(cause, Cause::NotFollowing { .. })
+            && let Some(head) = self.query_witnesses(last_old_block).highest_new_head()
+        {
+            cause = head.prevents_rollback(&self.nodes.from, cause);
+        }
+        Error::left_active(&self.nodes.to, cause)
+    }
+
+    /// Undoes the stop of the new sequencer, because the old op-node lacks the `head` of a witness.
+    fn restart_new_sequencer(&self, head: &WitnessHead, cause: Cause) -> Error {
+        let Nodes { from, to, .. } = self.nodes;
+        let start_point = StartPoint::AtLeast(head.block);
+        let cause = head.prevents_rollback(from, cause);
+        match self.start_when_synced(Side::New, start_point) {
+            Ok(_) => {
+                to.control.trigger_event_loop();
+                Error::left_active(to, cause)
+            }
+            Err(StartError::NotStarted(_)) => Error::Halted {
+                url: from.to_string(),
+                block: hash_for_manual_start(from, start_point),
+                last: Box::new(Cause::Behind {
+                    url: from.to_string(),
+                    block: head.block.hash,
+                }),
+                cause: cause.into(),
+            },
+            Err(StartError::StateUnknown { .. }) => {
+                self.unknown_state_error(Side::New, start_point, cause)
+            }
+        }
     }
 
     /// Stops the new sequencer, and returns the hash of its last block if that is known.
@@ -213,13 +280,17 @@ impl Handover<'_> {
         cause: Cause,
         new_state: SequencerState,
     ) -> Error {
-        let start_point = StartPoint::AtLeast(last_old_block);
+        let start_point = self.query_witnesses(last_old_block).start_point();
         if self.wait_for_start_point(Side::Old, start_point) {
-            if self.fence_new_sequencer() {
-                return self.restart_old_sequencer(start_point, NewSequencer::Fenced, cause);
-            }
-            if self.has_new_op_node_exited() {
-                return self.restart_old_sequencer(start_point, NewSequencer::Exited, cause);
+            let is_fenced = self.fence_new_sequencer();
+            if is_fenced || self.has_new_op_node_exited() {
+                let testimony = self.query_witnesses(last_old_block);
+                let new_sequencer = if is_fenced {
+                    NewSequencer::Fenced(&testimony)
+                } else {
+                    NewSequencer::Exited(&testimony)
+                };
+                return self.restart_old_sequencer(testimony.start_point(), new_sequencer, cause);
             }
         }
 
@@ -302,19 +373,19 @@ impl Handover<'_> {
     fn restart_old_sequencer(
         &self,
         start_point: StartPoint,
-        new_sequencer: NewSequencer,
+        new_sequencer: NewSequencer<'_>,
         mut cause: Cause,
     ) -> Error {
-        let new_blocks = match new_sequencer {
-            NewSequencer::NotStarted => NewBlocks::None,
-            NewSequencer::Stopped(new_blocks) => new_blocks,
-            NewSequencer::Fenced => {
+        let (new_blocks, testimony) = match new_sequencer {
+            NewSequencer::NotStarted => (NewBlocks::None, None),
+            NewSequencer::Stopped(new_blocks, testimony) => (new_blocks, Some(testimony)),
+            NewSequencer::Fenced(testimony) => {
                 cause = Cause::Fenced {
                     cause: cause.into(),
                 };
-                NewBlocks::Unknown
+                (NewBlocks::Unknown, Some(testimony))
             }
-            NewSequencer::Exited => NewBlocks::Unknown,
+            NewSequencer::Exited(testimony) => (NewBlocks::Unknown, Some(testimony)),
         };
 
         let from = &self.nodes.from;
@@ -322,8 +393,15 @@ impl Handover<'_> {
             // The rollback has succeeded.
             Ok(parent) => {
                 from.control.trigger_event_loop();
-                self.report_abandoned_blocks(parent.block, new_blocks);
-                if matches!(new_blocks, NewBlocks::None) && !self.resolve_pending_start() {
+                self.report_abandoned_blocks(parent.block, new_blocks, testimony);
+                let is_start_pending =
+                    matches!(new_blocks, NewBlocks::None) && !self.resolve_pending_start();
+                if self.may_have_forked.get() {
+                    cause = Cause::MayBePublished {
+                        cause: cause.into(),
+                    };
+                }
+                if is_start_pending {
                     cause = Cause::StartPending {
                         url: self.nodes.to.to_string(),
                         cause: cause.into(),
@@ -342,7 +420,7 @@ impl Handover<'_> {
                 cause: restart_cause,
             }) => {
                 // The restart may have taken effect.
-                self.report_abandoned_blocks(*parent, new_blocks);
+                self.report_abandoned_blocks(*parent, new_blocks, testimony);
                 self.unknown_state_error(Side::Old, StartPoint::AtLeast(*parent), restart_cause)
             }
         }
@@ -364,7 +442,7 @@ impl Handover<'_> {
                 Ok(SequencerState::Stopped) => head.is_ok_and(|head| head.number > parent.number),
                 Ok(SequencerState::Active) => {
                     if let Ok(last_hash) = self.stop_new_sequencer() {
-                        self.report_abandoned_blocks(parent, self.find_new_blocks(last_hash));
+                        self.report_abandoned_blocks(parent, self.find_new_blocks(last_hash), None);
                     }
                     // The call may have been repeated, so another copy of it can still arrive.
                     false
@@ -375,8 +453,13 @@ impl Handover<'_> {
     }
 
     /// Names the blocks of the new sequencer that the old one, which continues from `parent`, does
-    /// not build on.
-    fn report_abandoned_blocks(&self, parent: Block, new_blocks: NewBlocks) {
+    /// not build on. Other nodes may have those blocks, unless the `testimony` shows otherwise.
+    fn report_abandoned_blocks(
+        &self,
+        parent: Block,
+        new_blocks: NewBlocks,
+        testimony: Option<&Testimony>,
+    ) {
         let first = parent.number.saturating_add(1);
         let blocks = match new_blocks {
             NewBlocks::UpTo(last) if last.number == first => format!("block {first}"),
@@ -397,6 +480,9 @@ impl Handover<'_> {
                 }
             }
         };
+        if !testimony.is_some_and(|testimony| testimony.ends_at(parent)) {
+            self.may_have_forked.set(true);
+        }
         // Since v1.19.9, op-node queues its blocks, and retries publishing them for a minute.
         // (op-node/rollup/async/asyncgossiper.go)
         let result = format!(

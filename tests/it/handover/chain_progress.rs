@@ -4,21 +4,23 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::Duration;
 
+use op_conductor_init::handover::nodes::OpNode;
 use op_conductor_init::handover::{
-    Cause, Error, SequencingStatus, Step, Timeouts, Watcher, hand_over,
+    Cause, Error, SequencingStatus, Step, Timeouts, Watcher, hand_over, hand_over_with_witnesses,
 };
 
 use super::network::{BLOCK_TIME_MS, InjectedFault, NetworkState, Role, RpcCall};
 use super::{
     LONG_TIMEOUT, LONG_TIMEOUTS, Network, SHORT_TIMEOUT, Termination, Terminator,
-    assert_handover_completes, commands_in, run_handover, run_program,
+    assert_handover_completes, cause_of_unwitnessed_rollback, commands_in, run_handover,
+    run_program,
 };
 use crate::common::command::format_output;
 use crate::common::program::launcher;
 use crate::common::simulated_cluster::Failure;
 use crate::fixtures::command_line::stderr_text;
 
-const SHORT_TIMEOUTS: Timeouts = Timeouts {
+pub(super) const SHORT_TIMEOUTS: Timeouts = Timeouts {
     takeover: SHORT_TIMEOUT,
     health: SHORT_TIMEOUT,
 };
@@ -46,13 +48,22 @@ pub(super) fn run_failing_handover(
     network: &Network,
     after_step: impl Fn(&Step, &mut NetworkState<'_>),
 ) -> (Error, Vec<Step>) {
+    run_failing_handover_with_witnesses(network, &[], after_step)
+}
+
+/// Does the same as [`run_failing_handover`], with witnesses.
+pub(super) fn run_failing_handover_with_witnesses(
+    network: &Network,
+    witnesses: &[OpNode],
+    after_step: impl Fn(&Step, &mut NetworkState<'_>),
+) -> (Error, Vec<Step>) {
     let watcher = Meddler {
         network,
         after_step,
         steps: Mutex::default(),
     };
     let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
-    let error = hand_over(&nodes, SHORT_TIMEOUTS, &watcher).unwrap_err();
+    let error = hand_over_with_witnesses(&nodes, witnesses, SHORT_TIMEOUTS, &watcher).unwrap_err();
     (error, watcher.steps.into_inner().unwrap())
 }
 
@@ -239,10 +250,8 @@ fn rollback_names_the_blocks_that_it_abandons() {
         }
     });
 
-    let Error::Returned { cause, .. } = &error else {
-        panic!("{error}");
-    };
-    assert!(matches!(**cause, Cause::Unpublished { .. }), "{error}");
+    let cause = cause_of_unwitnessed_rollback(&error);
+    assert!(matches!(cause, Cause::Unpublished { .. }), "{error}");
     let (_, parent) = *network.state().starts().last().unwrap();
     let blocks = format!("{} to {}", parent + 1, last_new_block.lock().unwrap());
     assert!(

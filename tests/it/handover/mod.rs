@@ -12,6 +12,7 @@ mod other_programs;
 mod preconditions;
 mod rollback;
 mod two_clusters;
+mod witnesses;
 
 use std::collections::BTreeMap;
 use std::process::Output;
@@ -22,7 +23,9 @@ use std::time::Duration;
 
 pub(crate) use network::Network;
 use network::Role;
-use op_conductor_init::handover::{Error, HandoverOutcome, Step, Timeouts, Watcher, hand_over};
+use op_conductor_init::handover::{
+    Cause, Error, HandoverOutcome, Step, Timeouts, Watcher, hand_over,
+};
 
 use crate::common::command::run;
 use crate::common::program::empty_dir;
@@ -132,6 +135,16 @@ fn assert_handover_completes(network: &Network, to: Role, case: &str) {
         !state.had_two_sequencers(),
         "{case}: two op-nodes sequenced"
     );
+}
+
+/// Returns the failure that has led to a rollback whose abandoned blocks other nodes may have.
+fn cause_of_unwitnessed_rollback(error: &Error) -> &Cause {
+    if let Error::Returned { cause, .. } = error
+        && let Cause::MayBePublished { cause } = &**cause
+    {
+        return cause;
+    }
+    panic!("{error:?}");
 }
 
 /// Runs the program with the given arguments.

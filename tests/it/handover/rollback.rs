@@ -7,7 +7,7 @@ use op_conductor_init::handover::{Cause, Error, hand_over};
 use super::network::{InjectedFault, Role, RpcCall};
 use super::{
     LONG_TIMEOUT, LONG_TIMEOUTS, Network, SHORT_TIMEOUT, TARGETS, Termination, Terminator,
-    assert_handover_completes, run_handover,
+    assert_handover_completes, cause_of_unwitnessed_rollback, run_handover,
 };
 use crate::common::simulated_cluster::{Failure, Layout};
 
@@ -68,11 +68,8 @@ fn failed_new_sequencer_loses_leadership_before_the_old_one_resumes() {
     for fault in [Failure::Crash, Failure::Hang] {
         let network = Network::ready_for(Role::Leader);
         let error = fail_after_start(&network, Role::Leader, fault);
-        assert!(matches!(error, Error::Returned { .. }), "{error}");
-        assert!(
-            matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::Fenced { .. })),
-            "{error}"
-        );
+        let cause = cause_of_unwitnessed_rollback(&error);
+        assert!(matches!(cause, Cause::Fenced { .. }), "{error}");
         assert!(network.state().is_follower_leader());
         assert_eq!(network.active_sequencers(), [Role::Single], "{error}");
 

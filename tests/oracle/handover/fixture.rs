@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use op_conductor_init::handover::nodes::{Conductor, OpNode};
 use op_conductor_init::handover::{
-    Error, HandoverOutcome, Nodes, Step, Timeouts, Watcher, dry_run, hand_over,
+    Error, HandoverOutcome, Nodes, Step, Timeouts, Watcher, dry_run, hand_over_with_witnesses,
 };
 use op_conductor_init::head::Endpoint;
 use rustix::process::Signal;
@@ -107,8 +107,8 @@ impl HandoverFixture {
         });
     }
 
-    /// Performs a handover and prints its steps. The new op-node receives `signal`, if any, as soon
-    /// as its sequencer has started.
+    /// Performs a handover with the observer as its witness, and prints its steps. The new op-node
+    /// receives `signal`, if any, as soon as its sequencer has started.
     pub(super) fn hand_over(
         &self,
         route: HandoverRoute,
@@ -121,7 +121,9 @@ impl HandoverFixture {
             start: Instant::now(),
             step_log: Mutex::default(),
         };
-        let outcome = hand_over(&self.clients(route), LIMITS, &injector);
+        let observer = OpNode::new(endpoint(&self.devnet().node_url(OBSERVER)), RPC_TIMEOUT);
+        let outcome =
+            hand_over_with_witnesses(&self.clients(route), &[observer], LIMITS, &injector);
         println!("{}{outcome:?}", injector.step_log.lock().unwrap());
         outcome
     }

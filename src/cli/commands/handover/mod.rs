@@ -24,7 +24,8 @@ Examples:
     op-conductor-init handover \\
       --from http://seq-0.example:9545 --to http://seq-1.example:9545 \\
       --conductor http://seq-1.example:8547 \\
-      --follower http://seq-2.example:8547
+      --follower http://seq-2.example:8547 \\
+      --witness http://seq-2.example:9545
 
   To roll back, swap --from and --to, and keep the other flags.
 
@@ -38,16 +39,18 @@ The complete migration procedure is in docs/guides/migrate-to-ha.md.
 Exit status:
   0  the new op-node is the active sequencer, or the dry run passed
   1  refused or rolled back; the old op-node is still the active sequencer
-  2  a server is unreachable, or the handover is incomplete; the error message
-     shows the active sequencer and the next step";
+  2  a server is unreachable, the handover is incomplete, or a rollback has
+     abandoned blocks that other nodes may have; the error message shows the
+     active sequencer and the next step";
 
 /// Move sequencing from one op-node to another without halting the chain
 ///
 /// The command first checks both op-nodes and the op-conductors. It then stops the old sequencer,
 /// starts the new sequencer on the same block, and waits until both op-nodes have the first new
-/// block. If one of these steps fails or you press Ctrl-C, the old sequencer is restarted. The two
-/// sequencers are never active at the same time. If the command is killed, run it again to complete
-/// the handover. If the op-node in --to is already the active sequencer, it is never stopped.
+/// block. If one of these steps fails or you press Ctrl-C, the old sequencer is restarted, unless
+/// that would abandon a block that a --witness has. The two sequencers are never active at the same
+/// time. If the command is killed, run it again to complete the handover. If the op-node in --to is
+/// already the active sequencer, it is never stopped.
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
@@ -84,6 +87,11 @@ pub(crate) struct Options {
     )]
     old_conductor: Vec<Secret>,
 
+    /// RPC URL of another op-node of the chain, such as that of a follower. If it has new blocks
+    /// that the old op-node lacks, the handover is not rolled back. Can be repeated
+    #[arg(long, value_name = "URL", value_delimiter = ',')]
+    witness: Vec<Secret>,
+
     /// HTTP header to send to every op-node and op-conductor, as 'Name: value'. Can be repeated
     #[arg(long, value_name = "HEADER")]
     rpc_header: Vec<Secret>,
@@ -102,19 +110,19 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let nodes = self.create_clients()?;
+        let (nodes, witnesses) = self.create_clients()?;
         let recorder = StepRecorder::new(self.format.get());
         let timeouts = Timeouts {
             takeover: self.timeout,
             ..Timeouts::DEFAULT
         };
         if self.dry_run {
-            self.print_dry_run(&nodes, timeouts, &recorder)?;
+            self.print_dry_run(&nodes, &witnesses, timeouts, &recorder)?;
             return Ok(Verdict::Passed);
         }
 
         recorder.catch_signals().map_err(Failure::new)?;
-        let initial = match InitialState::query(&nodes, &recorder) {
+        let initial = match InitialState::query(&nodes, &witnesses, &recorder) {
             Ok(initial) => initial,
             Err(error) => return self.fail(handover_failure(&error, &nodes, None), &recorder),
         };
@@ -124,8 +132,10 @@ impl Options {
             Err(error) => {
                 let signal = recorder.received_signal();
                 let mut failure = handover_failure(&error, &nodes, Some(&initial));
+                // A possible fork must not look like a clean interruption.
                 if let Some(signal) = signal
                     && error.is_interrupted()
+                    && !error.may_have_forked()
                 {
                     failure = failure.caused_by_signal(signal);
                 }
@@ -145,10 +155,11 @@ impl Options {
     fn print_dry_run(
         &self,
         nodes: &Nodes,
+        witnesses: &[OpNode],
         timeouts: Timeouts,
         recorder: &StepRecorder,
     ) -> Result<(), Failure> {
-        let initial = InitialState::query(nodes, recorder)
+        let initial = InitialState::query(nodes, witnesses, recorder)
             .map_err(|error| handover_failure(&error, nodes, None))?;
         let calls = handover::plan_calls(nodes, &initial, timeouts, recorder)
             .map_err(|error| handover_failure(&error, nodes, Some(&initial)))?;
@@ -159,8 +170,8 @@ impl Options {
         )
     }
 
-    /// Creates the RPC clients of both op-nodes and all op-conductors.
-    fn create_clients(&self) -> Result<Nodes, Failure> {
+    /// Creates the RPC clients of both op-nodes and all op-conductors, and those of the witnesses.
+    fn create_clients(&self) -> Result<(Nodes, Vec<OpNode>), Failure> {
         let from = OpNode::new(
             resolve_endpoint("--from", &self.from, &self.rpc_header)?,
             self.timeout,
@@ -184,13 +195,19 @@ impl Options {
             conductors.push(Conductor::new(endpoint, self.timeout).in_old_cluster());
         }
 
+        let mut witnesses = Vec::new();
+        for url in &self.witness {
+            let endpoint = resolve_endpoint("--witness", url, &self.rpc_header)?;
+            witnesses.push(OpNode::new(endpoint, self.timeout));
+        }
+
         let mut nodes = Nodes {
             from,
             to,
             conductors,
         };
-        nodes.label_ambiguous_servers();
-        Ok(nodes)
+        nodes.label_ambiguous_servers(&mut witnesses);
+        Ok((nodes, witnesses))
     }
 
     /// Ends the command with `failure`. The JSON output also lists the steps that were executed.

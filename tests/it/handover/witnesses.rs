@@ -1,0 +1,302 @@
+//! A rollback abandons no block that a witness has, and needs attention unless a witness lacks the
+//! blocks that it abandons.
+
+use std::process::Stdio;
+use std::thread;
+use std::time::Duration;
+
+use op_conductor_init::handover::nodes::OpNode;
+use op_conductor_init::handover::{Cause, Error, Step, hand_over_with_witnesses};
+use op_conductor_init::head::Endpoint;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+
+use super::chain_progress::{SHORT_TIMEOUTS, run_failing_handover_with_witnesses};
+use super::network::{BLOCK_TIME_MS, NetworkState, Role};
+use super::{
+    LONG_TIMEOUT, Network, Termination, Terminator, assert_handover_completes,
+    cause_of_unwitnessed_rollback, commands_in, run_program,
+};
+use crate::common::command::{command, format_output};
+use crate::common::program::{empty_dir, launcher};
+use crate::common::simulated_cluster::{Block, Failure};
+use crate::fixtures::command_line::{stderr_text, stdout_json};
+use crate::schemas::assert_matches_schema;
+
+fn third_node(network: &Network) -> [OpNode; 1] {
+    [OpNode::new(network.endpoint(Role::ThirdNode), LONG_TIMEOUT)]
+}
+
+/// Returns the op-node of `role` under a URL that does not reveal it.
+fn alias(network: &Network, role: Role) -> [OpNode; 1] {
+    let url = format!("{}/alias", network.url(role));
+    [OpNode::new(Endpoint::new(&url, []).unwrap(), LONG_TIMEOUT)]
+}
+
+/// Returns a network in which only the old op-node receives no block of the new sequencer.
+fn network_with_late_old_node() -> Network {
+    Network::with(|state| state.cut_off(Role::Single))
+}
+
+/// Returns a network in which no node accepts the blocks of the new sequencer.
+fn network_with_wrong_key() -> Network {
+    Network::with(|state| state.node(Role::Leader).flags.has_signing_key = false)
+}
+
+fn assert_left_active_for_a_witness(network: &Network, error: &Error) {
+    assert!(
+        matches!(error, Error::Silent { cause, .. } if matches!(**cause, Cause::Witnessed { .. })),
+        "{error}"
+    );
+    assert!(!error.is_refusal() && !error.is_interrupted());
+    assert_eq!(network.active_sequencers(), [Role::Leader]);
+    assert!(!network.state().had_two_sequencers());
+}
+
+fn has_step(steps: &[Step], what: &str, node: &OpNode) -> bool {
+    steps
+        .iter()
+        .any(|step| step.what == what && step.url == node.to_string())
+}
+
+#[test]
+fn handover_is_not_rolled_back_if_a_witness_has_the_new_blocks() {
+    let network = network_with_late_old_node();
+    let mut args = network.handover_args();
+    args.extend([
+        network.flag("witness", Role::ThirdNode),
+        "--json".to_owned(),
+    ]);
+
+    // The second run finds the new sequencer active already.
+    for _ in 0..2 {
+        let output = run_program(&args);
+        assert_eq!(output.status.code(), Some(2), "{}", format_output(&output));
+        assert_eq!(network.active_sequencers(), [Role::Leader]);
+        let report = stdout_json(&output);
+        assert_matches_schema("handover", &report);
+        // A start on the old op-node's present head would fork the chain.
+        let commands = commands_in(report["error"]["hint"].as_str().unwrap());
+        assert!(commands.last().unwrap().contains("LAST_HASH"), "{report}");
+    }
+
+    network.state().node(Role::Single).lag_ms = 0;
+    assert_handover_completes(&network, Role::Leader, "the old op-node has caught up");
+}
+
+#[test]
+#[ignore = "extended: needs curl"]
+fn commands_to_go_back_keep_the_blocks_of_the_witness() {
+    let network = network_with_late_old_node();
+    let (error, _) =
+        run_failing_handover_with_witnesses(&network, &third_node(&network), |_, _| {});
+    let [stop, start] = commands_in(&error.hint().unwrap()).try_into().unwrap();
+
+    let output = launcher("sh").args(["-c", &stop]).output().unwrap();
+    let last_hash = stdout_json(&output)["result"].as_str().unwrap().to_owned();
+    let start = start.replace("LAST_HASH", &last_hash);
+    for has_caught_up in [false, true] {
+        let output = launcher("sh").args(["-c", &start]).output().unwrap();
+        assert_eq!(output.status.success(), has_caught_up, "{output:?}");
+        let mut state = network.state();
+        state.node(Role::Single).lag_ms = 0;
+        state.world.gossip();
+    }
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+}
+
+#[test]
+fn rollback_without_a_witness_exits_2_and_refers_to_the_fork_runbook() {
+    let network = network_with_late_old_node();
+    let output = run_program(&network.handover_args());
+    let stderr = stderr_text(&output);
+    assert_eq!(output.status.code(), Some(2), "{stderr}");
+    assert!(stderr.contains("Resolve a fork"), "{stderr}");
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+}
+
+#[test]
+fn interrupted_rollback_without_a_witness_exits_2() {
+    let network = network_with_late_old_node();
+    let args = network.handover_args();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let mut child = command(empty_dir(), &args)
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+
+    while network.state().starts().is_empty() && child.try_wait().unwrap().is_none() {
+        thread::sleep(Duration::from_millis(10));
+    }
+    kill_process(Pid::from_child(&child), Signal::INT).unwrap();
+
+    let output = child.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(2), "{}", stderr_text(&output));
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+}
+
+#[test]
+fn rollback_is_a_refusal_if_a_witness_lacks_the_abandoned_blocks() {
+    let network = network_with_wrong_key();
+    let (error, _) =
+        run_failing_handover_with_witnesses(&network, &third_node(&network), |_, _| {});
+    assert!(
+        matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::Unpublished { .. })),
+        "{error}"
+    );
+    assert!(error.is_refusal());
+    assert_eq!(network.active_sequencers(), [Role::Single]);
+}
+
+#[test]
+fn witness_that_is_silent_late_or_forked_proves_nothing() {
+    let faults: [fn(&mut NetworkState<'_>); 3] = [
+        |state| state.gateway(Role::ThirdNode.process()).outage = Some(Failure::BAD_GATEWAY),
+        |state| state.set_head(Role::ThirdNode, 3),
+        |state| {
+            state.node(Role::ThirdNode).head = Block::initial(5000);
+            state.fork(Role::ThirdNode);
+        },
+    ];
+    for fault in faults {
+        let network = network_with_wrong_key();
+        fault(&mut network.state());
+        let witnesses = third_node(&network);
+        let (error, steps) = run_failing_handover_with_witnesses(&network, &witnesses, |_, _| {});
+        cause_of_unwitnessed_rollback(&error);
+        assert!(has_step(&steps, "not checked", &witnesses[0]), "{steps:?}");
+    }
+}
+
+#[test]
+fn witness_that_responds_only_after_the_switch_counts() {
+    let network = network_with_late_old_node();
+    let process = Role::ThirdNode.process();
+    network.state().gateway(process).outage = Some(Failure::BAD_GATEWAY);
+    let (error, _) =
+        run_failing_handover_with_witnesses(&network, &third_node(&network), |step, state| {
+            if step.result == "started" {
+                state.gateway(process).outage = None;
+            }
+        });
+    assert_left_active_for_a_witness(&network, &error);
+}
+
+#[test]
+fn old_or_new_op_node_under_another_url_is_no_witness() {
+    for role in [Role::Single, Role::Leader] {
+        for blocked_methods in [vec![], vec!["opp2p_self"]] {
+            let network = network_with_wrong_key();
+            network.state().gateway(role.process()).blocked_methods = blocked_methods;
+            let witnesses = alias(&network, role);
+            let (error, steps) =
+                run_failing_handover_with_witnesses(&network, &witnesses, |_, _| {});
+            cause_of_unwitnessed_rollback(&error);
+            assert!(has_step(&steps, "warning", &witnesses[0]), "{steps:?}");
+        }
+    }
+}
+
+#[test]
+fn witness_that_hides_its_identity_counts_only_if_it_has_the_new_blocks() {
+    for (network, has_blocks) in [
+        (network_with_late_old_node(), true),
+        (network_with_wrong_key(), false),
+    ] {
+        network
+            .state()
+            .gateway(Role::ThirdNode.process())
+            .blocked_methods = vec!["opp2p_self", "admin_sequencerActive"];
+        let (error, _) =
+            run_failing_handover_with_witnesses(&network, &third_node(&network), |_, _| {});
+        if has_blocks {
+            assert_left_active_for_a_witness(&network, &error);
+        } else {
+            cause_of_unwitnessed_rollback(&error);
+        }
+    }
+}
+
+#[test]
+fn op_node_of_another_chain_is_no_witness() {
+    let network = network_with_late_old_node();
+    let config = json!({"genesis": {"l2": {"hash": Block::initial(9).hash()}}, "block_time": 1});
+    network
+        .state()
+        .answer(Role::ThirdNode, "optimism_rollupConfig", config);
+    let witnesses = third_node(&network);
+    let (error, steps) = run_failing_handover_with_witnesses(&network, &witnesses, |_, _| {});
+    cause_of_unwitnessed_rollback(&error);
+    assert!(has_step(&steps, "warning", &witnesses[0]), "{steps:?}");
+}
+
+#[test]
+fn interruption_rolls_back_only_if_the_old_op_node_has_the_blocks_of_the_witness() {
+    for (network, is_late) in [
+        (Network::new(), false),
+        (network_with_late_old_node(), true),
+    ] {
+        // The steps are the stop, the start and the first block.
+        let watcher = Terminator::new(3, Termination::Signal);
+        let nodes = network.nodes(Role::Leader, LONG_TIMEOUT);
+        let error =
+            hand_over_with_witnesses(&nodes, &third_node(&network), SHORT_TIMEOUTS, &watcher)
+                .unwrap_err();
+        if is_late {
+            assert_left_active_for_a_witness(&network, &error);
+        } else {
+            assert!(error.is_interrupted() && error.is_refusal(), "{error}");
+            assert_eq!(network.active_sequencers(), [Role::Single]);
+        }
+    }
+}
+
+#[test]
+fn new_sequencer_is_restarted_if_a_witness_receives_its_blocks_after_its_stop() {
+    let network = network_with_late_old_node();
+    let (error, _) =
+        run_failing_handover_with_witnesses(&network, &third_node(&network), |step, state| {
+            if step.what != "admin_stopSequencer" {
+                return;
+            }
+            let is_switch = state.starts().is_empty();
+            state.node(Role::ThirdNode).lag_ms = if is_switch { u64::MAX } else { 0 };
+            state.world.gossip();
+        });
+    assert_left_active_for_a_witness(&network, &error);
+    assert_eq!(network.state().starts().len(), 2);
+}
+
+#[test]
+fn old_sequencer_does_not_replace_a_crashed_one_below_the_head_of_a_witness() {
+    let network = network_with_late_old_node();
+    let (error, _) =
+        run_failing_handover_with_witnesses(&network, &third_node(&network), |step, state| {
+            if step.result == "started" {
+                state.world.advance(3 * BLOCK_TIME_MS);
+                state.world.crash(Role::Leader.process());
+            }
+        });
+    let Error::Unclear { block, .. } = error else {
+        panic!("{error}");
+    };
+    let witness_head = network.state().node(Role::ThirdNode).head;
+    assert_eq!(block.to_string(), witness_head.hash());
+    assert_eq!(network.active_sequencers(), []);
+}
+
+#[test]
+fn halted_chain_is_not_continued_below_the_head_of_a_witness() {
+    let network = Network::with(|state| {
+        state.set_active([false; 2]);
+        state.set_heads([7, 7]);
+        state.set_head(Role::ThirdNode, 10);
+    });
+    let (error, _) =
+        run_failing_handover_with_witnesses(&network, &third_node(&network), |_, _| {});
+    assert!(
+        matches!(error, Error::WitnessHasOtherBlock { .. }),
+        "{error}"
+    );
+    assert_eq!(network.state().starts(), []);
+}
