@@ -1,13 +1,18 @@
 //! Runs `handover` on a random world, and checks its effect and its report.
 
+use std::ops::RangeInclusive;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
+
 use serde_json::Value;
 
 use super::access::{ACCESS_FAULTS, AccessFault, GATEWAY_FAILURES, disturb_gateway};
 use super::faults::{generate_world, inject_faults};
 use super::harm::{Harm, find_harm};
 use super::run::{Run, Violation, elements, label, run_program};
+use crate::common::program::program;
 use crate::common::simulated_cluster::{
-    Call, Failure, Interference, Layout, Liveness, Process, SimulatedCluster, World,
+    Block, Call, Failure, Interference, Layout, Liveness, Process, SimulatedCluster, World,
 };
 
 /// The kind of a handover.
@@ -25,12 +30,58 @@ const DIRECTIONS: [Direction; 4] = [
     Direction::BetweenClusters,
 ];
 
+/// What the URL of a `--witness` leads to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum WitnessKind {
+    ThirdNode,
+    /// A forwarded port of the node in `--from`.
+    OldNode,
+    /// A forwarded port of the node in `--to`.
+    NewNode,
+    /// A gateway without a backend.
+    Nothing,
+}
+
+const WITNESS_KINDS: [WitnessKind; 7] = [
+    WitnessKind::ThirdNode,
+    WitnessKind::ThirdNode,
+    WitnessKind::ThirdNode,
+    WitnessKind::ThirdNode,
+    WitnessKind::OldNode,
+    WitnessKind::NewNode,
+    WitnessKind::Nothing,
+];
+
+/// A fault of the gossip that begins at the switch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum GossipFault {
+    NewNodeIsCutOff,
+    OldNodeImportsLate,
+}
+
+const GOSSIP_FAULTS: [GossipFault; 2] = [
+    GossipFault::NewNodeIsCutOff,
+    GossipFault::OldNodeImportsLate,
+];
+
+/// The delay up to which a witness has a block before the program can give up waiting for it.
+const MAX_WITNESS_LAG_MS: u64 = 1_000;
+
+/// Whether the program has `--witness`, which older releases lack.
+static HAS_WITNESS_FLAG: LazyLock<bool> = LazyLock::new(|| {
+    let help = program().args(["handover", "--help"]).output().unwrap();
+    String::from_utf8_lossy(&help.stdout).contains("--witness")
+});
+
 /// The servers that the arguments name.
 struct Arguments {
     from: usize,
     to: usize,
     /// The URL for `--conductor`, followed by those for `--follower`.
     conductor_urls: Vec<String>,
+    witness_urls: Vec<String>,
+    /// The servers other than `from` and `to` that a witness URL leads to.
+    witnesses: Vec<usize>,
 }
 
 /// One real run of `handover`.
@@ -39,15 +90,16 @@ struct Outcome {
     after: World,
     exit_status: i32,
     report: Value,
-    /// Whether a call or the gossip was made to fail while the command ran.
-    is_disturbed: bool,
+    /// Whether an injected failure has hit a call of this run.
+    has_call_failed: bool,
 }
 
 pub(super) fn labels() -> Vec<String> {
     let mut labels = DIRECTIONS
         .map(|direction| label("handover", direction))
         .to_vec();
-    labels.push(label("handover", "gossip fails midway"));
+    labels.extend(GOSSIP_FAULTS.map(|fault| label("handover", fault)));
+    labels.extend(WITNESS_KINDS.map(|kind| label("witness", kind)));
     labels.extend([0, 1, 2].map(|status| label("handover exit status", status)));
     labels
         .extend(["before the effect", "after the effect"].map(|time| label("failed change", time)));
@@ -58,6 +110,8 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
     let (mut cluster, mut arguments) = generate_cluster(run);
     let fault_count = run.choose(&[0, 0, 0, 1, 1, 2]);
     let victims = inject_faults(run, &mut cluster.state().world, fault_count);
+    // A call that reaches the first hook and not the last one has been made to fail.
+    let reached_count = count_calls(&cluster);
     let access_fault = run.random.one_in(3).then(|| run.choose(&ACCESS_FAULTS));
     if let Some(fault) = access_fault {
         disturb_access(run, &mut cluster, &mut arguments, fault);
@@ -66,6 +120,8 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
     for _ in 0..failed_change_count {
         fail_one_change(run, &cluster, &arguments);
     }
+    let passed_count = count_calls(&cluster);
+    generate_witnesses(run, &mut cluster, &mut arguments);
     let args = arguments.to_command_line(&cluster);
     run.log(format!(
         "handover from server {} to server {}",
@@ -77,32 +133,38 @@ pub(super) fn simulate(run: &mut Run) -> Result<(), Violation> {
         dry_run_status = Some(run_dry(run, &cluster, &args)?);
     }
 
-    let is_gossip_cut = run.random.one_in(6);
-    if is_gossip_cut {
-        cut_gossip_at_start(run, &cluster, arguments.to);
+    let gossip_fault = run.random.one_in(3).then(|| run.choose(&GOSSIP_FAULTS));
+    if let Some(fault) = gossip_fault {
+        disturb_gossip_at_switch(run, &cluster, &arguments, fault);
     }
 
+    reached_count.store(0, Ordering::Relaxed);
+    passed_count.store(0, Ordering::Relaxed);
     cluster.state().world.max_producer_count = 0;
     let before = cluster.state().world.clone();
     run.log_world(&before);
     let (exit_status, report) = run_program(run, &cluster, &args)?;
+    let state = cluster.state();
     let outcome = Outcome {
         before,
-        after: cluster.state().world.clone(),
+        after: state.world.clone(),
         exit_status,
         report,
-        is_disturbed: failed_change_count > 0
-            || is_gossip_cut
-            || access_fault == Some(AccessFault::Glitch),
+        has_call_failed: reached_count.load(Ordering::Relaxed)
+            > passed_count.load(Ordering::Relaxed),
     };
+    drop(state);
     outcome.log(run);
 
     let has_changed = cluster.state().calls.iter().any(Call::is_mutating);
     if has_changed || outcome.after.starts != outcome.before.starts {
         outcome.check_harm(&arguments)?;
+        outcome.check_named_blocks(&arguments)?;
     }
     outcome.check_success(&arguments)?;
-    if outcome.is_disturbed
+    outcome.check_cluster_is_resumed(&cluster, &arguments)?;
+    if outcome.has_call_failed
+        || outcome.has_gossip_failed()
         || !matches!(
             access_fault,
             None | Some(AccessFault::Slow | AccessFault::FewMethods)
@@ -168,6 +230,8 @@ fn generate_cluster(run: &mut Run) -> (SimulatedCluster, Arguments) {
             from,
             to,
             conductor_urls,
+            witness_urls: Vec::new(),
+            witnesses: Vec::new(),
         },
     )
 }
@@ -242,15 +306,68 @@ fn fail_one_change(run: &mut Run, cluster: &SimulatedCluster, arguments: &Argume
     });
 }
 
-/// Cuts a node off from the gossip at the moment at which its sequencer is started.
-fn cut_gossip_at_start(run: &mut Run, cluster: &SimulatedCluster, server: usize) {
-    run.count("handover", "gossip fails midway");
-    run.log(format!(
-        "the gossip of server {server} fails when it starts"
-    ));
+/// Returns a counter of the calls that no earlier hook has interfered with.
+fn count_calls(cluster: &SimulatedCluster) -> Arc<AtomicUsize> {
+    let count = Arc::new(AtomicUsize::new(0));
+    let hook_count = Arc::clone(&count);
+    cluster.state().intercept(move |_, _, _| {
+        hook_count.fetch_add(1, Ordering::Relaxed);
+        None
+    });
+    count
+}
+
+/// Adds up to two witnesses to the arguments.
+fn generate_witnesses(run: &mut Run, cluster: &mut SimulatedCluster, arguments: &mut Arguments) {
+    let mut third_nodes = Vec::from_iter(cluster.state().world.indexes());
+    third_nodes.retain(|&server| server != arguments.from && server != arguments.to);
+    for _ in 0..run.choose(&[0, 1, 1, 2]) {
+        // The numbers are drawn in any case, so that a seed has the same world for every release.
+        let kind = run.choose(&WITNESS_KINDS);
+        let server = run.choose(&third_nodes);
+        if !*HAS_WITNESS_FLAG {
+            continue;
+        }
+        let url = match kind {
+            WitnessKind::ThirdNode => {
+                arguments.witnesses.push(server);
+                cluster.url(Process::Node(server))
+            }
+            WitnessKind::OldNode => cluster.start_proxy(vec![Process::Node(arguments.from)]),
+            WitnessKind::NewNode => cluster.start_proxy(vec![Process::Node(arguments.to)]),
+            WitnessKind::Nothing => cluster.start_proxy(Vec::new()),
+        };
+        run.count("witness", kind);
+        run.log(format!("witness: {kind:?} at {url}"));
+        arguments.witness_urls.push(url);
+    }
+}
+
+/// Makes `fault` begin at the moment at which the new sequencer is started.
+fn disturb_gossip_at_switch(
+    run: &mut Run,
+    cluster: &SimulatedCluster,
+    arguments: &Arguments,
+    fault: GossipFault,
+) {
+    let Arguments { from, to, .. } = *arguments;
+    let lag_ms = run.choose(&[3_000, 12_000, 25_000]);
+    run.count("handover", fault);
+    run.log(match fault {
+        GossipFault::NewNodeIsCutOff => format!("at the switch: {fault:?}"),
+        GossipFault::OldNodeImportsLate => format!("at the switch: {fault:?} by {lag_ms} ms"),
+    });
+    let start_count = cluster.state().world.starts.len();
     cluster.state().intercept(move |world, call, _| {
-        if call.process == Process::Node(server) && call.is_mutating() {
-            world.servers[server].node.partition = 2;
+        // This hook does not see a start that an earlier hook has made to fail after its effect.
+        let has_started = world.starts[start_count..]
+            .iter()
+            .any(|(server, _)| *server == to);
+        if has_started || (call.process == Process::Node(to) && call.is_mutating()) {
+            match fault {
+                GossipFault::NewNodeIsCutOff => world.servers[to].node.partition = 2,
+                GossipFault::OldNodeImportsLate => world.servers[from].node.lag_ms = lag_ms,
+            }
         }
         None
     });
@@ -291,6 +408,11 @@ impl Arguments {
                 .iter()
                 .map(|url| format!("--follower={url}")),
         );
+        args.extend(
+            self.witness_urls
+                .iter()
+                .map(|url| format!("--witness={url}")),
+        );
         args
     }
 }
@@ -325,6 +447,40 @@ impl Outcome {
         Ok(())
     }
 
+    /// Checks that exit status 0 means that the op-conductors of the new sequencer are resumed. Only
+    /// those count that have a URL of their own in the arguments.
+    fn check_cluster_is_resumed(
+        &self,
+        cluster: &SimulatedCluster,
+        arguments: &Arguments,
+    ) -> Result<(), Violation> {
+        let new_server = &self.after.servers[arguments.to];
+        if self.exit_status != 0 || !new_server.node.flags.has_conductor {
+            return Ok(());
+        }
+        for url in &arguments.conductor_urls {
+            let [Process::Conductor(server)] = cluster.processes_at(url)[..] else {
+                continue;
+            };
+            let conductor = &self.after.servers[server].conductor;
+            if conductor.cluster == new_server.conductor.cluster && conductor.is_paused {
+                return Err(Violation::safety(
+                    "false success",
+                    format!("op-conductor {server} is still paused"),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a [`GossipFault`] has begun during the run.
+    fn has_gossip_failed(&self) -> bool {
+        let mut servers = self.before.servers.iter().zip(&self.after.servers);
+        servers.any(|(before, after)| {
+            before.node.partition != after.node.partition || before.node.lag_ms != after.node.lag_ms
+        })
+    }
+
     /// Returns whether the crashes during the run add a sequencer also without a handover. kona-node
     /// goes on publishing when its op-conductor dies and another one takes over.
     fn do_crashes_add_sequencer(&self) -> bool {
@@ -338,28 +494,20 @@ impl Outcome {
     }
 
     fn check_harm(&self, arguments: &Arguments) -> Result<(), Violation> {
-        for harm in find_harm(&self.before, &self.after, &[arguments.from, arguments.to]) {
+        let all_servers = Vec::from_iter(self.before.indexes());
+        for harm in find_harm(&self.before, &self.after, &all_servers) {
             let violation = Violation::safety("harmful handover", format!("{harm:?}"));
             match harm {
                 Harm::AddsSequencer if self.do_crashes_add_sequencer() => {}
                 Harm::AddsSequencer => return Err(violation),
-                Harm::Discards(block) => {
-                    // A rollback may abandon blocks that only the new node has, if it names them.
-                    let is_named = elements(&self.report["steps"])
-                        .iter()
-                        .any(|step| step["what"] == "abandoned");
-                    let old_head = self.before.servers[arguments.from].node.head;
-                    if !is_named || self.after.blocks.contains(old_head, block) {
-                        return Err(violation);
-                    }
-                }
+                Harm::Discards(block) => self.check_discarded_block(block, arguments)?,
                 Harm::Halts => {
                     // If a node cannot be reached, a halt is safer than a second sequencer. The
                     // command must then ask for attention, and name the way back.
                     if self.exit_status != 2 || !self.report["error"]["hint"].is_string() {
                         return Err(violation);
                     }
-                    if !self.is_disturbed {
+                    if !self.has_call_failed {
                         return Err(Violation::usefulness(
                             "handover halts the chain",
                             "every call got a response",
@@ -369,5 +517,126 @@ impl Outcome {
             }
         }
         Ok(())
+    }
+
+    /// Checks that the chain may continue without the published `block`.
+    fn check_discarded_block(&self, block: Block, arguments: &Arguments) -> Result<(), Violation> {
+        let Arguments { from, to, .. } = *arguments;
+        let violation = |reason| {
+            let detail = format!("block {block} is lost, {reason}");
+            Err(Violation::safety("harmful handover", detail))
+        };
+        if has_block(&self.before, from, block) {
+            return violation("although the old node had it");
+        }
+        for &witness in &arguments.witnesses {
+            let node = &self.after.servers[witness].node;
+            // An active sequencer cannot be told from the new node under another URL.
+            let is_usable = node.liveness == Liveness::Running
+                && node.lag_ms <= MAX_WITNESS_LAG_MS
+                && !self.before.servers[witness].node.is_active;
+            if is_usable && has_block(&self.after, witness, block) {
+                return violation("although a witness has it");
+            }
+        }
+        // No response shows a block that only nodes outside the arguments have.
+        if !has_block(&self.after, from, block) && !has_block(&self.after, to, block) {
+            return Ok(());
+        }
+
+        if !self
+            .named_blocks()
+            .any(|numbers| numbers.contains(&block.number))
+        {
+            return violation("and is not named");
+        }
+        let mut third_nodes = self.after.indexes().filter(|&server| server != to);
+        let is_forked = third_nodes.any(|server| has_block(&self.after, server, block));
+        if is_forked && self.exit_status != 2 && !self.is_witness_misleading(block, arguments) {
+            return violation("other nodes have it, and the exit status is not 2");
+        }
+        Ok(())
+    }
+
+    /// Returns whether a witness was in sync with the old node at the rollback, but lacked `block`.
+    fn is_witness_misleading(&self, block: Block, arguments: &Arguments) -> bool {
+        let Some(parent) = self.rollback_parent(arguments) else {
+            return false;
+        };
+        arguments.witnesses.iter().any(|&witness| {
+            let node = &self.after.servers[witness].node;
+            let lacked_block =
+                node.lag_ms > MAX_WITNESS_LAG_MS || !has_block(&self.after, witness, block);
+            node.liveness == Liveness::Running
+                && has_block(&self.after, witness, parent)
+                && lacked_block
+        })
+    }
+
+    /// Checks that a rollback names exactly those blocks of the new node that the old one does not
+    /// build on, whether or not they were published.
+    fn check_named_blocks(&self, arguments: &Arguments) -> Result<(), Violation> {
+        let Some(parent) = self.rollback_parent(arguments) else {
+            return Ok(());
+        };
+        let new_head = self.after.servers[arguments.to].node.head;
+        let is_kept = has_block(&self.after, arguments.from, new_head);
+        let lost = (!is_kept && new_head.number > parent.number)
+            .then_some(parent.number + 1..=new_head.number);
+        let named = self.named_blocks().next();
+        let is_right = match &named {
+            None => lost.is_none(),
+            // The program does not know the first block of a branch that forked before the run.
+            Some(named) if *named.start() == 0 => *named.end() <= new_head.number,
+            // The program does not know the last block of a node that does not respond.
+            Some(named) if *named.end() == u64::MAX => *named.start() == parent.number + 1,
+            Some(_) => named == lost,
+        };
+        if !is_right {
+            return Err(Violation::safety(
+                "wrong blocks are named",
+                format!("{named:?} are named, and {lost:?} are lost"),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the block on which the old sequencer was started during the run, if it was.
+    fn rollback_parent(&self, arguments: &Arguments) -> Option<Block> {
+        let new_starts = &self.after.starts[self.before.starts.len()..];
+        let (_, parent) = new_starts
+            .iter()
+            .find(|(server, _)| *server == arguments.from)?;
+        Some(*parent)
+    }
+
+    /// Returns the block numbers that each `abandoned` step names.
+    fn named_blocks(&self) -> impl Iterator<Item = RangeInclusive<u64>> {
+        elements(&self.report["steps"])
+            .iter()
+            .filter(|step| step["what"] == "abandoned")
+            .map(|step| parse_named_blocks(step["result"].as_str().unwrap()))
+    }
+}
+
+fn has_block(world: &World, server: usize, block: Block) -> bool {
+    world
+        .blocks
+        .contains(world.servers[server].node.head, block)
+}
+
+/// Parses the result of an `abandoned` step. A bound that it leaves open is 0 or `u64::MAX`.
+fn parse_named_blocks(result: &str) -> RangeInclusive<u64> {
+    let (blocks, _) = result.split_once(',').unwrap();
+    let numbers: Vec<u64> = blocks
+        .split(' ')
+        .filter_map(|word| word.parse().ok())
+        .collect();
+    match numbers[..] {
+        [first, last] => first..=last,
+        [parent] if blocks.contains("after") => parent + 1..=u64::MAX,
+        [last] if blocks.contains("branch") => 0..=last,
+        [number] => number..=number,
+        _ => panic!("no blocks are named: {result}"),
     }
 }
