@@ -641,6 +641,7 @@ fn repair_dependency(
     let mut actions = Vec::new();
     if affected.iter().any(|server| view.is_leader(server)) {
         let mut targets = successors(view, status);
+        targets.retain(|target| affected.iter().all(|server| server.id != target.id));
         // All servers may share the same L1 endpoint.
         if dependency == Dependency::L1 {
             targets.retain(|server| server.op_node.status().is_some());
@@ -682,16 +683,17 @@ fn successors<'a>(view: &ClusterView<'a>, status: &ClusterStatus) -> Vec<&'a Ser
     }
 }
 
-/// Returns the followers that have no problem, except that they may be unhealthy.
+/// Returns the followers that have no problem, except that they may fail their health check.
 fn followers_without_fault<'a>(
     view: &ClusterView<'a>,
     status: &ClusterStatus,
 ) -> Vec<&'a ServerObservation> {
     possible_successors(view, status)
         .filter(|server| {
-            status.problems.iter().all(|problem| {
-                problem.cause == ProblemCause::ServerUnhealthy || !problem.affects(server)
-            })
+            status
+                .problems
+                .iter()
+                .all(|problem| problem.cause.only_fails_health_check() || !problem.affects(server))
         })
         .collect()
 }

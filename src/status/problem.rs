@@ -352,6 +352,16 @@ impl ProblemCause {
         }
     }
 
+    /// Returns whether a server with this problem still starts its sequencer when it becomes the
+    /// leader of a halted chain. It lacks peers, for example, if the other op-nodes are down.
+    /// (op-conductor/conductor/service.go `action`)
+    pub(crate) fn only_fails_health_check(&self) -> bool {
+        matches!(
+            self,
+            ProblemCause::ServerUnhealthy | ProblemCause::TooFewPeers { .. }
+        )
+    }
+
     pub(crate) fn scope(&self) -> Scope {
         match self {
             ProblemCause::MultipleSequencers

@@ -102,7 +102,11 @@ fn could_another_voter_sequence(
 ) -> bool {
     let has_fault = |server: &ServerObservation| {
         let mut problems = problems.problems.iter();
-        problems.any(|problem| problem.cause.scope() == Scope::Server && problem.affects(server))
+        problems.any(|problem| {
+            problem.cause.scope() == Scope::Server
+                && !problem.cause.only_fails_health_check()
+                && problem.affects(server)
+        })
     };
     let has_pair_faults = pair.into_iter().all(has_fault);
     reached_voters(view)

@@ -52,7 +52,10 @@ fn round_robin_transfer_to_a_dead_voter_leaves_no_tolerance() {
 
 #[test]
 fn loop_between_two_voters_ends_with_a_pause_and_a_transfer() {
-    let with_members = Cluster::healthy().with_members_file().halted();
+    let with_members = Cluster::healthy()
+        .with_members_file()
+        .halted()
+        .op_node("c", |op_node| op_node.peer_count = Some(0));
     let by_url = Cluster::healthy().progress(ChainProgress::Unknown);
     for cluster in [with_members, by_url] {
         let cluster = without_op_nodes(cluster, &["a", "b"])

@@ -290,9 +290,15 @@ fn rolled_back_clients(cluster: &mut LocalCluster, [first, second]: &Followers) 
 
     let target = json!([format!("{:#x}", unsafe_head_number(&leader) - 3)]);
     for host in cluster.hosts() {
-        cluster.devnet.stop_program(&host, "op-node");
         rpc::call_with(&rpc::execution_url(&host), "debug_setHead", &target).unwrap();
     }
+    // The op-nodes do not notice the loss until they restart.
+    let report = cluster.wait_for_state(
+        Viewpoint::AllServers,
+        "halted",
+        &["execution_client_behind"],
+    );
+    assert_eq!(report.servers_with("execution_client_behind").len(), 3);
     cluster.restart_nodes(&cluster.hosts());
 
     // Each command replays the local log to the local op-node.

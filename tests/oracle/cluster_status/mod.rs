@@ -12,6 +12,7 @@ mod incidents;
 mod operator;
 mod report;
 mod server_faults;
+mod transfers;
 mod two_clusters;
 
 use self::cluster::LocalCluster;
@@ -48,6 +49,17 @@ async fn server_faults_are_diagnosed_and_printed_commands_repair_them() {
         "server_faults_are_diagnosed_and_printed_commands_repair_them",
         || {
             run_scenarios(&mut start_healthy_cluster(), server_faults::SCENARIOS);
+        },
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn printed_commands_end_both_halts_of_a_leadership_transfer() {
+    run_alone(
+        "printed_commands_end_both_halts_of_a_leadership_transfer",
+        || {
+            run_scenarios(&mut start_healthy_cluster(), transfers::SCENARIOS);
         },
     )
     .await;

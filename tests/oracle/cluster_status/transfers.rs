@@ -1,0 +1,63 @@
+//! The two halts that a leadership transfer causes, and the printed commands that end them.
+
+use super::cluster::{LocalCluster, wait_for_blocks};
+use super::report::Viewpoint;
+use super::{Followers, Scenario};
+
+pub(super) const SCENARIOS: &[Scenario] = &[
+    ("the first two voters lose their op-nodes", transfer_loop),
+    // The flag stays, so this scenario is the last one.
+    (
+        "a round-robin transfer goes to a dead voter",
+        stuck_transfer,
+    ),
+];
+
+/// Makes the first voter the leader, and returns the hosts in the order of the membership.
+fn lead_from_first_voter(cluster: &mut LocalCluster) -> [String; 3] {
+    let hosts: [String; 3] = cluster.hosts().try_into().unwrap();
+    cluster.write_members_file();
+    cluster.transfer_leadership(&hosts[0]);
+    wait_for_blocks(&hosts[2], 2);
+    hosts
+}
+
+fn transfer_loop(cluster: &mut LocalCluster, _: &Followers) {
+    let [first, second, third] = lead_from_first_voter(cluster);
+    cluster.devnet.stop_program(&second, "op-node");
+    cluster.wait_for_lost_server(Viewpoint::Url(&first), &second, "op_node_down");
+    cluster.devnet.stop_program(&first, "op-node");
+
+    cluster.wait_for_state(Viewpoint::Url(&third), "halted", &["transfer_loop"]);
+    let viewpoint = Viewpoint::ServerWithMembersFile(&third);
+    let report = cluster.wait_for_state(viewpoint, "halted", &["transfer_loop"]);
+    assert_eq!(report.servers_with("transfer_loop"), ["s0", "s1"]);
+    cluster.paste_step(&report, "conductor_pause");
+    wait_for_blocks(&third, 2);
+
+    cluster.restart_nodes(&[first, second]);
+}
+
+fn stuck_transfer(cluster: &mut LocalCluster, _: &Followers) {
+    for host in cluster.hosts() {
+        let flags = cluster.conductor_flags.get_mut(&host).unwrap();
+        flags.push("--raft.round-robin-leader-transfer".to_owned());
+        cluster.devnet.stop_program(&host, "op-conductor");
+        cluster.start_conductor(&host);
+    }
+    cluster.repair();
+    let [first, second, third] = lead_from_first_voter(cluster);
+    cluster.devnet.stop_program(&second, "op-conductor");
+    cluster.wait_for_lost_server(Viewpoint::Server(&first), &second, "server_down");
+    cluster.devnet.stop_program(&first, "op-node");
+    let viewpoint = Viewpoint::ServerWithMembersFile(&third);
+    cluster.wait_for_state(viewpoint, "halted", &["transfer_stuck"]);
+
+    // The return of the op-node does not end this halt.
+    cluster.restart_nodes(&[first]);
+    let report = cluster.wait_for_state(viewpoint, "halted", &["leader_not_sequencing"]);
+    cluster.paste_step(&report, "conductor_transferLeaderToServer");
+    wait_for_blocks(&third, 2);
+
+    cluster.start_conductor(&second);
+}
