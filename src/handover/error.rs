@@ -152,7 +152,7 @@ impl Cause {
                 return format!(
                     "{SHUT_DOWN_HINT}. Then check that the other nodes of the chain follow the old \
                      sequencer. If one has an abandoned block, follow \"Resolve a fork\" in \
-                     docs/runbooks/chain-halted.md. Next time, pass one of those nodes with --witness. \
+                     docs/runbooks/chain-halted.md. A --witness that has the blocks prevents that. \
                      If none has an abandoned block, {fix}"
                 );
             }

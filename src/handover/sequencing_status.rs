@@ -3,11 +3,16 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use jiff::Timestamp;
+
 use super::nodes::{Conductor, OpNode};
 use super::{Nodes, POLL_INTERVAL};
 
 /// The block time of most OP Stack chains. It is assumed if neither op-node reports its own.
 const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(2);
+/// The age up to which a block shows that an unseen sequencer is active. It allows for gossip, and
+/// for a local clock that is a little fast.
+const MAX_NEW_BLOCK_AGE_SECONDS: i64 = 5;
 
 /// The current status of the servers and of the chain.
 #[derive(Debug, Clone)]
@@ -56,10 +61,13 @@ impl SequencingStatus {
         let chain = unsafe_head.map(|highest| {
             // After a rollback, the highest head is abandoned. It is the reference only if neither
             // op-node is a sequencer.
+            let mut min_timestamp = i64::MIN;
             if watched.is_empty() {
+                // An op-node that lags keeps importing the blocks of a sequencer that has stopped.
+                min_timestamp = Timestamp::now().as_second() - MAX_NEW_BLOCK_AGE_SECONDS;
                 watched.extend(reachable.iter().map(|node| (*node, highest)));
             }
-            match wait_for_progress(&watched, timeout) {
+            match wait_for_progress(&watched, min_timestamp, timeout) {
                 Some(number) => (number, true),
                 None => (highest, false),
             }
@@ -87,17 +95,18 @@ fn query_block_time(nodes: &[&OpNode]) -> Option<Duration> {
     Some(Duration::from_secs(chain.block_seconds.max(1)))
 }
 
-/// Waits until one of the op-nodes has passed the block number that is listed with it, and returns
-/// that number.
-fn wait_for_progress(heads: &[(&OpNode, u64)], timeout: Duration) -> Option<u64> {
+/// Waits until one of the op-nodes has passed the block number that is listed with it, with a block
+/// that is not from before `min_timestamp`. Returns that number.
+fn wait_for_progress(
+    heads: &[(&OpNode, u64)],
+    min_timestamp: i64,
+    timeout: Duration,
+) -> Option<u64> {
     let deadline = Instant::now() + timeout;
     loop {
         for &(node, number) in heads {
-            if node
-                .client()
-                .unsafe_head()
-                .is_ok_and(|head| head.number > number)
-            {
+            let head = node.client().sync_status().map(|status| status.unsafe_l2);
+            if head.is_ok_and(|head| head.number > number && head.timestamp >= min_timestamp) {
                 return Some(number);
             }
         }

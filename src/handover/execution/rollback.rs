@@ -13,27 +13,30 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::sequencer::{FailedStop, SequencerState, StartError, StartPoint, query_sequencer_state};
-use super::witnesses::{Testimony, WitnessHead};
+use super::witnesses::{WitnessHead, WitnessHeads};
 use super::{Handover, poll_until};
 use crate::handover::initial_state::Side;
 use crate::handover::nodes::{Block, Conductor, OpNode};
 use crate::handover::{Cause, Error, Nodes, POLL_INTERVAL, Step};
 use crate::payload::Hash;
 
+/// How long a witness is asked again before the new sequencer is stopped without its evidence.
+const WITNESS_RETRY_TIME: Duration = Duration::from_secs(3);
+
 /// The reason why the new sequencer publishes no blocks. The old one is never restarted without
 /// such a reason, because two sequencers fork the chain.
 ///
-/// Each testimony dates from after the sequencer's last block.
+/// Each witness_heads dates from after the sequencer's last block.
 #[derive(Debug, Clone, Copy)]
 enum NewSequencer<'a> {
     /// No call to start it has taken effect.
     NotStarted,
     /// It was started, and has been stopped again.
-    Stopped(NewBlocks, &'a Testimony),
+    Stopped(NewBlocks, &'a WitnessHeads),
     /// It may be active, but its op-conductor has lost the leadership and accepts no block.
-    Fenced(&'a Testimony),
+    Fenced(&'a WitnessHeads),
     /// Its op-node has exited.
-    Exited(&'a Testimony),
+    Exited(&'a WitnessHeads),
 }
 
 /// The blocks of the new sequencer that the old op-node may lack in a rollback.
@@ -136,13 +139,14 @@ impl Handover<'_> {
         }
         self.watcher
             .progress("checking whether the old op-node can take over again");
-        let testimony = self.query_witnesses(last_old_block);
-        let start_point = testimony.start_point();
-        if let Some(head) = testimony.highest_new_head() {
+        // A brief outage of a witness must not lead to a rollback that forks the chain.
+        let witness_heads = self.query_witnesses(last_old_block, WITNESS_RETRY_TIME);
+        let start_point = witness_heads.start_point();
+        if let Some(head) = witness_heads.highest_new_head() {
             // If the old op-node's delay is the only failure, the new sequencer works.
             let is_only_late = matches!(cause, Cause::NotFollowing { .. });
             if is_only_late || !self.wait_for_start_point(Side::Old, start_point) {
-                let cause = head.prevents_rollback(from, cause);
+                let cause = head.wrap_cause(from, cause);
                 return match query_sequencer_state(to) {
                     Ok(_) => Error::left_active(to, cause),
                     Err(_) => self.unknown_state_error(Side::New, start_point, cause),
@@ -184,9 +188,9 @@ impl Handover<'_> {
         };
 
         // op-node completes a block before it stops, so a witness may have a later one by now.
-        let testimony = self.query_witnesses(last_old_block);
-        let start_point = testimony.start_point();
-        if let Some(head) = testimony.highest_new_head()
+        let witness_heads = self.query_witnesses(last_old_block, Duration::ZERO);
+        let start_point = witness_heads.start_point();
+        if let Some(head) = witness_heads.highest_new_head()
             && !are_kept
             && !from
                 .client()
@@ -195,7 +199,7 @@ impl Handover<'_> {
         {
             return self.restart_new_sequencer(head, cause);
         }
-        let new_sequencer = NewSequencer::Stopped(new_blocks, &testimony);
+        let new_sequencer = NewSequencer::Stopped(new_blocks, &witness_heads);
         self.restart_old_sequencer(start_point, new_sequencer, cause)
     }
 
@@ -203,9 +207,11 @@ impl Handover<'_> {
     /// sequencer, the error says whether a witness does.
     pub(super) fn leave_active(&self, last_old_block: Block, mut cause: Cause) -> Error {
         if matches!(cause, Cause::NotFollowing { .. })
-            && let Some(head) = self.query_witnesses(last_old_block).highest_new_head()
+            && let Some(head) = self
+                .query_witnesses(last_old_block, Duration::ZERO)
+                .highest_new_head()
         {
-            cause = head.prevents_rollback(&self.nodes.from, cause);
+            cause = head.wrap_cause(&self.nodes.from, cause);
         }
         Error::left_active(&self.nodes.to, cause)
     }
@@ -214,7 +220,7 @@ impl Handover<'_> {
     fn restart_new_sequencer(&self, head: &WitnessHead, cause: Cause) -> Error {
         let Nodes { from, to, .. } = self.nodes;
         let start_point = StartPoint::AtLeast(head.block);
-        let cause = head.prevents_rollback(from, cause);
+        let cause = head.wrap_cause(from, cause);
         match self.start_when_synced(Side::New, start_point) {
             Ok(_) => {
                 to.control.trigger_event_loop();
@@ -280,17 +286,23 @@ impl Handover<'_> {
         cause: Cause,
         new_state: SequencerState,
     ) -> Error {
-        let start_point = self.query_witnesses(last_old_block).start_point();
+        let start_point = self
+            .query_witnesses(last_old_block, Duration::ZERO)
+            .start_point();
         if self.wait_for_start_point(Side::Old, start_point) {
             let is_fenced = self.fence_new_sequencer();
             if is_fenced || self.has_new_op_node_exited() {
-                let testimony = self.query_witnesses(last_old_block);
+                let witness_heads = self.query_witnesses(last_old_block, Duration::ZERO);
                 let new_sequencer = if is_fenced {
-                    NewSequencer::Fenced(&testimony)
+                    NewSequencer::Fenced(&witness_heads)
                 } else {
-                    NewSequencer::Exited(&testimony)
+                    NewSequencer::Exited(&witness_heads)
                 };
-                return self.restart_old_sequencer(testimony.start_point(), new_sequencer, cause);
+                return self.restart_old_sequencer(
+                    witness_heads.start_point(),
+                    new_sequencer,
+                    cause,
+                );
             }
         }
 
@@ -376,16 +388,16 @@ impl Handover<'_> {
         new_sequencer: NewSequencer<'_>,
         mut cause: Cause,
     ) -> Error {
-        let (new_blocks, testimony) = match new_sequencer {
+        let (new_blocks, witness_heads) = match new_sequencer {
             NewSequencer::NotStarted => (NewBlocks::None, None),
-            NewSequencer::Stopped(new_blocks, testimony) => (new_blocks, Some(testimony)),
-            NewSequencer::Fenced(testimony) => {
+            NewSequencer::Stopped(new_blocks, witness_heads) => (new_blocks, Some(witness_heads)),
+            NewSequencer::Fenced(witness_heads) => {
                 cause = Cause::Fenced {
                     cause: cause.into(),
                 };
-                (NewBlocks::Unknown, Some(testimony))
+                (NewBlocks::Unknown, Some(witness_heads))
             }
-            NewSequencer::Exited(testimony) => (NewBlocks::Unknown, Some(testimony)),
+            NewSequencer::Exited(witness_heads) => (NewBlocks::Unknown, Some(witness_heads)),
         };
 
         let from = &self.nodes.from;
@@ -393,7 +405,7 @@ impl Handover<'_> {
             // The rollback has succeeded.
             Ok(parent) => {
                 from.control.trigger_event_loop();
-                self.report_abandoned_blocks(parent.block, new_blocks, testimony);
+                self.report_abandoned_blocks(parent.block, new_blocks, witness_heads);
                 let is_start_pending =
                     matches!(new_blocks, NewBlocks::None) && !self.resolve_pending_start();
                 if self.may_have_forked.get() {
@@ -420,7 +432,7 @@ impl Handover<'_> {
                 cause: restart_cause,
             }) => {
                 // The restart may have taken effect.
-                self.report_abandoned_blocks(*parent, new_blocks, testimony);
+                self.report_abandoned_blocks(*parent, new_blocks, witness_heads);
                 self.unknown_state_error(Side::Old, StartPoint::AtLeast(*parent), restart_cause)
             }
         }
@@ -453,12 +465,12 @@ impl Handover<'_> {
     }
 
     /// Names the blocks of the new sequencer that the old one, which continues from `parent`, does
-    /// not build on. Other nodes may have those blocks, unless the `testimony` shows otherwise.
+    /// not build on. Other nodes may have those blocks, unless the `witness_heads` shows otherwise.
     fn report_abandoned_blocks(
         &self,
         parent: Block,
         new_blocks: NewBlocks,
-        testimony: Option<&Testimony>,
+        witness_heads: Option<&WitnessHeads>,
     ) {
         let first = parent.number.saturating_add(1);
         let blocks = match new_blocks {
@@ -480,7 +492,7 @@ impl Handover<'_> {
                 }
             }
         };
-        if !testimony.is_some_and(|testimony| testimony.ends_at(parent)) {
+        if !witness_heads.is_some_and(|witness_heads| witness_heads.has_third_node_at(parent)) {
             self.may_have_forked.set(true);
         }
         // Since v1.19.9, op-node queues its blocks, and retries publishing them for a minute.

@@ -2,13 +2,14 @@
 
 use std::panic::resume_unwind;
 use std::thread;
+use std::time::{Duration, Instant};
 
 use super::Handover;
 use super::chain_checks::Branch;
 use super::sequencer::StartPoint;
 use crate::handover::nodes::{Block, OpNode};
 use crate::handover::witness::{ACTIVE_SEQUENCER_REASON, Identity, Parties, Witness};
-use crate::handover::{Cause, Step};
+use crate::handover::{Cause, POLL_INTERVAL, Step};
 use crate::payload::Relation;
 
 /// The unsafe head of a witness that has the last block before the switch.
@@ -22,7 +23,7 @@ pub(super) struct WitnessHead {
 
 impl WitnessHead {
     /// Adds to `cause` that the old op-node must not continue without this block.
-    pub(super) fn prevents_rollback(&self, old: &OpNode, cause: Cause) -> Cause {
+    pub(super) fn wrap_cause(&self, old: &OpNode, cause: Cause) -> Cause {
         Cause::Witnessed {
             url: self.url.clone(),
             block: self.block,
@@ -34,12 +35,12 @@ impl WitnessHead {
 
 /// What the witnesses have shown at one time about the blocks after the switch.
 #[derive(Debug)]
-pub(super) struct Testimony {
+pub(super) struct WitnessHeads {
     last_old_block: Block,
     heads: Vec<WitnessHead>,
 }
 
-impl Testimony {
+impl WitnessHeads {
     /// Returns the highest head that is after the switch, if any.
     pub(super) fn highest_new_head(&self) -> Option<&WitnessHead> {
         self.heads
@@ -55,7 +56,7 @@ impl Testimony {
     }
 
     /// Returns whether a third op-node has received `block`, and no block after it.
-    pub(super) fn ends_at(&self, block: Block) -> bool {
+    pub(super) fn has_third_node_at(&self, block: Block) -> bool {
         self.heads
             .iter()
             .any(|head| head.is_distinct && head.block == block)
@@ -78,8 +79,8 @@ impl Handover<'_> {
                 Identity::Unconfirmed { .. } => self.report(
                     node,
                     Step::NOT_CHECKED,
-                    "whether this witness is the op-node in --from, because opp2p_self fails on \
-                     one of the two",
+                    "whether this witness is the op-node in --from or --to, because opp2p_self \
+                     fails",
                 ),
                 Identity::Unreachable(error) => self.report(
                     node,
@@ -91,8 +92,13 @@ impl Handover<'_> {
         }
     }
 
-    /// Queries the witnesses, and reports each one that proves nothing.
-    pub(super) fn query_witnesses(&self, last_old_block: Block) -> Testimony {
+    /// Queries the witnesses, and reports each one that proves nothing. Such a witness is asked again
+    /// until `retry_for` has passed.
+    pub(super) fn query_witnesses(
+        &self,
+        last_old_block: Block,
+        retry_for: Duration,
+    ) -> WitnessHeads {
         let witnesses = self.remaining_witnesses.take();
         if !witnesses.is_empty() {
             self.watcher
@@ -102,11 +108,14 @@ impl Handover<'_> {
             is_old_active: false,
             ..self.initial.parties(self.nodes)
         };
+        let deadline = Instant::now() + retry_for;
         // The chain may be halted meanwhile, so the timeouts of silent witnesses must not add up.
         let results: Vec<_> = thread::scope(|scope| {
             let queries: Vec<_> = witnesses
                 .iter()
-                .map(|witness| scope.spawn(|| query_head(witness, &parties, last_old_block)))
+                .map(|witness| {
+                    scope.spawn(|| query_head_until(witness, &parties, last_old_block, deadline))
+                })
                 .collect();
             queries
                 .into_iter()
@@ -123,7 +132,8 @@ impl Handover<'_> {
                     Step::NOT_CHECKED,
                     format!("whether this witness receives the new blocks ({reason})"),
                 ),
-                // After its stop, the new sequencer would pass for a witness again.
+                // Another URL of the new op-node is recognized only while it sequences, so the
+                // exclusion must last.
                 Err(NoEvidence::Excluded(reason)) => {
                     self.report_exclusion(&witness.node, &reason);
                     continue;
@@ -131,7 +141,7 @@ impl Handover<'_> {
             }
             self.remaining_witnesses.borrow_mut().push(witness);
         }
-        Testimony {
+        WitnessHeads {
             last_old_block,
             heads,
         }
@@ -140,6 +150,23 @@ impl Handover<'_> {
     fn report_exclusion(&self, node: &OpNode, reason: &str) {
         let warning = format!("this op-node is not used as a witness, because {reason}");
         self.report(node, Step::WARNING, warning);
+    }
+}
+
+/// Repeats [`query_head`] while its result is inconclusive.
+fn query_head_until(
+    witness: &Witness,
+    parties: &Parties<'_>,
+    last_old_block: Block,
+    deadline: Instant,
+) -> Result<WitnessHead, NoEvidence> {
+    loop {
+        match query_head(witness, parties, last_old_block) {
+            Err(NoEvidence::Inconclusive(_)) if Instant::now() < deadline => {
+                thread::sleep(POLL_INTERVAL)
+            }
+            result => return result,
+        }
     }
 }
 
